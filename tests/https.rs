@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use conclave_harness::network::API_PORT;
+use conclave_harness::cluster::network::API_PORT;
 use conclave_harness::workload::block_on;
 use conclave_harness::{Cluster, Failure, Result};
 use http_body_util::{BodyExt, Full};

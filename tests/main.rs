@@ -3,6 +3,7 @@
 
 mod common;
 mod https;
+mod unauthenticated_clients;
 
 mod ceremonies;
 mod cluster;
@@ -10,4 +11,3 @@ mod compatibility;
 mod faults;
 mod inputs;
 mod service;
-mod strangers;

@@ -18,8 +18,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use age::x25519::Identity;
-use conclave_harness::scan::SecretScanner;
 use conclave_harness::sdk::ClusterConnector;
+use conclave_harness::secret_scan::SecretScanner;
 use conclave_harness::wait::sleep_for;
 use conclave_harness::{BinaryUnderTest, Cluster, Result, ensure, require, wait_until};
 

@@ -5,14 +5,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::common::binary;
+use crate::inputs::shares::forged;
 use conclave_client::v1::submit_proof_request::Intent;
 use conclave_client::{Client, v1};
 use conclave_harness::workload::block_on;
 use conclave_harness::{Cluster, Failure, Result, Scale, ensure};
 use futures::future::try_join_all;
-
-use crate::common::binary;
-use crate::inputs::shares::forged;
 
 const ENDS_WITHIN: Duration = Duration::from_secs(10);
 const STRANGERS_PER_NODE: usize = 8;

@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use conclave_harness::network::LOCAL_PORT;
+use conclave_harness::cluster::network::LOCAL_PORT;
 use conclave_harness::terminal::Terminal;
 use conclave_harness::{CliRunner, Cluster, Failure, Result, ensure, wait_until};
 use serde_json::Value;

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use conclave_harness::pki::Pki;
+use conclave_harness::cluster::pki::Pki;
 use conclave_harness::{Cluster, Result, ensure};
 use serde_json::Value;
 

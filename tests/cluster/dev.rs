@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use conclave_harness::cli::CliRunner;
-use conclave_harness::dev::{DevClusterManifest, DevClusterProcess};
+use conclave_harness::cluster::dev::{DevClusterManifest, DevClusterProcess};
 use conclave_harness::{Result, ensure};
 
 use super::backup_schedule::{alarm_is, backup_with};

@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use aes_siv::KeyInit;
 use aes_siv::siv::Aes256Siv;
 use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Salt};
-use conclave_core::seams::Clock;
+use conclave_core::ports::platform::Clock;
 use conclave_core::state::State;
 use conclave_formats::share_text::ShareText;
-use conclave_harness::scan::{SecretScanner, files_below};
+use conclave_harness::secret_scan::{SecretScanner, files_below};
 use conclave_harness::{Failure, Result, require};
 use conclave_storage::{FatalHook, FsDisk, StateFile};
 

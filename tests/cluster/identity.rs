@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use conclave_harness::cli::CliRunner;
-use conclave_harness::issuer::MockJwtIssuer;
+use conclave_harness::jwt_issuer::MockJwtIssuer;
 use conclave_harness::terminal::Terminal;
 use conclave_harness::{Cluster, Result, ensure};
 use data_encoding::BASE64;

@@ -3,7 +3,7 @@
 use std::fs;
 
 use aws_lc_rs::rsa::{OAEP_SHA256_MGF1SHA256, OaepPublicEncryptingKey, PublicEncryptingKey};
-use conclave_harness::dev::DevClusterProcess;
+use conclave_harness::cluster::dev::DevClusterProcess;
 use conclave_harness::{Failure, Result, ensure};
 use data_encoding::BASE64;
 

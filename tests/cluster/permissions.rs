@@ -3,13 +3,12 @@
 
 use std::fmt::Write;
 
+use crate::common::binary;
 use conclave_client::{Client, ClientBuilder, Error, Reason, v1};
-use conclave_harness::pki::OPERATOR;
+use conclave_harness::cluster::pki::OPERATOR;
 use conclave_harness::workload::block_on;
 use conclave_harness::{Cluster, Failure, Result, ensure};
 use conclave_proto::rpc::{self, Rpc};
-
-use crate::common::binary;
 
 const ROLES: [&str; 8] = [
     "Reader",

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use conclave_harness::cluster::directory;
-use conclave_harness::network::{API_PORT, Network};
+use conclave_harness::cluster::network::{API_PORT, Network};
 use conclave_harness::{BinaryUnderTest, Cluster, Failure, Result, require, wait_until};
 use serde::Deserialize;
 

@@ -5,5 +5,5 @@ mod archive;
 mod clock;
 mod fixture;
 mod migrate;
-mod opens;
+mod open_fixtures;
 mod probe;

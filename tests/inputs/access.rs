@@ -8,8 +8,8 @@ use conclave_harness::workload::block_on;
 use conclave_harness::{Cluster, Failure, Result, ensure};
 use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, Issuer, KeyPair, SanType};
 
+use super::invalid_input_table::{all_refused, write, wrong};
 use crate::common::binary;
-use crate::inputs::table::{all_refused, write, wrong};
 
 /// The minimum lifetime of a token.
 const SHORTEST_TTL: &str = "60s";

@@ -4,8 +4,8 @@ use conclave_formats::ciphertext::bytes_of_text;
 use conclave_formats::limits::HEADER_LEN;
 use conclave_harness::{CliRunner, Cluster, Result, ensure};
 
+use super::invalid_input_table::{all_refused, read, write, wrong};
 use crate::common::binary;
-use crate::inputs::table::{all_refused, read, write, wrong};
 
 /// A plaintext size that spans more than one chunk of the streaming format.
 const LARGE: usize = 200 * 1024;

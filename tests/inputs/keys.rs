@@ -7,8 +7,8 @@ use conclave_harness::sdk::ClusterConnector;
 use conclave_harness::workload::block_on;
 use conclave_harness::{Cluster, Result, ensure};
 
+use super::invalid_input_table::{InvalidInputCase, all_refused, refused, write, wrong};
 use crate::common::binary;
-use crate::inputs::table::{InvalidInputCase, all_refused, refused, write, wrong};
 
 const REQUEST: &str = "0a2ed3c8-6a35-4b5e-8f43-b1f8be3c1a77";
 const UNKNOWN: &str = "7d1f4b8e-1111-4222-8333-944445555666";

@@ -2,8 +2,8 @@
 
 use conclave_harness::{CliRunner, Cluster, Result, ensure};
 
+use super::invalid_input_table::{all_refused, write, wrong};
 use crate::common::binary;
-use crate::inputs::table::{all_refused, write, wrong};
 
 const UNKNOWN: &str = "7d1f4b8e-1111-4222-8333-944445555666";
 

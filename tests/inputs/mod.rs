@@ -3,12 +3,12 @@
 
 mod access;
 mod ciphertexts;
+mod compromised_leader;
+mod compromised_node;
+mod invalid_input_table;
 mod keys;
 mod lifecycle;
 mod peers;
 mod server;
 pub mod shares;
-mod table;
-mod takeover;
 mod terminal;
-mod thief;

@@ -6,15 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_core::codec;
-use conclave_core::replica::Member;
-use conclave_harness::network::PEER_PORT;
+use conclave_core::ports::replica::Member;
+use conclave_harness::cluster::network::PEER_PORT;
 use conclave_harness::wait::wait_until;
 use conclave_harness::workload::block_on;
 use conclave_harness::{Cluster, Failure, Result, ensure};
 use conclave_proto::peer::peer_client::PeerClient;
 use conclave_proto::peer::{Frame, Letter};
-use conclave_raft::grpc::DIRECT;
-use conclave_raft::wire::{
+use conclave_raft::transport::grpc::DIRECT;
+use conclave_raft::transport::messages::{
     DirectRequest, LeaderTerm, PROTOCOL, PeerHeader, PeerIntroduction, PeerRequest, RaftProgress,
 };
 use hyper_util::rt::TokioIo;

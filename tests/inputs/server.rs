@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use conclave_harness::config::NodeConfig;
-use conclave_harness::network::Network;
+use conclave_harness::cluster::config::NodeConfig;
+use conclave_harness::cluster::network::Network;
 use conclave_harness::{CliOutput, CliRunner, Cluster, Result, ensure};
 
 use crate::common::binary;

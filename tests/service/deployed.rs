@@ -4,7 +4,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use conclave_harness::pki::Pki;
+use conclave_harness::cluster::pki::Pki;
 use conclave_harness::{CliRunner, Result, ensure};
 use tempfile::TempDir;
 

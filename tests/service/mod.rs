@@ -3,5 +3,5 @@
 mod deployed;
 mod drain;
 mod load;
-mod managed;
-mod manager;
+mod mock_systemd;
+mod systemd_integration;

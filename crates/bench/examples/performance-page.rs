@@ -12,6 +12,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         return Err("two files are needed: the JSON of a run, and the page".into());
     };
     let report = serde_json::from_str(&fs::read_to_string(json)?)?;
-    let renewed = conclave_bench::page::renewed(&fs::read_to_string(&page)?, &report)?;
+    let renewed =
+        conclave_bench::report::performance_page::renewed(&fs::read_to_string(&page)?, &report)?;
     Ok(fs::write(page, renewed)?)
 }

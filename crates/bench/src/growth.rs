@@ -5,21 +5,21 @@
 //! interleaved. To compensate, costs are given in CPU time, which other load on the machine does not change, and
 //! latencies relative to the fsync latency of the same minute.
 
-use std::time::{Duration, Instant};
-
-use conclave_client::{Error, Reason};
-use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
-use tokio::time::sleep;
-
-use crate::conclave::{self, ClusterConnections, KeyToggleWorkload};
+use crate::baseline::fsync;
 use crate::cpu::ResourceMeter;
 use crate::load::{self, LoadPacing, LoadSample};
 use crate::machine::{self, MachineInfo};
 use crate::plan::PerformanceTarget;
 use crate::report::median;
 use crate::target::TargetCluster;
-use crate::{BenchOptions, ROUNDS, fsync};
+use crate::workloads::{self, ClusterConnections, KeyToggleWorkload};
+use crate::{BenchOptions, ROUNDS};
+use conclave_client::{Error, Reason};
+use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
 
 /// Number of keys in the baseline ("few") measurement.
 const FEW: u64 = 1_000;
@@ -154,7 +154,7 @@ struct GrowthBench<'a> {
 impl<'a> GrowthBench<'a> {
     /// Creates keys that expire at `expires_at`.
     async fn load(&self, count: u64, expires_at: Timestamp) -> Result<Vec<String>, Error> {
-        conclave::create_keys(self.wires, count, Some(expires_at)).await
+        workloads::create_keys(self.wires, count, Some(expires_at)).await
     }
 
     /// Builds the disable/enable workload for these keys, shuffled so that consecutive keys are stored far apart.

@@ -11,25 +11,21 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
 mod args;
-mod bao;
-mod cipher;
-pub mod conclave;
+pub mod baseline;
 mod cpu;
-pub mod etcd;
-mod fsync;
 pub mod growth;
 mod json;
 pub mod load;
 mod machine;
-pub mod page;
 pub mod plan;
 pub mod report;
 mod rounds;
 pub mod target;
-pub mod text;
+pub mod workloads;
 
 pub use args::BenchArgs;
 
+use report::text;
 use std::path::PathBuf;
 use std::time::Duration;
 

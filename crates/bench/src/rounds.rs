@@ -1,22 +1,20 @@
 //! Runs all measurements in repeated rounds, so that a temporary slowdown of the machine affects a workload and its
 //! baseline alike.
 
-use std::time::Duration;
-
-use conclave_client::Error;
-
-use crate::bao::{self, OpenBaoBaseline};
-use crate::cipher::cipher;
-use crate::conclave::{
-    self, ClusterConnections, EchoWorkload, EncryptJsonWorkload, EncryptWorkload, KeyToggleWorkload,
-};
-use crate::etcd::{self, EtcdBaseline};
-use crate::fsync;
+use crate::baseline::cipher::cipher;
+use crate::baseline::etcd::{self, EtcdBaseline};
+use crate::baseline::fsync;
+use crate::baseline::openbao::{self, OpenBaoBaseline};
 use crate::load::{self, LoadPacing, LoadSample};
 use crate::plan::{LoadLevel, Measurement, WorkloadKind};
 use crate::report::{BenchReport, RoundSamples};
 use crate::target::TargetCluster;
+use crate::workloads::{
+    self, ClusterConnections, EchoWorkload, EncryptJsonWorkload, EncryptWorkload, KeyToggleWorkload,
+};
 use crate::{ROUNDS, machine};
+use conclave_client::Error;
+use std::time::Duration;
 
 /// `expect` message: only measurements for which `BenchRunner::can` returned true are run.
 const POSSIBLE: &str = "it was found to be possible";
@@ -65,7 +63,7 @@ impl<'a> BenchRunner<'a> {
         wires: &'a ClusterConnections,
         measured: &[Measurement],
     ) -> Result<BenchRunner<'a>, Error> {
-        conclave::prepare_key(&target.client).await?;
+        workloads::prepare_key(&target.client).await?;
         let in_flight = |work: WorkloadKind| {
             let loads = measured.iter().filter(move |measurement| measurement.work == work);
             loads.filter_map(|measurement| match measurement.load {
@@ -86,13 +84,13 @@ impl<'a> BenchRunner<'a> {
         }
         let mut bao = None;
         if in_flight(WorkloadKind::BaoEncrypt).next().is_some()
-            && let Some(program) = bao::program()
+            && let Some(program) = openbao::program()
         {
             bao = Some(OpenBaoBaseline::in_memory(&program).await?);
         }
         let mut bao_cluster = None;
         if in_flight(WorkloadKind::BaoPut).next().is_some()
-            && let (Some(program), Some(disk)) = (bao::program(), &target.disk)
+            && let (Some(program), Some(disk)) = (openbao::program(), &target.disk)
         {
             bao_cluster = Some(OpenBaoBaseline::replicated(&program, disk).await?);
         }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use conclave_harness::dev::DevClusterProcess;
+use conclave_harness::cluster::dev::DevClusterProcess;
 use conclave_harness::{BinaryUnderTest, Failure, Result, ensure};
 use serde_json::Value;
 

@@ -6,10 +6,10 @@ use conclave_bench::{BenchArgs, BenchOptions};
 use conclave_client::Reason;
 use indicatif::ProgressBar;
 
-use crate::failure::CliError;
-use crate::files::{OutFile, OverwritePolicy};
+use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::output::{CliResult, CommandOutput};
+use crate::io::files::{OutFile, OverwritePolicy};
+use crate::io::output::{CliResult, CommandOutput};
 
 /// How often the spinner is redrawn: rarely, so that it does not disturb the measurement.
 const SPINNER_INTERVAL: Duration = Duration::from_millis(500);

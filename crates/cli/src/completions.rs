@@ -3,7 +3,7 @@
 use clap::{Args, ValueEnum};
 use clap_complete::{Shell, generate};
 
-use crate::output::CommandOutput;
+use crate::io::output::CommandOutput;
 
 /// Arguments of `completions`.
 #[derive(Debug, Args)]

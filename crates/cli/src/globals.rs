@@ -7,9 +7,9 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use conclave_client::{Client, Error, Reason, RequestId};
 
-use crate::failure::CliError;
-use crate::output;
-use crate::values::parse_duration;
+use crate::error::CliError;
+use crate::io::output;
+use crate::io::values::parse_duration;
 
 /// The default API address of a node.
 const DEFAULT_ADDR: &str = "127.0.0.1:7400";

@@ -5,50 +5,35 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
+mod access;
 pub mod advice;
-pub mod certificate;
+mod approvals;
+mod command;
 mod completions;
+mod error;
+mod events;
 pub mod exit;
 pub mod globals;
-mod page;
+mod instances;
+mod io;
+mod keys;
 pub mod pki;
 
-mod approval;
-mod approval_policy;
 mod audit;
 mod bench;
-mod confirm;
 mod crypto;
-mod failure;
-mod files;
 mod help;
-mod input;
-mod instance;
-mod issuer;
-mod key;
-mod key_ring;
 mod migrate;
-mod notify;
 pub mod offline;
 mod operator;
-mod output;
-mod policy;
-mod principal;
-mod prompt;
-mod role;
-mod run;
+pub mod run;
 #[cfg(test)]
 mod scenarios;
-mod signing;
 mod status;
-mod table;
-mod token;
-mod values;
-mod verb;
 
 pub use audit::record_json;
+pub use command::CliCommand;
 pub use globals::{GlobalArgs, OutputFormat};
 pub use help::{EXAMPLES, parse};
+pub use io::values::parse_duration;
 pub use run::{run, usage_error};
-pub use values::parse_duration;
-pub use verb::CliCommand;

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use conclave_client::{Error, Reason};
 
+use crate::io::output::{CliResult, CommandOutput};
 use crate::offline::{OfflineRunner, OfflineTask};
-use crate::output::{CliResult, CommandOutput};
 
 /// Verbs of `migrate`.
 #[derive(Debug, Subcommand)]

@@ -1,18 +1,19 @@
 //! Runs one command and turns its result into output and an exit code.
 
+use crate::access::{issuer, principal, role, token};
+use crate::approvals::{self, policy};
+use crate::command::CliCommand;
+use crate::globals::{GlobalArgs, OutputFormat};
+use crate::instances::{self, key_ring};
+use crate::io::output::{self, CliResult, CommandOutput};
+use crate::offline::OfflineRunner;
+use crate::{
+    audit, bench, completions, crypto, events, exit, keys, migrate, operator, pki, status,
+};
+use conclave_client::{Error, Reason, RequestId};
 use std::pin::Pin;
 
 use clap::error::ErrorKind;
-use conclave_client::{Error, Reason, RequestId};
-
-use crate::globals::{GlobalArgs, OutputFormat};
-use crate::offline::OfflineRunner;
-use crate::output::{self, CliResult, CommandOutput};
-use crate::verb::CliCommand;
-use crate::{
-    approval, approval_policy, audit, bench, completions, crypto, exit, instance, issuer, key,
-    key_ring, migrate, notify, operator, pki, principal, role, status, token,
-};
 
 /// Runs `verb`, prints its result, and returns the exit code. `command` is the binary's full clap definition, used for
 /// shell completions; `offline` runs the tasks that need a node's files.
@@ -51,7 +52,7 @@ async fn run_verb(
         () = interrupted() => Err(of_verb.unwrap_or_else(|| interruption(globals.sent(id))).into()),
     };
     let outcome = match outcome {
-        Err(failure) => approval::waiting(failure.error(), &globals).await.ok_or(failure),
+        Err(failure) => approvals::waiting(failure.error(), &globals).await.ok_or(failure),
         done => done,
     };
     finish(outcome, globals.output)
@@ -84,9 +85,9 @@ pub(crate) async fn dispatch(
     match verb {
         CliCommand::Status(args) => status::run(&args, globals).await,
         CliCommand::Operator(verb) => operator::run(verb, globals, offline).await,
-        CliCommand::Instance(verb) => instance::run(verb, globals).await,
+        CliCommand::Instance(verb) => instances::run(verb, globals).await,
         CliCommand::KeyRing(verb) => key_ring::run(verb, globals).await,
-        CliCommand::Key(verb) => key::run(verb, globals).await,
+        CliCommand::Key(verb) => keys::run(verb, globals).await,
         CliCommand::Encrypt(args) => crypto::encrypt(args, globals).await,
         CliCommand::Decrypt(args) => crypto::decrypt(args, globals).await,
         CliCommand::Rewrap(args) => crypto::rewrap(args, globals).await,
@@ -94,12 +95,12 @@ pub(crate) async fn dispatch(
         CliCommand::Random(args) => crypto::random(args, globals).await,
         CliCommand::Principal(verb) => principal::run(verb, globals).await,
         CliCommand::Audit(verb) => audit::run(verb, globals, offline).await,
-        CliCommand::Notify(verb) => notify::run(verb, globals).await,
+        CliCommand::Notify(verb) => events::run(verb, globals).await,
         CliCommand::Issuer(verb) => issuer::run(verb, globals).await,
         CliCommand::Token(verb) => token::run(verb, globals).await,
         CliCommand::Role(verb) => role::run(verb, globals).await,
-        CliCommand::Policy(verb) => approval_policy::run(verb, globals).await,
-        CliCommand::Approval(verb) => approval::run(verb, globals).await,
+        CliCommand::Policy(verb) => policy::run(verb, globals).await,
+        CliCommand::Approval(verb) => approvals::run(verb, globals).await,
         CliCommand::Pki(verb) => pki::run(verb),
         CliCommand::Bench(args) => bench::run(args, globals).await,
         CliCommand::Migrate(verb) => migrate::run(verb, offline).await,

@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::attempt::AttemptSender;
 use crate::client::Client;
 use crate::error::Error;
-use crate::instance_header::instance_header;
-use crate::node::NodeEndpoint;
 use crate::reason::Reason;
-use crate::tls::{self, ClientIdentity};
-use crate::token;
+use crate::transport::attempt::AttemptSender;
+use crate::transport::instance_header::instance_header;
+use crate::transport::node::NodeEndpoint;
+use crate::transport::tls::{self, ClientIdentity};
+use crate::transport::token;
 
 /// The default timeout of a call, covering all of its attempts.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);

@@ -7,11 +7,11 @@ use std::time::Duration;
 use conclave_formats::approval_reason;
 use http::HeaderValue;
 
-use crate::attempt::AttemptSender;
 use crate::builder::ClientBuilder;
 use crate::error::Error;
-use crate::node::NodeEndpoint;
 use crate::reason::Reason;
+use crate::transport::attempt::AttemptSender;
+use crate::transport::node::NodeEndpoint;
 
 /// A client of one cluster. Clones share connections. The connections are driven by tasks of the
 /// tokio runtime in which they were first used.

@@ -4,7 +4,7 @@ use conclave_proto::{rpc, v1};
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::pages::PAGE;
+use crate::pagination::PAGE;
 
 /// Calls of `conclave.v1.Events`.
 impl Client {

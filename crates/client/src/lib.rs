@@ -21,30 +21,23 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
+mod pagination;
 pub mod stream;
+mod transport;
 
 mod access;
 mod approvals;
-mod attempt;
 mod audit;
 mod builder;
-mod call;
 mod client;
-mod connection;
 mod crypto;
-mod encoded;
 mod error;
 mod events;
-mod instance_header;
 mod instances;
 mod keys;
-mod node;
 mod operator;
-mod pages;
 mod reason;
 mod request_id;
-mod tls;
-mod token;
 
 pub use builder::{ClientBuilder, DEFAULT_TIMEOUT};
 pub use client::Client;

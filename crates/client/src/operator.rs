@@ -2,9 +2,9 @@
 
 use conclave_proto::{rpc, v1};
 
-use crate::call::RetryKind;
 use crate::client::Client;
 use crate::error::Error;
+use crate::transport::call::RetryKind;
 
 /// Calls of `conclave.v1.Operator`.
 impl Client {

@@ -1,6 +1,6 @@
 //! Static assets (CSS, JavaScript, icon), embedded in the binary.
 
-use crate::visit::ROOT;
+use crate::request::ROOT;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use http::request::Parts;
 use http::{HeaderValue, Response};

@@ -4,31 +4,31 @@
 //! roles, limits, approvals and auditing apply. It stores no state: a session is a cluster token, which is valid on
 //! every node.
 
-mod answer;
 mod assets;
-mod frame;
+mod display;
+mod error;
+mod layout;
 mod pages;
+mod request;
+mod response;
 mod session;
-mod show;
-mod trouble;
-mod visit;
 
-use answer::ConsoleResponse;
-use conclave_core::seams::{Clock, Entropy};
+use conclave_core::ports::platform::{Clock, Entropy};
 use conclave_proto::Services;
+use error::ConsoleError;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response};
 use http_body_util::{BodyExt, Limited};
+use request::ConsoleRequest;
+use response::ConsoleResponse;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use tonic::body::Body;
 use tonic::codegen::{Bytes, StdError};
 use tower::Service;
-use trouble::ConsoleError;
-use visit::ConsoleRequest;
 
 /// Maximum size of a form body in bytes. The largest form has a description and a few names.
 const FORM_BYTES: usize = 64 * 1024;
@@ -119,10 +119,10 @@ where
         let request = request.map(Body::new);
         let path = request.uri().path();
         if is_browser_at_root(&request) {
-            return async { Ok(ConsoleResponse::go(visit::ROOT.to_owned()).into_http()) }.boxed();
+            return async { Ok(ConsoleResponse::go(request::ROOT.to_owned()).into_http()) }.boxed();
         }
         let is_ours =
-            path.strip_prefix(visit::ROOT).is_some_and(|it| it.is_empty() || it.starts_with('/'));
+            path.strip_prefix(request::ROOT).is_some_and(|it| it.is_empty() || it.starts_with('/'));
         // Requests with a gRPC content type are metered as gRPC while they arrive, so never treat them as forms.
         let kind = request.headers().get(CONTENT_TYPE).map_or(&[][..], HeaderValue::as_bytes);
         if is_ours && !kind.starts_with(b"application/grpc") {

@@ -1,12 +1,12 @@
 //! Console sessions: a cluster token stored in an `HttpOnly`, `SameSite=Strict` cookie.
 
 use crate::ConsoleTransport;
-use crate::answer::ConsoleResponse;
-use crate::frame::FlashMessage;
-use crate::pages::waiting::{self, SignInAvailability};
-use crate::show::urlencoded;
-use crate::trouble::{ConsoleError, PageError};
-use crate::visit::{ConsoleRequest, ROOT};
+use crate::display::urlencoded;
+use crate::error::{ConsoleError, PageError};
+use crate::layout::FlashMessage;
+use crate::pages::not_ready::{self, SignInAvailability};
+use crate::request::{ConsoleRequest, ROOT};
+use crate::response::ConsoleResponse;
 use askama::Template;
 use conclave_formats::token::Token;
 use conclave_proto::{rpc, v1};
@@ -67,7 +67,7 @@ pub(crate) async fn page(visit: &ConsoleRequest) -> Result<ConsoleResponse, Cons
         to if to.starts_with(ROOT) => to,
         _ => ROOT,
     };
-    let certificate = match waiting::door(visit).await? {
+    let certificate = match not_ready::door(visit).await? {
         SignInAvailability::Closed(page) => return Ok(page),
         SignInAvailability::Open { has_certificate: false } => None,
         SignInAvailability::Open { has_certificate: true } => {

@@ -65,7 +65,7 @@ pub const WARNINGS_PER_TICK: usize = 64;
 pub const KEYS_PLANNED_PER_TICK: usize = 256;
 /// Maximum subscriptions per principal: one for each application that it maintains.
 pub const SUBSCRIPTIONS_PER_PRINCIPAL: usize = 10;
-/// Maximum subscriptions per cluster. Applies only below [`crate::features::TENANT_BOUNDS`].
+/// Maximum subscriptions per cluster. Applies only below [`crate::feature_levels::TENANT_BOUNDS`].
 pub const SUBSCRIPTIONS: usize = 1_000;
 /// Maximum size of a mail address in bytes, as limited by SMTP.
 pub const MAIL_BYTES: usize = texts::MAX_MAIL;

@@ -336,7 +336,7 @@ pub(crate) use table::is_flipped;
 /// changing the state, and a timer has no effect.
 #[cfg(debug_assertions)]
 mod table {
-    use crate::lifecycle::{KeyAction, KeyState, KeyTimer};
+    use crate::keys::lifecycle::{KeyAction, KeyState, KeyTimer};
     use std::cell::Cell;
 
     /// A cell of the lifecycle table.

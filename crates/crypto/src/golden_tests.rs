@@ -6,16 +6,17 @@ use std::fmt::Write;
 use conclave_formats::ciphertext::Envelope;
 use uuid::Uuid;
 
-use crate::commitment::commitment;
-use crate::data_plane::AeadKey;
-use crate::dealing::deal;
-use crate::handover::{HandoverContext, HandoverKey, HandoverPurpose};
-use crate::node_key::NodeKey;
-use crate::shamir::SharePlan;
-use crate::share::Share;
+use crate::algorithm::aes_gcm_siv::AeadKey;
+use crate::hierarchy::wrap::{MaterialContext, WrappingKeyContext, unwrap_material, wrap_material};
+use crate::identity::node_key::NodeKey;
+use crate::identity::token;
+use crate::seal::commitment::commitment;
+use crate::seal::handover::{HandoverContext, HandoverKey, HandoverPurpose};
+use crate::seal::root_key_shares::deal;
+use crate::seal::shamir::SharePlan;
+use crate::seal::share::Share;
 use crate::testing::FixedEntropy;
-use crate::wrap::{MaterialContext, WrappingKeyContext, unwrap_material, wrap_material};
-use crate::{Algorithm, KeyMaterial, RootKey, SecretBytes, WrappingKey, token};
+use crate::{Algorithm, KeyMaterial, RootKey, SecretBytes, WrappingKey};
 
 const KEYSPACE: Uuid = Uuid::from_u128(0x5f0c_1a2b_3c4d_4e5f_8061_7283_94a5_b6c7);
 const KEY: Uuid = Uuid::from_u128(0x0123_4567_89ab_4def_8123_4567_89ab_cdef);

@@ -1,34 +1,20 @@
 //! The server's cryptography: secret types, the key hierarchy, shares and data encryption. No other server crate uses a
 //! cipher directly.
 //!
-//! All randomness that is stored or replicated comes from [`conclave_core::seams::Entropy`], so a simulation can
+//! All randomness that is stored or replicated comes from [`conclave_core::ports::platform::Entropy`], so a simulation can
 //! control it. Two libraries generate their own, for the single-message ephemeral keys of a hand-over (HPKE in rustls
 //! on aws-lc) and of an age file. The crate deliberately has no clocks, files, sockets or state.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
+pub mod algorithm;
 mod canonical;
-mod gf256;
-mod kdf;
+pub mod identity;
+pub mod seal;
 
-pub mod command_key;
-pub mod commitment;
-pub mod data_plane;
-pub mod dealing;
-pub mod handover;
 pub mod hierarchy;
-pub mod import;
-pub mod node_key;
-pub mod renewal;
 pub mod secret;
 pub mod self_test;
-pub mod shamir;
-pub mod share;
-pub mod share_file;
-pub mod token;
-pub mod webhook;
-pub mod wrap;
-pub mod wrapping_keys;
 
 #[cfg(test)]
 mod golden_tests;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use conclave_core::seams::Entropy;
+use conclave_core::ports::platform::Entropy;
 use zeroize::Zeroizing;
 
 /// Secret bytes: on the heap, so that moving them copies nothing; wiped on drop; without `Clone`,

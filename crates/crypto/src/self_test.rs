@@ -13,8 +13,9 @@ use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use rustls::crypto::aws_lc_rs::hpke::DH_KEM_X25519_HKDF_SHA256_AES_256;
 use rustls::crypto::hpke::{EncapsulatedSecret, Hpke, HpkePrivateKey};
 
-use crate::share::Share;
-use crate::{gf256, kdf, shamir};
+use crate::hierarchy::kdf;
+use crate::seal::share::Share;
+use crate::seal::{gf256, shamir};
 
 /// The error for a primitive whose output does not match its test vector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

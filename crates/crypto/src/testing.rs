@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use conclave_core::seams::Entropy;
+use conclave_core::ports::platform::Entropy;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 

@@ -8,11 +8,11 @@
 
 mod algorithm;
 mod base32;
-mod line_check;
-mod nearest;
+mod name_suggestion;
 mod reason;
 mod share_header;
-mod stack;
+mod share_line_checksum;
+mod stack_wipe;
 
 pub mod approval_reason;
 pub mod ciphertext;
@@ -25,6 +25,6 @@ pub mod stream_chunks;
 pub mod token;
 
 pub use algorithm::Algorithm;
-pub use nearest::nearest;
+pub use name_suggestion::nearest;
 pub use reason::Reason;
-pub use stack::wiping_stack;
+pub use stack_wipe::wiping_stack;

@@ -1,6 +1,6 @@
 //! Makes `conclave.v1` calls with the credentials of the Key Protect client.
 
-use conclave_core::seams::{Entropy, random_uuid};
+use conclave_core::ports::platform::{Entropy, random_uuid};
 use conclave_proto::rpc::{Change, Rpc};
 use http::HeaderValue;
 use std::sync::Arc;

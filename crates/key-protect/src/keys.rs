@@ -1,13 +1,13 @@
 //! Key endpoints: create, read, list, update, delete, restore and purge.
 
-use crate::answer::{KEY, RestResponse, VERSION};
-use crate::asked::{JsonObject, MAX_PAGE_SIZE, RestRequest};
+use crate::error::RestError;
+use crate::key_json::{self, DeletionAuthorization};
 use crate::list;
 use crate::policies::{self, KeyPolicies};
-use crate::refused::RestError;
-use crate::show::{self, DeletionAuthorization};
-use conclave_proto::rpc;
-use conclave_proto::v1::{self, import_key_request::Material};
+use crate::request::{JsonObject, MAX_PAGE_SIZE, RestRequest};
+use crate::response::{KEY, RestResponse, VERSION};
+use conclave_proto::v1::import_key_request::Material;
+use conclave_proto::{rpc, v1};
 use http::StatusCode;
 use prost_types::Timestamp;
 use serde_json::{Value, json};
@@ -26,10 +26,10 @@ pub(crate) async fn create(
     let name = new.text("name")?.ok_or_else(|| RestError::field("name", "a name is needed"))?;
     let is_secret = new.flag("extractable")?.unwrap_or(true);
     let policies = if overrides { KeyPolicies::read(&new)? } else { KeyPolicies::default() };
-    let mut labels = BTreeMap::from([(show::NAME.to_owned(), name.to_owned())]);
+    let mut labels = BTreeMap::from([(key_json::NAME.to_owned(), name.to_owned())]);
     let tags = new.texts("tags")?;
     if !tags.is_empty() {
-        labels.insert(show::TAGS.to_owned(), tags.join(","));
+        labels.insert(key_json::TAGS.to_owned(), tags.join(","));
     }
     let expires_at = match new.text("expirationDate")? {
         None => None,
@@ -87,7 +87,7 @@ pub(crate) async fn create(
     let shown = match asked.header("prefer") {
         Some("return=minimal") => json!({ "type": KEY, "id": key.id }),
         Some(_) => full(asked, &key).await?,
-        None => show::short(&key),
+        None => key_json::short(&key),
     };
     Ok(RestResponse::one(StatusCode::CREATED, KEY, shown))
 }
@@ -107,7 +107,7 @@ async fn check_instance(asked: &RestRequest) -> Result<(), RestError> {
 /// Returns the full JSON representation of a key, including its dual-authorization status.
 pub(crate) async fn full(asked: &RestRequest, key: &v1::Key) -> Result<Value, RestError> {
     let authorized = if key.dual_auth { authorized(asked).await? } else { Vec::new() };
-    Ok(show::full(key, &authorized, asked.clock.wall_ms()))
+    Ok(key_json::full(key, &authorized, asked.clock.wall_ms()))
 }
 
 /// Returns the keys whose deletion has its first authorization and is waiting for the second.
@@ -129,7 +129,7 @@ pub(crate) async fn metadata(asked: &RestRequest, key: &str) -> Result<RestRespo
 pub(crate) async fn get(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
     let key = asked.key(key).await?;
     let mut shown = full(asked, &key).await?;
-    if key.exportable && matches!(show::state(&key), 1 | 3) {
+    if key.exportable && matches!(key_json::state(&key), 1 | 3) {
         let request = v1::ExportKeyRequest { key: key.id.clone(), version: 0 };
         let exported = asked.caller.call::<rpc::ExportKey>(request).await?;
         shown["payload"] = data_encoding::BASE64.encode(&exported.material).into();
@@ -195,7 +195,8 @@ pub(crate) async fn list(asked: &RestRequest) -> Result<RestResponse, RestError>
     let is_dual = page.items.iter().any(|key| key.dual_auth);
     let authorized = if is_dual { authorized(asked).await? } else { Vec::new() };
     let now_ms = asked.clock.wall_ms();
-    let shown: Vec<_> = page.items.iter().map(|key| show::full(key, &authorized, now_ms)).collect();
+    let shown: Vec<_> =
+        page.items.iter().map(|key| key_json::full(key, &authorized, now_ms)).collect();
     Ok(RestResponse::all(KEY, &shown, page.total()))
 }
 
@@ -247,7 +248,7 @@ pub(crate) async fn delete(asked: &RestRequest, key: &str) -> Result<RestRespons
         let message = "the key has a grace period, which Key Protect does not know; delete it with `conclave key delete`";
         return Err(RestError::conflict("KEY_ACTION_INVALID_STATE_ERR", message));
     }
-    if key.dual_auth && show::state(&key) != 5 {
+    if key.dual_auth && key_json::state(&key) != 5 {
         // Check registrations here: the first authorizer may have set `force`, but this caller has not.
         if !force && !key.registrations.is_empty() {
             let message = "the key protects resources";
@@ -278,10 +279,10 @@ pub(crate) async fn purge(asked: &RestRequest, key: &str) -> Result<RestResponse
 pub(crate) async fn versions(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
     let key = asked.key(key).await?;
     if !asked.is_set("allKeyStates")? {
-        show::must_be_active(&key)?;
+        key_json::must_be_active(&key)?;
     }
     let newest_first = key.versions.iter().rev();
-    let page = asked.page(PAGE)?.of(newest_first.map(|it| show::version(&key, it.version)));
+    let page = asked.page(PAGE)?.of(newest_first.map(|it| key_json::version(&key, it.version)));
     Ok(RestResponse::all(VERSION, &page.items, page.total()))
 }
 

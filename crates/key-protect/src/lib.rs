@@ -3,30 +3,30 @@
 //! This is a stateless front end: each request becomes in-process `conclave.v1` calls with the client's credentials, so
 //! Conclave's authentication, roles, limits, approvals and auditing apply.
 
-mod answer;
-mod asked;
 mod caller;
+mod error;
+mod key_actions;
+mod key_json;
 mod keys;
 mod list;
 mod login;
-mod places;
 mod policies;
-mod refused;
-mod show;
-mod use_keys;
+mod request;
+mod response;
+mod subresources;
 
-use answer::RestResponse;
-use asked::RestRequest;
-use conclave_core::seams::{Clock, Entropy};
+use conclave_core::ports::platform::{Clock, Entropy};
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_proto::Services;
+use error::RestError;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response};
 use http_body_util::{BodyExt, Limited};
-use refused::RestError;
+use request::RestRequest;
+use response::RestResponse;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -64,7 +64,7 @@ impl KeyProtect<Services> {
 
     async fn answer(self, request: Request<Body>) -> Response<Body> {
         let (parts, body) = request.into_parts();
-        let correlation = asked::correlation(&parts.headers);
+        let correlation = request::correlation(&parts.headers);
         let about = about(&parts.method, parts.uri.path());
         match self.answered(parts, body).await {
             Ok(answer) => answer.into_http(correlation),
@@ -138,7 +138,7 @@ async fn route(asked: &RestRequest) -> Result<RestResponse, RestError> {
         ("GET", ["keys"]) => keys::list(asked).await,
         ("POST", ["keys"]) => keys::create(asked, false).await,
         ("POST", ["keys_with_policy_overrides"]) => keys::create(asked, true).await,
-        ("GET", ["keys", "registrations"]) => places::registrations(asked, None).await,
+        ("GET", ["keys", "registrations"]) => subresources::registrations(asked, None).await,
         ("GET", ["keys", key]) => keys::get(asked, key).await,
         ("GET", ["keys", key, "metadata"]) => keys::metadata(asked, key).await,
         ("PATCH", ["keys", key]) => keys::change(asked, key).await,
@@ -146,26 +146,30 @@ async fn route(asked: &RestRequest) -> Result<RestResponse, RestError> {
         ("DELETE", ["keys", key, "purge"]) => keys::purge(asked, key).await,
         ("POST", ["keys", key, "restore"]) => keys::restore(asked, key).await,
         ("GET", ["keys", key, "versions"]) => keys::versions(asked, key).await,
-        ("POST", ["keys", key, "actions", action]) => use_keys::act(asked, key, action).await,
+        ("POST", ["keys", key, "actions", action]) => key_actions::act(asked, key, action).await,
         // The legacy form of the action endpoints, with the action in the query string.
         ("POST", ["keys", key]) => match asked.query("action").unwrap_or_default() {
             "restore" => keys::restore(asked, key).await,
-            action => use_keys::act(asked, key, action).await,
+            action => key_actions::act(asked, key, action).await,
         },
         ("GET", ["keys", key, "policies"]) => policies::of_key(asked, key).await,
         ("PUT", ["keys", key, "policies"]) => policies::set_for_key(asked, key).await,
-        ("GET", ["keys", key, "registrations"]) => places::registrations(asked, Some(key)).await,
-        ("POST", ["keys", key, "aliases", alias]) => places::add_alias(asked, key, alias).await,
+        ("GET", ["keys", key, "registrations"]) => {
+            subresources::registrations(asked, Some(key)).await
+        }
+        ("POST", ["keys", key, "aliases", alias]) => {
+            subresources::add_alias(asked, key, alias).await
+        }
         ("DELETE", ["keys", key, "aliases", alias]) => {
-            places::remove_alias(asked, key, alias).await
+            subresources::remove_alias(asked, key, alias).await
         }
         ("GET", ["instance", "policies"]) => policies::of_instance(asked).await,
         ("PUT", ["instance", "policies"]) => policies::set_for_instance(asked).await,
-        ("GET", ["key_rings"]) => places::rings(asked).await,
-        ("POST", ["key_rings", ring]) => places::add_ring(asked, ring).await,
-        ("DELETE", ["key_rings", ring]) => places::remove_ring(asked, ring).await,
-        ("POST", ["import_token"]) => places::make_import_token(asked).await,
-        ("GET", ["import_token"]) => places::import_token(asked).await,
+        ("GET", ["key_rings"]) => subresources::rings(asked).await,
+        ("POST", ["key_rings", ring]) => subresources::add_ring(asked, ring).await,
+        ("DELETE", ["key_rings", ring]) => subresources::remove_ring(asked, ring).await,
+        ("POST", ["import_token"]) => subresources::make_import_token(asked).await,
+        ("GET", ["import_token"]) => subresources::import_token(asked).await,
         (_, ["kmip_adapters", ..]) => Err(RestError::absent("KMIP adapters")),
         (_, ["instance", "allowed_ip_port"]) => {
             Err(RestError::absent("a port for allowed addresses"))

@@ -1,8 +1,8 @@
 //! Filtering, searching and sorting for the key list endpoint.
 
-use crate::asked::RestRequest;
-use crate::refused::RestError;
-use crate::show::{self, millis, name, state};
+use crate::error::RestError;
+use crate::key_json::{self, millis, name, state};
+use crate::request::RestRequest;
 use conclave_proto::v1;
 use prost_types::Timestamp;
 use std::cmp::Ordering;
@@ -63,8 +63,8 @@ impl KeyProperty {
             "extractable" => KeyProperty::Extractable,
             "imported" => KeyProperty::Imported,
             "creationDate" => KeyProperty::Date(|key| key.created_at.as_ref()),
-            "lastUpdateDate" => KeyProperty::Date(show::updated_at),
-            "lastRotateDate" => KeyProperty::Date(show::rotated_at),
+            "lastUpdateDate" => KeyProperty::Date(key_json::updated_at),
+            "lastRotateDate" => KeyProperty::Date(key_json::rotated_at),
             "expirationDate" => KeyProperty::Date(|key| key.expires_at.as_ref()),
             "deletionDate" => KeyProperty::Date(|key| key.deletion.as_ref()?.destroyed_at.as_ref()),
             _ => return None,
@@ -264,6 +264,7 @@ impl KeySearch {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::key_json;
 
     /// Returns keys `a` to `d`, created one second apart; `c` is a secret and `d` is destroyed.
     fn keys() -> Vec<v1::Key> {
@@ -271,7 +272,7 @@ mod tests {
         let key = |(number, id): (i64, &str)| v1::Key {
             id: id.to_owned(),
             aliases: vec![format!("Alias-{id}")],
-            labels: [(show::NAME.to_owned(), format!("key {id}"))].into(),
+            labels: [(key_json::NAME.to_owned(), format!("key {id}"))].into(),
             state: if id == "d" { v1::KeyState::Destroyed } else { v1::KeyState::Enabled }.into(),
             exportable: id == "c",
             created_at: at(1_000 + number),

@@ -1,9 +1,9 @@
 //! Exchanges an API key (a Conclave token) for the JWT that clients send with each request. The JWT embeds the token,
 //! so any node can check it without stored state, and it becomes invalid with the token.
 
-use crate::answer::RestResponse;
-use crate::asked::RestRequest;
-use crate::refused::RestError;
+use crate::error::RestError;
+use crate::request::RestRequest;
+use crate::response::RestResponse;
 use conclave_proto::{rpc, v1};
 use data_encoding::BASE64URL_NOPAD;
 use http::header::AUTHORIZATION;

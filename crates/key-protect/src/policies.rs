@@ -1,10 +1,9 @@
 //! Key and instance policy endpoints. Dual-authorization deletion is implemented with Conclave approvals.
 
-use crate::INSTANCE;
-use crate::answer::{POLICY, RestResponse};
-use crate::asked::{JsonObject, RestRequest};
-use crate::refused::RestError;
-use crate::show;
+use crate::error::RestError;
+use crate::request::{JsonObject, RestRequest};
+use crate::response::{POLICY, RestResponse};
+use crate::{INSTANCE, key_json};
 use conclave_proto::{rpc, v1};
 use http::StatusCode;
 use serde_json::{Value, json};
@@ -65,12 +64,12 @@ fn rows(key: &v1::Key, only: Option<&str>, all: bool) -> Vec<Value> {
             rows.push(json!({
                 "type": POLICY,
                 "id": key.id,
-                "crn": show::crn(key),
+                "crn": key_json::crn(key),
                 name: policy,
                 "createdBy": key.created_by,
-                "creationDate": show::date(key.created_at.as_ref()),
+                "creationDate": key_json::date(key.created_at.as_ref()),
                 "updatedBy": key.created_by,
-                "lastUpdateDate": show::date(show::updated_at(key)),
+                "lastUpdateDate": key_json::date(key_json::updated_at(key)),
             }));
         }
     }
@@ -228,7 +227,7 @@ async fn deletions_of(asked: &RestRequest, key: &str) -> Result<Vec<v1::Approval
 
 async fn dual_key(asked: &RestRequest, key: &str) -> Result<v1::Key, RestError> {
     let key = asked.key(key).await?;
-    show::must_be_active(&key)?;
+    key_json::must_be_active(&key)?;
     if !key.dual_auth {
         let message = "The key does not need dual authorization to be deleted";
         return Err(RestError::conflict("NOT_DUAL_AUTH_ERR", message));

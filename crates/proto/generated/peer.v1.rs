@@ -22,7 +22,7 @@ pub mod peer_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Frames hold versioned encodings of the messages in `crates/raft/src/wire.rs`.
+    /// Frames hold versioned encodings of the messages in `crates/raft/src/transport/messages.rs`.
     #[derive(Debug, Clone)]
     pub struct PeerClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -233,7 +233,7 @@ pub mod peer_server {
             request: tonic::Request<tonic::Streaming<super::Frame>>,
         ) -> std::result::Result<tonic::Response<super::Frame>, tonic::Status>;
     }
-    /// Frames hold versioned encodings of the messages in `crates/raft/src/wire.rs`.
+    /// Frames hold versioned encodings of the messages in `crates/raft/src/transport/messages.rs`.
     #[derive(Debug)]
     pub struct PeerServer<T> {
         inner: Arc<T>,

@@ -18,18 +18,18 @@ pub mod peer {
 }
 
 #[cfg(feature = "server")]
-mod caller;
+mod buffered_body;
 pub mod codec;
 #[cfg(feature = "server")]
 pub mod dispatch;
-pub mod rpc;
 #[cfg(feature = "server")]
-mod whole;
+mod in_process_client;
+pub mod rpc;
 
 #[cfg(feature = "server")]
-pub use caller::{InProcessClient, Services};
+pub use buffered_body::{BufferedBody, BufferingUnit, MemoryBudget};
 #[cfg(feature = "server")]
-pub use whole::{BufferedBody, BufferingUnit, MemoryBudget};
+pub use in_process_client::{InProcessClient, Services};
 
 /// Encoded file descriptors of the public packages, for the reflection service.
 #[cfg(feature = "server")]

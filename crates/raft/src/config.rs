@@ -1,9 +1,9 @@
 //! Startup configuration and injected dependencies of a Raft member.
 
-use crate::wire::JoinSecret;
-use conclave_core::alarms::Alarms;
-use conclave_core::replica::{ApplyObserver, Member, PeerSealHandler};
-use conclave_core::seams::Clock;
+use crate::transport::messages::JoinSecret;
+use conclave_core::health::alarms::Alarms;
+use conclave_core::ports::platform::Clock;
+use conclave_core::ports::replica::{ApplyObserver, Member, PeerSealHandler};
 use conclave_storage::{AuditLogFiles, Disk, FatalHook, LogOptions, Spawner};
 use openraft::{Config, SnapshotPolicy};
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub struct RaftConfig {
     pub joins: bool,
     /// Whether a damaged state file was moved aside, so that the state must be fetched from a peer.
     pub lost_state: bool,
-    /// Whether the state was restored without members and this node is to become the first; see [`crate::anew`].
+    /// Whether the state was restored without members and this node is to become the first; see [`crate::restore::force_new_cluster`].
     pub begins_anew: bool,
     /// The join token secret with which this node requests admission to a cluster that does not know it.
     pub join_secret: Option<JoinSecret>,

@@ -8,56 +8,22 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
-mod anchors;
-pub mod anew;
-mod barrier;
-pub mod bulk;
-mod changes;
-pub mod claim;
-mod clocks;
-pub mod codec;
-mod commit_news;
+pub mod adapter;
+pub mod apply;
+mod audit;
 mod config;
-mod confirm;
-mod disk;
-mod explained;
-mod far_behind;
-#[cfg(debug_assertions)]
-mod forge;
-mod groups;
-pub mod grpc;
-mod hand_on;
-mod handler;
-mod join;
-mod lanes;
-mod leadership;
-pub mod log_store;
-pub mod machine;
-mod members;
-mod network;
+mod membership;
 pub mod node;
-mod open;
-pub mod promise;
-mod propose;
-mod rebuild;
-mod report;
-mod snapshot_audit;
-mod sound;
-mod start;
-mod succession;
-mod suspicion;
-mod ticks;
+pub mod read;
+pub mod restore;
+mod thread_slots;
 mod time;
 pub mod transport;
-pub mod types;
-mod upgrade;
-mod watch;
-pub mod wire;
-mod witness;
-pub mod written;
+mod validate;
+mod write;
 
 pub use config::{ClockRate, InitialMember, LOG_KEPT, RaftConfig, RaftDependencies};
-pub use handler::PeerRequestHandler;
 pub use node::RaftNode;
-pub use open::StartError;
-pub use start::RunningNode;
+pub use node::open::StartError;
+pub use node::start::RunningNode;
+pub use transport::handler::PeerRequestHandler;

@@ -8,51 +8,32 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
-mod allocator;
-mod anew;
 mod audit;
-mod backups;
+mod backup;
 mod config;
-mod data_dir;
 mod dev;
-mod diagnose;
-mod entropy_source;
+mod events;
 mod exit;
 mod failure;
-mod fetch;
-mod hygiene;
-mod join;
-mod journals;
-mod ledger;
+mod health;
 mod limits;
 mod listen;
-mod logging;
 mod migrate;
-#[cfg(debug_assertions)]
-mod mutants;
 mod node;
-mod notices;
-mod notify;
-mod reload;
-mod repair;
-mod seal_watch;
-mod self_check;
-mod server;
-mod signals;
-mod sinks;
-mod system;
+mod outbound_client;
+mod process;
+mod restore;
 mod tls;
-mod watchdog;
 
+use conclave_cli::{CliCommand, GlobalArgs};
+use dev::DevArgs;
+use failure::ExitError;
+use node::command::{self, ServerArgs};
+use process::allocator;
 use std::future::Future;
 use std::io::Write;
 
 use clap::{CommandFactory, Parser, Subcommand};
-use conclave_cli::{CliCommand, GlobalArgs};
-
-use dev::DevArgs;
-use failure::ExitError;
-use server::ServerArgs;
 
 #[global_allocator]
 static ALLOCATOR: allocator::ZeroizingAllocator<mimalloc::MiMalloc> =
@@ -90,10 +71,10 @@ pub fn main() -> ! {
 
 fn run(globals: GlobalArgs, command: TopLevelCommand) -> u8 {
     let outcome = match command {
-        TopLevelCommand::Server(args) => server::run(&args),
+        TopLevelCommand::Server(args) => command::run(&args),
         TopLevelCommand::Dev(args) => block_on(dev::run(args)).and_then(|code| code),
         TopLevelCommand::Verb(verb) => {
-            block_on(conclave_cli::run(verb, globals, ConclaveArgs::command(), anew::offline))
+            block_on(conclave_cli::run(verb, globals, ConclaveArgs::command(), restore::offline))
         }
     };
     outcome.unwrap_or_else(|failure| {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_core::audit::AuditRecord;
 use conclave_core::ids::KeyId;
-use conclave_core::records::MemoryRecords;
+use conclave_core::state::records::MemoryRecords;
 
 use super::history::{History, KeyNo, TokenNo};
 use super::plan::SimulationPlan;

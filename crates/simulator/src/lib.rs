@@ -9,30 +9,19 @@
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
-mod above;
-pub mod caller;
-pub mod ceremony;
 pub mod checker;
 pub mod cluster;
-pub mod entropy;
 pub mod evidence;
 pub mod history;
 pub mod invariants;
-mod ledger;
-mod liar;
 mod maintenance;
 pub mod measure;
 pub mod nemesis;
 pub mod net;
-pub mod panics;
 pub mod plan;
 pub mod recorder;
 pub mod report;
 pub mod run;
-mod seat;
-pub mod short;
 pub mod shrink;
-pub mod sim_clock;
-mod uses;
 pub mod violation;
 pub mod workload;

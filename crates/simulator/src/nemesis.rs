@@ -10,13 +10,13 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::cluster::{ELECTION, PROGRESS_TIMEOUT, SimCluster};
-use super::liar::{forge_future_time, lie};
 use super::net::{LinkDegradation, RunningFlag};
 use super::plan::Fault;
-use super::seat::NodeIncarnation;
 use super::workload::WorkloadClient;
-use conclave_core::alarms::AlarmKind;
-use conclave_core::replica::Replica;
+use crate::cluster::byzantine::{forge_future_time, lie};
+use crate::cluster::host::NodeIncarnation;
+use conclave_core::health::alarms::AlarmKind;
+use conclave_core::ports::replica::Replica;
 use conclave_testkit::trace::TraceEventKind;
 use conclave_testkit::{SeededRng, SimDisk};
 

@@ -1,29 +1,29 @@
 //! Executes one simulation run: setup, fault injection, healing, liveness probes and invariant checks.
 
+use crate::workload::{custodians, deletion_windows};
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::time::Duration;
 
 use conclave_core::audit::AuditRecord;
-use conclave_core::records::{MemoryRecords, Records, RecordsRead, Table};
-use conclave_core::replica::Replica;
+use conclave_core::ports::replica::Replica;
+use conclave_core::state::records::{MemoryRecords, Records, RecordsRead, Table};
 use tokio::runtime::{Builder, RngSeed};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::ceremony::{self, Custodians};
 use super::cluster::{ELECTION, HEARTBEAT, PROGRESS_TIMEOUT, SimCluster};
 use super::evidence::{LivenessProbe, MemberFinalState, RunEvidence};
 use super::history::Action;
 use super::maintenance::MaintenanceTasks;
 use super::nemesis::Nemesis;
 use super::net::RunningFlag;
-use super::panics;
 use super::plan::SimulationPlan;
 use super::recorder::HistoryRecorder;
 use super::report::SimulationReport;
-use super::short;
 use super::workload::{Workload, WorkloadClient};
+use crate::cluster::panics;
+use crate::workload::custodians::Custodians;
 use conclave_storage::ControlAuditFiles;
 use conclave_testkit::SeededRng;
 use conclave_testkit::trace::{Micros, Trace};
@@ -102,7 +102,7 @@ impl SimulationRun {
     async fn to_the_end(&self) -> RunEvidence {
         let mut dice = self.dice.clone();
         self.cluster.form().await;
-        let secrets = ceremony::initialize(&self.cluster, 1).await;
+        let secrets = custodians::initialize(&self.cluster, 1).await;
         let mut custodians =
             Custodians::new(&self.cluster, &self.recorder, secrets.shares, next(&mut dice));
         custodians.unseal_all().await;
@@ -223,7 +223,12 @@ impl SimulationRun {
         sleep(REST).await;
         client.mutate(Action::Update(0)).await;
         let done = async {
-            while self.cluster.up().iter().any(|life| short::is_behind(&*life.raft.state())) {
+            while self
+                .cluster
+                .up()
+                .iter()
+                .any(|life| deletion_windows::is_behind(&*life.raft.state()))
+            {
                 sleep(Duration::from_millis(50)).await;
             }
         };

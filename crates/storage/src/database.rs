@@ -7,9 +7,9 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use crate::disk::sync_paced_file::{SyncPacedFile, WaitForSpaceFlag};
+use crate::disk::{Disk, OpenMode};
 use crate::error::{DataLossKind, OpenError};
-use crate::paced::{SyncPacedFile, WaitForSpaceFlag};
-use crate::seams::{Disk, OpenMode};
 
 /// Format of the state file, the only one that this release reads and writes.
 const FORMAT: u32 = 3;

@@ -10,40 +10,33 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
-pub mod changes;
-pub mod journal;
+pub mod audit;
+mod checksum;
+pub mod disk;
 pub mod limits;
 pub mod log;
-pub mod seams;
 pub mod snapshot;
 pub mod state;
 
-mod audit_files;
-mod check;
 mod database;
 mod error;
 mod fatal;
-mod fs_disk;
-mod growing_file;
-mod lock;
-mod paced;
 mod read_only;
-mod small_file;
 
-pub use audit_files::{AuditLogFiles, AuditScrubState};
-pub use changes::{AuditGap, ControlAuditFiles};
-pub use error::{DataLossKind, LOST_NODE, OpenError};
-pub use fatal::{FatalHook, StorageStopped};
-pub use fs_disk::{FsDisk, syncs};
-pub use growing_file::AppendOnlyFile;
-pub use journal::{AUDIT_DIRECTORY, AuditJournals, JournalConfig, JournalFile};
-pub use lock::{DirectoryLock, LOCK_FILE};
-pub use log::{LOG_DIRECTORY, LogFailure, LogFile, LogOptions, MetaKey};
-pub use read_only::{ReadOnlyDatabase, TableKeyType};
-pub use seams::{Disk, OpenMode, Spawner, ThreadPriority, ThreadSpawner};
-pub use small_file::{
+pub use audit::control_plane::{AuditGap, ControlAuditFiles};
+pub use audit::journal::{AUDIT_DIRECTORY, AuditJournals, JournalConfig, JournalFile};
+pub use audit::{AuditLogFiles, AuditScrubState};
+pub use disk::append_only_file::AppendOnlyFile;
+pub use disk::file_system::{FsDisk, syncs};
+pub use disk::lock::{DirectoryLock, LOCK_FILE};
+pub use disk::small_file::{
     append_durably, read_small_file, sync_repeatedly, write_small_file_atomically,
 };
+pub use disk::{Disk, OpenMode, Spawner, ThreadPriority, ThreadSpawner};
+pub use error::{DataLossKind, LOST_NODE, OpenError};
+pub use fatal::{FatalHook, StorageStopped};
+pub use log::{LOG_DIRECTORY, LogFailure, LogFile, LogOptions, MetaKey};
+pub use read_only::{ReadOnlyDatabase, TableKeyType};
 pub use snapshot::{
     SNAPSHOT_DIRECTORY, SnapshotError, SnapshotFile, SnapshotItem, SnapshotReader, SnapshotStore,
     SnapshotStream, SnapshotWriter,

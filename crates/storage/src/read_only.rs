@@ -1,5 +1,7 @@
 //! Reading a redb file without changing it, even if it needs crash recovery.
 
+use crate::limits::STATE_CACHE_BYTES;
+use crate::{checksum, database};
 use parking_lot::{Mutex, MutexGuard};
 use std::fs::File;
 use std::io;
@@ -9,9 +11,6 @@ use std::path::Path;
 use redb::{
     BackendError, Database, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition,
 };
-
-use crate::limits::STATE_CACHE_BYTES;
-use crate::{check, database};
 
 /// Offset of the flags in the header of a redb file.
 const FLAGS_OFFSET: u64 = 9;
@@ -101,7 +100,7 @@ impl ReadOnlyDatabase {
     /// # Errors
     /// The record's checksum does not match.
     pub fn value<'a>(table: &str, key: &[u8], stored: &'a [u8]) -> io::Result<&'a [u8]> {
-        check::opened(table, key, stored)
+        checksum::opened(table, key, stored)
             .ok_or_else(|| invalid(format!("a record in table `{table}` fails its checksum")))
     }
 }

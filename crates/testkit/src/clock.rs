@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use conclave_core::seams::Clock;
+use conclave_core::ports::platform::Clock;
 use uuid::Uuid;
 
 /// A wall clock and a monotonic clock that tests control. Both start at zero.

@@ -4,14 +4,14 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 mod clock;
-mod dice;
 mod disk;
 mod fatal;
+mod seeded_rng;
 mod spawner;
 pub mod trace;
 
 pub use clock::ManualClock;
-pub use dice::SeededRng;
 pub use disk::{SMALL_LOG, SimDisk};
 pub use fatal::FatalLog;
+pub use seeded_rng::SeededRng;
 pub use spawner::TaskSpawner;

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use conclave_storage::seams::Task;
+use conclave_storage::disk::Task;
 use conclave_storage::{Spawner, ThreadPriority};
 
 /// Runs background work as a task on the current tokio runtime instead of on a thread, so that a simulation stays

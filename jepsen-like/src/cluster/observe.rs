@@ -6,8 +6,8 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use super::Cluster;
+use super::network::LOCAL_PORT;
 use crate::failure::{Failure, Result, ensure};
-use crate::network::LOCAL_PORT;
 use crate::status::Status;
 
 /// Time allowed for electing a new leader: a few election timeouts on a busy machine.

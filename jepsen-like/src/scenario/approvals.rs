@@ -19,7 +19,7 @@ use uuid::Uuid;
 use super::{ScenarioContext, ScenarioReport};
 use crate::cluster::Cluster;
 use crate::failure::{Failure, Result, ensure, require};
-use crate::issuer::MockJwtIssuer;
+use crate::jwt_issuer::MockJwtIssuer;
 use crate::scale::generator;
 use crate::workload::block_on;
 

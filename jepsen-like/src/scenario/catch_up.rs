@@ -5,12 +5,12 @@ use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use conclave_bench::BenchOptions;
-use conclave_bench::conclave::{
-    ClusterConnections, EncryptWorkload, KeyToggleWorkload, create_keys, prepare_key,
-};
 use conclave_bench::load::{LoadPacing, LoadSample, measure, measure_beside};
 use conclave_bench::plan::NodeSelector;
 use conclave_bench::target::TargetCluster;
+use conclave_bench::workloads::{
+    ClusterConnections, EncryptWorkload, KeyToggleWorkload, create_keys, prepare_key,
+};
 use conclave_client::Client;
 
 use super::{ScenarioContext, ScenarioReport};

@@ -9,8 +9,8 @@ use crate::faults::strace::{self, StraceInjector, SyscallFault};
 use crate::sdk::ClusterConnector;
 use crate::wait::wait_until;
 use crate::workload::block_on;
+use crate::workload::history_check::settle;
 use crate::workload::lifecycle::{LifecycleWorkload, LifecycleWorkloadConfig};
-use crate::workload::settle::settle;
 
 /// The ordinal of the sync that fails: late enough that commands are in flight.
 const FAILING_SYNC_NUMBER: u32 = 25;

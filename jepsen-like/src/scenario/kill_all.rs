@@ -11,8 +11,8 @@ use crate::scale::generator;
 use crate::sdk::ClusterConnector;
 use crate::wait::{sleep_for, wait_until};
 use crate::workload::block_on;
+use crate::workload::history_check::{HistoryCheckCounts, settle};
 use crate::workload::lifecycle::{LifecycleWorkload, LifecycleWorkloadConfig};
-use crate::workload::settle::{HistoryCheckCounts, settle};
 
 /// Commands that must be in flight when the nodes die.
 const IN_FLIGHT: usize = 16;

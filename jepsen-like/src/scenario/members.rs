@@ -15,8 +15,8 @@ use crate::scale::generator;
 use crate::sdk::ClusterConnector;
 use crate::wait::sleep_for;
 use crate::workload::block_on;
+use crate::workload::history_check::{HistoryCheckCounts, settle};
 use crate::workload::lifecycle::{LifecycleWorkload, LifecycleWorkloadConfig};
-use crate::workload::settle::{HistoryCheckCounts, settle};
 
 const CLIENTS: u32 = 4;
 /// Maximum delay before the kill. It spans the leader's few reconciliation passes, so the kill can hit any phase.

@@ -6,13 +6,13 @@ use crate::binary::BinaryUnderTest;
 use crate::failure::Result;
 use crate::scale::Scale;
 
-pub mod all_clocks;
 pub mod approvals;
+pub mod availability;
 pub mod catch_up;
 pub mod ceremony_crashes;
+pub mod clock_jump;
 pub mod fake_time;
 pub mod fsync_error;
-pub mod going_on;
 pub mod kill_all;
 pub mod members;
 pub mod mutants;
@@ -101,17 +101,17 @@ pub const ALL: &[Scenario] = &[
     Scenario {
         name: "dead-leader",
         about: "after kill -9 of the leader changes go on within two seconds",
-        run: going_on::dead_leader,
+        run: availability::dead_leader,
     },
     Scenario {
         name: "hanging-disk",
         about: "a leader whose disk hangs hands leadership on; changes pause for three seconds at most",
-        run: going_on::hanging_disk,
+        run: availability::hanging_disk,
     },
     Scenario {
         name: "full-disk",
         about: "full disks end no node, and all go on by themselves when there is room",
-        run: going_on::full_disk,
+        run: availability::full_disk,
     },
     Scenario {
         name: "catch-up",
@@ -141,7 +141,7 @@ pub const ALL: &[Scenario] = &[
     Scenario {
         name: "all-clocks",
         about: "all clocks ahead together destroy nothing until two people believe them; sleep needs nobody",
-        run: all_clocks::run,
+        run: clock_jump::run,
     },
     Scenario {
         name: "ceremony-crashes",

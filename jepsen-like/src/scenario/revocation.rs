@@ -1,9 +1,5 @@
 //! Tests key revocation with all nodes up, with a node down, and with a node paused during the disable.
 
-use std::time::Duration;
-
-use rustix::process::Signal;
-
 use super::{ScenarioContext, ScenarioReport};
 use crate::cluster::Cluster;
 use crate::failure::{Failure, Result, ensure};
@@ -13,7 +9,10 @@ use crate::wait::wait_until_async;
 use crate::workload::revocation::{
     RevocationCheckMode, RevocationKeys, RevocationStats, change, must_be_refused, rounds,
 };
-use crate::workload::{asleep, block_on};
+use crate::workload::{block_on, paused_follower};
+use std::time::Duration;
+
+use rustix::process::Signal;
 
 /// Time allowed for a former leader to serve requests again after a pause.
 const SETTLES_WITHIN: Duration = Duration::from_secs(30);
@@ -91,9 +90,11 @@ pub fn rounds_with_paused_follower(
     let access = ClusterConnector::new(cluster, &cluster.ids());
     block_on(async {
         let keys = RevocationKeys::create(&access, &fresh_prefix("asleep")).await?;
-        asleep::rounds(&access, &keys, count, context.seed, history, |node, signal| match signal {
-            Signal::STOP => cluster.node(node).pause(),
-            _ => cluster.node(node).resume(),
+        paused_follower::rounds(&access, &keys, count, context.seed, history, |node, signal| {
+            match signal {
+                Signal::STOP => cluster.node(node).pause(),
+                _ => cluster.node(node).resume(),
+            }
         })
         .await
     })

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use conclave_bench::conclave::{EncryptWorkload, create_keys};
 use conclave_bench::load::{LoadPacing, measure, measure_beside};
 use conclave_bench::plan::NodeSelector;
+use conclave_bench::workloads::{EncryptWorkload, create_keys};
 use conclave_client::Client;
 use tokio::time::sleep;
 

@@ -7,10 +7,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use conclave_client::{Client, Error, v1};
-use tokio::time::{MissedTickBehavior, interval};
-use uuid::Uuid;
-
 use super::{ScenarioContext, ScenarioReport};
 use crate::cluster::Cluster;
 use crate::failure::{Failure, Result, ensure};
@@ -18,6 +14,9 @@ use crate::process::resident_kib;
 use crate::scale::Scale;
 use crate::sdk::ClusterConnector;
 use crate::workload::block_on;
+use conclave_client::{Client, Error, v1};
+use tokio::time::{MissedTickBehavior, interval};
+use uuid::Uuid;
 
 /// Maximum rate at which a node's memory may grow after warm-up.
 const MAX_KIB_PER_MINUTE: f64 = 1_024.0;

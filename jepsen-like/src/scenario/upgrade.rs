@@ -14,9 +14,9 @@ use crate::history::{History, Outcome};
 use crate::sdk::ClusterConnector;
 use crate::wait::wait_until;
 use crate::workload::block_on;
+use crate::workload::history_check::settle;
 use crate::workload::lifecycle::{LifecycleWorkload, LifecycleWorkloadConfig};
 use crate::workload::round_trips::RoundTripWorkload;
-use crate::workload::settle::settle;
 
 /// Number of clients that change keys.
 const CLIENTS: u32 = 6;

@@ -1,13 +1,13 @@
 //! Client workloads, and the checks of the results that they observe.
 
-pub mod asleep;
+pub mod continuous_writer;
 pub mod encrypting;
-pub mod expect;
+pub mod expected_state;
+pub mod history_check;
 pub mod lifecycle;
+pub mod paused_follower;
 pub mod revocation;
 pub mod round_trips;
-pub mod settle;
-pub mod steady;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

@@ -1,23 +1,24 @@
 //! Role bindings.
 
-use super::AccessService;
-use crate::call::CallContext;
-use crate::error::ApiError;
-use crate::mutate::{AppliedMutation, Mutation, unexpected_effect};
-use crate::page::PageRequest;
-use crate::read_point::AccessTarget;
-use crate::render;
-use crate::validate::{self, PrincipalSelector, SubjectSelector};
+use super::{AccessService, parse};
+use crate::pagination::PageRequest;
+use conclave_core::access::model::BindingRecord;
+use conclave_core::access::roles::Action;
 use conclave_core::access::{AccessLookup, HeldRoles, Resource};
-use conclave_core::command::{BindRole, Command, Grant, UnbindRole};
-use conclave_core::model::BindingRecord;
-use conclave_core::outcome::{Effect, ObjectKind, Refusal};
-use conclave_core::roles::Action;
-use conclave_core::seams::random_uuid;
+use conclave_core::machine::command::{BindRole, Command, Grant, UnbindRole};
+use conclave_core::machine::outcome::{Effect, ObjectKind, Refusal};
+use conclave_core::ports::platform::random_uuid;
 use conclave_core::state::State;
 use conclave_proto::v1::bind_role_request::Subject as BindSubject;
 use conclave_proto::v1::unbind_role_request::Subject as UnbindSubject;
 use conclave_proto::{rpc, v1};
+use conclave_service::access::render;
+use conclave_service::error::ApiError;
+use conclave_service::request::call::CallContext;
+use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
+use conclave_service::request::read_point::AccessTarget;
+use conclave_service::request::selector;
+use conclave_service::request::validate::{self, PrincipalSelector, SubjectSelector};
 
 impl AccessService {
     pub(super) async fn bind_role(
@@ -27,11 +28,11 @@ impl AccessService {
     ) -> Result<v1::BindingAnswer, ApiError> {
         let asked = call.asked::<rpc::BindRole>(request)?;
         let role = validate::role(&request.role)?;
-        let scope = validate::scope(&request.scope)?;
+        let scope = selector::scope(&request.scope)?;
         let until_ms = validate::time("until", request.until)?;
         let subject = match request.subject.as_ref().ok_or_else(validate::no_subject)? {
             BindSubject::Principal(name) => of_principal(name)?,
-            BindSubject::Group(name) => SubjectSelector::Group(validate::group_with_roles(name)?),
+            BindSubject::Group(name) => SubjectSelector::Group(parse::group_with_roles(name)?),
         };
         let id = random_uuid(&*self.entropy);
         let mut bound = None;
@@ -57,10 +58,10 @@ impl AccessService {
         call.revokes();
         let asked = call.asked::<rpc::UnbindRole>(request)?;
         let role = validate::role(&request.role)?;
-        let scope = validate::scope(&request.scope)?;
+        let scope = selector::scope(&request.scope)?;
         let subject = match request.subject.as_ref().ok_or_else(validate::no_subject)? {
             UnbindSubject::Principal(name) => of_principal(name)?,
-            UnbindSubject::Group(name) => SubjectSelector::Group(validate::group_with_roles(name)?),
+            UnbindSubject::Group(name) => SubjectSelector::Group(parse::group_with_roles(name)?),
         };
         let mut unbound = None;
         let (action, on) = (Action::BindRole, AccessTarget::Scope(&scope));
@@ -87,7 +88,7 @@ impl AccessService {
         point.judge(call, Action::ListAccess)?;
         let (bindings, next_cursor) = page.select(point.view.bindings(), |binding| binding.id);
         let snapshot = self.gate.replica().state();
-        let shown = |binding| render::access::binding(&State(&*snapshot), &point.view, binding);
+        let shown = |binding| render::binding(&State(&*snapshot), &point.view, binding);
         Ok(v1::ListBindingsAnswer {
             bindings: bindings.into_iter().map(shown).collect(),
             next_cursor,
@@ -139,11 +140,7 @@ impl AccessService {
         let snapshot = self.gate.state_at(done.index, &call.deadline).await?;
         let binding = BindingRecord { id, grant, until_ms, since: None };
         Ok(v1::BindingAnswer {
-            binding: Some(render::access::binding(
-                &State(&*snapshot),
-                &self.gate.view.load(),
-                &binding,
-            )),
+            binding: Some(render::binding(&State(&*snapshot), &self.gate.view.load(), &binding)),
             log_index: done.index,
             replayed: done.replayed,
         })
@@ -155,7 +152,7 @@ fn of_principal(name: &str) -> Result<SubjectSelector, ApiError> {
     Ok(SubjectSelector::Principal(selector))
 }
 
-fn verdict(action: Action, by: Option<conclave_core::roles::Role>) -> (bool, String) {
+fn verdict(action: Action, by: Option<conclave_core::access::roles::Role>) -> (bool, String) {
     match by {
         Some(role) => (true, format!("the role {role} permits {action}")),
         None if action == Action::Random => (true, "any authenticated principal may".to_owned()),

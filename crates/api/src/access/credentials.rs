@@ -1,18 +1,20 @@
 //! RPCs that manage a principal's credentials other than API tokens, and the trusted JWT issuers.
 
-use super::AccessService;
-use crate::call::CallContext;
-use crate::error::ApiError;
-use crate::mutate::{Mutation, unexpected_effect};
-use crate::read_point::AccessTarget;
-use crate::render;
-use crate::validate;
-use conclave_core::command::{AddCredential, AddIssuer, Command, RemoveIssuer, RevokeCredential};
-use conclave_core::outcome::Effect;
-use conclave_core::replica::StateRead;
-use conclave_core::roles::Action;
+use super::{AccessService, parse};
+use conclave_core::access::roles::Action;
+use conclave_core::machine::command::{
+    AddCredential, AddIssuer, Command, RemoveIssuer, RevokeCredential,
+};
+use conclave_core::machine::outcome::Effect;
+use conclave_core::ports::replica::StateRead;
 use conclave_core::state::State;
 use conclave_proto::{rpc, v1};
+use conclave_service::access::render;
+use conclave_service::error::ApiError;
+use conclave_service::request::call::CallContext;
+use conclave_service::request::mutation::{Mutation, unexpected_effect};
+use conclave_service::request::read_point::AccessTarget;
+use conclave_service::request::validate;
 
 impl AccessService {
     pub(super) async fn add_credential(
@@ -22,7 +24,7 @@ impl AccessService {
     ) -> Result<v1::PrincipalAnswer, ApiError> {
         let asked = call.asked::<rpc::AddCredential>(request)?;
         let selector = validate::principal(&request.principal)?;
-        let credential = validate::credential(request.credential.as_ref(), &self.gate.config)?;
+        let credential = parse::credential(request.credential.as_ref(), &self.gate.config)?;
         let (action, on) = (Action::ManagePrincipals, AccessTarget::Cluster);
         let done = self
             .mutations
@@ -58,7 +60,7 @@ impl AccessService {
         request: &v1::AddIssuerRequest,
     ) -> Result<v1::IssuerAnswer, ApiError> {
         let asked = call.asked::<rpc::AddIssuer>(request)?;
-        let issuer = validate::issuer(request)?;
+        let issuer = parse::issuer(request)?;
         let command = || Command::AddIssuer(AddIssuer { issuer: issuer.clone() });
         self.change_issuer(call, asked, &issuer.name, command).await
     }
@@ -77,7 +79,7 @@ impl AccessService {
     async fn change_issuer(
         &self,
         call: &CallContext,
-        asked: crate::call::IdempotencyKey,
+        asked: conclave_service::request::call::IdempotencyKey,
         name: &str,
         command: impl Fn() -> Command + Send + Sync,
     ) -> Result<v1::IssuerAnswer, ApiError> {
@@ -88,7 +90,7 @@ impl AccessService {
         let snapshot = self.gate.state_at(done.index, &call.deadline).await?;
         let issuer = State(&*snapshot).issuer(name);
         Ok(v1::IssuerAnswer {
-            issuer: issuer.as_ref().map(render::access::issuer),
+            issuer: issuer.as_ref().map(render::issuer),
             log_index: done.index,
             replayed: done.replayed,
         })
@@ -102,7 +104,7 @@ impl AccessService {
         self.gate.fresh(call).await?.judge(call, Action::ListAccess)?;
         let snapshot = self.gate.replica().state();
         Ok(v1::ListIssuersAnswer {
-            issuers: State(&*snapshot).issuers().iter().map(render::access::issuer).collect(),
+            issuers: State(&*snapshot).issuers().iter().map(render::issuer).collect(),
             log_index: StateRead::applied_index(&*snapshot),
         })
     }

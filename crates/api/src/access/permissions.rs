@@ -1,19 +1,19 @@
 //! The `ListPermissions` RPC: lists the actions that the caller may request in a scope.
 
 use super::AccessService;
-use crate::call::CallContext;
-use crate::error::ApiError;
-use crate::read_point::AccessTarget;
-use crate::render;
-use crate::validate;
 use conclave_core::access::Resource;
+use conclave_core::access::roles::Action;
 use conclave_core::approvals;
-use conclave_core::command::Scope;
-use conclave_core::replica::StateRead;
-use conclave_core::roles::Action;
+use conclave_core::keys::timers;
+use conclave_core::machine::command::Scope;
+use conclave_core::ports::replica::StateRead;
 use conclave_core::state::State;
-use conclave_core::timers;
 use conclave_proto::v1;
+use conclave_service::error::ApiError;
+use conclave_service::keys::render;
+use conclave_service::request::call::CallContext;
+use conclave_service::request::read_point::AccessTarget;
+use conclave_service::request::selector;
 
 impl AccessService {
     pub(super) async fn list_permissions(
@@ -21,7 +21,7 @@ impl AccessService {
         call: &CallContext,
         request: &v1::ListPermissionsRequest,
     ) -> Result<v1::ListPermissionsAnswer, ApiError> {
-        let selector = validate::scope(&request.scope)?;
+        let selector = selector::scope(&request.scope)?;
         let on = AccessTarget::Scope(&selector);
         let point = self.gate.fresh(call).await?;
         let who = point.authenticate(call)?;
@@ -59,7 +59,7 @@ impl AccessService {
             approvers: approvals::approvers(&state, action, scope).into(),
         };
         Ok(v1::ListPermissionsAnswer {
-            principal: render::keys::name_of(&point.view, who.caller().principal()),
+            principal: render::name_of(&point.view, who.caller().principal()),
             permissions: permitted.into_iter().map(permission).collect(),
             allowed: allowed.collect(),
             log_index: StateRead::applied_index(&*snapshot),

@@ -1,21 +1,24 @@
 //! Principals and groups.
 
 use super::AccessService;
-use crate::call::{CallContext, IdempotencyKey};
-use crate::error::ApiError;
-use crate::mutate::{AppliedMutation, Mutation, unexpected_effect};
-use crate::read_point::AccessTarget;
-use crate::render;
-use crate::validate;
-use conclave_core::command::{Command, CreatePrincipal, DisablePrincipal, SetGroupMember, SetMail};
+use crate::events::parse;
+use conclave_core::access::model::TokenRecord;
+use conclave_core::access::roles::Action;
 use conclave_core::ids::PrincipalId;
-use conclave_core::model::TokenRecord;
-use conclave_core::outcome::{Effect, ObjectKind, Refusal};
-use conclave_core::replica::StateRead;
-use conclave_core::roles::Action;
-use conclave_core::seams::random_uuid;
+use conclave_core::machine::command::{
+    Command, CreatePrincipal, DisablePrincipal, SetGroupMember, SetMail,
+};
+use conclave_core::machine::outcome::{Effect, ObjectKind, Refusal};
+use conclave_core::ports::platform::random_uuid;
+use conclave_core::ports::replica::StateRead;
 use conclave_core::state::State;
 use conclave_proto::{rpc, v1};
+use conclave_service::access::render;
+use conclave_service::error::ApiError;
+use conclave_service::request::call::{CallContext, IdempotencyKey};
+use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
+use conclave_service::request::read_point::AccessTarget;
+use conclave_service::request::validate;
 
 impl AccessService {
     pub(super) async fn create_principal(
@@ -26,7 +29,7 @@ impl AccessService {
         let asked = call.asked::<rpc::CreatePrincipal>(request)?;
         validate::principal_name(&request.name)?;
         let certificate = validate::cert_san(&request.cert_san, &self.gate.config)?;
-        let mail = validate::optional_mail(&request.email)?;
+        let mail = parse::optional_mail(&request.email)?;
         let id = PrincipalId(random_uuid(&*self.entropy));
         let mutation =
             Mutation { call, asked, action: Action::ManagePrincipals, on: AccessTarget::Cluster };
@@ -48,7 +51,7 @@ impl AccessService {
     ) -> Result<v1::PrincipalAnswer, ApiError> {
         let asked = call.asked::<rpc::UpdatePrincipal>(request)?;
         let selector = validate::principal(&request.principal)?;
-        let mail = validate::optional_mail(&request.email)?;
+        let mail = parse::optional_mail(&request.email)?;
         let mutation =
             Mutation { call, asked, action: Action::ManagePrincipals, on: AccessTarget::Cluster };
         let done = self
@@ -160,7 +163,7 @@ impl AccessService {
         Ok(v1::ListPrincipalsAnswer {
             principals: records
                 .into_iter()
-                .map(|record| render::access::principal(record, &tokens))
+                .map(|record| render::principal(record, &tokens))
                 .collect(),
             next_cursor: next.unwrap_or_default(),
         })
@@ -184,7 +187,7 @@ impl AccessService {
 
 fn shown(state: &State<'_>, id: PrincipalId) -> Result<v1::Principal, ApiError> {
     let record = state.principal(id).ok_or(Refusal::NotFound { what: ObjectKind::Principal })?;
-    Ok(render::access::principal(record, &all_tokens(state)))
+    Ok(render::principal(record, &all_tokens(state)))
 }
 
 /// Returns all tokens. The state indexes tokens only by id, but their number per principal is bounded.

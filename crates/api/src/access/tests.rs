@@ -1,5 +1,5 @@
 use crate::testing::{FakeCluster, TestCaller, reason, request_id};
-use conclave_core::seams::Clock;
+use conclave_core::ports::platform::Clock;
 use conclave_proto::v1;
 use prost_types::Timestamp;
 

@@ -1,25 +1,27 @@
 //! RPCs for API tokens and sessions. A token's secret is returned once; the cluster stores only its hash.
 
 use super::AccessService;
-use crate::call::CallContext;
-use crate::credential::{PresentedCredential, network};
-use crate::error::ApiError;
-use crate::limits::{SESSION_MS, TOKEN_TTL_DEFAULT_S, TOKEN_TTL_S};
-use crate::mutate::{AppliedMutation, Mutation, unexpected_effect};
-use crate::page::PageRequest;
-use crate::read_point::AccessTarget;
-use crate::render;
-use crate::validate;
-use conclave_core::command::{Command, CreateToken, RenewToken, RevokeToken, SignIn, SignOut};
+use crate::pagination::PageRequest;
+use conclave_core::access::model::TokenRecord;
+use conclave_core::access::roles::Action;
 use conclave_core::ids::{PrincipalId, TokenId};
-use conclave_core::model::TokenRecord;
-use conclave_core::outcome::{Effect, ObjectKind, Refusal};
-use conclave_core::roles::Action;
+use conclave_core::machine::command::{
+    Command, CreateToken, RenewToken, RevokeToken, SignIn, SignOut,
+};
+use conclave_core::machine::outcome::{Effect, ObjectKind, Refusal};
 use conclave_core::state::State;
-use conclave_crypto::token;
+use conclave_crypto::identity::token;
 use conclave_formats::Reason;
 use conclave_formats::token::Token;
 use conclave_proto::{rpc, v1};
+use conclave_service::access::credential::{PresentedCredential, network};
+use conclave_service::access::render;
+use conclave_service::error::ApiError;
+use conclave_service::limits::{SESSION_MS, TOKEN_TTL_DEFAULT_S, TOKEN_TTL_S};
+use conclave_service::request::call::CallContext;
+use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
+use conclave_service::request::read_point::AccessTarget;
+use conclave_service::request::validate;
 
 impl AccessService {
     pub(super) async fn create_token(
@@ -173,7 +175,7 @@ impl AccessService {
         let of: Option<PrincipalId> = of.map(|selector| selector.resolve(&state)).transpose()?;
         let wanted = point.view.tokens().filter(|token| of.is_none_or(|of| token.principal == of));
         let (tokens, next_cursor) = page.select(wanted, |token| token.id.0);
-        let tokens = tokens.into_iter().map(|token| render::access::token(&state, token)).collect();
+        let tokens = tokens.into_iter().map(|token| render::token(&state, token)).collect();
         Ok(v1::ListTokensAnswer { tokens, next_cursor })
     }
 
@@ -187,7 +189,7 @@ impl AccessService {
         let state = State(&*snapshot);
         let record = state.token(token).ok_or(Refusal::NotFound { what: ObjectKind::Token })?;
         let answer = v1::TokenAnswer {
-            token: Some(render::access::token(&state, &record)),
+            token: Some(render::token(&state, &record)),
             log_index: done.index,
             replayed: done.replayed,
         };

@@ -1,18 +1,19 @@
 //! RPCs that list and accept approvers whose role or credential is newer than an approval policy.
 
 use super::ApprovalsService;
-use crate::call::CallContext;
-use crate::error::ApiError;
-use crate::read_point::AccessTarget;
-use crate::render;
-use crate::validate;
+use conclave_core::access::roles::Action;
 use conclave_core::approvals::acceptance::Entitlement;
 use conclave_core::approvals::roster::ApproverRoster;
-use conclave_core::command::{AcceptApprovers, Command, Scope};
 use conclave_core::limits::ENTITLEMENTS_PER_COMMAND;
-use conclave_core::roles::Action;
+use conclave_core::machine::command::{AcceptApprovers, Command, Scope};
 use conclave_core::state::State;
 use conclave_proto::{rpc, v1};
+use conclave_service::access;
+use conclave_service::approvals::render;
+use conclave_service::error::ApiError;
+use conclave_service::request::call::CallContext;
+use conclave_service::request::read_point::AccessTarget;
+use conclave_service::request::{selector, validate};
 
 impl ApprovalsService {
     pub(super) async fn list_unaccepted_approvers(
@@ -20,7 +21,7 @@ impl ApprovalsService {
         call: &CallContext,
         request: &v1::ListUnacceptedApproversRequest,
     ) -> Result<v1::ListUnacceptedApproversAnswer, ApiError> {
-        let selector = validate::scope(&request.scope)?;
+        let selector = selector::scope(&request.scope)?;
         let limit = validate::limit(request.limit)?;
         let after = validate::position(&request.cursor)?;
         let point = self.gate.fresh(call).await?;
@@ -34,11 +35,8 @@ impl ApprovalsService {
         let last = all.get(limit - 1).map(position).filter(|_| all.len() > limit);
         all.retain(|it| last.as_ref().is_none_or(|last| position(it) <= *last));
         Ok(v1::ListUnacceptedApproversAnswer {
-            entitlements: all
-                .iter()
-                .map(|it| render::approvals::entitlement(&point.view, it))
-                .collect(),
-            next_cursor: last.map_or_else(String::new, |last| render::access::hex(&last)),
+            entitlements: all.iter().map(|it| render::entitlement(&point.view, it)).collect(),
+            next_cursor: last.map_or_else(String::new, |last| access::render::hex(&last)),
         })
     }
 

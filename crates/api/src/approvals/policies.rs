@@ -1,25 +1,27 @@
 //! Listing, setting and removing approval policies.
 
-use super::ApprovalsService;
-use crate::call::CallContext;
-use crate::error::ApiError;
-use crate::mutate::{Mutation, unexpected_effect};
-use crate::read_point::{AccessTarget, ReadPoint};
-use crate::render;
-use crate::validate::{self, ScopeSelector};
-use crate::visibility::Visibility;
+use super::{ApprovalsService, parse};
 use conclave_core::access::Resource;
+use conclave_core::access::roles::Action;
 use conclave_core::approvals::ApprovalNeed;
 use conclave_core::approvals::policy::ApprovalPolicy;
 use conclave_core::approvals::roster::ApproverRoster;
-use conclave_core::command::{Command, Scope, SetApprovalPolicy};
-use conclave_core::features;
-use conclave_core::model::InstanceRecord;
-use conclave_core::replica::StateRead;
-use conclave_core::roles::Action;
+use conclave_core::feature_levels;
+use conclave_core::instances::model::InstanceRecord;
+use conclave_core::machine::command::{Command, Scope, SetApprovalPolicy};
+use conclave_core::ports::replica::StateRead;
 use conclave_core::state::{KeyPolicyEntry, State};
-use conclave_proto::rpc::{Change, Rpc};
-use conclave_proto::{rpc, v1};
+use conclave_proto::rpc::{self, Change, Rpc};
+use conclave_proto::v1;
+use conclave_service::access::render;
+use conclave_service::approvals;
+use conclave_service::error::ApiError;
+use conclave_service::request::call::CallContext;
+use conclave_service::request::mutation::{Mutation, unexpected_effect};
+use conclave_service::request::read_point::{AccessTarget, ReadPoint};
+use conclave_service::request::selector::{self, ScopeSelector};
+use conclave_service::request::validate;
+use conclave_service::request::visibility::Visibility;
 
 impl ApprovalsService {
     pub(super) async fn list_approval_policies(
@@ -64,7 +66,7 @@ impl ApprovalsService {
         let entries = instances.flat_map(|instance| own_policies(&state, instance, &after));
         let page: Vec<_> = entries.filter(is_visible).take(limit).collect();
         let last = page.last().filter(|_| page.len() == limit);
-        let next_cursor = last.map_or_else(String::new, |it| render::access::hex(&it.position));
+        let next_cursor = last.map_or_else(String::new, |it| render::hex(&it.position));
         let needs =
             page.into_iter().map(|entry| ApprovalNeed::of(Scope::Key(entry.key), entry.policy));
         Ok(v1::ListKeyApprovalPoliciesAnswer {
@@ -78,7 +80,7 @@ impl ApprovalsService {
         call: &CallContext,
         request: &v1::GetApprovalPolicyRequest,
     ) -> Result<v1::ApprovalPolicyAnswer, ApiError> {
-        let selector = validate::scope(&request.scope)?;
+        let selector = selector::scope(&request.scope)?;
         let point = self.gate.fresh(call).await?;
         let snapshot = self.gate.replica().state();
         let state = State(&*snapshot);
@@ -93,7 +95,7 @@ impl ApprovalsService {
         let scope = point.scope(call, &state, &selector).ok_or_else(|| on.missing(call))?;
         let found = stored(&state, scope);
         Ok(v1::ApprovalPolicyAnswer {
-            policy: found.map(|it| render::approvals::policy(&state, &point.view, scope, &it)),
+            policy: found.map(|it| approvals::render::policy(&state, &point.view, scope, &it)),
             log_index: StateRead::applied_index(&*snapshot),
             ..Default::default()
         })
@@ -104,7 +106,7 @@ impl ApprovalsService {
         call: &CallContext,
         request: &v1::SetApprovalPolicyRequest,
     ) -> Result<v1::ApprovalPolicyAnswer, ApiError> {
-        let policy = Some(validate::approval_policy(request)?);
+        let policy = Some(parse::approval_policy(request)?);
         let existing_keys = request.existing_keys.then_some(true);
         let command = |_: &State<'_>, scope| {
             if request.existing_keys && !matches!(scope, Scope::Instance(_)) {
@@ -138,7 +140,7 @@ impl ApprovalsService {
         command: &(dyn Fn(&State<'_>, Scope) -> Result<Command, ApiError> + Sync),
     ) -> Result<v1::ApprovalPolicyAnswer, ApiError> {
         let asked = call.asked::<R>(request)?;
-        let scope = validate::scope(scope)?;
+        let scope = selector::scope(scope)?;
         let (action, on) = (Action::SetApprovalPolicy, AccessTarget::Scope(&scope));
         let mut changed = None;
         let done = self
@@ -151,7 +153,7 @@ impl ApprovalsService {
         let scope = changed.ok_or_else(unexpected_effect)?;
         let (state, point) = (State(&*snapshot), self.gate.local());
         let found = stored(&state, scope);
-        let has_index = state.machine().feature_level() >= features::ACCEPTED_APPROVERS;
+        let has_index = state.machine().feature_level() >= feature_levels::ACCEPTED_APPROVERS;
         let uncovered_keys = match (scope, &found) {
             (Scope::Instance(id), Some(policy)) if has_index => {
                 Some(state.keys_not_covered(id, policy))
@@ -159,7 +161,7 @@ impl ApprovalsService {
             _ => None,
         };
         Ok(v1::ApprovalPolicyAnswer {
-            policy: found.map(|it| render::approvals::policy(&state, &point.view, scope, &it)),
+            policy: found.map(|it| approvals::render::policy(&state, &point.view, scope, &it)),
             log_index: done.index,
             replayed: done.replayed,
             uncovered_keys,
@@ -208,7 +210,7 @@ fn listed(
     };
     let shown = |need: ApprovalNeed| v1::ApprovalPolicy {
         missing_approvers: roster.shortfall(&widened(&need)) as u32,
-        ..render::approvals::policy(state, &point.view, need.place, &need.policy)
+        ..conclave_service::approvals::render::policy(state, &point.view, need.place, &need.policy)
     };
     needs.map(shown).collect()
 }

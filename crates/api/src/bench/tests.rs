@@ -89,7 +89,7 @@ async fn only_a_development_node_serves_it() {
     for (cluster, code) in
         [(FakeCluster::development(), Code::Ok), (FakeCluster::new(1), Code::Unimplemented)]
     {
-        let routes = cluster.nodes[0].services().routes(cluster.nodes[0].journal.clone());
+        let routes = crate::routes(&cluster.nodes[0].services(), cluster.nodes[0].journal.clone());
         let mut client = v1::bench_client::BenchClient::new(routes);
         let answered = client.echo(v1::EchoRequest::default()).await;
         assert_eq!(answered.err().map_or(Code::Ok, |status| status.code()), code);

@@ -2,14 +2,14 @@
 //! independently, but the items share one read barrier and one audit log write.
 
 use super::CryptoService;
-use crate::call::CallContext;
-use crate::error::ApiError;
-use crate::journaled::{AuditDraft, Unaudited};
-use conclave_core::journal::Operation;
+use conclave_core::audit::journal::Operation;
 use conclave_proto::dispatch::MAX_ITEMS;
 use conclave_proto::v1;
 use conclave_proto::v1::decrypt_result::Result as Decrypted;
 use conclave_proto::v1::encrypt_result::Result as Encrypted;
+use conclave_service::audit::journal_writer::{AuditDraft, Unaudited};
+use conclave_service::error::ApiError;
+use conclave_service::request::call::CallContext;
 use futures::future::join_all;
 use tonic::{Code, Request, Response, Status};
 

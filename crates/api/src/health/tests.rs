@@ -1,6 +1,6 @@
 use super::*;
 use crate::testing::{FakeCluster, FakeNode};
-use conclave_core::alarms::AlarmKind;
+use conclave_core::health::alarms::AlarmKind;
 use std::sync::atomic::Ordering;
 
 async fn check(node: &FakeNode, service: &str) -> Result<i32, tonic::Code> {
@@ -45,7 +45,7 @@ async fn a_watch_tells_each_change() {
 
 #[tokio::test]
 async fn what_keeps_a_node_from_serving_is_said() {
-    use crate::readiness::NotReady;
+    use conclave_service::health::readiness::NotReady;
     let empty = FakeCluster::new(1);
     assert_eq!(empty.nodes[0].services().readiness().await, Err(NotReady::NotInitialized));
     let (cluster, init) = FakeCluster::initialized(1).await;

@@ -1,23 +1,22 @@
 //! RPCs that create, delete and list key rings.
 
-use super::InstancesService;
-use crate::call::CallContext;
-use crate::error::ApiError;
-use crate::mutate::{Mutation, unexpected_effect};
-use crate::page::PageRequest;
-use crate::read_point::AccessTarget;
-use crate::render;
-use crate::validate;
-use crate::visibility::Visibility;
+use super::{InstancesService, render};
+use crate::pagination::PageRequest;
 use conclave_core::access::Resource;
-use conclave_core::command::{Command, CreateRing, DeleteRing};
+use conclave_core::access::roles::Action;
 use conclave_core::ids::RingId;
-use conclave_core::outcome::Effect;
-use conclave_core::replica::StateRead;
-use conclave_core::roles::Action;
-use conclave_core::seams::random_uuid;
+use conclave_core::machine::command::{Command, CreateRing, DeleteRing};
+use conclave_core::machine::outcome::Effect;
+use conclave_core::ports::platform::random_uuid;
+use conclave_core::ports::replica::StateRead;
 use conclave_core::state::State;
 use conclave_proto::{rpc, v1};
+use conclave_service::error::ApiError;
+use conclave_service::request::call::CallContext;
+use conclave_service::request::mutation::{Mutation, unexpected_effect};
+use conclave_service::request::read_point::AccessTarget;
+use conclave_service::request::selector;
+use conclave_service::request::visibility::Visibility;
 
 impl InstancesService {
     pub(super) async fn create_key_ring(
@@ -26,7 +25,7 @@ impl InstancesService {
         request: &v1::KeyRingRequest,
     ) -> Result<v1::KeyRingAnswer, ApiError> {
         let asked = call.asked::<rpc::CreateKeyRing>(request)?;
-        let name = validate::group_name(&request.name)?;
+        let name = selector::group_name(&request.name)?;
         let id = RingId(random_uuid(&*self.entropy));
         let (action, on) = (Action::ManageRings, AccessTarget::Here);
         let done = self
@@ -41,7 +40,7 @@ impl InstancesService {
         let record = State(&*snapshot).ring(instance, ring);
         Ok(v1::KeyRingAnswer {
             // `None` if the key ring has been deleted in the meantime.
-            ring: record.map(|record| render::instances::ring(&self.gate.view.load(), &record)),
+            ring: record.map(|record| render::ring(&self.gate.view.load(), &record)),
             log_index: done.index,
             replayed: done.replayed && ring != id,
         })
@@ -56,7 +55,7 @@ impl InstancesService {
         if request.ring.is_empty() {
             return Err(ApiError::field("ring", "the id (UUID) or name of a key ring is needed"));
         }
-        let selector = validate::ring(&request.ring)?;
+        let selector = selector::ring(&request.ring)?;
         let force = request.force;
         let (action, on) = (Action::ManageRings, AccessTarget::Ring(&selector));
         let done = self
@@ -92,7 +91,7 @@ impl InstancesService {
         let (rings, next_cursor) = page.select(rings, |ring| ring.id.0);
         Ok(v1::ListKeyRingsAnswer {
             next_cursor,
-            rings: rings.iter().map(|ring| render::instances::ring(&point.view, ring)).collect(),
+            rings: rings.iter().map(|ring| render::ring(&point.view, ring)).collect(),
             log_index: StateRead::applied_index(&*snapshot),
         })
     }

@@ -3,7 +3,7 @@
 
 use super::HttpFrontend;
 use crate::testing::{FakeCluster, TestCaller};
-use conclave_core::journal::JournalRecord;
+use conclave_core::audit::journal::JournalRecord;
 use conclave_proto::PUBLIC_DESCRIPTORS;
 use conclave_proto::v1::{RandomAnswer, RandomRequest};
 use data_encoding::BASE64_NOPAD;
@@ -35,7 +35,7 @@ impl ProtocolTestCluster {
     async fn new() -> ProtocolTestCluster {
         let (cluster, admin, _) = FakeCluster::unsealed(1).await;
         let node = &cluster.nodes[0];
-        let front = HttpFrontend::new(node.services().routes(node.journal.clone()));
+        let front = HttpFrontend::new(crate::routes(&node.services(), node.journal.clone()));
         ProtocolTestCluster { front, admin, cluster }
     }
 
@@ -58,7 +58,7 @@ impl ProtocolTestCluster {
 
 fn convert(extensions: tonic::Extensions) -> http::Extensions {
     let mut converted = http::Extensions::new();
-    if let Some(peer) = extensions.get::<crate::PeerIdentity>() {
+    if let Some(peer) = extensions.get::<conclave_service::access::peer_identity::PeerIdentity>() {
         converted.insert(peer.clone());
     }
     converted
@@ -116,7 +116,8 @@ async fn by_json(
         return Ok(method.output().deserialize(&mut json).unwrap());
     }
     let refused: serde_json::Value = serde_json::from_slice(&body).unwrap();
-    let (code, ..) = super::refused::CODES.iter().find(|it| refused["code"] == it.1).unwrap();
+    let (code, ..) =
+        super::error_response::CODES.iter().find(|it| refused["code"] == it.1).unwrap();
     let detail = |it: &serde_json::Value| {
         let value = BASE64_NOPAD.decode(it["value"].as_str().unwrap().as_bytes()).unwrap();
         detail(it["type"].as_str().unwrap(), &value)

@@ -1,21 +1,22 @@
 //! RPCs that change a key's state or metadata and need no new key material.
 
-use super::KeysService;
-use crate::call::{CallContext, IdempotencyKey};
-use crate::error::ApiError;
-use crate::mutate::{Mutation, PrepareContext};
-use crate::read_point::AccessTarget;
-use crate::validate::{self, KeySelector};
-use conclave_core::command::{
+use super::{KeysService, parse};
+use conclave_core::access::roles::Action;
+use conclave_core::ids::KeyId;
+use conclave_core::machine::command::{
     CancelDeletion, Command, DeleteKey, DeleteNow, DisableKey, EnableKey, PurgeKey,
     RegisterResource, RestoreKey, RotationChange, SetAlias, SetKeyPolicy, SetVersionEnabled,
     UnregisterResource, UpdateKey, UsageLimitChange,
 };
-use conclave_core::ids::KeyId;
-use conclave_core::roles::Action;
 use conclave_formats::Reason;
 use conclave_proto::rpc::{self, Rpc};
 use conclave_proto::v1;
+use conclave_service::error::ApiError;
+use conclave_service::request::call::{CallContext, IdempotencyKey};
+use conclave_service::request::mutation::{Mutation, PrepareContext};
+use conclave_service::request::read_point::AccessTarget;
+use conclave_service::request::selector;
+use conclave_service::request::validate::{self, KeySelector};
 
 /// A request to change one key: its idempotency data, the target key and the action to authorize.
 struct KeyMutation<'a> {
@@ -154,7 +155,7 @@ impl KeysService {
         let remove_labels = validate::label_names("remove_labels", request.remove_labels)?;
         let ring = match request.ring.as_str() {
             "" => None,
-            ring => Some(validate::ring(ring)?),
+            ring => Some(selector::ring(ring)?),
         };
         let action = Action::UpdateKey;
         let change = KeyMutation { asked, key: &key, action };
@@ -227,9 +228,9 @@ impl KeysService {
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<rpc::SetKeyPolicy>(&request)?;
         let key = validate::key(&request.key)?;
-        let windows = validate::policy_change(request.windows.as_ref())?;
+        let windows = parse::policy_change(request.windows.as_ref())?;
         let every_s = request.rotate_every_s;
-        let every_ms = every_s.map(|s| validate::millis("rotate_every_s", s)).transpose()?;
+        let every_ms = every_s.map(|s| parse::millis("rotate_every_s", s)).transpose()?;
         let rotation = every_ms.map(|every_ms| match every_ms {
             0 => RotationChange::Off,
             _ => RotationChange::Every(every_ms),

@@ -1,28 +1,28 @@
 //! RPCs that import externally generated key material.
 
 use super::KeysService;
-use crate::call::CallContext;
-use crate::error::ApiError;
-use crate::mutate::{AppliedMutation, Mutation, unexpected_effect};
-use crate::read_point::{AccessTarget, ReadPoint};
-use crate::render;
-use crate::validate;
-use conclave_core::command::{Algorithm, Command, CreateImportParams, TakeImportParams};
+use conclave_core::access::roles::Action;
 use conclave_core::ids::{ImportId, InstanceId, KeyspaceId};
-use conclave_core::model::ImportParams;
-use conclave_core::outcome::{Effect, ObjectKind, Refusal};
-use conclave_core::roles::Action;
-use conclave_core::seams::time_ordered_uuid;
+use conclave_core::instances::model::ImportParams;
+use conclave_core::machine::command::{Algorithm, Command, CreateImportParams, TakeImportParams};
+use conclave_core::machine::outcome::{Effect, ObjectKind, Refusal};
+use conclave_core::ports::platform::time_ordered_uuid;
 use conclave_core::state::State;
-use conclave_crypto::import::{
+use conclave_crypto::hierarchy::import::{
     self, ImportContext, ImportKeyPair, ImportUnwrapper, ImportWrapScheme,
 };
-use conclave_crypto::wrap::WrapContext;
+use conclave_crypto::hierarchy::wrap::WrapContext;
 use conclave_crypto::{KeyMaterial, SecretBytes};
 use conclave_formats::Reason;
 use conclave_formats::limits::{MAX_SECRET, NONCE_LEN};
 use conclave_proto::v1::import_key_request::Material;
 use conclave_proto::{rpc, v1};
+use conclave_service::error::ApiError;
+use conclave_service::keys::render;
+use conclave_service::request::call::CallContext;
+use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
+use conclave_service::request::read_point::{AccessTarget, ReadPoint};
+use conclave_service::request::validate;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 use uuid::Uuid;
@@ -210,7 +210,7 @@ impl KeysService {
         let state = self.gate.state_at(done.index, &call.deadline).await?;
         let found = State(&*state).import_params(instance, id);
         let params = found.ok_or_else(no_params)?;
-        Ok(render::keys::import_params(params, done.index))
+        Ok(render::import_params(params, done.index))
     }
 
     /// Runs an RSA operation on a blocking thread, one at a time. It keeps the lock even if the caller cancels.

@@ -1,22 +1,22 @@
 //! RPCs that list and search keys. Keys are shown with all due lifecycle timers applied.
 
 use super::KeysService;
-use crate::call::CallContext;
-use crate::error::ApiError;
-use crate::limits::{ALIASES_SEARCHED, LIST_REGISTRATIONS, LIST_SCANNED};
-use crate::read_point::AccessTarget;
-use crate::render;
-use crate::validate;
-use crate::visibility::Visibility;
+use conclave_core::access::roles::Action;
 use conclave_core::access::{HeldRoles, Resource};
 use conclave_core::ids::{InstanceId, KeyId, RingId};
-use conclave_core::lifecycle::KeyState;
-use conclave_core::model::KeyRecord;
-use conclave_core::replica::StateRead;
-use conclave_core::roles::Action;
+use conclave_core::keys::lifecycle::KeyState;
+use conclave_core::keys::model::KeyRecord;
+use conclave_core::keys::timers;
+use conclave_core::ports::replica::StateRead;
 use conclave_core::state::{AliasEntry, State};
-use conclave_core::timers;
 use conclave_proto::v1;
+use conclave_service::error::ApiError;
+use conclave_service::keys::render;
+use conclave_service::limits::{ALIASES_SEARCHED, LIST_REGISTRATIONS, LIST_SCANNED};
+use conclave_service::request::call::CallContext;
+use conclave_service::request::read_point::AccessTarget;
+use conclave_service::request::visibility::Visibility;
+use conclave_service::request::{selector, validate};
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
@@ -35,7 +35,7 @@ impl KeysService {
         let states = states(&request)?;
         let ring = match request.ring.as_str() {
             "" => None,
-            ring => Some(validate::ring(ring)?),
+            ring => Some(selector::ring(ring)?),
         };
         let point = self.gate.fresh(call).await?;
         let snapshot = self.gate.replica().state();
@@ -106,13 +106,11 @@ fn states(request: &v1::ListKeysRequest) -> Result<Vec<KeyState>, ApiError> {
         return Ok(KeyState::ALL.into_iter().filter(shown).collect());
     }
     let known = |number: &i32| {
-        KeyState::ALL
-            .into_iter()
-            .find(|state| i32::from(render::keys::key_state(*state)) == *number)
+        KeyState::ALL.into_iter().find(|state| i32::from(render::key_state(*state)) == *number)
     };
     let found: Option<Vec<KeyState>> = request.states.iter().map(known).collect();
     found.ok_or_else(|| {
-        let names = KeyState::ALL.map(|state| render::keys::key_state(state).as_str_name());
+        let names = KeyState::ALL.map(|state| render::key_state(state).as_str_name());
         ApiError::field("states", format!("allowed are {}", names.join(", ")))
     })
 }
@@ -239,7 +237,7 @@ mod tests {
     use super::*;
     use crate::testing::FakeCluster;
     use conclave_core::codec;
-    use conclave_core::records::{MemoryRecords, Records, Table};
+    use conclave_core::state::records::{MemoryRecords, Records, Table};
     use std::ops::Bound::Unbounded;
 
     #[tokio::test]

@@ -1,17 +1,17 @@
 //! RPCs that read a key: a read barrier, then a lookup in the state with all due lifecycle timers applied.
 
 use super::KeysService;
-use crate::call::CallContext;
-use crate::error::ApiError;
-use crate::read_point::{AccessTarget, ReadPoint};
-use crate::render;
-use crate::validate::{self, KeySelector};
-use conclave_core::model::KeyRecord;
-use conclave_core::replica::StateRead;
-use conclave_core::roles::Action;
+use conclave_core::access::roles::Action;
+use conclave_core::keys::model::KeyRecord;
+use conclave_core::keys::timers;
+use conclave_core::ports::replica::StateRead;
 use conclave_core::state::State;
-use conclave_core::timers;
 use conclave_proto::v1;
+use conclave_service::error::ApiError;
+use conclave_service::keys::render;
+use conclave_service::request::call::CallContext;
+use conclave_service::request::read_point::{AccessTarget, ReadPoint};
+use conclave_service::request::validate::{self, KeySelector};
 
 /// A key that the caller may read, with the read point and state snapshot in which it was found.
 pub(super) struct VisibleKey {
@@ -38,7 +38,7 @@ impl KeysService {
 
     pub(super) fn shown(&self, state: &State<'_>, point: &ReadPoint, key: KeyRecord) -> v1::Key {
         let backup = self.backups.with_key(&key);
-        v1::Key { backup, ..render::keys::key(state, &point.view, key) }
+        v1::Key { backup, ..render::key(state, &point.view, key) }
     }
 
     pub(super) async fn get_key(
@@ -65,7 +65,7 @@ impl KeysService {
         let VisibleKey { point, snapshot, key } =
             self.see(call, Action::GetHistory, &selector).await?;
         let entries = State(&*snapshot).history(key.id);
-        let entries = entries.into_iter().map(|entry| render::keys::history(&point.view, entry));
+        let entries = entries.into_iter().map(|entry| render::history(&point.view, entry));
         Ok(v1::HistoryAnswer {
             entries: entries.collect(),
             key_id: key.id.to_string(),
@@ -84,7 +84,7 @@ impl KeysService {
         let log_index = StateRead::applied_index(&*snapshot);
         Ok(v1::ImpactAnswer {
             log_index,
-            ..render::impact::impact(&State(&*snapshot), &point, &key)
+            ..conclave_service::keys::impact::impact(&State(&*snapshot), &point, &key)
         })
     }
 }

@@ -2,18 +2,18 @@
 
 use super::KeysService;
 use super::read::VisibleKey;
-use crate::call::CallContext;
-use crate::error::ApiError;
-use crate::render;
-use crate::render::impact::{usage_of, user_name};
-use crate::validate;
+use conclave_core::access::roles::Action;
+use conclave_core::keys::usage_counts::UsageRecord;
 use conclave_core::limits::USAGE_DAYS;
-use conclave_core::model::UsageRecord;
-use conclave_core::replica::StateRead;
-use conclave_core::roles::Action;
+use conclave_core::ports::replica::StateRead;
 use conclave_core::state::State;
-use conclave_core::view::StateView;
+use conclave_core::state::view::StateView;
 use conclave_proto::v1;
+use conclave_service::error::ApiError;
+use conclave_service::keys::impact::{usage_of, user_name};
+use conclave_service::request::call::CallContext;
+use conclave_service::request::validate;
+use conclave_service::time;
 use jiff::civil::Date;
 
 impl KeysService {
@@ -29,7 +29,7 @@ impl KeysService {
         let last = state.last_use(key.id);
         let days = usage_of(&state, key.id, now_ms, USAGE_DAYS);
         Ok(v1::UsageAnswer {
-            last_used_at: last.as_ref().map(|last| render::timestamp(last.at_ms)),
+            last_used_at: last.as_ref().map(|last| time::timestamp(last.at_ms)),
             days: days.iter().flat_map(|record| day(&point.view, record)).collect(),
             data_keys: last.map_or(0, |last| last.data_keys_since_yesterday(now_ms)),
             log_index: StateRead::applied_index(&*snapshot),

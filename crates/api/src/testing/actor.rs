@@ -8,10 +8,10 @@ use crate::audit::AuditService;
 use crate::bench::BenchService;
 use crate::crypto::CryptoService;
 use crate::events::EventsService;
-use crate::identity::{CertificateIdentity, PeerIdentity};
 use crate::instances::InstancesService;
 use crate::keys::KeysService;
 use crate::operator::OperatorService;
+use crate::routes::Handlers;
 use conclave_formats::names::CertName;
 use conclave_proto::v1;
 use conclave_proto::v1::access_server::Access;
@@ -23,6 +23,7 @@ use conclave_proto::v1::events_server::Events;
 use conclave_proto::v1::instances_server::Instances;
 use conclave_proto::v1::keys_server::Keys;
 use conclave_proto::v1::operator_server::Operator;
+use conclave_service::access::peer_identity::{CertificateIdentity, PeerIdentity};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tonic::{Request, Status};
@@ -52,35 +53,35 @@ pub(crate) struct TestCaller {
 /// Accessors for a fake node's gRPC services.
 impl FakeNode {
     fn keys(&self) -> KeysService {
-        self.shared().keys()
+        Handlers(&self.shared()).keys()
     }
 
     fn access(&self) -> AccessService {
-        self.shared().access()
+        Handlers(&self.shared()).access()
     }
 
     fn instances(&self) -> InstancesService {
-        self.shared().instances()
+        Handlers(&self.shared()).instances()
     }
 
     fn approvals(&self) -> ApprovalsService {
-        self.shared().approvals()
+        Handlers(&self.shared()).approvals()
     }
 
     fn audit(&self) -> AuditService {
-        self.shared().audit()
+        Handlers(&self.shared()).audit()
     }
 
     fn events(&self) -> EventsService {
-        self.shared().events()
+        Handlers(&self.shared()).events()
     }
 
     fn operator(&self) -> OperatorService {
-        self.shared().operator()
+        Handlers(&self.shared()).operator()
     }
 
     fn crypto(&self) -> CryptoService {
-        self.shared().crypto(self.journaled())
+        Handlers(&self.shared()).crypto(self.journaled())
     }
 
     fn bench(&self) -> BenchService {

@@ -1,12 +1,13 @@
 //! Test helpers that drive rekeys, wrapping-key rotations and recoveries.
 
 use super::{FakeCluster, TestCaller, request_id};
-use conclave_core::command::{CustodianIntent, ProveShare, ShareProofChallenge};
 use conclave_core::ids::{CeremonyId, KeyspaceId};
-use conclave_core::model::{RecoveryGoal, SealRecord};
+use conclave_core::machine::command::{CustodianIntent, ProveShare, ShareProofChallenge};
+use conclave_core::seal::model::SealRecord;
+use conclave_core::seal::recovery_model::RecoveryGoal;
 use conclave_core::state::State;
-use conclave_crypto::commitment::sign;
-use conclave_crypto::share::Share;
+use conclave_crypto::seal::commitment::sign;
+use conclave_crypto::seal::share::Share;
 use conclave_formats::share_text::ShareText;
 use conclave_proto::v1;
 use std::sync::Arc;

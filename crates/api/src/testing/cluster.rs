@@ -1,18 +1,18 @@
 //! A fake cluster without Raft: one shared log, which nodes apply either immediately or only on a read barrier.
 
-use super::clock::ManualClock;
 use super::node::{ConfigOverride, FakeNode};
-use conclave_core::apply::apply;
-use conclave_core::command::{Command, RaiseFeatureLevel, Tick};
-use conclave_core::digest::StateDigest;
-use conclave_core::entry::{Caller, Entry, EntryTime, Proposal};
-use conclave_core::features;
+use conclave_core::feature_levels;
 use conclave_core::ids::{MemberId, RequestId};
-use conclave_core::outcome::Applied;
-use conclave_core::records::MemoryRecords;
-use conclave_core::replica::BoxFuture;
-use conclave_core::seams::Clock;
+use conclave_core::machine::apply::apply;
+use conclave_core::machine::command::{Command, RaiseFeatureLevel, Tick};
+use conclave_core::machine::entry::{Caller, Entry, EntryTime, Proposal};
+use conclave_core::machine::outcome::Applied;
+use conclave_core::ports::platform::Clock;
+use conclave_core::ports::replica::BoxFuture;
 use conclave_core::state::State;
+use conclave_core::state::digest::StateDigest;
+use conclave_core::state::records::MemoryRecords;
+use conclave_service::testing::ManualClock;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -141,7 +141,7 @@ impl FakeCluster {
 
     /// Raises the cluster's feature level to the highest that this release supports.
     pub(crate) fn upgrade(&self) {
-        let level = features::SUPPORTED;
+        let level = feature_levels::SUPPORTED;
         self.commit_own(Command::RaiseFeatureLevel(RaiseFeatureLevel { level }));
     }
 

@@ -1,28 +1,28 @@
 //! A node of the fake cluster: real services over a fake replica.
 
-use super::clock::ManualClock;
 use super::cluster::{CLUSTER, FakeCluster, SentSealMessage};
-use super::entropy::SeededEntropy;
-use super::journal::FakeJournal;
-use crate::config::ApiConfig;
-use crate::journaled::JournalWriter;
-use crate::services::{NodeComponents, Services};
-use conclave_core::alarms::Alarms;
-use conclave_core::apply::apply;
-use conclave_core::digest::StateDigest;
-use conclave_core::entry::{EntryTime, Proposal};
+use conclave_core::health::alarms::Alarms;
 use conclave_core::ids::MemberId;
-use conclave_core::model::SealRecord;
-use conclave_core::outcome::Applied;
-use conclave_core::records::{MemoryRecords, Record, RecordsRead, Table};
-use conclave_core::replica::{
+use conclave_core::machine::apply::apply;
+use conclave_core::machine::entry::{EntryTime, Proposal};
+use conclave_core::machine::outcome::Applied;
+use conclave_core::ports::platform::Clock;
+use conclave_core::ports::replica::{
     Barrier, BoxFuture, Member, MemberIncarnation, NodeReport, NodeRole, PeerSealHandler,
     ProposeError, Replica, StateRead, StateSnapshotFile, Unavailable,
 };
-use conclave_core::seams::Clock;
+use conclave_core::seal::model::SealRecord;
+use conclave_core::state::digest::StateDigest;
+use conclave_core::state::records::{MemoryRecords, Record, RecordsRead, Table};
+use conclave_core::state::view::NoRecords;
 use conclave_core::state::{State, StateMut};
-use conclave_core::view::NoRecords;
-use conclave_crypto::node_key::NodeKey;
+use conclave_crypto::identity::node_key::NodeKey;
+use conclave_service::audit::journal_writer::JournalWriter;
+use conclave_service::config::ApiConfig;
+use conclave_service::node::{NodeComponents, Services};
+use conclave_service::testing::FakeJournal;
+use conclave_service::testing::ManualClock;
+use conclave_service::testing::SeededEntropy;
 use parking_lot::{Mutex, RwLock};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

@@ -12,10 +12,10 @@ use prost_types::Timestamp;
 use serde_json::json;
 
 use super::{PAGE, SinceArg, nodes_text, parse_since, record_json};
-use crate::failure::CliError;
+use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::output::{self, CliResult, CommandOutput};
-use crate::values::{counted, parse_time, time_json};
+use crate::io::output::{self, CliResult, CommandOutput};
+use crate::io::values::{counted, parse_time, time_json};
 
 /// Arguments of `audit export`.
 #[derive(Debug, Args)]

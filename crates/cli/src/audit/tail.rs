@@ -4,14 +4,13 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
+use super::{AuditFilterArgs, PAGE, line, nodes_text, record_json};
+use crate::error::CliError;
+use crate::globals::{GlobalArgs, OutputFormat};
+use crate::io::output::{self, CliResult, CommandOutput};
 use clap::Args;
 use conclave_client::{Client, v1};
 use tokio::time::sleep;
-
-use super::{AuditFilterArgs, PAGE, line, nodes_text, record_json};
-use crate::failure::CliError;
-use crate::globals::{GlobalArgs, OutputFormat};
-use crate::output::{self, CliResult, CommandOutput};
 
 /// Interval between polls for new audit records.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -8,12 +8,12 @@ use conclave_formats::limits::MIN_DATA_KEY;
 use serde_json::json;
 use zeroize::Zeroizing;
 
-use crate::failure::CliError;
-use crate::files::{OutFile, OverwritePolicy};
+use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::input::AadArgs;
-use crate::output::{CliResult, CommandOutput};
-use crate::table;
+use crate::io::files::{OutFile, OverwritePolicy};
+use crate::io::input::AadArgs;
+use crate::io::output::{CliResult, CommandOutput};
+use crate::io::table;
 
 /// Maximum length of a data key in bytes (the API's limit).
 const MAX_BYTES: i64 = 64;

@@ -16,10 +16,10 @@ use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use super::OutputTarget;
-use crate::failure::CliError;
+use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::input::{AadArgs, Input, InputPrefix};
-use crate::output::{CliResult, CommandOutput};
+use crate::io::input::{AadArgs, Input, InputPrefix};
+use crate::io::output::{CliResult, CommandOutput};
 
 /// Maximum size of a text-form ciphertext in bytes: the longest envelope plus ample surrounding whitespace.
 const MAX_TEXT: usize = ciphertext::TEXT_PREFIX.len() + MAX_ENVELOPE.div_ceil(3) * 4 + 4096;
@@ -121,7 +121,7 @@ async fn decrypt_stream(
     client: &Client,
     key: Option<&str>,
     aad: Vec<u8>,
-    stream: crate::input::InputStream,
+    stream: crate::io::input::InputStream,
     target: OutputTarget,
     globals: &GlobalArgs,
 ) -> CliResult {

@@ -2,18 +2,17 @@
 
 use std::path::PathBuf;
 
+use super::OutputTarget;
+use crate::error::CliError;
+use crate::globals::GlobalArgs;
+use crate::io::input::{AadArgs, Input, InputPrefix};
+use crate::io::output::{self, CliResult, CommandOutput};
 use clap::{Args, ValueEnum};
 use conclave_client::{Error, Reason, v1};
 use conclave_formats::ciphertext;
 use conclave_formats::limits::MAX_PLAINTEXT;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
-
-use super::OutputTarget;
-use crate::failure::CliError;
-use crate::globals::GlobalArgs;
-use crate::input::{AadArgs, Input, InputPrefix};
-use crate::output::{self, CliResult, CommandOutput};
 
 /// Arguments of `encrypt`.
 #[derive(Debug, Args)]

@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 
 use super::OutputTarget;
 use crate::globals::GlobalArgs;
-use crate::output::{CliResult, CommandOutput};
+use crate::io::output::{CliResult, CommandOutput};
 
 /// Arguments of `random`.
 #[derive(Debug, Args)]

@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 
 use super::OutputTarget;
 use super::decrypt::{CiphertextInput, header_of};
-use crate::failure::CliError;
+use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::input::{AadArgs, Input};
-use crate::output::{CliResult, CommandOutput};
+use crate::io::input::{AadArgs, Input};
+use crate::io::output::{CliResult, CommandOutput};
 
 /// Arguments of `rewrap`.
 #[derive(Debug, Args)]

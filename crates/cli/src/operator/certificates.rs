@@ -6,11 +6,11 @@ use clap::Args;
 use conclave_client::v1;
 use serde_json::json;
 
-use crate::certificate;
-use crate::confirm::ConfirmationPrompt;
+use crate::access::certificate;
 use crate::globals::GlobalArgs;
-use crate::output::{CliResult, CommandOutput};
-use crate::values::{time_json, time_text};
+use crate::io::confirm::ConfirmationPrompt;
+use crate::io::output::{CliResult, CommandOutput};
+use crate::io::values::{time_json, time_text};
 
 /// Arguments of `operator revoke-certificate`.
 #[derive(Debug, Args)]

@@ -2,12 +2,12 @@
 
 use clap::Args;
 use conclave_client::v1;
-use conclave_core::alarms::AlarmKind;
+use conclave_core::health::alarms::AlarmKind;
 use serde_json::json;
 
-use crate::confirm::ConfirmationPrompt;
 use crate::globals::GlobalArgs;
-use crate::output::{CliResult, CommandOutput};
+use crate::io::confirm::ConfirmationPrompt;
+use crate::io::output::{CliResult, CommandOutput};
 
 /// Arguments of `operator confirm-restore`.
 #[derive(Debug, Args)]

@@ -3,18 +3,17 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use crate::error::CliError;
+use crate::globals::GlobalArgs;
+use crate::io::output;
+use crate::offline::{OfflineRunner, OfflineTask};
 use conclave_client::v1::submit_proof_request::Intent as Wire;
 use conclave_client::{Client, Error, Reason, v1};
-use conclave_core::command::{CustodianIntent, ProveShare, ShareProofChallenge};
 use conclave_core::ids::{CeremonyId, KeyspaceId};
-use conclave_core::model::RecoveryGoal;
+use conclave_core::machine::command::{CustodianIntent, ProveShare, ShareProofChallenge};
+use conclave_core::seal::recovery_model::RecoveryGoal;
 use conclave_formats::share_text::ShareText;
 use data_encoding::BASE64;
-
-use crate::failure::CliError;
-use crate::globals::GlobalArgs;
-use crate::offline::{OfflineRunner, OfflineTask};
-use crate::output;
 
 /// Maximum attempts to sign a challenge: one address may front several nodes, and each knows only its own.
 const ATTEMPTS: u32 = 5;

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use crate::exit;
 use crate::globals::GlobalArgs;
-use crate::output::{CliResult, CommandOutput};
-use crate::table;
+use crate::io::output::{CliResult, CommandOutput};
+use crate::io::table;
 
 /// Has each node run its own diagnostics. An unavailable node is reported as a finding too.
 pub(super) async fn run(globals: &GlobalArgs) -> CliResult {

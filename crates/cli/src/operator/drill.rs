@@ -7,10 +7,10 @@ use conclave_client::v1;
 use serde_json::json;
 
 use super::custodian::CustodianClient;
-use super::given::ShareInputArgs;
+use super::share_input::ShareInputArgs;
 use crate::globals::GlobalArgs;
+use crate::io::output::{CliResult, CommandOutput};
 use crate::offline::OfflineRunner;
-use crate::output::{CliResult, CommandOutput};
 
 /// Arguments of `operator drill`.
 #[derive(Debug, Args)]

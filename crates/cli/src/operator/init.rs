@@ -1,20 +1,19 @@
 //! `conclave operator init`.
 
+use super::share_output::{self, ShareFiles};
+use crate::error::CliError;
+use crate::globals::GlobalArgs;
+use crate::io::files::{OutFile, OverwritePolicy};
+use crate::io::output::{CliResult, CommandOutput};
+use crate::io::values::{counted, parse_duration, time_text};
+use conclave_client::{Error, Reason, v1};
+use conclave_formats::limits::MAX_SHARES;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use conclave_client::{Error, Reason, v1};
-use conclave_formats::limits::MAX_SHARES;
 use serde_json::json;
 use zeroize::Zeroize;
-
-use super::shares::{self, ShareFiles};
-use crate::failure::CliError;
-use crate::files::{OutFile, OverwritePolicy};
-use crate::globals::GlobalArgs;
-use crate::output::{CliResult, CommandOutput};
-use crate::values::{counted, parse_duration, time_text};
 
 /// Arguments of `operator init`.
 #[derive(Debug, Args)]
@@ -50,7 +49,7 @@ pub struct InitArgs {
 }
 
 pub(super) async fn run(args: InitArgs, globals: &GlobalArgs) -> CliResult {
-    check(&args, shares::can_show(globals))?;
+    check(&args, share_output::can_show(globals))?;
     let client = globals.client()?;
     let share_files = open_share_files(&args)?;
     let token_file = match &args.token_out {
@@ -134,7 +133,7 @@ async fn hand_out(
     share_files: Option<ShareFiles>,
     token_file: Option<OutFile>,
 ) -> CliResult {
-    let shown = shares::hand_out(share_files, &answer.shares, args.qr).await?;
+    let shown = share_output::hand_out(share_files, &answer.shares, args.qr).await?;
     let token_path = match token_file {
         Some(file) => Some(write_token(file, &answer.admin_token)?),
         None => None,

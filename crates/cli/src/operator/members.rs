@@ -2,18 +2,17 @@
 
 use std::path::PathBuf;
 
+use crate::globals::GlobalArgs;
+use crate::io::confirm::ConfirmationPrompt;
+use crate::io::files::{OutFile, OverwritePolicy};
+use crate::io::output::{CliResult, CommandOutput};
+use crate::io::table;
+use crate::io::values::{time_json, time_text};
+use crate::status;
 use clap::{Args, Subcommand};
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
-
-use crate::confirm::ConfirmationPrompt;
-use crate::files::{OutFile, OverwritePolicy};
-use crate::globals::GlobalArgs;
-use crate::output::{CliResult, CommandOutput};
-use crate::status;
-use crate::table;
-use crate::values::{time_json, time_text};
 
 /// Verbs of `operator members`.
 #[derive(Debug, Subcommand)]

@@ -4,7 +4,7 @@ use conclave_client::{Error, Reason};
 use qrcode::QrCode;
 use qrcode::render::unicode::Dense1x2;
 
-use crate::failure::CliError;
+use crate::error::CliError;
 
 /// Renders `text` as a QR code in half-block characters, inverted for the dark background of most terminals.
 pub(super) fn render(text: &str) -> Result<String, CliError> {

@@ -2,26 +2,25 @@
 
 use std::path::PathBuf;
 
+use super::custodian::{self, CustodianClient};
+use super::init::write_token;
+use super::share_input::ShareInputArgs;
+use crate::error::CliError;
+use crate::globals::GlobalArgs;
+use crate::io::files::{OutFile, OverwritePolicy};
+use crate::io::output::{self, CliResult};
+use crate::offline::OfflineRunner;
+use crate::status::seal;
 use aws_lc_rs::digest::{SHA256, digest};
 use clap::{Args, Subcommand};
 use conclave_client::{Error, Reason, v1};
-use conclave_core::command::CustodianIntent;
 use conclave_core::ids::{ApprovalId, TokenId};
-use conclave_core::model::RecoveryGoal;
+use conclave_core::machine::command::CustodianIntent;
+use conclave_core::seal::recovery_model::RecoveryGoal;
 use conclave_formats::token::{SECRET_LEN, Token};
 use serde_json::json;
 use uuid::Uuid;
 use zeroize::Zeroizing;
-
-use super::custodian::{self, CustodianClient};
-use super::given::ShareInputArgs;
-use super::init::write_token;
-use crate::failure::CliError;
-use crate::files::{OutFile, OverwritePolicy};
-use crate::globals::GlobalArgs;
-use crate::offline::OfflineRunner;
-use crate::output::{self, CliResult};
-use crate::status::seal;
 
 /// Verbs of `operator recover`.
 #[derive(Debug, Subcommand)]

@@ -5,10 +5,10 @@ use conclave_client::v1;
 use serde_json::json;
 
 use super::{members_json, members_text};
-use crate::confirm::ConfirmationPrompt;
 use crate::globals::GlobalArgs;
-use crate::output::{CliResult, CommandOutput};
-use crate::values::counted;
+use crate::io::confirm::ConfirmationPrompt;
+use crate::io::output::{CliResult, CommandOutput};
+use crate::io::values::counted;
 
 /// Arguments of `operator seal`.
 #[derive(Debug, Args)]

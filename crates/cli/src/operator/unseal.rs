@@ -1,19 +1,18 @@
 //! `conclave operator unseal`.
 
+use super::custodian::{self, CustodianClient};
+use super::share_input::ShareInputArgs;
+use super::{members_json, members_text};
+use crate::error::CliError;
+use crate::globals::GlobalArgs;
+use crate::io::output::{self, CliResult, CommandOutput};
+use crate::io::values::counted;
+use crate::offline::OfflineRunner;
+use crate::status::seal::{ceremony_text, seal_text};
 use clap::Args;
 use conclave_client::{Client, Error, Reason, v1};
-use conclave_core::command::CustodianIntent;
+use conclave_core::machine::command::CustodianIntent;
 use serde_json::json;
-
-use super::custodian::{self, CustodianClient};
-use super::given::ShareInputArgs;
-use super::{members_json, members_text};
-use crate::failure::CliError;
-use crate::globals::GlobalArgs;
-use crate::offline::OfflineRunner;
-use crate::output::{self, CliResult, CommandOutput};
-use crate::status::seal::{ceremony_text, seal_text};
-use crate::values::counted;
 
 /// Arguments of `operator unseal`.
 #[derive(Debug, Args)]

@@ -3,7 +3,7 @@
 use conclave_client::v1;
 use serde_json::{Value, json};
 
-use crate::values::{text_json, time_json};
+use crate::io::values::{text_json, time_json};
 
 /// Formats the status with all fields present. For unauthenticated callers most are `null` or empty.
 pub(super) fn status(status: &v1::StatusAnswer) -> Value {

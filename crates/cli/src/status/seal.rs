@@ -3,8 +3,8 @@
 use conclave_client::v1;
 use serde_json::{Value, json};
 
-use crate::output::CommandOutput;
-use crate::values::{counted, text_json, time_json, time_text};
+use crate::io::output::CommandOutput;
+use crate::io::values::{counted, text_json, time_json, time_text};
 
 /// The values of `Renewal::kind`: a rekey, or a rotation of the wrapping key.
 pub(crate) const REKEY: &str = "rekey";

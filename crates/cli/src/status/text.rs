@@ -4,8 +4,8 @@ use conclave_client::v1;
 
 use super::json;
 use crate::advice::with_cli_names;
-use crate::table;
-use crate::values::{counted, time_text};
+use crate::io::table;
+use crate::io::values::{counted, time_text};
 
 pub(super) fn status(status: &v1::StatusAnswer) -> String {
     let cluster = status.cluster.clone().unwrap_or_default();

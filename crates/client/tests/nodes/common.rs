@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use conclave_client::{Client, ClientBuilder, v1};
-use conclave_proto::served_in_part;
+use conclave_client::{Client, ClientBuilder};
+use conclave_proto::{served_in_part, v1};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use tokio::runtime::Builder;
 use tokio::sync::{oneshot, watch};

@@ -1,12 +1,12 @@
 //! The access page: principals, role bindings and tokens.
 
-use crate::answer::ConsoleResponse;
-use crate::frame::{FlashMessage, PageLayout};
-use crate::show::{HtmlTime, time};
-use crate::trouble::{ConsoleError, PageError};
-use crate::visit::{ConsoleRequest, ROOT};
+use crate::display::{HtmlTime, time};
+use crate::error::{ConsoleError, PageError};
+use crate::layout::{FlashMessage, PageLayout};
+use crate::request::{ConsoleRequest, ROOT};
+use crate::response::ConsoleResponse;
 use askama::Template;
-use conclave_core::roles::Role;
+use conclave_core::access::roles::Role;
 use conclave_proto::{InProcessClient, rpc, v1};
 use futures::try_join;
 

@@ -1,11 +1,11 @@
 //! The approvals pages: pending and finished approval requests.
 
 use super::recent_uses::RecentUses;
-use crate::answer::ConsoleResponse;
-use crate::frame::{FlashMessage, PageLayout};
-use crate::show::{HtmlDescription, HtmlTime, time};
-use crate::trouble::{ConsoleError, PageError};
-use crate::visit::{ConsoleRequest, ROOT};
+use crate::display::{HtmlDescription, HtmlTime, time};
+use crate::error::{ConsoleError, PageError};
+use crate::layout::{FlashMessage, PageLayout};
+use crate::request::{ConsoleRequest, ROOT};
+use crate::response::ConsoleResponse;
 use askama::Template;
 use conclave_proto::{rpc, v1};
 use futures::try_join;

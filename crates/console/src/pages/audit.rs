@@ -1,12 +1,12 @@
 //! The audit log page and its export.
 
-use crate::answer::ConsoleResponse;
-use crate::frame::PageLayout;
-use crate::show::{HtmlTime, time, urlencoded};
-use crate::trouble::{ConsoleError, PageError, words};
-use crate::visit::{ConsoleRequest, ROOT};
+use crate::display::{HtmlTime, time, urlencoded};
+use crate::error::{ConsoleError, PageError, words};
+use crate::layout::PageLayout;
+use crate::request::{ConsoleRequest, ROOT};
+use crate::response::ConsoleResponse;
 use askama::Template;
-use conclave_core::roles::Action;
+use conclave_core::access::roles::Action;
 use conclave_formats::Reason;
 use conclave_proto::{rpc, v1};
 use futures::stream;

@@ -1,10 +1,10 @@
 //! The cluster page: nodes, alarms, backups and seal status.
 
-use crate::answer::ConsoleResponse;
-use crate::frame::PageLayout;
-use crate::show::{HtmlTime, span, time};
-use crate::trouble::{ConsoleError, PageError, in_words, sentence};
-use crate::visit::{ConsoleRequest, ROOT};
+use crate::display::{HtmlTime, span, time};
+use crate::error::{ConsoleError, PageError, in_words, sentence};
+use crate::layout::PageLayout;
+use crate::request::{ConsoleRequest, ROOT};
+use crate::response::ConsoleResponse;
 use askama::Template;
 use conclave_proto::v1::NodeState;
 use conclave_proto::{rpc, v1};

@@ -1,13 +1,13 @@
 //! The instance pages, which explain each deletion policy and compare it with the presets.
 
 use super::if_permitted;
-use crate::answer::ConsoleResponse;
-use crate::frame::PageLayout;
-use crate::show::{HtmlTime, counted, span, time};
-use crate::trouble::{ConsoleError, words};
-use crate::visit::ConsoleRequest;
+use crate::display::{HtmlTime, counted, span, time};
+use crate::error::{ConsoleError, words};
+use crate::layout::PageLayout;
+use crate::request::ConsoleRequest;
+use crate::response::ConsoleResponse;
 use askama::Template;
-use conclave_core::lifecycle::{DeletionPolicy, DeletionPreset, RestoredKeyState};
+use conclave_core::keys::lifecycle::{DeletionPolicy, DeletionPreset, RestoredKeyState};
 use conclave_proto::{rpc, v1};
 use futures::try_join;
 

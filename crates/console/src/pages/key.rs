@@ -1,12 +1,12 @@
 //! The page of one key: its properties, versions, history, usage and available actions.
 
-use super::deeds::{self, KeyActionButton};
+use super::key_actions::{self, KeyActionButton};
 use super::{if_permitted, upcoming};
-use crate::answer::ConsoleResponse;
-use crate::frame::{PageLayout, permissions};
-use crate::show::{HtmlTime, KeyStateLabel, name_of, span, time};
-use crate::trouble::{ConsoleError, words};
-use crate::visit::ConsoleRequest;
+use crate::display::{HtmlTime, KeyStateLabel, name_of, span, time};
+use crate::error::{ConsoleError, words};
+use crate::layout::{PageLayout, permissions};
+use crate::request::ConsoleRequest;
+use crate::response::ConsoleResponse;
 use askama::Template;
 use conclave_formats::Reason;
 use conclave_proto::{rpc, v1};
@@ -108,7 +108,7 @@ pub(super) async fn show(
         facts: facts(&key),
         created: time(key.created_at.as_ref()),
         used: time(key.last_used_at.as_ref()),
-        choices: deeds::choices(&may, &allowed),
+        choices: key_actions::choices(&may, &allowed),
         usage: counted(&usage, now_ms),
         versions: key.versions.iter().rev().map(|it| version(it, key.primary_version)).collect(),
         coming: coming.map(|(at, what)| (at, what, at.from(now_ms))).collect(),

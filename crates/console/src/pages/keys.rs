@@ -1,11 +1,11 @@
 //! The list of keys, and the form for a new one.
 
 use super::if_permitted;
-use crate::answer::ConsoleResponse;
-use crate::frame::{PageLayout, Permissions, permissions};
-use crate::show::{HtmlTime, KeyStateLabel, name_of, time, urlencoded};
-use crate::trouble::{ConsoleError, PageError};
-use crate::visit::{ConsoleRequest, ROOT};
+use crate::display::{HtmlTime, KeyStateLabel, name_of, time, urlencoded};
+use crate::error::{ConsoleError, PageError};
+use crate::layout::{PageLayout, Permissions, permissions};
+use crate::request::{ConsoleRequest, ROOT};
+use crate::response::ConsoleResponse;
 use askama::Template;
 use conclave_proto::{rpc, v1};
 use futures::try_join;

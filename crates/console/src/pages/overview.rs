@@ -1,12 +1,12 @@
 //! The overview page: cluster health, requests awaiting the user's approval, and upcoming events.
 
 use super::{if_permitted, upcoming};
-use crate::answer::ConsoleResponse;
-use crate::frame::PageLayout;
+use crate::display::{HtmlTime, KeyStateLabel, name_of, time};
+use crate::error::ConsoleError;
+use crate::layout::PageLayout;
 use crate::pages::cluster::{AlarmRow, HealthSummary};
-use crate::show::{HtmlTime, KeyStateLabel, name_of, time};
-use crate::trouble::ConsoleError;
-use crate::visit::ConsoleRequest;
+use crate::request::ConsoleRequest;
+use crate::response::ConsoleResponse;
 use askama::Template;
 use conclave_proto::{rpc, v1};
 use futures::try_join;

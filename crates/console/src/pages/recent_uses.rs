@@ -1,7 +1,7 @@
 //! The recent uses of a key, which people see before they confirm or approve a command on it.
 
-use crate::show::{HtmlTime, time};
-use crate::trouble::words;
+use crate::display::{HtmlTime, time};
+use crate::error::words;
 use conclave_proto::v1;
 
 /// Maximum number of rows: a longer table would push the confirmation form off the screen.

@@ -1,6 +1,6 @@
 //! Upcoming scheduled events of a key: rotation, expiry, destruction and purge.
 
-use crate::show::{HtmlTime, time};
+use crate::display::{HtmlTime, time};
 use conclave_proto::v1::{Key, KeyState};
 
 /// Returns the key's future events with their descriptions, earliest first.

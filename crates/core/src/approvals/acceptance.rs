@@ -5,21 +5,23 @@
 //! kinds need no acceptance, because the command that creates them already needs the policy's approval: a role bound
 //! inside the instance and, under the cluster's policy, all entitlements of a holder of a cluster-wide role.
 
-use super::needs::{ApprovalNeed, ApprovalPolicySource, bindings_with_groups, in_force_within};
+use super::requirements::{
+    ApprovalNeed, ApprovalPolicySource, bindings_with_groups, in_force_within,
+};
 use super::statement::ApproverSignature;
 use super::{ApprovalRecord, PrivilegeImpact};
+use crate::access::caller::CredentialRef;
+use crate::access::credentials::Credential;
+use crate::access::grant::{Grant, Scope, Subject};
+use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use crate::access::roles::Role;
 use crate::access::{Authenticated, Resource};
-use crate::caller::CredentialRef;
 use crate::codec::Encodable;
-use crate::command::Command;
-use crate::credentials::Credential;
-use crate::features;
-use crate::grant::{Grant, Scope, Subject};
+use crate::feature_levels;
 use crate::ids::{PrincipalId, TokenId};
-use crate::model::{BindingRecord, PrincipalRecord, TokenRecord};
-use crate::roles::Role;
+use crate::machine::command::Command;
+use crate::machine::context::ApplyContext;
 use crate::state::State;
-use crate::step::ApplyContext;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -81,7 +83,7 @@ impl Encodable for AcceptedEntitlementsRecord {}
 
 /// Whether the cluster's feature level requires approvers to be accepted.
 pub(crate) fn is_required(state: &State<'_>) -> bool {
-    state.machine().feature_level() >= features::ACCEPTED_APPROVERS
+    state.machine().feature_level() >= feature_levels::ACCEPTED_APPROVERS
 }
 
 /// The entitlements of one principal that one approval policy has accepted.

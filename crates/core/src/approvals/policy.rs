@@ -1,7 +1,7 @@
 //! Approval policies: which actions need the approval of several principals, and who may approve.
 
+use crate::access::roles::{Action, Role};
 use crate::codec::Encodable;
-use crate::roles::{Action, Role};
 use minicbor::{Decode, Decoder, Encode, Encoder};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -207,7 +207,7 @@ impl ApprovalPolicy {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::features;
+    use crate::feature_levels;
 
     #[test]
     fn whoever_guards_decryption_guards_exports() {
@@ -222,12 +222,12 @@ mod tests {
         let guarding = |preset| ApprovalPolicy::dual(CoveredActions::Preset(preset));
         let (most, least) =
             (guarding(ApprovalPreset::DualDestructive), guarding(ApprovalPreset::DualDelete));
-        for level in [1, features::IMPORTS] {
+        for level in [1, feature_levels::IMPORTS] {
             let merged = least.with(&most, level);
             let CoveredActions::Actions(actions) = &merged.covered else { panic!("{merged:?}") };
             assert!(actions.iter().all(|action| action.since() <= level), "{actions:?}");
             assert!(merged.includes(&most, level));
         }
-        assert!(!least.with(&most, 1).includes(&most, features::IMPORTS));
+        assert!(!least.with(&most, 1).includes(&most, feature_levels::IMPORTS));
     }
 }

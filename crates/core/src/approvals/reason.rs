@@ -1,16 +1,16 @@
 //! The requester's justification for an approval request.
 
 use super::ApprovalRecord;
-use crate::features;
+use crate::feature_levels;
 use crate::ids::ApprovalId;
-use crate::step::ApplyContext;
+use crate::machine::context::ApplyContext;
 
 /// Stores the requester's reason in an approval request.
 ///
 /// A requester who forgot the reason can repeat the command with one. A reason is never replaced, and never added after
 /// the first approval, so that the record shows what every approver could read.
 pub(crate) fn record(step: &mut ApplyContext, id: ApprovalId, reason: &str) {
-    if step.machine.feature_level() < features::APPROVAL_REASONS {
+    if step.machine.feature_level() < feature_levels::APPROVAL_REASONS {
         return;
     }
     let request = step.read().approval(id);

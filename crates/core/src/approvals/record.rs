@@ -1,16 +1,16 @@
 //! The stored form of an approval request.
 
 use super::policy::ApprovalQuorum;
-use super::stake::PrivilegeImpact;
+use super::privilege_impact::PrivilegeImpact;
 use super::statement::{ApprovalStatement, ApproverSignature};
-use crate::caller::CredentialRef;
+use crate::access::caller::CredentialRef;
+use crate::access::grant::Scope;
+use crate::access::roles::Action;
 use crate::codec::{self, Encodable};
-use crate::command::Command;
-use crate::grant::Scope;
 use crate::ids::{ApprovalId, KeyspaceId, PrincipalId, RequestId};
+use crate::keys::wrapped::WrappedMaterial;
 use crate::limits;
-use crate::roles::Action;
-use crate::wrapped::WrappedMaterial;
+use crate::machine::command::Command;
 use minicbor::{Decode, Encode};
 
 /// An approval request: a command that is waiting for approvals, or has finished waiting.

@@ -1,16 +1,16 @@
 //! Finds the principals that could approve under a policy, and those that the policy has not accepted yet.
 
 use super::acceptance::{self, AcceptedEntitlements, Entitlement};
-use super::needs::{ApprovalNeed, bindings_with_groups, in_force_within};
+use super::requirements::{ApprovalNeed, bindings_with_groups, in_force_within};
 use crate::access::Resource;
-use crate::credentials::Credential;
-use crate::grant::{Scope, Subject};
+use crate::access::credentials::Credential;
+use crate::access::grant::{Scope, Subject};
+use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use crate::ids::PrincipalId;
 use crate::limits;
-use crate::model::{BindingRecord, PrincipalRecord, TokenRecord};
-use crate::outcome::Refusal;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::Refusal;
 use crate::state::State;
-use crate::step::ApplyContext;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The enabled principals with their bindings and tokens, read once for many policies.

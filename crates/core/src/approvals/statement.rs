@@ -1,7 +1,7 @@
 //! The statement that approvers sign. It can be verified offline, without a cluster.
 
 use super::policy::ApprovalQuorum;
-use crate::canonical::CanonicalHasher;
+use crate::codec::canonical_hash::CanonicalHasher;
 use crate::ids::{ApprovalId, KeyspaceId, PrincipalId};
 use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
 use minicbor::{Decode, Encode};

@@ -1,21 +1,21 @@
 //! Determines which votes count for an approval request, and whether they reach the quorum.
 
 use super::acceptance::{self, AcceptedEntitlements, Entitlement};
-use super::needs::{ApprovalNeed, ApprovalPolicySource, bindings_with_groups};
+use super::requirements::{ApprovalNeed, ApprovalPolicySource, bindings_with_groups};
 use super::statement::ApproverSignature;
 use super::{Approval, ApprovalRecord, may_request};
+use crate::access::caller::{Caller, CredentialRef};
+use crate::access::credentials::Credential;
+use crate::access::grant::Subject;
+use crate::access::model::{BindingRecord, PrincipalRecord};
+use crate::access::roles::{Action, Role};
 use crate::access::{self, Authenticated, Resource};
-use crate::caller::{Caller, CredentialRef};
-use crate::credentials::Credential;
-use crate::grant::Subject;
 use crate::ids::PrincipalId;
-use crate::model::{BindingRecord, PrincipalRecord};
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::Refusal;
 use crate::mutants::Mutant;
-use crate::outcome::Refusal;
-use crate::roles::{Action, Role};
-use crate::stamp::EntryTime;
 use crate::state::State;
-use crate::step::ApplyContext;
+use crate::time::EntryTime;
 use std::collections::BTreeSet;
 
 /// A principal's vote on a request.

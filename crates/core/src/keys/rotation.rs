@@ -1,11 +1,12 @@
 //! Helpers for key versions and rotation schedules, shared by several commands.
 
+use super::model::{Rotation, VersionRecord};
+use super::wrapped::WrappedMaterial;
 use crate::ids::KeyId;
 use crate::limits;
-use crate::model::{Rotation, SealRecord, VersionRecord};
-use crate::outcome::Refusal;
-use crate::step::ApplyContext;
-use crate::wrapped::WrappedMaterial;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::Refusal;
+use crate::seal::model::SealRecord;
 
 /// Refuses material that is not wrapped under the newest wrapping key, since a running rewrap could miss it.
 pub(crate) fn accept_generation(

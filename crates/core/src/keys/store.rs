@@ -1,17 +1,17 @@
 //! Stores keys and maintains their derived records. This is the only place that keeps other tables in step with `Keys`.
 
-use crate::approvals;
-use crate::bindings;
-use crate::features;
+use super::history::{EventKind, Tombstone};
+use super::lifecycle::KeyState;
+use super::model::KeyRecord;
+use super::timers;
+use crate::access::bindings;
 use crate::ids::{KeyId, RingId};
-use crate::lifecycle::KeyState;
-use crate::limits;
-use crate::model::{EventKind, KeyRecord, KeyStateCounts, RingRecord, Tombstone};
+use crate::instances::model::{KeyStateCounts, RingRecord};
+use crate::machine::context::ApplyContext;
 use crate::mutants::Mutant;
-use crate::records::Table;
 use crate::state::StateMut;
-use crate::step::ApplyContext;
-use crate::timers;
+use crate::state::records::Table;
+use crate::{approvals, feature_levels, limits};
 
 /// Stores a key that changed at `at_ms`. Removes its registrations on destruction and its material on erasure, and
 /// raises the corresponding events.
@@ -68,7 +68,7 @@ fn index(
     state.move_instant(Table::Rotations, id.0, was, is);
     let (was, is) = (before.and_then(timers::warning_ms), after.and_then(timers::warning_ms));
     // Members of older releases do not maintain this table.
-    if was != is && state.read().machine().feature_level() >= features::NOTICES {
+    if was != is && state.read().machine().feature_level() >= feature_levels::NOTICES {
         state.move_instant(Table::Warnings, id.0, was, is);
     }
     let (was, is) =
@@ -112,7 +112,7 @@ fn count(state: &mut StateMut<'_>, before: Option<&KeyRecord>, after: Option<&Ke
     let Some(instance) = before.or(after).map(|key| key.instance) else { return };
     let mut counts = state.read().counts(instance);
     let KeyStateCounts { keys, versions, protected, purged } = &mut counts;
-    if after.is_none() && state.read().machine().feature_level() >= features::TENANT_BOUNDS {
+    if after.is_none() && state.read().machine().feature_level() >= feature_levels::TENANT_BOUNDS {
         *purged.get_or_insert_default() += 1;
     }
     if keys == &[0; 5] && state.read().machine().feature_level() >= approvals::SINCE {

@@ -1,19 +1,19 @@
 //! Reapplies access changes from a ledger (revocation log): roles, principals, credentials and cluster settings.
 
-use super::fact::{self, LedgerFact};
-use super::merge::{RestoreContext, earlier};
-use super::rule::ReappliedChange;
-use crate::access::{HeldRoles, Resource};
-use crate::credentials::Credential;
-use crate::grant::Scope;
+use super::command_rules::ReappliedChange;
+use super::context::{RestoreContext, earlier};
+use super::ledger_fact::{self, LedgerFact};
+use crate::access::credentials::Credential;
+use crate::access::grant::Scope;
+use crate::access::issuers::IssuerRecord;
+use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use crate::access::roles::Action;
+use crate::access::{HeldRoles, Resource, principals};
+use crate::events::model::SubscriptionRecord;
 use crate::ids::RecipientId;
-use crate::issuers::IssuerRecord;
-use crate::model::{BindingRecord, PrincipalRecord, SubscriptionRecord, TokenRecord};
-use crate::principals;
-use crate::records::Table;
-use crate::roles::Action;
+use crate::machine::context::ApplyContext;
+use crate::state::records::Table;
 use crate::state::{MACHINE, MEMBERS, SEAL, decode_record};
-use crate::step::ApplyContext;
 
 pub(super) fn cluster(step: &mut ApplyContext, merge: &mut RestoreContext) {
     if let Some(LedgerFact::Cluster { deletion_floor_ms, approvals }) =
@@ -85,7 +85,7 @@ pub(super) fn issuer(
     value: &[u8],
 ) {
     let issuer: IssuerRecord = decode_record(value);
-    let is_same = merge.fact(Table::Issuers, key) == Some(fact::issuer(&issuer));
+    let is_same = merge.fact(Table::Issuers, key) == Some(ledger_fact::issuer(&issuer));
     if merge.ledger.is_some() && !is_same && !issuer.removed {
         step.state.put_issuer(&IssuerRecord { keys: None, removed: true, ..issuer });
         merge.count(ReappliedChange::Issuers);
@@ -150,7 +150,8 @@ pub(super) fn token(step: &mut ApplyContext, merge: &mut RestoreContext, key: &[
     if token.revoked {
         return;
     }
-    if merge.ledger.is_some() && merge.fact(Table::Tokens, key) != Some(fact::token(&token)) {
+    if merge.ledger.is_some() && merge.fact(Table::Tokens, key) != Some(ledger_fact::token(&token))
+    {
         principals::end(step.state, TokenRecord { revoked: true, ..token }, step.time.unscaled_ms);
         merge.count(ReappliedChange::Tokens);
     } else if token.session.is_none() && merge.administrators.contains(&token.principal) {

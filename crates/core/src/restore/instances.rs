@@ -1,17 +1,16 @@
 //! Reapplies changes from a ledger (revocation log) to instances, key rings and import parameters.
 
-use super::fact::LedgerFact;
-use super::merge::RestoreContext;
-use super::rule::ReappliedChange;
-use crate::approvals::key_policies;
-use crate::bindings;
+use super::command_rules::ReappliedChange;
+use super::context::RestoreContext;
+use super::ledger_fact::LedgerFact;
+use crate::access::bindings;
+use crate::approvals::key_policy_sweep;
 use crate::ids::InstanceId;
-use crate::instances;
-use crate::limits;
-use crate::model::{ImportParams, InstanceClosure, InstanceRecord, Quota, RingRecord};
-use crate::records::Table;
+use crate::instances::model::{ImportParams, InstanceClosure, InstanceRecord, Quota, RingRecord};
+use crate::machine::context::ApplyContext;
+use crate::state::records::Table;
 use crate::state::{decode_record, key_id_of};
-use crate::step::ApplyContext;
+use crate::{instances, limits};
 use std::cmp::min_by_key;
 
 pub(super) fn instance(
@@ -50,7 +49,7 @@ pub(super) fn instance(
         instances::set_closing(step, &instance, closing);
     }
     if let Some(instance) = step.read().instance(instance.id).filter(|_| sweeps) {
-        key_policies::cover_existing(step, instance);
+        key_policy_sweep::cover_existing(step, instance);
     }
 }
 

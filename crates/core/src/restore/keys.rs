@@ -1,18 +1,17 @@
 //! Reapplies changes from a ledger (revocation log) to a key, and pauses or cancels its deletion.
 
-use super::fact::{LedgerFact, LedgerKeyFact};
+use super::command_rules::ReappliedChange;
+use super::context::RestoreContext;
 use super::ledger::v1::V1KeyOutcome;
-use super::merge::RestoreContext;
-use super::rule::ReappliedChange;
-use crate::keys::{self, rotation};
-use crate::lifecycle::{KeyState, TransitionTarget};
+use super::ledger_fact::{LedgerFact, LedgerKeyFact};
+use crate::keys::lifecycle::{KeyState, TransitionTarget};
+use crate::keys::model::{DeletionTimerHold, KeyRecord, RegistrationRecord, UsageLimit};
+use crate::keys::{self, rotation, timers};
 use crate::limits;
-use crate::model::{DeletionTimerHold, KeyRecord, RegistrationRecord, UsageLimit};
+use crate::machine::context::ApplyContext;
 use crate::mutants::Mutant;
-use crate::records::Table;
+use crate::state::records::Table;
 use crate::state::{decode_record, version_key};
-use crate::step::ApplyContext;
-use crate::timers;
 
 pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, place: &[u8], value: &[u8]) {
     let before: KeyRecord = decode_record(value);

@@ -1,6 +1,6 @@
 //! The result of a restore.
 
-use super::rule::ReappliedChange;
+use super::command_rules::ReappliedChange;
 use crate::ids::KeyId;
 use std::collections::BTreeMap;
 

@@ -1,13 +1,13 @@
 //! Access to the index of per-key approval policies and to the records of accepted approvers.
 
-use super::places::{pair_key, prefix_end};
+use super::records::Table;
+use super::table_keys::{pair_key, prefix_end};
 use super::{State, StateMut, decode_record, key_id_of};
+use crate::access::roles::Action;
 use crate::approvals::acceptance::AcceptedEntitlementsRecord;
 use crate::approvals::policy::ApprovalPolicy;
 use crate::ids::{InstanceId, KeyId, PrincipalId};
-use crate::model::KeyRecord;
-use crate::records::Table;
-use crate::roles::Action;
+use crate::keys::model::KeyRecord;
 use std::ops::Bound;
 use uuid::Uuid;
 

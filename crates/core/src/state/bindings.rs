@@ -2,14 +2,14 @@
 //!
 //! The index exists from [`features::TENANT_BOUNDS`] on. It leaves out bindings on the whole cluster.
 
-use super::places::{binding_key, prefix_end, subject_prefix};
+use super::records::Table;
+use super::table_keys::{binding_key, prefix_end, subject_prefix};
 use super::{State, StateMut};
+use crate::access::grant::{Grant, Scope, Subject};
+use crate::access::model::BindingRecord;
 use crate::codec::Encodable;
-use crate::features;
-use crate::grant::{Grant, Scope, Subject};
+use crate::feature_levels;
 use crate::ids::InstanceId;
-use crate::model::BindingRecord;
-use crate::records::Table;
 use minicbor::{Decode, Encode};
 use std::ops::Bound;
 use uuid::Uuid;
@@ -80,7 +80,7 @@ impl StateMut<'_> {
     /// Writes a role binding.
     pub fn put_binding(&mut self, binding: &BindingRecord) {
         self.put(Table::Bindings, &binding_key(&binding.grant), binding);
-        if self.read().machine().feature_level() >= features::TENANT_BOUNDS
+        if self.read().machine().feature_level() >= feature_levels::TENANT_BOUNDS
             && let Some(instance) = self.read().instance_containing(binding.grant.scope)
         {
             self.index_binding(instance, &binding.grant);

@@ -2,16 +2,16 @@
 
 use crate::approvals::{approve, set_policy, waits};
 use crate::script::*;
+use conclave_core::access::roles::Role;
 use conclave_core::approvals::policy::{
     ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions,
 };
-use conclave_core::command::{Command, DeleteKey, RaiseFeatureLevel, Scope};
-use conclave_core::entry::Proposal;
-use conclave_core::features::APPROVAL_REASONS;
+use conclave_core::feature_levels::APPROVAL_REASONS;
 use conclave_core::ids::ApprovalId;
-use conclave_core::outcome::Outcome;
-use conclave_core::proof;
-use conclave_core::roles::Role;
+use conclave_core::machine::command::{Command, DeleteKey, RaiseFeatureLevel, Scope};
+use conclave_core::machine::command_signature;
+use conclave_core::machine::entry::Proposal;
+use conclave_core::machine::outcome::Outcome;
 
 /// Returns a cluster in which three Managers must approve the deletion of the key `orders`.
 fn cluster(level: u32) -> ScriptedCluster {
@@ -66,6 +66,9 @@ fn members_of_an_earlier_release_write_the_same_record() {
 fn the_proof_of_a_proposal_covers_its_reason() {
     let given = deletion(&mut cluster(APPROVAL_REASONS), Some("why"));
     for reason in [None, Some("other".to_owned())] {
-        assert_ne!(proof::digest(&Proposal { reason, ..given.clone() }), proof::digest(&given));
+        assert_ne!(
+            command_signature::digest(&Proposal { reason, ..given.clone() }),
+            command_signature::digest(&given)
+        );
     }
 }

@@ -3,18 +3,18 @@
 use crate::examples::issuer_record;
 use crate::script::*;
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
+use conclave_core::access::credentials::Credential;
+use conclave_core::access::roles::{Action, Role};
 use conclave_core::approvals::policy::{
     ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions,
 };
 use conclave_core::approvals::statement::ApproverSignature;
 use conclave_core::approvals::{ApprovalRecord, ApprovalState};
-use conclave_core::command::*;
-use conclave_core::credentials::Credential;
-use conclave_core::features;
+use conclave_core::feature_levels;
 use conclave_core::ids::ApprovalId;
-use conclave_core::lifecycle::{DeletionPolicyChange, KeyState};
-use conclave_core::outcome::{Effect, ObjectKind, Refusal};
-use conclave_core::roles::{Action, Role};
+use conclave_core::keys::lifecycle::{DeletionPolicyChange, KeyState};
+use conclave_core::machine::command::*;
+use conclave_core::machine::outcome::{Effect, ObjectKind, Refusal};
 
 const WEEK: u64 = 7 * DAY;
 
@@ -31,7 +31,7 @@ pub fn company() -> ScriptedCluster {
 /// Like `company`, but at the newest feature level.
 pub fn current_company() -> ScriptedCluster {
     let mut script = company();
-    raise(&mut script, features::SUPPORTED);
+    raise(&mut script, feature_levels::SUPPORTED);
     script
 }
 

@@ -1,16 +1,15 @@
 //! The control-plane audit chain.
 
 use crate::examples::journal_end;
-use crate::requests::pretend;
+use crate::idempotency::pretend;
 use crate::script::*;
 use conclave_core::audit::AuditRecord;
-use conclave_core::codec;
-use conclave_core::command::{AnchorAudit, Command, Seal};
-use conclave_core::digest::DigestTrackingRecords;
-use conclave_core::facts::AuditFacts;
+use conclave_core::audit::facts::AuditFacts;
 use conclave_core::ids::{PrincipalId, RequestId};
-use conclave_core::limits;
-use conclave_core::records::{Records, Table};
+use conclave_core::machine::command::{AnchorAudit, Command, Seal};
+use conclave_core::state::digest::DigestTrackingRecords;
+use conclave_core::state::records::{Records, Table};
+use conclave_core::{codec, limits};
 use uuid::Uuid;
 
 /// Verifies, as an auditor would, that the records form an unbroken hash chain that ends at `head`.

@@ -1,10 +1,10 @@
 //! What the state records about backups.
 
 use crate::script::*;
-use conclave_core::command::{Command, RaiseFeatureLevel, ScheduleBackups};
-use conclave_core::features::TRACKED_BACKUPS;
-use conclave_core::model::BackupSchedule;
-use conclave_core::roles::Role;
+use conclave_core::access::roles::Role;
+use conclave_core::feature_levels::TRACKED_BACKUPS;
+use conclave_core::machine::command::{Command, RaiseFeatureLevel, ScheduleBackups};
+use conclave_core::machine::model::BackupSchedule;
 
 /// Returns the details in the audit record for setting a backup schedule, as `name=value`.
 fn audited(level: u32, schedule: Option<BackupSchedule>) -> Vec<String> {

@@ -1,8 +1,8 @@
 //! Tests that credentials are checked again when an entry is applied, against the state and time of that entry.
 
 use crate::script::*;
-use conclave_core::outcome::Refusal;
-use conclave_core::roles::Role;
+use conclave_core::access::roles::Role;
+use conclave_core::machine::outcome::Refusal;
 
 const URI: &str = "conclave://test/principal/bob";
 
@@ -116,7 +116,7 @@ fn a_revoked_token_leaves_the_others_good() {
 
 #[test]
 fn names_and_certificates_are_taken_once() {
-    use conclave_core::outcome::ObjectKind;
+    use conclave_core::machine::outcome::ObjectKind;
     let mut script = with_bob();
     let taken = |what| Err(Refusal::AlreadyExists { what });
     assert_eq!(script.admin().send(create_principal("bob")), taken(ObjectKind::Principal));
@@ -129,7 +129,7 @@ fn names_and_certificates_are_taken_once() {
 #[test]
 fn a_principal_has_at_most_1000_live_tokens() {
     use conclave_core::limits::TOKENS_PER_PRINCIPAL;
-    use conclave_core::outcome::LimitKind;
+    use conclave_core::machine::outcome::LimitKind;
     let mut script = with_bob();
     script.unchecked = true;
     for n in 1..TOKENS_PER_PRINCIPAL {

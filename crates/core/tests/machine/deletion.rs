@@ -1,16 +1,18 @@
 //! Tests of key deletion: what blocks it, which records remain, and which events it raises.
 
 use crate::script::*;
-use conclave_core::command::{
+use conclave_core::access::roles::{Action, Role};
+use conclave_core::ids::PrincipalId;
+use conclave_core::keys::history::{EventKind, Tombstone};
+use conclave_core::keys::lifecycle::{
+    DeletionPolicyChange, DeletionPreset, KeyState, RestoredKeyState,
+};
+use conclave_core::limits;
+use conclave_core::machine::command::{
     CancelDeletion, Command, CreateKey, DeleteKey, DeleteNow, DisableKey, EnableKey, RestoreKey,
 };
-use conclave_core::ids::PrincipalId;
-use conclave_core::lifecycle::{DeletionPolicyChange, DeletionPreset, KeyState, RestoredKeyState};
-use conclave_core::limits;
-use conclave_core::model::{EventKind, Tombstone};
-use conclave_core::outcome::{Effect, LimitKind, ObjectKind, Refusal};
-use conclave_core::records::{RecordsRead, Table};
-use conclave_core::roles::{Action, Role};
+use conclave_core::machine::outcome::{Effect, LimitKind, ObjectKind, Refusal};
+use conclave_core::state::records::{RecordsRead, Table};
 use std::ops::Bound;
 
 /// Returns a cluster with the Manager `bob`, a `purger` who may purge, and key `orders` under the preset `policy`.
@@ -462,7 +464,7 @@ fn every_change_of_state_raises_an_event() {
 #[test]
 fn the_oldest_events_fall_out() {
     let mut s = shop(DeletionPreset::Layered);
-    crate::requests::pretend(&mut s, |machine| machine.next_event = limits::EVENTS);
+    crate::idempotency::pretend(&mut s, |machine| machine.next_event = limits::EVENTS);
     s.admin().disable("orders").unwrap();
     let numbers: Vec<_> = s.events().iter().map(|event| event.seq).collect();
     assert_eq!(numbers, [limits::EVENTS], "event 0 has fallen out");

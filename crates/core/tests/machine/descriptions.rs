@@ -3,8 +3,8 @@
 use crate::examples::commands;
 use crate::script::*;
 use conclave_core::approvals::description::{NameResolver, describe};
-use conclave_core::command::{Command, SetGroupMember, UnregisterResource};
 use conclave_core::ids::PrincipalId;
+use conclave_core::machine::command::{Command, SetGroupMember, UnregisterResource};
 
 struct RawIdNames;
 

@@ -3,16 +3,18 @@
 use crate::examples::*;
 use crate::replay::{log_of, replay};
 use crate::script::*;
+use conclave_core::access::roles::Role;
 use conclave_core::audit::AuditRecord;
 use conclave_core::codec::{self, DecodeError, Encodable};
-use conclave_core::command::{Command, CreateKey, Seal};
-use conclave_core::entry::Entry;
-use conclave_core::features;
-use conclave_core::lifecycle::DeletionPreset;
-use conclave_core::model::{KeyRecord, MachineRecord, SealRecord};
-use conclave_core::outcome::{Applied, Outcome};
-use conclave_core::records::{MemoryRecords, Table};
-use conclave_core::roles::Role;
+use conclave_core::feature_levels;
+use conclave_core::keys::lifecycle::DeletionPreset;
+use conclave_core::keys::model::KeyRecord;
+use conclave_core::machine::command::{Command, CreateKey, Seal};
+use conclave_core::machine::entry::Entry;
+use conclave_core::machine::model::MachineRecord;
+use conclave_core::machine::outcome::{Applied, Outcome};
+use conclave_core::seal::model::SealRecord;
+use conclave_core::state::records::{MemoryRecords, Table};
 use minicbor::{Decode, Encode};
 use proptest::prelude::*;
 
@@ -30,7 +32,7 @@ fn commands_as_bytes() {
     let mut table = String::new();
     for (place, command) in commands().iter().enumerate() {
         assert_eq!(position_of_command(command), place);
-        assert!(command.since() <= features::SUPPORTED, "{command}: raise SUPPORTED");
+        assert!(command.since() <= feature_levels::SUPPORTED, "{command}: raise SUPPORTED");
         // A command is encoded as an array of its number and its fields.
         let bytes = bytes_of(command);
         let mut parts = minicbor::Decoder::new(&bytes);

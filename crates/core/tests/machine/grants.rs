@@ -1,9 +1,9 @@
 //! Tests who may bind which role to whom, and when role bindings expire.
 
 use crate::script::*;
+use conclave_core::access::roles::{Action, Role};
 use conclave_core::limits;
-use conclave_core::outcome::{LimitKind, ObjectKind, Refusal};
-use conclave_core::roles::{Action, Role};
+use conclave_core::machine::outcome::{LimitKind, ObjectKind, Refusal};
 
 /// Checks that principals cannot grant roles to themselves, either directly or through a group.
 pub fn check_nobody_grants_to_themselves() -> Result<(), String> {

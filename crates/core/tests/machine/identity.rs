@@ -2,11 +2,11 @@
 
 use crate::examples::issuer_record;
 use crate::script::*;
-use conclave_core::command::*;
-use conclave_core::credentials::Credential;
-use conclave_core::issuers::IssuerRecord;
-use conclave_core::outcome::{Effect, LimitKind, ObjectKind, Refusal};
-use conclave_core::roles::Role;
+use conclave_core::access::credentials::Credential;
+use conclave_core::access::issuers::IssuerRecord;
+use conclave_core::access::roles::Role;
+use conclave_core::machine::command::*;
+use conclave_core::machine::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 
 const PHONE: &str = "conclave://test/principal/bob.phone";
 

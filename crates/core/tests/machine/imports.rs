@@ -1,12 +1,11 @@
 //! Tests of imported and exportable keys, and of key import parameters.
 
 use crate::script::*;
-use conclave_core::command::*;
-use conclave_core::features;
-use conclave_core::limits;
-use conclave_core::model::MaterialOrigin;
-use conclave_core::outcome::{Effect, KeyKindProblem, ObjectKind, Refusal};
-use conclave_core::roles::Role;
+use conclave_core::access::roles::Role;
+use conclave_core::keys::model::MaterialOrigin;
+use conclave_core::machine::command::*;
+use conclave_core::machine::outcome::{Effect, KeyKindProblem, ObjectKind, Refusal};
+use conclave_core::{feature_levels, limits};
 
 const IMPORTED: Option<MaterialOrigin> = Some(MaterialOrigin { imported: true, exportable: false });
 
@@ -18,7 +17,7 @@ fn kind(problem: KeyKindProblem) -> CommandResult {
 fn both() -> ScriptedCluster {
     let mut s = ScriptedCluster::unsealed();
     s.cluster()
-        .send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: features::IMPORTS }))
+        .send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: feature_levels::IMPORTS }))
         .unwrap();
     s.admin()
         .send(Command::CreateKey(CreateKey { origin: IMPORTED, ..create_of("theirs") }))

@@ -1,20 +1,21 @@
 //! Tests of instances, key rings and the deletion policies that keys copy from their instance.
 
 use crate::script::*;
-use conclave_core::command::{
-    Command, CreateInstance, CreateKey, CreateRing, DeleteRing, Scope, SetDeletionFloor,
-};
-use conclave_core::digest::StateDigest;
-use conclave_core::lifecycle::{
+use conclave_core::access::roles::{Action, Role};
+use conclave_core::instances::model::{InstanceRecord, KeyStateCounts};
+use conclave_core::keys::history::EventKind;
+use conclave_core::keys::lifecycle::{
     DeletionPolicy, DeletionPolicyChange, DeletionPolicyError, DeletionPreset, KeyState,
     RestoredKeyState,
 };
 use conclave_core::limits;
-use conclave_core::model::{EventKind, InstanceRecord, KeyStateCounts};
-use conclave_core::outcome::{Effect, LimitKind, ObjectKind, Refusal};
-use conclave_core::roles::{Action, Role};
+use conclave_core::machine::command::{
+    Command, CreateInstance, CreateKey, CreateRing, DeleteRing, Scope, SetDeletionFloor,
+};
+use conclave_core::machine::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use conclave_core::state::StateMut;
-use conclave_core::view::StateView;
+use conclave_core::state::digest::StateDigest;
+use conclave_core::state::view::StateView;
 
 type PolicyEditFn = fn(&mut DeletionPolicyChange);
 

@@ -1,19 +1,19 @@
 //! Tests tenant isolation: actions inside one instance never affect the result of a command outside it.
 
-use crate::acceptance::accept_all;
 use crate::approvals::*;
-use crate::dice::SeededRng;
+use crate::approver_acceptance::accept_all;
 use crate::examples::issuer_record;
 use crate::script::*;
+use crate::seeded_rng::SeededRng;
+use conclave_core::access::credentials::Credential;
+use conclave_core::access::roles::{Action, Role};
 use conclave_core::approvals::policy::{
     ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions,
 };
-use conclave_core::command::*;
-use conclave_core::credentials::Credential;
 use conclave_core::ids::ApprovalId;
-use conclave_core::lifecycle::DeletionPreset;
-use conclave_core::outcome::Effect;
-use conclave_core::roles::{Action, Role};
+use conclave_core::keys::lifecycle::DeletionPreset;
+use conclave_core::machine::command::*;
+use conclave_core::machine::outcome::Effect;
 
 /// Managers of the instance `shop`.
 const TENANTS: [&str; 3] = ["tina", "tom", "tara"];

@@ -2,16 +2,16 @@
 
 use crate::approvals::*;
 use crate::script::*;
+use conclave_core::access::roles::{Action, Role};
 use conclave_core::approvals::policy::{
     ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions,
 };
-use conclave_core::command::*;
-use conclave_core::entry::EntryTime;
-use conclave_core::features;
-use conclave_core::lifecycle::DeletionPreset;
+use conclave_core::feature_levels;
+use conclave_core::keys::lifecycle::DeletionPreset;
 use conclave_core::limits::KEYS_PER_BULK;
-use conclave_core::outcome::Effect;
-use conclave_core::roles::{Action, Role};
+use conclave_core::machine::command::*;
+use conclave_core::machine::entry::EntryTime;
+use conclave_core::machine::outcome::Effect;
 
 fn policy(action: Action, quorum: u8) -> ApprovalPolicy {
     ApprovalPolicy {
@@ -36,7 +36,7 @@ fn tick_until_idle(script: &mut ScriptedCluster) {
 
 #[test]
 fn a_policy_ends_with_the_last_key_that_has_it() {
-    for level in [features::CEREMONIES, features::SUPPORTED] {
+    for level in [feature_levels::CEREMONIES, feature_levels::SUPPORTED] {
         let mut script = company();
         raise(&mut script, level);
         script.add("spare", &[]);
@@ -62,7 +62,7 @@ fn a_policy_ends_with_the_last_key_that_has_it() {
         };
         assert_eq!(quorum_for_a_role(&mut script), 3);
         purge(&mut script, "strict");
-        raise(&mut script, features::SUPPORTED);
+        raise(&mut script, feature_levels::SUPPORTED);
         assert_eq!((quorum_for_a_role(&mut script), listed(&script, "shop")), (2, 1));
         purge(&mut script, "mild");
         assert!(matches!(script.admin().send(delete_instance("shop")), Ok(Effect::Instance(_))));
@@ -79,7 +79,7 @@ fn the_policies_of_many_old_keys_are_indexed_in_steps_and_hold_meanwhile() {
     aliases.sort_by_key(|alias| key_id(alias));
     let last = Scope::Key(key_id(&aliases.pop().unwrap()));
     script.admin().send(ask_for(last, ApprovalPreset::DualDelete)).unwrap();
-    raise(&mut script, features::SUPPORTED);
+    raise(&mut script, feature_levels::SUPPORTED);
     for indexed in [0, 1] {
         assert_eq!(listed(&script, "default"), indexed);
         waits(script.admin().send(bind(grant_in(home_scope(), Role::Manager, "spare"), None)));

@@ -1,10 +1,10 @@
 //! Tests of keys: lifecycle, versions, aliases and limits.
 
 use crate::script::*;
-use conclave_core::command::{Command, CreateKey, ScheduledRotation, UpdateKey};
-use conclave_core::lifecycle::{KeyAction, KeyState};
+use conclave_core::keys::lifecycle::{KeyAction, KeyState};
 use conclave_core::limits;
-use conclave_core::outcome::{Effect, LimitKind, ObjectKind, Refusal};
+use conclave_core::machine::command::{Command, CreateKey, ScheduledRotation, UpdateKey};
+use conclave_core::machine::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use std::collections::BTreeMap;
 
 #[test]

@@ -1,6 +1,6 @@
 //! Compares the lifecycle table with its golden file, which is derived from the design rather than generated.
 
-use conclave_core::lifecycle::{
+use conclave_core::keys::lifecycle::{
     DeletionPolicy, DeletionPreset, KeyAction, KeyState, KeyTimer, LifecycleStatus,
     TransitionError, TransitionTarget, on_timer, transition,
 };

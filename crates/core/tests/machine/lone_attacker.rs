@@ -1,17 +1,17 @@
 //! Tests that one person with every role and any number of fake principals cannot bypass an approval policy.
 
-use crate::acceptance::accept_all;
 use crate::approvals::*;
-use crate::dice::SeededRng;
+use crate::approver_acceptance::accept_all;
 use crate::examples::issuer_record;
 use crate::script::*;
+use crate::seeded_rng::SeededRng;
+use conclave_core::access::credentials::Credential;
+use conclave_core::access::roles::Role;
 use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, CoveredActions};
-use conclave_core::command::*;
-use conclave_core::credentials::Credential;
-use conclave_core::features;
-use conclave_core::lifecycle::{DeletionPreset, KeyState};
-use conclave_core::outcome::Refusal;
-use conclave_core::roles::Role;
+use conclave_core::feature_levels;
+use conclave_core::keys::lifecycle::{DeletionPreset, KeyState};
+use conclave_core::machine::command::*;
+use conclave_core::machine::outcome::Refusal;
 
 /// Mallory is `admin`, a Manager and an Administrator. The other approver, alice, never approves anything. If the
 /// policy requires signatures, Mallory also has a copy of alice's token, and alice is an Administrator too.
@@ -54,7 +54,11 @@ impl AttackScenario {
         // Some clusters are upgraded after the policy was set.
         raise(
             &mut script,
-            if seed.is_multiple_of(2) { features::CEREMONIES } else { features::SUPPORTED },
+            if seed.is_multiple_of(2) {
+                feature_levels::CEREMONIES
+            } else {
+                feature_levels::SUPPORTED
+            },
         );
         script.add("alice", &[Role::Manager, Role::Administrator]);
         script.add("app", &[Role::Reader]);
@@ -73,7 +77,7 @@ impl AttackScenario {
         script.admin().send(set_policy(home_scope(), Some(policy))).unwrap();
         script.admin().create_key("orders").unwrap();
         if !is_old {
-            raise(&mut script, features::SUPPORTED);
+            raise(&mut script, feature_levels::SUPPORTED);
         }
         let stolen = is_signed.then_some("alice");
         let logins =

@@ -1,16 +1,17 @@
 //! A test state machine over any record store. [`TestStateMachine::step`] is the only caller of `apply`, and checks the
 //! invariants after every entry.
 
-use crate::derived;
-use conclave_core::apply::{TouchedRecords, apply};
-use conclave_core::digest::{StateDigest, TouchedRecordKey};
-use conclave_core::entry::Entry;
+use crate::derived_indexes;
 use conclave_core::ids::KeyId;
-use conclave_core::model::{KeyRecord, MachineRecord};
-use conclave_core::outcome::{Applied, Outcome};
-use conclave_core::records::{Record, Records, Table};
+use conclave_core::keys::model::KeyRecord;
+use conclave_core::machine::apply::{TouchedRecords, apply};
+use conclave_core::machine::entry::Entry;
+use conclave_core::machine::model::MachineRecord;
+use conclave_core::machine::outcome::{Applied, Outcome};
+use conclave_core::state::digest::{StateDigest, TouchedRecordKey};
+use conclave_core::state::records::{Record, Records, Table};
+use conclave_core::state::view::StateView;
 use conclave_core::state::{MACHINE, State, key_id_of};
-use conclave_core::view::StateView;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
@@ -58,7 +59,7 @@ impl<R: Records> TestStateMachine<R> {
     pub fn assert_recomputable(&self) {
         assert_eq!(self.digest, StateDigest::of(&self.records), "digest at {}", self.index);
         assert_eq!(self.view, StateView::load(&self.records, self.index), "view at {}", self.index);
-        derived::assert_follow_from_the_keys(&self.records);
+        derived_indexes::assert_follow_from_the_keys(&self.records);
     }
 }
 

@@ -2,12 +2,12 @@
 
 use crate::examples::{member, members_record};
 use crate::script::*;
-use conclave_core::command::*;
+use conclave_core::access::roles::Role;
 use conclave_core::ids::MemberId;
 use conclave_core::limits;
-use conclave_core::member::{Member, RevokedCertificate};
-use conclave_core::outcome::{Effect, ObjectKind, ReadmissionRefusal, Refusal};
-use conclave_core::roles::Role;
+use conclave_core::machine::command::*;
+use conclave_core::machine::outcome::{Effect, ObjectKind, ReadmissionRefusal, Refusal};
+use conclave_core::membership::{Member, RevokedCertificate};
 
 const TOKEN: [u8; 32] = [0x46; 32];
 

@@ -6,12 +6,12 @@ type MutantCheckFn = fn() -> Result<(), String>;
 
 /// The mutants of this crate, each with the check that catches it.
 const CAUGHT_BY: [(Mutant, MutantCheckFn); 19] = [
-    (Mutant::ForgetRequests, crate::requests::check_a_repeat_has_one_effect),
-    (Mutant::ForeignFloor, crate::requests::check_each_principal_has_a_floor_of_its_own),
+    (Mutant::ForgetRequests, crate::idempotency::check_a_repeat_has_one_effect),
+    (Mutant::ForeignFloor, crate::idempotency::check_each_principal_has_a_floor_of_its_own),
     (Mutant::DeadTokensCount, crate::credentials::check_dead_tokens_do_not_count),
     (Mutant::TrustCredential, crate::credentials::check_dead_credentials_are_refused),
     (Mutant::SelfGrant, crate::grants::check_nobody_grants_to_themselves),
-    (Mutant::IgnoreDisabled, crate::usage::check_a_disabled_key_is_not_used),
+    (Mutant::IgnoreDisabled, crate::use_permits::check_a_disabled_key_is_not_used),
     (Mutant::UnchainedAudit, crate::audit::check_every_change_breaks_the_chain),
     (Mutant::TimersSleep, crate::timers::check_timers_run),
     (Mutant::KeepMaterial, crate::deletion::check_material_goes),
@@ -20,11 +20,11 @@ const CAUGHT_BY: [(Mutant, MutantCheckFn); 19] = [
     (Mutant::NobodyIsAsked, crate::approvals::check_others_are_asked),
     (Mutant::SamePrincipal, crate::approvals::check_one_principal_agrees_once),
     (Mutant::DoneAgain, crate::approvals::check_it_is_done_once),
-    (Mutant::DoneAgain, crate::permits::check_a_permit_is_used_once),
-    (Mutant::ProofsOptional, crate::proofs::check_commands_are_proven),
-    (Mutant::OldProofsCount, crate::proofs::check_old_proofs_are_worthless),
-    (Mutant::SharesUnsigned, crate::proofs::check_shares_open_ceremonies),
-    (Mutant::ReportsCountTwice, crate::counts::check_a_report_counts_once),
+    (Mutant::DoneAgain, crate::approved_uses::check_a_permit_is_used_once),
+    (Mutant::ProofsOptional, crate::command_signatures::check_commands_are_proven),
+    (Mutant::OldProofsCount, crate::command_signatures::check_old_proofs_are_worthless),
+    (Mutant::SharesUnsigned, crate::command_signatures::check_shares_open_ceremonies),
+    (Mutant::ReportsCountTwice, crate::usage_counts::check_a_report_counts_once),
 ];
 
 #[test]

@@ -1,16 +1,16 @@
 //! Tests the permission matrix, both as declared and as `authorize` evaluates it.
 
 use crate::script::*;
+use conclave_core::access::roles::{Action, Role};
 use conclave_core::access::{Resource, authenticate, authorize};
-use conclave_core::command::{
+use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset};
+use conclave_core::machine::command::{
     CancelDeletion, Command, ConfirmRestore, CreateKey, DeleteKey, DeleteNow, DisableKey,
     EnableKey, PurgeKey, RestoreKey, RotationChange, ScheduleBackups, Scope, Seal,
     SetDeletionFloor, Tick,
 };
-use conclave_core::entry::{Caller, CredentialRef};
-use conclave_core::lifecycle::{DeletionPolicyChange, DeletionPreset};
-use conclave_core::outcome::{ObjectKind, Refusal};
-use conclave_core::roles::{Action, Role};
+use conclave_core::machine::entry::{Caller, CredentialRef};
+use conclave_core::machine::outcome::{ObjectKind, Refusal};
 
 #[test]
 fn the_matrix_of_roles_and_actions() {

@@ -1,17 +1,19 @@
 //! Runs steps of renewals, recoveries and usage limits in random order, some late, and checks invariants after each.
 
-use crate::dice::SeededRng;
+use crate::command_signatures::{proof_by, prove, public, sign, signed_share};
 use crate::machine::TestStateMachine;
-use crate::proofs::{proof_by, prove, public, sign, signed_share};
 use crate::script::*;
-use conclave_core::command::*;
-use conclave_core::entry::{Entry, EntryTime};
-use conclave_core::features;
-use conclave_core::model::*;
-use conclave_core::outcome::{Applied, Effect, Outcome};
-use conclave_core::proof::CommandKey;
-use conclave_core::records::MemoryRecords;
-use conclave_core::rewrap;
+use crate::seeded_rng::SeededRng;
+use conclave_core::feature_levels;
+use conclave_core::machine::command::*;
+use conclave_core::machine::command_signature::CommandKey;
+use conclave_core::machine::entry::{Entry, EntryTime};
+use conclave_core::machine::outcome::{Applied, Effect, Outcome};
+use conclave_core::seal::model::SealRecord;
+use conclave_core::seal::recovery_model::RecoveryGoal;
+use conclave_core::seal::renewal_model::{NextEpoch, NextWrappingKey, RekeyParams, Renewal};
+use conclave_core::seal::rewrap;
+use conclave_core::state::records::MemoryRecords;
 use std::collections::BTreeMap;
 
 /// Enough keys that a rewrap needs more than one batch.
@@ -111,7 +113,7 @@ impl RandomCeremonyRun {
         for key in 0..KEYS {
             script.admin().send(create_key(&format!("key-{key}"))).unwrap();
         }
-        let level = features::SUPPORTED;
+        let level = feature_levels::SUPPORTED;
         script.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level })).unwrap();
         let usage_limit = Some(UsageLimitChange { uses: USES, rotates: true });
         let limit = SetKeyPolicy {

@@ -1,29 +1,30 @@
 //! Generates random logs with every kind of command, valid and invalid callers, retried and reused request ids, and
 //! time that stalls, jumps and goes back. A seed determines a log; a shorter log is a prefix of a longer one.
 
-use crate::dice::SeededRng;
+use crate::command_signatures::{proof_by, public};
 use crate::machine::TestStateMachine;
-use crate::proofs::{proof_by, public};
 use crate::script::*;
+use crate::seeded_rng::SeededRng;
+use conclave_core::access::credentials::Credential;
+use conclave_core::access::issuers::IssuerRecord;
+use conclave_core::access::model::TokenRecord;
+use conclave_core::access::roles::{Action, Role};
 use conclave_core::approvals::acceptance::{Entitlement, EntitlementKind};
 use conclave_core::approvals::policy::ApprovalQuorum;
 use conclave_core::approvals::statement::ApproverSignature;
-use conclave_core::canonical::CanonicalHasher;
-use conclave_core::command::*;
-use conclave_core::credentials::Credential;
-use conclave_core::entry::*;
-use conclave_core::features;
+use conclave_core::audit::journal::Operation;
+use conclave_core::codec::canonical_hash::CanonicalHasher;
+use conclave_core::events::model::{DeliveryRecord, NotificationDestination};
+use conclave_core::events::topic::Topic;
+use conclave_core::feature_levels;
 use conclave_core::ids::{InstanceId, MemberId, RecipientId, RequestId, RingId};
-use conclave_core::issuers::IssuerRecord;
-use conclave_core::journal::Operation;
-use conclave_core::lifecycle::{DeletionPolicyChange, DeletionPreset};
-use conclave_core::member::RevokedCertificate;
-use conclave_core::model::{
-    DeliveryRecord, MaterialOrigin, NotificationDestination, TokenRecord, UsageReportId,
-};
-use conclave_core::records::MemoryRecords;
-use conclave_core::roles::{Action, Role};
-use conclave_core::topic::Topic;
+use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset};
+use conclave_core::keys::model::MaterialOrigin;
+use conclave_core::keys::usage_counts::UsageReportId;
+use conclave_core::machine::command::*;
+use conclave_core::machine::entry::*;
+use conclave_core::membership::RevokedCertificate;
+use conclave_core::state::records::MemoryRecords;
 use uuid::Uuid;
 
 const PEOPLE: [&str; 6] = ["ann", "bob", "cid", "dan", "eve", "fay"];
@@ -108,7 +109,7 @@ impl RandomLogGenerator {
         }
         let (command, caller) = match self.hire() {
             _ if self.is_upgraded && self.machine.index == 0 => {
-                let level = features::SUPPORTED;
+                let level = feature_levels::SUPPORTED;
                 (Command::RaiseFeatureLevel(RaiseFeatureLevel { level }), Caller::Cluster)
             }
             Some(command) => (command, self.first_admin()),
@@ -464,7 +465,7 @@ impl RandomLogGenerator {
                 let level = match self.machine.index {
                     0..4_000 => 1,
                     4_000..5_000 => 2,
-                    _ => features::SUPPORTED,
+                    _ => feature_levels::SUPPORTED,
                 };
                 Command::RaiseFeatureLevel(RaiseFeatureLevel { level })
             }

@@ -1,16 +1,16 @@
 //! Tests determinism: the same log produces identical bytes in two implementations of the record store.
 
 use crate::examples::entry;
-use crate::layered::LayeredRecords;
+use crate::layered_records::LayeredRecords;
 use crate::machine::TestStateMachine;
 use crate::random_log::RandomLogGenerator;
 use crate::script::*;
-use conclave_core::command::Command;
-use conclave_core::entry::{Caller, CredentialRef, Entry};
+use conclave_core::access::roles::Role;
 use conclave_core::ids::RequestId;
-use conclave_core::outcome::{Applied, Outcome};
-use conclave_core::records::{MemoryRecords, Record, Records, RecordsRead, Table};
-use conclave_core::roles::Role;
+use conclave_core::machine::command::Command;
+use conclave_core::machine::entry::{Caller, CredentialRef, Entry};
+use conclave_core::machine::outcome::{Applied, Outcome};
+use conclave_core::state::records::{MemoryRecords, Record, Records, RecordsRead, Table};
 use proptest::prelude::*;
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -205,7 +205,7 @@ fn the_random_log_reaches_what_can_be_reached() {
     }
     // `NoteBackup` has no parameters to vary, so it is submitted directly.
     let mut script = crate::script::ScriptedCluster::unsealed();
-    let note = || Command::NoteBackup(conclave_core::command::NoteBackup);
+    let note = || Command::NoteBackup(conclave_core::machine::command::NoteBackup);
     for proposal in [script.cluster().proposal(note()), script.admin().proposal(note())] {
         let answer = script.apply(proposal.clone());
         seen.note(&Entry { stamp: script.machine.state().machine().time(), proposal }, &answer);

@@ -1,11 +1,11 @@
 //! Tests of init, unseal ceremonies and sealing.
 
 use crate::script::*;
-use conclave_core::command::{Command, FirstAdmin, InitializeSeal, RecordShare, Seal};
+use conclave_core::access::roles::Role;
 use conclave_core::ids::{KeyspaceId, MemberId};
 use conclave_core::limits;
-use conclave_core::outcome::{Effect, LimitKind, ObjectKind, Refusal};
-use conclave_core::roles::Role;
+use conclave_core::machine::command::{Command, FirstAdmin, InitializeSeal, RecordShare, Seal};
+use conclave_core::machine::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 
 #[test]
 fn init_writes_the_seal_and_the_first_credential() {
@@ -266,7 +266,7 @@ fn a_share_that_was_never_dealt_is_not_found() {
 }
 
 fn roles_of(script: &ScriptedCluster, name: &str) -> Vec<Role> {
-    use conclave_core::command::Subject;
+    use conclave_core::machine::command::Subject;
     let bindings = script.machine.state().bindings_of(&Subject::Principal(principal_id(name)));
     bindings.into_iter().map(|binding| binding.grant.role).collect()
 }

@@ -2,12 +2,12 @@
 
 use crate::approvals::{agreed, approve, company, set_policy, waits};
 use crate::script::*;
+use conclave_core::access::roles::Role;
 use conclave_core::approvals::policy::{
     ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions,
 };
-use conclave_core::command::*;
-use conclave_core::outcome::{ObjectKind, Refusal};
-use conclave_core::roles::Role;
+use conclave_core::machine::command::*;
+use conclave_core::machine::outcome::{ObjectKind, Refusal};
 
 fn sign_out(token: &str) -> Command {
     Command::SignOut(SignOut { token: token_id(token) })

@@ -2,15 +2,15 @@
 
 use crate::examples;
 use crate::script::*;
-use conclave_core::command::{Command, CreateKey, RaiseFeatureLevel, ReadmitMember, Tick};
-use conclave_core::entry::EntryTime;
+use conclave_core::access::roles::Role;
 use conclave_core::ids::{KeyId, PrincipalId};
-use conclave_core::lifecycle::{DeletionPolicyChange, DeletionPreset, KeyState};
+use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset, KeyState};
+use conclave_core::keys::model::KeyRecord;
+use conclave_core::keys::timers;
 use conclave_core::limits;
-use conclave_core::model::KeyRecord;
-use conclave_core::outcome::{Effect, ObjectKind, Refusal};
-use conclave_core::roles::Role;
-use conclave_core::timers;
+use conclave_core::machine::command::{Command, CreateKey, RaiseFeatureLevel, ReadmitMember, Tick};
+use conclave_core::machine::entry::EntryTime;
+use conclave_core::machine::outcome::{Effect, ObjectKind, Refusal};
 use uuid::Uuid;
 
 /// Checks that a key expires even if no request touches it.

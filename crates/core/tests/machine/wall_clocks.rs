@@ -1,16 +1,16 @@
 //! Tests of wall clocks ahead of cluster time: credentials expire by them, but keys wait for a confirmation.
 
 use crate::script::*;
+use conclave_core::access::roles::Role;
 use conclave_core::approvals::ApprovalState;
-use conclave_core::command::*;
-use conclave_core::entry::EntryTime;
-use conclave_core::features;
+use conclave_core::feature_levels;
 use conclave_core::ids::ApprovalId;
-use conclave_core::lifecycle::{DeletionPreset, KeyState};
-use conclave_core::model::UnconfirmedClockJump;
+use conclave_core::keys::lifecycle::{DeletionPreset, KeyState};
+use conclave_core::machine::command::*;
+use conclave_core::machine::entry::EntryTime;
+use conclave_core::machine::model::UnconfirmedClockJump;
+use conclave_core::machine::outcome::{Effect, Refusal};
 use conclave_core::mutants::{self, Mutant};
-use conclave_core::outcome::{Effect, Refusal};
-use conclave_core::roles::Role;
 
 /// Puts the wall clocks of a majority `ahead_ms` ahead of cluster time.
 fn clocks_are_ahead(s: &mut ScriptedCluster, ahead_ms: u64) {
@@ -21,7 +21,7 @@ fn clocks_are_ahead(s: &mut ScriptedCluster, ahead_ms: u64) {
 fn deleted() -> ScriptedCluster {
     let mut s = ScriptedCluster::unsealed();
     s.cluster()
-        .send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: features::SUPPORTED }))
+        .send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: feature_levels::SUPPORTED }))
         .unwrap();
     for name in ["ann", "bob"] {
         s.add(name, &[Role::Administrator, Role::Manager]);

@@ -1,11 +1,11 @@
 //! Tests of abnormal situations: lost logs, replayed snapshots, old copies of data directories, crashes during
 //! bootstrap, and entries that do not fit in a frame.
 
-use crate::world::{RaftTestCluster, TestMember, barrier, kept_out, propose};
-use conclave_core::command::{Algorithm, Command, CreateKey, WrappedMaterial};
-use conclave_core::entry::Proposal;
+use crate::test_cluster::{RaftTestCluster, TestMember, barrier, kept_out, propose};
 use conclave_core::ids::{InstanceId, KeyId};
-use conclave_core::replica::{NodeRole, Replica};
+use conclave_core::machine::command::{Algorithm, Command, CreateKey, WrappedMaterial};
+use conclave_core::machine::entry::Proposal;
+use conclave_core::ports::replica::{NodeRole, Replica};
 use conclave_raft::transport::PeerHandler;
 use conclave_storage::Disk;
 use conclave_storage::snapshot::SNAPSHOT_DIRECTORY;
@@ -223,7 +223,7 @@ async fn a_member_catches_up_on_long_entries() {
     world.cut(lagging as u32 + 1, true);
     let serving = &members[leader(&members).await].node;
     for number in 0..20 {
-        serving.propose(long_proposal(number), crate::world::PATIENCE).await.unwrap();
+        serving.propose(long_proposal(number), crate::test_cluster::PATIENCE).await.unwrap();
     }
     world.cut(lagging as u32 + 1, false);
     let reached = members[lagging].node.read_barrier(Duration::from_secs(300)).await;
@@ -245,7 +245,7 @@ fn long_proposal(number: u128) -> Proposal {
         origin: None,
         material: WrappedMaterial { generation: 1, wrapped: vec![0; 48] },
     });
-    Proposal { command, ..crate::world::proposal(number) }
+    Proposal { command, ..crate::test_cluster::proposal(number) }
 }
 
 async fn cluster_of(member: &TestMember) -> Option<Uuid> {

@@ -1,8 +1,8 @@
 //! Tests of durability ordering: a member that crashes at any moment recovers with a state, log and idempotency table
 //! that are consistent with each other and with what it has acknowledged.
 
-use crate::world::{RaftTestCluster, TestMember, barrier, digests, is_kept_out, propose};
-use conclave_core::replica::{NodeRole, Replica};
+use crate::test_cluster::{RaftTestCluster, TestMember, barrier, digests, is_kept_out, propose};
+use conclave_core::ports::replica::{NodeRole, Replica};
 use std::time::Duration;
 
 /// Number of applied entries retained in the log.
@@ -60,8 +60,9 @@ fn mutants_do_not_come_back() {
         (Mutant::PurgeAhead, &AT_ONCE, "STATE_DAMAGED: the log begins after the end of the state"),
     ];
     for (mutant, deaths, expected) in cases {
-        let die =
-            |death: &CrashScenario| crate::world::under(mutant, stops_after_its_death(*death));
+        let die = |death: &CrashScenario| {
+            crate::test_cluster::under(mutant, stops_after_its_death(*death))
+        };
         let why: Vec<String> = deaths.iter().filter_map(die).collect();
         let found = why.iter().any(|why| why.contains(expected));
         assert!(found, "{}: {why:?}", mutant.name());
@@ -87,7 +88,7 @@ async fn an_answer_leaves_after_the_commit() {
 #[test]
 fn the_mutant_that_answers_before_the_commit_is_caught() {
     use conclave_core::mutants::Mutant;
-    assert!(!crate::world::under(Mutant::AckBeforeSync, acknowledged_survives()));
+    assert!(!crate::test_cluster::under(Mutant::AckBeforeSync, acknowledged_survives()));
 }
 
 /// The outcome of retrying a request after a member has caught up from a snapshot.
@@ -133,7 +134,7 @@ async fn a_snapshot_holds_the_request_memory() {
 fn the_mutant_that_leaves_the_memory_out_is_caught() {
     use conclave_core::mutants::Mutant;
     // The snapshot is rejected because the other voters have a different digest at its index.
-    let seen = crate::world::under(Mutant::MemoryLostInSnapshot, repeat_after_a_snapshot());
+    let seen = crate::test_cluster::under(Mutant::MemoryLostInSnapshot, repeat_after_a_snapshot());
     assert_eq!(seen, None);
 }
 

@@ -1,8 +1,8 @@
 //! Tests of learners (non-voting members): adding them, catching up, restarting, and never counting them towards a quorum.
 
-use crate::wishes::let_in;
-use crate::world::{RaftTestCluster, TestMember, barrier, digests, propose};
-use conclave_core::replica::{NodeRole, Replica};
+use crate::operator_commands::let_in;
+use crate::test_cluster::{RaftTestCluster, TestMember, barrier, digests, propose};
+use conclave_core::ports::replica::{NodeRole, Replica};
 use conclave_testkit::SimDisk;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -148,7 +148,7 @@ async fn a_starting_member_waits_for_a_majority_of_the_voters() {
 fn the_mutant_that_counts_learners_is_caught() {
     use conclave_core::mutants::Mutant;
     for (started, _, expected) in RESTARTS {
-        let seen = crate::world::under(Mutant::LearnerCountsAsVoter, takes_part(started));
+        let seen = crate::test_cluster::under(Mutant::LearnerCountsAsVoter, takes_part(started));
         assert_eq!(seen, expected, "{started:?}");
     }
 }

@@ -5,28 +5,28 @@
 mod adversarial;
 #[path = "../../../../tests/compatibility/archive.rs"]
 mod archive;
-mod disputes;
+mod availability;
+mod byzantine;
 mod durability;
-mod going_on;
-mod hand_on;
-mod hostile;
-mod leadership;
+mod leadership_transfer;
 mod learner;
+mod operator_commands;
+mod read_index;
 mod releases;
-mod repeats;
-mod returns;
+mod retries;
+mod returning_members;
+mod rollback_disputes;
 mod snapshots;
+mod test_cluster;
 mod upgrade;
-mod wishes;
-mod world;
 
-use conclave_core::records::{Records, Table};
-use conclave_core::replica::{NodeRole, ProposeError, Replica, Unavailable};
-use conclave_raft::claim::LeaderStateCache;
-use conclave_raft::log_store::LogStore;
-use conclave_raft::machine::{Applier, ApplierParts, StateMachineAdapter};
-use conclave_raft::promise::LastVote;
-use conclave_raft::types::{SeededRuntime, TypeConfig};
+use conclave_core::ports::replica::{NodeRole, ProposeError, Replica, Unavailable};
+use conclave_core::state::records::{Records, Table};
+use conclave_raft::adapter::log_store::LogStore;
+use conclave_raft::adapter::types::{SeededRuntime, TypeConfig};
+use conclave_raft::apply::{Applier, ApplierParts, StateMachineAdapter};
+use conclave_raft::read::last_vote::LastVote;
+use conclave_raft::read::leader_state::LeaderStateCache;
 use conclave_storage::{LogFile, SnapshotStore, StateFile};
 use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
 use openraft::storage::{IOFlushed, RaftLogStorage};
@@ -35,7 +35,7 @@ use openraft::testing::{blank_ent, log_id};
 use openraft::{RaftLogReader, StorageError};
 use std::sync::Arc;
 use std::time::Duration;
-use world::{RaftTestCluster, TestMember, barrier, digests, kept_out, propose};
+use test_cluster::{RaftTestCluster, TestMember, barrier, digests, kept_out, propose};
 
 struct TestStoreBuilder;
 
@@ -47,7 +47,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachineAdapter> for TestStoreBuilde
         let clock = Arc::new(ManualClock::default());
         let state = StateFile::open(disk.clone(), clock, fatal.clone()).unwrap();
         let snapshots = SnapshotStore::open(disk).unwrap();
-        let observer = Arc::new(world::NoopNodeHooks);
+        let observer = Arc::new(test_cluster::NoopNodeHooks);
         let (state_of, log_of, spawner) = (state.clone(), log.clone(), Arc::new(TaskSpawner));
         let parts = ApplierParts {
             state: state_of,
@@ -223,7 +223,7 @@ async fn without_a_quorum_nothing_enters_and_nothing_is_read() {
     }
     let timeout = Duration::from_secs(5);
     let node = &members[survivor].node;
-    let refused = node.propose(world::proposal(1), timeout).await;
+    let refused = node.propose(test_cluster::proposal(1), timeout).await;
     assert_eq!(refused, Err(ProposeError::Unavailable(Unavailable::NoQuorum)));
     assert_eq!(node.read_barrier(timeout).await, Err(Unavailable::NoQuorum));
     for other in 1..=3 {

@@ -5,12 +5,12 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use conclave_core::apply::{apply, note_membership};
-use conclave_core::digest::StateDigest;
-use conclave_core::records::{MemoryRecords, RecordsRead, Table};
+use conclave_core::machine::apply::{apply, note_membership};
 use conclave_core::state::MEMBERSHIP;
-use conclave_raft::codec;
-use conclave_raft::types::{LogEntry, LogPayload};
+use conclave_core::state::digest::StateDigest;
+use conclave_core::state::records::{MemoryRecords, RecordsRead, Table};
+use conclave_raft::adapter::codec;
+use conclave_raft::adapter::types::{LogEntry, LogPayload};
 use conclave_storage::{FsDisk, LOG_DIRECTORY, LogFile, LogOptions, StateFile, ThreadSpawner};
 use conclave_testkit::{FatalLog, ManualClock};
 use openraft::EntryPayload;

@@ -1,9 +1,9 @@
 //! Tests that snapshot files are written when a member needs one, and only then.
 
-use crate::world::{RaftTestCluster, TestMember, barrier, digests, propose};
+use crate::test_cluster::{RaftTestCluster, TestMember, barrier, digests, propose};
 use crate::{is_leader, wait_until};
-use conclave_core::journal::search::AuditSearchQuery;
-use conclave_core::replica::Replica;
+use conclave_core::audit::journal::search::AuditSearchQuery;
+use conclave_core::ports::replica::Replica;
 use conclave_storage::snapshot::SNAPSHOT_DIRECTORY;
 use conclave_storage::{Disk, LogFile};
 use conclave_testkit::{FatalLog, SMALL_LOG, TaskSpawner};

@@ -1,8 +1,8 @@
 //! Tests of the cluster's feature level during a rolling upgrade.
 
-use crate::wishes::initialize;
-use crate::world::{RaftTestCluster, TestMember, barrier};
-use conclave_core::replica::{NodeRole, Replica};
+use crate::operator_commands::initialize;
+use crate::test_cluster::{RaftTestCluster, TestMember, barrier};
+use conclave_core::ports::replica::{NodeRole, Replica};
 use conclave_core::state::State;
 use conclave_raft::StartError;
 use conclave_testkit::SimDisk;

@@ -1,8 +1,9 @@
 //! The configuration schema: every field's name and allowed values.
 
+use conclave_formats::nearest;
 use std::net::{IpAddr, SocketAddr};
 
-use conclave_formats::{names, nearest};
+use conclave_formats::names;
 use toml::{Table, Value};
 
 use super::error::ConfigError;

@@ -293,7 +293,7 @@ impl TryFrom<String> for AuditSinkAddress {
         if let Some(rest) = text.strip_prefix("syslog+tls://") {
             return server(rest).map(AuditSinkAddress::Tls);
         }
-        match conclave_api::is_safe_url(&text) {
+        match conclave_service::request::validate::is_safe_url(&text) {
             true => Ok(AuditSinkAddress::Web(text)),
             false => Err("no place that records can be sent to"),
         }

@@ -1,14 +1,13 @@
 //! Enables scheduled backups in a development cluster. This requires the Operator role, which `admin` cannot grant to
 //! itself, so a second principal is created.
 
-use conclave_client::{Client, Error, Reason, v1};
-use conclave_core::limits::TOKEN_LIFE_MS;
-use conclave_core::roles::Role;
-use zeroize::Zeroizing;
-
 use super::folder::DevClusterFolder;
 use super::layout::DevPortLayout;
 use crate::failure::ExitError;
+use conclave_client::{Client, Error, Reason, v1};
+use conclave_core::access::roles::Role;
+use conclave_core::limits::TOKEN_LIFE_MS;
+use zeroize::Zeroizing;
 
 /// Name of the principal with the role Operator.
 pub const OPERATOR: &str = "dev-operator";

@@ -4,15 +4,14 @@
 use std::future::Future;
 use std::time::Duration;
 
-use conclave_client::{Client, Error, Reason, v1};
-use tokio::time::{sleep, timeout};
-use zeroize::{Zeroize, Zeroizing};
-
 use super::folder::DevClusterFolder;
 use super::layout::DevPortLayout;
 use super::prepare;
 use super::progress::StartupProgress;
 use crate::failure::ExitError;
+use conclave_client::{Client, Error, Reason, v1};
+use tokio::time::{sleep, timeout};
+use zeroize::{Zeroize, Zeroizing};
 
 /// How many shares are created, and how many unseal the cluster.
 pub const SHARES: u32 = 5;

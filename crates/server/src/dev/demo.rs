@@ -1,11 +1,10 @@
 //! The smoke test of `conclave dev`: creates a key, then encrypts, decrypts and compares a file.
 
-use conclave_client::{Client, Error, Reason, v1};
-use conclave_formats::ciphertext;
-
 use super::folder::DevClusterFolder;
 use super::layout::DevPortLayout;
 use crate::failure::ExitError;
+use conclave_client::{Client, Error, Reason, v1};
+use conclave_formats::ciphertext;
 
 /// Alias of the first key.
 pub const ALIAS: &str = "demo";

@@ -7,12 +7,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use conclave_client::{Client, Error};
-use conclave_core::seams::Entropy;
+use conclave_core::ports::platform::Entropy;
 
 use super::folder::DevClusterFolder;
 use crate::config::InitialMember;
 use crate::failure::ExitError;
-use crate::system::SystemEntropy;
+use crate::process::system::SystemEntropy;
 
 /// Default number of nodes, and default first port.
 const DEFAULT_NODES: u32 = 3;

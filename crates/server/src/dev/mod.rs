@@ -24,7 +24,7 @@ use clap::Args;
 
 use crate::exit;
 use crate::failure::ExitError;
-use crate::signals::StopSignals;
+use crate::process::signals::StopSignals;
 use folder::DevClusterFolder;
 use layout::DevPortLayout;
 use nodes::DevNodeProcesses;

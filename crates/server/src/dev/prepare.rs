@@ -8,8 +8,8 @@ use toml::{Table, Value};
 use super::folder::DevClusterFolder;
 use super::layout::{DevNodePorts, DevPortLayout};
 use crate::config::Config;
-use crate::data_dir::needs_migration;
 use crate::failure::ExitError;
+use crate::node::data_dir::needs_migration;
 
 /// Name of every development cluster.
 pub const CLUSTER: &str = "dev";
@@ -163,7 +163,7 @@ fn configuration(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::system::SystemClock;
+    use crate::process::system::SystemClock;
     use crate::tls::NodeTls;
 
     #[tokio::test]

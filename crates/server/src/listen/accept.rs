@@ -3,7 +3,7 @@
 use tokio::net::TcpListener;
 
 use super::connection::AcceptedConnection;
-use super::places::{ConnectionLimits, ConnectionSlots};
+use super::connection_slots::{ConnectionLimits, ConnectionSlots};
 use super::workers::ApiWorkerPool;
 use crate::limits::ACCEPT_RETRY;
 

@@ -7,9 +7,12 @@ use std::task::{Context, Poll, ready};
 
 use axum::Router;
 use axum::body::Body;
-use conclave_api::{CertificateIdentity, ConnectionAuthState, PeerIdentity, is_grpc_request};
+use conclave_api::json::is_grpc_request;
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_proto::{BufferedBody, BufferingUnit};
+use conclave_service::access::peer_identity::{
+    CertificateIdentity, ConnectionAuthState, PeerIdentity,
+};
 use http::Request;
 use hyper::body::{Bytes, Frame, Incoming};
 use hyper::service::service_fn;
@@ -24,8 +27,8 @@ use tonic::Status;
 use tower::Service as _;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use super::hang_up::DrainReceiver;
-use super::places::{ConnectionSlot, UnauthenticatedCall};
+use super::connection_slots::{ConnectionSlot, UnauthenticatedCall};
+use super::drain::DrainReceiver;
 use crate::limits::{
     CLOSE_DELAY_AFTER_SHARE, FIRST_REQUEST_TIMEOUT, HTTP1_BUFFER, KEEP_ALIVE_INTERVAL,
     KEEP_ALIVE_TIMEOUT, MAX_CONCURRENT_STREAMS, MAX_HEADER_BYTES, MESSAGE_RECEIVE_TIMEOUT,

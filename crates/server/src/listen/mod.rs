@@ -4,11 +4,11 @@
 //! In measurements, tokio's multi-thread scheduler cost 1.5 to 3 times the CPU per request, so one task accepts sockets
 //! and distributes them round-robin to worker threads, each with its own runtime.
 
-mod accept;
+pub(crate) mod accept;
 mod connection;
-mod hang_up;
-pub mod local;
-mod places;
+mod connection_slots;
+mod drain;
+pub mod health_probes;
 mod proxies;
 mod workers;
 
@@ -19,8 +19,8 @@ use crate::failure::ExitError;
 
 pub use accept::accept;
 #[cfg(test)]
-pub use hang_up::DrainReceiver;
-pub use hang_up::DrainSignal;
+pub use drain::DrainReceiver;
+pub use drain::DrainSignal;
 pub use proxies::behind_proxies;
 pub use workers::ApiWorkerPool;
 

@@ -12,9 +12,9 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::connection::{AcceptedConnection, ConnectionHandler};
-use super::hang_up::{DrainReceiver, DrainSignal};
-use crate::allocator;
+use super::drain::{DrainReceiver, DrainSignal};
 use crate::limits::{DRAIN_TIMEOUT, MEMORY_RELEASE_DELAY};
+use crate::process::allocator;
 
 /// The worker threads that serve client connections, each with a single-threaded runtime.
 pub struct ApiWorkerPool {

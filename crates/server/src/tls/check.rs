@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use conclave_core::seams::Clock;
+use conclave_core::ports::platform::Clock;
 use conclave_formats::names::CertName;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::CryptoProvider;

@@ -3,17 +3,17 @@
 //! TLS 1.3 only, one provider (aws-lc), and the same trusted CAs for clients and peers. Session resumption is disabled,
 //! so that every connection presents its certificate and an expired one is detected.
 
+mod cert_resolver;
 mod check;
 mod files;
 pub mod san;
-mod shown;
-mod trusted;
+mod verifiers;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use conclave_core::seams::Clock;
-use conclave_raft::grpc::PeerTls;
+use conclave_core::ports::platform::Clock;
+use conclave_raft::transport::grpc::PeerTls;
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::aws_lc_rs::cipher_suite::TLS13_AES_128_GCM_SHA256;
 use rustls::crypto::aws_lc_rs::default_provider;
@@ -22,8 +22,8 @@ use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, ServerConfig, SupportedCipherSuite};
 
 use crate::config::{Config, ConfigErrors};
-use shown::NodeCertResolver;
-use trusted::{CaVerifiers, InboundCertVerifier, PeerServerCertVerifier, ReloadableTrustStore};
+use cert_resolver::NodeCertResolver;
+use verifiers::{CaVerifiers, InboundCertVerifier, PeerServerCertVerifier, ReloadableTrustStore};
 
 /// The ALPN protocols of the client API: HTTP/2 and HTTP/1.1.
 const ALPN_API: [&[u8]; 2] = [b"h2", b"http/1.1"];

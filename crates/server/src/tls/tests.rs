@@ -16,7 +16,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 
 use super::*;
-use crate::system::SystemClock;
+use crate::process::system::SystemClock;
 
 type TestCaIssuer = CertifiedIssuer<'static, KeyPair>;
 

@@ -8,23 +8,23 @@
 //!
 //! Source: invariants 8 and 9 of `docs/ARCHITECTURE.md`, and the key lifecycle in `conclave_core`.
 
+mod call_events;
 mod describe;
-mod entries;
 pub mod key_model;
+pub mod linearizability;
 pub mod overlap;
 mod timeline;
 pub mod token_model;
 pub mod version_oracle;
-pub mod wgl;
 
 use std::collections::BTreeMap;
 
 use super::history::{Action, History, KeyNo, Operation, Outcome, TokenNo};
 use super::violation::Violation;
 use key_model::KeyModel;
+use linearizability::{LinearizabilityVerdict, LongestLinearization, SequentialModel, TimedCall};
 use token_model::TokenModel;
 use version_oracle::LoggedKeyChange;
-use wgl::{LinearizabilityVerdict, LongestLinearization, SequentialModel, TimedCall};
 
 /// Maximum number of search steps per key or token, which amounts to a few seconds. A real cluster's history needs
 /// about one step per operation.
@@ -110,7 +110,7 @@ fn search<S: CheckedModel>(
     let mut telling = operations.to_vec();
     telling.retain(|operation| reveals_state::<S>(operation));
     let calls: Vec<_> = telling.iter().map(|operation| call(operation)).collect();
-    match wgl::check::<S>(&calls, budget) {
+    match linearizability::check::<S>(&calls, budget) {
         LinearizabilityVerdict::Linearizable => None,
         LinearizabilityVerdict::Violation(stuck) => {
             Some(Violation::new(S::INVARIANT, explain::<S>(name, &telling, &stuck)))

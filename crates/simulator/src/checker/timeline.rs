@@ -1,7 +1,7 @@
 //! The sequence of states of a key, with the time range in which each may have been current.
 
 use super::key_model::{KeyModel, KeyState, ask};
-use super::wgl::SequentialModel;
+use super::linearizability::SequentialModel;
 use crate::history::{Action, Outcome};
 use conclave_testkit::trace::Micros;
 

@@ -1,7 +1,7 @@
 //! The sequential model of a token: accepted until it is revoked, and rejected afterwards.
 
 use super::CheckedModel;
-use super::wgl::SequentialModel;
+use super::linearizability::SequentialModel;
 use crate::history::{Action, Outcome};
 
 /// The sequential specification of one token, which exists from the start.

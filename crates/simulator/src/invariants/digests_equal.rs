@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use conclave_core::digest::StateDigest;
+use conclave_core::state::digest::StateDigest;
 
 use crate::evidence::{MemberFinalState, RunEvidence};
 use crate::violation::Violation;

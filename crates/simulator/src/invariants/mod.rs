@@ -4,16 +4,18 @@
 //! Checks must never report false positives, or they would not be trusted. Where clients or members cannot know what
 //! happened, a check assumes that the cluster behaved correctly.
 
-pub mod acknowledged;
+pub mod acknowledged_writes;
 pub mod audit_chain;
-mod chain;
+pub mod cluster_time;
 pub mod deletion;
 pub mod digests_equal;
-pub mod live;
-pub mod nobody_dies;
-pub mod one_effect;
+pub mod dual_approval;
+pub mod idempotency;
+pub mod key_change_order;
+pub mod liveness;
+mod member_state;
+pub mod no_fatal_errors;
 pub mod one_leader;
-pub mod order;
 pub mod overlap;
 pub mod renewal;
 pub mod restore;
@@ -21,8 +23,6 @@ pub mod sealed_nodes;
 pub mod self_grant;
 #[cfg(test)]
 mod testing;
-pub mod time;
-pub mod together;
 pub mod usage_limit;
 pub mod uses_counted;
 pub mod uses_recorded;
@@ -40,19 +40,19 @@ pub type InvariantCheck = fn(&RunEvidence) -> Vec<Violation>;
 
 /// The name and check function of every invariant, except those of the linearizability checker.
 pub const ALL: [(&str, InvariantCheck); 19] = [
-    (nobody_dies::NAME, nobody_dies::check),
-    (acknowledged::NAME, acknowledged::check),
-    (one_effect::NAME, one_effect::check),
+    (no_fatal_errors::NAME, no_fatal_errors::check),
+    (acknowledged_writes::NAME, acknowledged_writes::check),
+    (idempotency::NAME, idempotency::check),
     (versions_contiguous::NAME, versions_contiguous::check),
     (deletion::NAME, deletion::check),
     (digests_equal::NAME, digests_equal::check),
     (audit_chain::NAME, audit_chain::check),
     (one_leader::NAME, one_leader::check),
     (sealed_nodes::NAME, sealed_nodes::check),
-    (time::NAME, time::check),
+    (cluster_time::NAME, cluster_time::check),
     (self_grant::NAME, self_grant::check),
-    (together::NAME, together::check),
-    (live::NAME, live::check),
+    (dual_approval::NAME, dual_approval::check),
+    (liveness::NAME, liveness::check),
     (overlap::NAME, overlap::check),
     (uses_recorded::NAME, uses_recorded::check),
     (uses_counted::NAME, uses_counted::check),
@@ -67,7 +67,10 @@ const MAX_REPORTED_VIOLATIONS: usize = 3;
 /// Checks all invariants, including linearizability, and returns the violations.
 pub fn check_all(evidence: &RunEvidence) -> Vec<Violation> {
     let mut found: Vec<_> = ALL.iter().flat_map(|(_, check)| check(evidence)).collect();
-    found.extend(checker::check_history(&evidence.history, order::orders(evidence).as_ref()));
+    found.extend(checker::check_history(
+        &evidence.history,
+        key_change_order::orders(evidence).as_ref(),
+    ));
     bounded(found)
 }
 

@@ -9,9 +9,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::ceremony::SHARES;
 use crate::evidence::{RenewalCheckResults, RunEvidence, ShareSetProofs};
 use crate::violation::Violation;
+use crate::workload::custodians::SHARES;
 
 /// Name of the invariant.
 pub const NAME: &str = "one set of shares opens everything";

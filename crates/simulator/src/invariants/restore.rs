@@ -11,10 +11,10 @@
 //! Not detected: versions that never encrypted, revocations that no client performs (roles, principals, certificates,
 //! policies), and the effects of timers after the restore.
 
-use conclave_core::lifecycle::KeyState;
+use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::state::State;
 
-use super::chain::MemberAuditLog;
+use super::member_state::MemberAuditLog;
 use crate::evidence::{DecryptionAttempts, MemberFinalState, RestoreCheckResults, RunEvidence};
 use crate::history::Action;
 use crate::violation::Violation;

@@ -6,15 +6,14 @@
 //! Not detected: indirect routes that no simulated client tries, such as binding a role to one's own group. The tests
 //! of `core` cover those.
 
-use std::collections::BTreeSet;
-
-use uuid::Uuid;
-
-use super::chain::{self, MemberAuditLog};
+use super::member_state::{self, MemberAuditLog};
 use super::told;
 use crate::evidence::RunEvidence;
 use crate::history::Action;
 use crate::violation::Violation;
+use std::collections::BTreeSet;
+
+use uuid::Uuid;
 
 /// Name of the invariant.
 pub const NAME: &str = "nobody grants to themselves";
@@ -34,7 +33,7 @@ pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
 
 /// Returns the IDs of the requests that took effect, regardless of the responses that clients received.
 fn requests_done(evidence: &RunEvidence) -> BTreeSet<Uuid> {
-    let chains = chain::longest(evidence).into_iter().map(MemberAuditLog::of);
+    let chains = member_state::longest(evidence).into_iter().map(MemberAuditLog::of);
     chains
         .flat_map(|chain| chain.done().map(|record| record.request.0).collect::<Vec<_>>())
         .collect()

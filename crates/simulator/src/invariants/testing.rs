@@ -3,19 +3,21 @@
 
 use std::collections::BTreeMap;
 
-use conclave_core::apply::apply;
+use conclave_core::access::roles::Role;
 use conclave_core::audit::AuditRecord;
-use conclave_core::canonical::CanonicalHasher;
 use conclave_core::codec;
-use conclave_core::command::*;
-use conclave_core::digest::StateDigest;
-use conclave_core::entry::*;
+use conclave_core::codec::canonical_hash::CanonicalHasher;
 use conclave_core::ids::*;
-use conclave_core::lifecycle::{DeletionPolicyChange, KeyState};
-use conclave_core::model::{KeyRecord, MachineRecord, SealRecord, VersionRecord};
-use conclave_core::outcome::{self, Applied};
-use conclave_core::records::{MemoryRecords, Records, RecordsRead, Table};
-use conclave_core::roles::Role;
+use conclave_core::keys::lifecycle::{DeletionPolicyChange, KeyState};
+use conclave_core::keys::model::{KeyRecord, VersionRecord};
+use conclave_core::machine::apply::apply;
+use conclave_core::machine::command::*;
+use conclave_core::machine::entry::*;
+use conclave_core::machine::model::MachineRecord;
+use conclave_core::machine::outcome::{self, Applied};
+use conclave_core::seal::model::SealRecord;
+use conclave_core::state::digest::StateDigest;
+use conclave_core::state::records::{MemoryRecords, Records, RecordsRead, Table};
 use conclave_core::state::{State, StateMut, version_key};
 use uuid::Uuid;
 
@@ -27,7 +29,7 @@ use crate::history::{
     TokenNo,
 };
 use crate::plan::SimulationPlan;
-use crate::short::{INSTANCES, InstanceDeletionWindows, windows};
+use crate::workload::deletion_windows::{INSTANCES, InstanceDeletionWindows, windows};
 use conclave_testkit::trace::Micros;
 
 /// Duration of each scripted operation, and of the pause after it.

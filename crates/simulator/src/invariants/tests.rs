@@ -1,13 +1,15 @@
-use std::collections::BTreeSet;
-
 use super::testing::{STEP, ScriptedRun, change_audit, key_id, last_audit};
-use super::*;
+use super::{
+    acknowledged_writes, cluster_time, dual_approval, idempotency, liveness, no_fatal_errors, *,
+};
 use crate::history::{Action, ObservedKeyState, ObservedResponse, Outcome, ShortLivedKeyAction};
 use crate::recorder::GuardedDeletionAttempt;
+use conclave_core::audit::journal;
+use conclave_core::codec;
 use conclave_core::ids::PrincipalId;
-use conclave_core::model::{OperationCount, UsageRecord};
-use conclave_core::records::{Records, Table};
-use conclave_core::{codec, journal};
+use conclave_core::keys::usage_counts::{OperationCount, UsageRecord};
+use conclave_core::state::records::{Records, Table};
+use std::collections::BTreeSet;
 
 /// Builds a short, correct run in which each operation overlaps the previous one.
 fn script() -> ScriptedRun {
@@ -60,9 +62,9 @@ fn every_invariant_has_a_name_of_its_own() {
 fn every_invariant_is_asked() {
     type EvidenceCorruption = fn(&mut RunEvidence);
     let breaks: [(&str, EvidenceCorruption); 19] = [
-        (nobody_dies::NAME, |evidence| evidence.panics.push("a panic".to_owned())),
-        (acknowledged::NAME, |evidence| evidence.ends.clear()),
-        (one_effect::NAME, |evidence| {
+        (no_fatal_errors::NAME, |evidence| evidence.panics.push("a panic".to_owned())),
+        (acknowledged_writes::NAME, |evidence| evidence.ends.clear()),
+        (idempotency::NAME, |evidence| {
             change_audit(&mut evidence.ends[0].records, 1, |record| record.index = 1);
         }),
         (versions_contiguous::NAME, |evidence| {
@@ -90,16 +92,16 @@ fn every_invariant_is_asked() {
         (sealed_nodes::NAME, |evidence| {
             evidence.history.operations.retain(|op| !matches!(op.action, Action::SubmitShare(_)));
         }),
-        (time::NAME, |evidence| evidence.reached_ms = 0),
+        (cluster_time::NAME, |evidence| evidence.reached_ms = 0),
         (self_grant::NAME, |evidence| {
             let all = &mut evidence.history.operations;
             let bind = all.iter_mut().find(|op| op.action == Action::BindSelf).unwrap();
             bind.outcome = Outcome::Done(Default::default());
         }),
-        (together::NAME, |evidence| {
+        (dual_approval::NAME, |evidence| {
             evidence.guarded.insert(key_id(0), GuardedDeletionAttempt::Agreed);
         }),
-        (live::NAME, |evidence| evidence.probes.clear()),
+        (liveness::NAME, |evidence| evidence.probes.clear()),
         (overlap::NAME, |evidence| {
             for operation in &mut evidence.history.operations {
                 operation.returned = operation.invoked;
@@ -157,7 +159,10 @@ fn many_violations_of_one_invariant_are_counted() {
     evidence.panics = (0..30).map(|number| format!("panic {number}")).collect();
     let found = check_all(&evidence);
     assert_eq!(found.len(), MAX_REPORTED_VIOLATIONS + 1);
-    assert_eq!(found[MAX_REPORTED_VIOLATIONS], Violation::new(nobody_dies::NAME, "and 27 more"));
+    assert_eq!(
+        found[MAX_REPORTED_VIOLATIONS],
+        Violation::new(no_fatal_errors::NAME, "and 27 more")
+    );
 }
 
 /// A disabled key is used repeatedly. The first use overlaps the disable, so it may be valid.

@@ -4,9 +4,9 @@
 //!
 //! Not detected: encryptions whose response was lost.
 
+use super::member_state;
 use conclave_core::state::State;
 
-use super::chain;
 use crate::evidence::RunEvidence;
 use crate::violation::Violation;
 
@@ -16,7 +16,9 @@ pub const NAME: &str = "usage limits hold";
 /// Checks the invariant.
 pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
     let limit = evidence.plan.maintenance.usage_limit;
-    let (Some(limit), Some(end)) = (limit, chain::longest(evidence)) else { return Vec::new() };
+    let (Some(limit), Some(end)) = (limit, member_state::longest(evidence)) else {
+        return Vec::new();
+    };
     let excess = evidence.encryptions.iter().filter_map(|(&(key, version), &count)| {
         let record = State(&end.records).version(key, version);
         let reserved = record.and_then(|record| record.reserved).unwrap_or(0);

@@ -7,16 +7,14 @@
 //!
 //! Not detected: whether a response named the right version for that moment. The linearizability checker does that.
 
-use conclave_core::records::{RecordsRead, Table};
-use conclave_core::state;
-use std::collections::BTreeSet;
-use std::ops::Bound;
-
-use super::chain;
-use super::told;
+use super::{member_state, told};
 use crate::evidence::{MemberFinalState, RunEvidence};
 use crate::history::{Action, Operation};
 use crate::violation::Violation;
+use conclave_core::state;
+use conclave_core::state::records::{RecordsRead, Table};
+use std::collections::BTreeSet;
+use std::ops::Bound;
 
 /// Name of the invariant.
 pub const NAME: &str = "versions are contiguous";
@@ -31,10 +29,10 @@ pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
 }
 
 fn gaps(end: &MemberFinalState) -> Vec<String> {
-    let keys = chain::keys(end).into_iter();
+    let keys = member_state::keys(end).into_iter();
     keys.filter_map(|key| {
         let versions: Vec<_> =
-            chain::versions(end, key.id).iter().map(|version| version.version).collect();
+            member_state::versions(end, key.id).iter().map(|version| version.version).collect();
         let is_contiguous = versions.iter().copied().eq(1..=key.primary_version);
         (!is_contiguous).then(|| {
             format!("key {} has versions {versions:?}, primary {}", key.id, key.primary_version)
@@ -47,19 +45,19 @@ fn gaps(end: &MemberFinalState) -> Vec<String> {
 fn strays(end: &MemberFinalState) -> Vec<String> {
     let all = end.records.range(Table::Versions, Bound::Unbounded, Bound::Unbounded, usize::MAX);
     let owners: BTreeSet<_> = all.iter().filter_map(|(key, _)| state::key_id_of(key)).collect();
-    let keyless = owners.into_iter().filter(|owner| chain::key(end, *owner).is_none());
+    let keyless = owners.into_iter().filter(|owner| member_state::key(end, *owner).is_none());
     keyless.map(|owner| format!("key {owner} does not exist and has versions")).collect()
 }
 
 /// Describes the responses that name a version missing from the most up-to-date member. Versions are never removed, so
 /// that member has every version that ever existed.
 fn never_made(evidence: &RunEvidence) -> Vec<String> {
-    let Some(end) = chain::longest(evidence) else { return Vec::new() };
+    let Some(end) = member_state::longest(evidence) else { return Vec::new() };
     let answered = evidence.history.operations.iter().filter_map(|op| Some((op, answered(op)?)));
     answered
         .filter_map(|(operation, version)| {
             let id = evidence.keys.get(&operation.action.key()?)?;
-            let newest = chain::key(end, *id).map_or(0, |key| key.primary_version);
+            let newest = member_state::key(end, *id).map_or(0, |key| key.primary_version);
             let why = format!("answered with version {version}, the key has 1 to {newest}");
             (!(1..=newest).contains(&version)).then(|| format!("{}: {why}", told(operation)))
         })
@@ -77,7 +75,7 @@ fn answered(operation: &Operation) -> Option<u32> {
 mod tests {
     use super::*;
     use crate::invariants::testing::{ScriptedRun, change_key, drop_key, drop_version, key_id};
-    use conclave_core::records::MemoryRecords;
+    use conclave_core::state::records::MemoryRecords;
 
     fn script() -> ScriptedRun {
         let mut script = ScriptedRun::unsealed();

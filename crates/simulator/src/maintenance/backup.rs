@@ -3,13 +3,13 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use conclave_api::{BackupPosition, BackupStep};
+use conclave_service::backup::scheduled::{BackupPosition, BackupStep};
 use conclave_testkit::SeededRng;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::SimCluster;
+use crate::cluster::host::NodeIncarnation;
 use crate::plan::PlannedBackups;
-use crate::seat::NodeIncarnation;
 
 /// Pause between two incremental backup points.
 const PAUSE: Duration = Duration::from_millis(100);

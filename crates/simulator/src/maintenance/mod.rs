@@ -6,19 +6,19 @@ mod restore;
 
 use std::time::Duration;
 
-use conclave_core::replica::Replica;
-use conclave_core::seams::Clock;
+use conclave_core::ports::platform::Clock;
+use conclave_core::ports::replica::Replica;
 use conclave_testkit::{SeededRng, SimDisk};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use self::backup::BackupFile;
 use self::renewal::RenewalDriver;
-use crate::ceremony::Custodians;
 use crate::cluster::{HEARTBEAT, PROGRESS_TIMEOUT, SimCluster};
 use crate::evidence::{LivenessProbe, RenewalCheckResults, RestoreCheckResults, RunEvidence};
 use crate::net::RunningFlag;
 use crate::plan::{Maintenance, SimulationPlan};
+use crate::workload::custodians::Custodians;
 use crate::workload::{Workload, WorkloadClient, uuid};
 
 /// Number of the client that does the setup and final checks. Clients of usage-limited keys use the next numbers.

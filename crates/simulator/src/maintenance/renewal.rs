@@ -3,22 +3,23 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use conclave_core::command::{CustodianIntent, ProveShare, ShareProofChallenge};
 use conclave_core::ids::CeremonyId;
-use conclave_core::model::{RenewalPhase, SealRecord};
-use conclave_crypto::commitment::sign;
-use conclave_crypto::share::Share;
+use conclave_core::machine::command::{CustodianIntent, ProveShare, ShareProofChallenge};
+use conclave_core::seal::model::SealRecord;
+use conclave_core::seal::renewal_model::RenewalPhase;
+use conclave_crypto::seal::commitment::sign;
+use conclave_crypto::seal::share::Share;
 use conclave_formats::share_text::ShareText;
 use conclave_proto::v1;
 use conclave_proto::v1::submit_proof_request::Intent as Requested;
 use conclave_testkit::SeededRng;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::caller::SimApiClient;
-use crate::ceremony::{Custodians, SHARES};
 use crate::cluster::{Reply, SimCluster};
 use crate::net::RunningFlag;
 use crate::plan::RenewalKind;
+use crate::workload::api_client::SimApiClient;
+use crate::workload::custodians::{Custodians, SHARES};
 use crate::workload::uuid;
 
 /// Client number of the Administrator.

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use conclave_core::backup::{BackupFormatError, BackupHeader, BackupIncrement};
 use conclave_core::restore::LedgerGapPolicy;
 use conclave_core::restore::ledger::LedgerSet;
-use conclave_raft::anew::OfflineNodeFiles;
+use conclave_raft::restore::force_new_cluster::OfflineNodeFiles;
 use conclave_storage::SnapshotStore;
 use conclave_testkit::{FatalLog, SimDisk, TaskSpawner};
 
-use crate::sim_clock::SimClock;
+use crate::cluster::sim_clock::SimClock;
 
 /// The log position and share epoch at the end of a restored backup.
 pub(super) struct RestoredBackupPosition {

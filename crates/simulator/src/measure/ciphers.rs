@@ -1,13 +1,13 @@
 //! Benchmarks for key wrapping, data encryption and the ciphertext envelope.
 
-use conclave_crypto::data_plane::AeadKey;
-use conclave_crypto::wrap::{MaterialContext, unwrap_material, wrap_material};
+use conclave_crypto::algorithm::aes_gcm_siv::AeadKey;
+use conclave_crypto::hierarchy::wrap::{MaterialContext, unwrap_material, wrap_material};
 use conclave_crypto::{Algorithm, KeyMaterial, WrappingKey};
 use conclave_formats::ciphertext::Envelope;
 use uuid::Uuid;
 
 use super::BenchmarkMeter;
-use crate::entropy::SeededEntropy;
+use crate::cluster::entropy::SeededEntropy;
 
 const KEY: Uuid = Uuid::from_u128(2);
 const VERSION: u32 = 1;

@@ -4,18 +4,18 @@
 //! The cases are as deterministic as the simulator: one thread, fixed seeds and frozen clocks.
 
 mod ciphers;
-mod machine;
+mod fixture;
 mod node;
 mod requests;
+mod state_machine;
 mod storage;
-mod subject;
 
 use std::sync::Arc;
 
 use conclave_storage::{Disk, Spawner};
 
 use conclave_testkit::{SimDisk, TaskSpawner};
-use subject::BenchmarkFixture;
+use fixture::BenchmarkFixture;
 
 /// A benchmark driver that measures an operation, by time or by instruction count.
 pub trait BenchmarkMeter {
@@ -82,13 +82,15 @@ pub fn measure<M: BenchmarkMeter>(case: &str, world: BenchmarkEnvironment, meter
         "request/encrypt_64" => requests::encrypt(&BenchmarkFixture::new(), 64, meter),
         "request/decrypt_64" => requests::decrypt(&BenchmarkFixture::new(), 64, meter),
         "request/disable_enable" => requests::switch(BenchmarkFixture::new(), meter),
-        "authorization/judge" => machine::judge(&BenchmarkFixture::new(), 10, meter),
-        "authorization/judge_10000" => machine::judge(&BenchmarkFixture::new(), 10_000, meter),
-        "apply/switch" => machine::switch(&BenchmarkFixture::new(), meter),
-        "apply/create" => machine::create(&BenchmarkFixture::new(), meter),
+        "authorization/judge" => state_machine::judge(&BenchmarkFixture::new(), 10, meter),
+        "authorization/judge_10000" => {
+            state_machine::judge(&BenchmarkFixture::new(), 10_000, meter)
+        }
+        "apply/switch" => state_machine::switch(&BenchmarkFixture::new(), meter),
+        "apply/create" => state_machine::create(&BenchmarkFixture::new(), meter),
         "state/switch" => storage::switch(&BenchmarkFixture::new(), world, meter),
         "state/queue" => storage::queue(world, meter),
-        "audit/hash" => machine::audit(meter),
+        "audit/hash" => state_machine::audit(meter),
         "log/encode" => storage::encode(&BenchmarkFixture::new(), meter),
         "log/append" => storage::append(&BenchmarkFixture::new(), &world, meter),
         "wrap/wrap" => ciphers::wrap(meter),

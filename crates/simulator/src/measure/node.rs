@@ -5,17 +5,17 @@ use std::ops::Bound;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
-use conclave_core::apply::apply;
-use conclave_core::digest::StateDigest;
-use conclave_core::entry::{Entry, EntryTime, Proposal};
 use conclave_core::ids::MemberId;
-use conclave_core::outcome::Applied;
-use conclave_core::records::{MemoryRecords, Record, RecordsRead, Table};
-use conclave_core::replica::{
+use conclave_core::machine::apply::apply;
+use conclave_core::machine::entry::{Entry, EntryTime, Proposal};
+use conclave_core::machine::outcome::Applied;
+use conclave_core::ports::platform::Clock;
+use conclave_core::ports::replica::{
     ApplyObserver, Barrier, BoxFuture, Member, NodeReport, NodeRole, ProposeError, Replica,
     StateRead, Unavailable,
 };
-use conclave_core::seams::Clock;
+use conclave_core::state::digest::StateDigest;
+use conclave_core::state::records::{MemoryRecords, Record, RecordsRead, Table};
 use uuid::Uuid;
 
 use conclave_testkit::ManualClock;

@@ -6,7 +6,7 @@ use conclave_proto::v1::crypto_client::CryptoClient;
 use conclave_proto::v1::keys_client::KeysClient;
 
 use super::BenchmarkMeter;
-use super::subject::{BenchmarkFixture, KEY};
+use super::fixture::{BenchmarkFixture, KEY};
 
 pub(super) fn encrypt(subject: &BenchmarkFixture, length: usize, meter: &mut impl BenchmarkMeter) {
     let mut crypto = CryptoClient::new(subject.routes.clone());

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use conclave_core::apply::apply;
-use conclave_core::records::{Records, Table};
-use conclave_raft::types::LogPayload;
+use conclave_core::machine::apply::apply;
+use conclave_core::state::records::{Records, Table};
+use conclave_raft::adapter::types::LogPayload;
 use conclave_storage::{LogFile, LogOptions, StateFile};
 
-use super::machine::{KeyToggleEntries, expect_done};
-use super::subject::BenchmarkFixture;
+use super::fixture::BenchmarkFixture;
+use super::state_machine::{KeyToggleEntries, expect_done};
 use super::{BenchmarkEnvironment, BenchmarkMeter};
 use conclave_testkit::{FatalLog, ManualClock};
 

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_core::codec;
+use conclave_raft::transport::messages::{PeerHeader, PeerRequest, PeerResponse, ProposalOutcome};
 use conclave_raft::transport::{PeerRejection, TransportError};
-use conclave_raft::wire::{PeerHeader, PeerRequest, PeerResponse, ProposalOutcome};
 use futures::future::join;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use super::fate::DeliveryOutcome;
+use super::delivery::DeliveryOutcome;
 use super::route::{Endpoint, Route, too_long};
 use super::state::InFlightMessage;
 

@@ -8,10 +8,10 @@
 //! Each directed link has its own RNG, drawn once per message. Faults elsewhere therefore do not change a link's
 //! behaviour, as long as the same messages are sent on it.
 
-mod alive;
 mod call;
-mod fate;
+mod delivery;
 mod route;
+mod running_flag;
 mod state;
 mod stream;
 mod transport;
@@ -24,15 +24,15 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 use conclave_raft::RaftNode;
+use conclave_raft::transport::messages::PeerHeader;
 use conclave_raft::transport::{PeerHandler, PeerTransport};
-use conclave_raft::wire::PeerHeader;
 use tokio::sync::Notify;
 
-pub use self::alive::RunningFlag;
 use self::route::Endpoint;
 use self::state::{ActiveNetworkFault, SimNetState};
 use self::transport::SimTransport;
 use conclave_testkit::trace::Trace;
+pub use running_flag::RunningFlag;
 
 /// The simulated network; clones share it.
 #[derive(Clone)]

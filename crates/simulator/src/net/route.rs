@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use conclave_raft::transport::PeerHandler;
-use conclave_raft::wire::{MAX_FRAME_BYTES, PeerHeader};
+use conclave_raft::transport::messages::{MAX_FRAME_BYTES, PeerHeader};
 
 use super::{PeerHeaderSource, RunningFlag, SimNet};
 

@@ -1,16 +1,15 @@
 //! The state of the simulated network (endpoints, faults and links) and the delivery of single messages.
 
+use super::delivery::{self, DeliveryOutcome, LinkCondition};
+use super::route::Endpoint;
+use super::{FaultId, LinkDegradation, NetStats, SimNet};
+use conclave_testkit::SeededRng;
+use conclave_testkit::trace::TraceEventKind;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
-
-use super::fate::{self, DeliveryOutcome, LinkCondition};
-use super::route::Endpoint;
-use super::{FaultId, LinkDegradation, NetStats, SimNet};
-use conclave_testkit::SeededRng;
-use conclave_testkit::trace::TraceEventKind;
 
 /// How long a buffered message waits for a partition to heal. After about this long, both ends of a real connection
 /// notice the silence and close it.
@@ -96,7 +95,7 @@ impl SimNetState {
     pub(super) fn client_hop(&mut self) -> Option<Duration> {
         let storm = self.worst_storm();
         let mut dice = SeededRng::new(self.clients.roll());
-        let hop = fate::of_client(&mut dice, &storm);
+        let hop = delivery::of_client(&mut dice, &storm);
         self.stats.messages += 1;
         self.stats.lost += u64::from(hop.is_none());
         hop
@@ -145,7 +144,7 @@ impl SimNetState {
 
     fn post(&mut self, from: u32, to: u32) -> InFlightMessage {
         let (mut dice, weather) = self.throw(from, to);
-        let (fate, again) = fate::of_message(&mut dice, &weather);
+        let (fate, again) = delivery::of_message(&mut dice, &weather);
         self.stats.messages += 1;
         let link = self.link(from, to);
         link.sent += 1;
@@ -190,7 +189,7 @@ impl SimNet {
         } else {
             state.stats.messages += 1;
         }
-        InFlightFrame { sent: Instant::now(), fate: fate::of_frame(&mut dice, &weather) }
+        InFlightFrame { sent: Instant::now(), fate: delivery::of_frame(&mut dice, &weather) }
     }
 
     /// Waits until a unary message is delivered. Returns false if it is lost.
@@ -266,13 +265,13 @@ impl SimNet {
     /// Draws a round-trip time for the link, assuming no loss.
     pub(super) fn round_trip(&self, from: u32, to: u32) -> Duration {
         let (mut dice, weather) = self.state().throw(from, to);
-        fate::travel(&mut dice, &weather.storm) + fate::travel(&mut dice, &weather.storm)
+        delivery::travel(&mut dice, &weather.storm) + delivery::travel(&mut dice, &weather.storm)
     }
 
     /// If the link is blocked, returns how long an attempt to open a stream takes to fail.
     pub(super) fn refuses_stream(&self, from: u32, to: u32) -> Option<Duration> {
         let (mut dice, weather) = self.state().throw(from, to);
-        let refused = fate::refuses_stream(&mut dice, &weather);
+        let refused = delivery::refuses_stream(&mut dice, &weather);
         if refused.is_some() {
             self.refused(from, to);
         }

@@ -3,11 +3,11 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use conclave_core::replica::BoxFuture;
-use conclave_raft::transport::{AppendResponseStream, PeerTarget, PeerTransport, TransportError};
-use conclave_raft::wire::{
+use conclave_core::ports::replica::BoxFuture;
+use conclave_raft::transport::messages::{
     InstallSnapshotResponse, PeerHeader, PeerRequest, PeerResponse, SnapshotHead,
 };
+use conclave_raft::transport::{AppendResponseStream, PeerTarget, PeerTransport, TransportError};
 use conclave_storage::SnapshotFile;
 use futures::stream::BoxStream;
 use tokio::time::{sleep, timeout};

@@ -1,6 +1,6 @@
 //! The plan of a simulation run, generated from a seed or read from a file.
 
-mod draw;
+mod generate;
 mod maintenance;
 mod outage;
 mod validate;

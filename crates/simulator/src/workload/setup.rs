@@ -3,10 +3,10 @@
 use conclave_proto::v1;
 use conclave_proto::v1::bind_role_request::Subject;
 
+use super::api_client::SimApiClient;
+use super::deletion_windows::InstanceDeletionWindows;
 use super::uuid;
-use crate::caller::SimApiClient;
 use crate::cluster::Reply;
-use crate::short::InstanceDeletionWindows;
 use conclave_testkit::SeededRng;
 
 /// Performs the administrator's setup calls before a run. Each call panics if it fails.

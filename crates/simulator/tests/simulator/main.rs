@@ -4,5 +4,5 @@
 
 mod maintenance;
 mod measure;
-mod program;
 mod races;
+mod simulate_cli;

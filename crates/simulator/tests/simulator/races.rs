@@ -1,19 +1,19 @@
 //! Tests of precisely timed races: commands that need approval, and keys that expire.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
-
 use conclave_core::mutants::{self, Mutant};
-use conclave_core::replica::Replica;
+use conclave_core::ports::replica::Replica;
 use conclave_core::state::State;
 use conclave_proto::v1;
-use conclave_simulator::caller::SimApiClient;
-use conclave_simulator::ceremony::{self, Custodians};
 use conclave_simulator::cluster::{Reply, SimCluster};
 use conclave_simulator::plan::SimulationPlan;
 use conclave_simulator::recorder::HistoryRecorder;
+use conclave_simulator::workload::api_client::SimApiClient;
+use conclave_simulator::workload::custodians::{self, Custodians};
 use conclave_testkit::SeededRng;
 use conclave_testkit::trace::Trace;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -142,7 +142,7 @@ fn among_three<T>(act: impl AsyncFnOnce(&mut RaceTestCluster) -> T) -> T {
     runtime.block_on(async {
         let (cluster, dice) = (SimCluster::new(&plan, Trace::new(false)), SeededRng::new(15));
         cluster.form().await;
-        let secrets = ceremony::initialize(&cluster, 1).await;
+        let secrets = custodians::initialize(&cluster, 1).await;
         let recorder = HistoryRecorder::new(cluster.trace().clone());
         Custodians::new(&cluster, &recorder, secrets.shares, SeededRng::new(16)).unseal_all().await;
         let admin = SimApiClient::nobody(&cluster, 1, PATIENCE).showing(&secrets.admin);

@@ -1,12 +1,12 @@
 //! The Raft log store (`log/`): indexed entries and a few metadata records in append-only segments. All writes go
 //! through one ordered queue with group commit. Entries and metadata are opaque bytes.
 
-mod archive;
+mod disk_reader;
 mod frame;
-mod kept;
-mod memory;
 mod record;
+mod retained_entries;
 mod segments;
+mod shared_state;
 mod writer;
 
 use std::io;
@@ -16,13 +16,13 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 
+use crate::disk::{Disk, Spawner, ThreadPriority};
 use crate::error::OpenError;
 use crate::fatal::FatalHook;
 use crate::limits::{LOG_IN_MEMORY, LOG_SEGMENT_BYTES};
-use crate::seams::{Disk, Spawner, ThreadPriority};
-use archive::{DiskEntryReader, EntryReadRequest};
-use memory::{LogOperation, SharedLogState};
+use disk_reader::{DiskEntryReader, EntryReadRequest};
 use segments::LogSegments;
+use shared_state::{LogOperation, SharedLogState};
 
 /// Subdirectory of the data directory that holds the Raft log.
 pub const LOG_DIRECTORY: &str = "log";
@@ -137,7 +137,7 @@ impl LogFile {
             .spawn(
                 "log-reader",
                 ThreadPriority::Normal,
-                Box::pin(archive::serve_reads(archive.clone(), asked)),
+                Box::pin(disk_reader::serve_reads(archive.clone(), asked)),
             )
             .map_err(OpenError::directory(LOG_DIRECTORY, "start its reader"))?;
         let last_handle = Arc::new(LogCloseGuard { shared: shared.clone() });

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::kept::{EntryLocation, after};
-use super::memory::{LogOperation, NamedMetaChanges, RecoveredLog};
+use super::retained_entries::{EntryLocation, after};
+use super::shared_state::{LogOperation, NamedMetaChanges, RecoveredLog};
 
 /// Record type tags as stored on disk.
 const ENTRIES: u8 = 1;

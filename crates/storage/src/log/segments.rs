@@ -9,12 +9,12 @@ use std::sync::Arc;
 use redb::StorageBackend;
 
 use super::frame::{self, BLOCK, LogHeaderError, LogSegmentTail, SegmentChecksumKey};
-use super::kept::{EntryLocation, after};
-use super::memory::{LogOperation, RecoveredLog};
 use super::record::LogMetadata;
+use super::retained_entries::{EntryLocation, after};
+use super::shared_state::{LogOperation, RecoveredLog};
 use super::{LOG_DIRECTORY, LogOptions};
+use crate::disk::{Disk, OpenMode, retry_while_disk_full};
 use crate::error::{DataLossKind, OpenError};
-use crate::seams::{Disk, OpenMode, retry_while_disk_full};
 
 /// A segment is preallocated with zeros in this many steps.
 const PREALLOCATION_STEPS: u64 = 16;

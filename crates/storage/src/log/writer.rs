@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use super::memory::{LogOperation, SharedLogState};
 use super::segments::LogSegments;
+use super::shared_state::{LogOperation, SharedLogState};
 use super::{CommitCallback, LOG_DIRECTORY, LogFailure};
+use crate::disk::Disk;
 use crate::fatal::FatalHook;
-use crate::seams::Disk;
 
 /// Runs until the log is closed or a commit fails. The same code is a thread in production and a
 /// task in the simulator.

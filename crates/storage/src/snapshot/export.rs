@@ -1,7 +1,7 @@
 //! Exports a read transaction as a snapshot without blocking writers.
 
 use conclave_core::mutants::Mutant;
-use conclave_core::records::Table;
+use conclave_core::state::records::Table;
 
 use super::SnapshotError;
 use super::format::{self, SnapshotItem};

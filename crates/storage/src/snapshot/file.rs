@@ -6,7 +6,7 @@ use std::sync::Arc;
 use redb::StorageBackend;
 
 use super::{SnapshotError, SnapshotItem, SnapshotReader};
-use crate::seams::Disk;
+use crate::disk::Disk;
 
 /// A file that is removed when it is dropped.
 pub(super) struct TemporaryFile {

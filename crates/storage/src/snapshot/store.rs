@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::file::TemporaryFile;
 use super::{SnapshotError, SnapshotFile, SnapshotStream, SnapshotWriter};
+use crate::disk::sync_paced_file::SyncPacedFile;
+use crate::disk::{Disk, OpenMode};
 use crate::error::OpenError;
 use crate::limits::UNSYNCED_BYTES;
-use crate::paced::SyncPacedFile;
-use crate::seams::{Disk, OpenMode};
 
 /// Directory of the snapshots inside the data directory.
 pub const SNAPSHOT_DIRECTORY: &str = "snapshots";

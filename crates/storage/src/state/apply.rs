@@ -6,11 +6,11 @@ use std::collections::HashMap;
 use std::fmt;
 use std::ops::Bound;
 
-use conclave_core::records::{Record, Records, RecordsRead, Table};
+use conclave_core::state::records::{Record, Records, RecordsRead, Table};
 use foldhash::fast::FixedState;
 
+use super::lock::StateLockGuard;
 use super::overlay::{BatchChanges, MergedRecords, TableLowerBounds, change_of, is_empty};
-use super::turn::StateLockGuard;
 use super::{ReadTxn, StateFile};
 
 /// A write transaction for one batch of log entries. It reads its own writes, which are invisible to other readers

@@ -1,14 +1,14 @@
 //! Replacing the whole state by a snapshot.
 
-use conclave_core::digest::StateDigest;
-use conclave_core::records::Table;
+use conclave_core::state::digest::StateDigest;
+use conclave_core::state::records::Table;
 use redb::{Database, Durability, WriteTransaction};
 use std::fmt;
 use std::sync::Arc;
 
-use super::turn::StateLockGuard;
+use super::lock::StateLockGuard;
 use super::{CurrentStateVersion, DATABASE_OPTIONS, STATE_FILE, StateFile, tables};
-use crate::check::sealed;
+use crate::checksum::sealed;
 use crate::database::{self, StagedDatabase};
 use crate::limits::INSTALL_BATCH_BYTES;
 use crate::snapshot::{SnapshotError, SnapshotFile, SnapshotItem, SnapshotReader};

@@ -5,13 +5,13 @@
 //! changes of many entries once, in key order. After a crash the file holds the state and metadata of the last sync.
 
 mod apply;
-mod base;
 mod install;
+mod lock;
+mod on_disk;
 mod overlay;
 mod read;
-mod runs;
+mod sorted_runs;
 pub(crate) mod tables;
-mod turn;
 mod write;
 
 use parking_lot::RwLock;
@@ -19,18 +19,18 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use conclave_core::seams::Clock;
+use conclave_core::ports::platform::Clock;
 use redb::Database;
 
 use crate::database::{self, DatabaseOptions};
+use crate::disk::Disk;
 use crate::error::OpenError;
 use crate::fatal::FatalHook;
 use crate::limits::{STATE_CACHE_BYTES, UNSYNCED_BYTES};
-use crate::seams::Disk;
-use base::OnDiskState;
+use lock::{StateLock, StateLockGuard};
+use on_disk::OnDiskState;
 use overlay::{BatchChanges, TableLowerBounds, UnsyncedOverlay};
 use read::StateVersion;
-use turn::{StateLock, StateLockGuard};
 
 pub use apply::ApplyTxn;
 pub use install::StagedStateFile;

@@ -6,9 +6,9 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use conclave_core::mutants::Mutant;
-use conclave_core::records::Table;
+use conclave_core::state::records::Table;
 
-use super::runs::{RecordChange, SortedRuns};
+use super::sorted_runs::{RecordChange, SortedRuns};
 
 /// The changes of one batch of entries: the new value of each record, or `None` if it was removed.
 pub(super) type BatchChanges = BTreeMap<Table, BTreeMap<Vec<u8>, Option<Vec<u8>>>>;
@@ -149,7 +149,7 @@ pub(super) struct MergedRecords<B: Iterator, C: Iterator> {
 
 impl<'a, B, C> MergedRecords<B, C>
 where
-    B: Iterator<Item = conclave_core::records::Record>,
+    B: Iterator<Item = conclave_core::state::records::Record>,
     C: Iterator<Item = RecordChange<'a>>,
 {
     pub(super) fn new(base: B, changes: C) -> MergedRecords<B, C> {
@@ -159,10 +159,10 @@ where
 
 impl<'a, B, C> Iterator for MergedRecords<B, C>
 where
-    B: Iterator<Item = conclave_core::records::Record>,
+    B: Iterator<Item = conclave_core::state::records::Record>,
     C: Iterator<Item = RecordChange<'a>>,
 {
-    type Item = conclave_core::records::Record;
+    type Item = conclave_core::state::records::Record;
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {

@@ -5,12 +5,12 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use conclave_core::mutants::Mutant;
-use conclave_core::records::{Record, RecordsRead, Table};
-use conclave_core::seams::Clock;
+use conclave_core::ports::platform::Clock;
+use conclave_core::state::records::{Record, RecordsRead, Table};
 
-use super::base::{OnDiskState, RecordWithFileKey};
+use super::on_disk::{OnDiskState, RecordWithFileKey};
 use super::overlay::{MergedRecords, UnsyncedOverlay, is_empty};
-use super::runs::RecordChange;
+use super::sorted_runs::RecordChange;
 use super::tables;
 
 /// A committed state in three layers: the file, the changes being synced (`frozen`), and later commits.

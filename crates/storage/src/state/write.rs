@@ -3,13 +3,13 @@
 use std::ops::Bound;
 
 use conclave_core::mutants::Mutant;
-use conclave_core::records::Table;
+use conclave_core::state::records::Table;
 use redb::{Database, Durability, ReadableTable};
 
 use super::overlay::UnsyncedOverlay;
 use super::tables;
-use crate::check::sealed;
-use crate::seams::rest;
+use crate::checksum::sealed;
+use crate::disk::rest;
 
 /// Minimum number of consecutive inserts or removals for which it is worth trying a bulk write.
 const MIN_BULK_CHANGES: usize = 8;

@@ -5,14 +5,16 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use conclave_core::ids::PrincipalId;
-use conclave_core::journal::search::{AuditReadRequest, AuditSearchQuery, AuditSearchRecord};
-use conclave_core::journal::{
+use conclave_core::audit::journal::search::{
+    AuditReadRequest, AuditSearchQuery, AuditSearchRecord,
+};
+use conclave_core::audit::journal::{
     AuditJournal, AuditOutcome, HashChainPosition, JournalBlocked, JournalFrame, JournalRecord,
     LINK_BYTES, Operation, append_frame, link, read_frame,
 };
-use conclave_core::seams::Clock;
-use conclave_storage::journal::{Anchor, Anchors, verify};
+use conclave_core::ids::PrincipalId;
+use conclave_core::ports::platform::Clock;
+use conclave_storage::audit::journal::{Anchor, Anchors, verify};
 use conclave_storage::limits::AUDIT_SYNC_INTERVAL;
 use conclave_storage::{
     AUDIT_DIRECTORY, AuditJournals, Disk, JournalConfig, JournalFile, OpenError,
@@ -20,8 +22,8 @@ use conclave_storage::{
 };
 use conclave_testkit::{FatalLog, ManualClock, SeededRng, SimDisk};
 
-use crate::changes::{chain, written};
 use crate::common::{run, scaled};
+use crate::control_audit::{chain, written};
 
 /// Size of a segment header.
 const HEADER: usize = 180;

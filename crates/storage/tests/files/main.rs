@@ -1,14 +1,14 @@
 //! Storage tests on simulated and real disks: acknowledged writes survive, and corruption is detected.
 #![allow(clippy::unwrap_used, clippy::panic, clippy::print_stdout, clippy::disallowed_methods)]
 
-mod changes;
+mod bit_rot;
 mod common;
+mod control_audit;
 
 mod directory;
 mod journal;
 mod kill;
 mod log;
 mod log_crash;
-mod rot;
 mod snapshot;
 mod state;

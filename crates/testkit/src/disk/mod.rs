@@ -4,7 +4,7 @@ mod inode;
 mod sparse;
 #[cfg(test)]
 mod tests;
-mod watch;
+mod tracer;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,7 +19,7 @@ use crate::SeededRng;
 use crate::trace::Trace;
 use inode::{FileChange, Inode};
 use sparse::SparseBytes;
-use watch::{DiskTracer, TracedDiskOp};
+use tracer::{DiskTracer, TracedDiskOp};
 
 /// Log options with small segments and a small cache, so that segments roll over often and most reads hit the disk.
 pub const SMALL_LOG: LogOptions = LogOptions { segment_bytes: 64 * 1024, in_memory: 8, salt: 1 };

@@ -4,11 +4,12 @@ use crate::TidyRule;
 use crate::sources::production_lines;
 
 /// The workspace crates that each crate may depend on. A crate that is not listed may depend on none.
-const ALLOWED: [(&str, &[&str]); 15] = [
+const ALLOWED: [(&str, &[&str]); 16] = [
     ("crypto", &["core", "formats"]),
     ("storage", &["core", "formats"]),
     ("raft", &["core", "storage", "proto"]),
-    ("api", &["core", "crypto", "formats", "proto"]),
+    ("service", &["core", "crypto", "formats", "proto"]),
+    ("api", &["core", "crypto", "formats", "proto", "service"]),
     ("key-protect", &["core", "formats", "proto"]),
     ("console", &["core", "formats", "proto"]),
     (
@@ -20,6 +21,7 @@ const ALLOWED: [(&str, &[&str]); 15] = [
             "storage",
             "raft",
             "proto",
+            "service",
             "api",
             "key-protect",
             "console",
@@ -32,7 +34,10 @@ const ALLOWED: [(&str, &[&str]); 15] = [
     // Signed approvals are verified without a cluster.
     ("cli", &["bench", "client", "proto", "formats", "core"]),
     ("testkit", &["core", "storage"]),
-    ("simulator", &["core", "crypto", "formats", "storage", "raft", "proto", "api", "testkit"]),
+    (
+        "simulator",
+        &["core", "crypto", "formats", "storage", "raft", "proto", "service", "api", "testkit"],
+    ),
     ("harness", &["bench", "client"]),
     ("microbench", &["simulator", "storage"]),
     ("core", &["formats"]),

@@ -6,7 +6,7 @@
 mod documents;
 mod imports;
 mod sources;
-mod wrapped;
+mod wrapped_secrets;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -35,7 +35,7 @@ const RULES: [TidyRule; 10] = [
     sources::CLOCK,
     sources::ENTROPY,
     sources::SYNCING,
-    wrapped::SECRETS,
+    wrapped_secrets::SECRETS,
 ];
 
 impl TidyRule {

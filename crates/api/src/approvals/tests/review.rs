@@ -2,8 +2,8 @@
 
 use super::{agree, company, delete, policy, waits};
 use crate::testing::{FakeCluster, TestCaller, reason};
-use conclave_core::command::{Command, RaiseFeatureLevel};
-use conclave_core::features::APPROVAL_REASONS;
+use conclave_core::feature_levels::APPROVAL_REASONS;
+use conclave_core::machine::command::{Command, RaiseFeatureLevel};
 use conclave_formats::approval_reason::HEADER;
 use conclave_proto::v1;
 

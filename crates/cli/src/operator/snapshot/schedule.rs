@@ -6,12 +6,12 @@ use clap::Args;
 use conclave_client::v1;
 use serde_json::json;
 
-use crate::confirm::ConfirmationPrompt;
-use crate::failure::CliError;
+use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::output::{self, CliResult, CommandOutput};
-use crate::table;
-use crate::values::{backup_json, backup_text, counted, parse_seconds, seconds_text};
+use crate::io::confirm::ConfirmationPrompt;
+use crate::io::output::{self, CliResult, CommandOutput};
+use crate::io::table;
+use crate::io::values::{backup_json, backup_text, counted, parse_seconds, seconds_text};
 
 /// Arguments of `operator snapshot schedule`.
 #[derive(Debug, Args)]

@@ -1,11 +1,9 @@
 //! The fake node's service for principals, tokens and roles.
 
-use conclave_client::v1;
-use conclave_proto::served_in_part;
+use super::{FakeGrpcNode, FakeNodeService, RpcResult, not_faked};
+use conclave_proto::{served_in_part, v1};
 use tonic::{Request, Response};
 use v1::access_server::Access;
-
-use super::{FakeGrpcNode, FakeNodeService, RpcResult, not_faked};
 
 conclave_proto::access_calls! { served_in_part Access for FakeNodeService(FakeGrpcNode) }
 

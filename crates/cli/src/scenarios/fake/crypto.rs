@@ -1,14 +1,12 @@
 //! The fake node's crypto service, which uses the same fixed key material for every key.
 
+use super::{FakeGrpcNode, FakeNodeService, RpcResult, find, refuse};
 use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, Nonce, UnboundKey};
-use conclave_client::v1;
 use conclave_formats::Algorithm;
 use conclave_formats::ciphertext::Envelope;
-use conclave_proto::served_in_part;
+use conclave_proto::{served_in_part, v1};
 use tonic::{Code, Request, Response, Status};
 use v1::crypto_server::Crypto;
-
-use super::{FakeGrpcNode, FakeNodeService, RpcResult, find, refuse};
 
 conclave_proto::crypto_calls! { served_in_part Crypto for FakeNodeService(FakeGrpcNode) }
 

@@ -1,12 +1,10 @@
 //! The fake node's service for instances and key rings. It does not track which keys they contain.
 
-use conclave_client::v1;
-use conclave_proto::served_in_part;
+use super::{FakeGrpcNode, FakeNodeService, RpcResult, changed, refuse};
+use crate::keys::STATES;
+use conclave_proto::{served_in_part, v1};
 use tonic::{Code, Request, Response, Status};
 use v1::instances_server::Instances;
-
-use super::{FakeGrpcNode, FakeNodeService, RpcResult, changed, refuse};
-use crate::key::STATES;
 
 /// The log index in every response of the fake instance service.
 const INDEX: u64 = 20;

@@ -1,13 +1,11 @@
 //! The fake node's key service, without timed transitions such as expiry or scheduled destruction.
 
-use conclave_client::v1;
-use conclave_proto::served_in_part;
+use super::{FakeGrpcNode, FakeNodeService, RpcResult, changed, find, refuse};
+use conclave_proto::{served_in_part, v1};
 use tonic::{Code, Request, Response, Status};
 use uuid::Uuid;
 use v1::KeyState;
 use v1::keys_server::Keys;
-
-use super::{FakeGrpcNode, FakeNodeService, RpcResult, changed, find, refuse};
 
 /// The fixed timestamp that the fake node uses for all events.
 const NOW: Option<prost_types::Timestamp> =

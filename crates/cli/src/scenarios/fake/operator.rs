@@ -1,12 +1,10 @@
 //! The fake node's operator service: init, share submission, seal, members and status.
 
-use conclave_client::v1;
+use super::{FakeGrpcNode, FakeNodeService, RpcResult};
 use conclave_formats::share_text::{ShareHeader, ShareText};
-use conclave_proto::served_in_part;
+use conclave_proto::{served_in_part, v1};
 use tonic::{Request, Response};
 use v1::operator_server::Operator;
-
-use super::{FakeGrpcNode, FakeNodeService, RpcResult};
 
 /// Returns the text form of share `index` of 5.
 pub(in crate::scenarios) fn share(index: u8) -> String {

@@ -1,11 +1,12 @@
 //! Human-readable formatting of the settings and values inside commands.
 
+use crate::access::issuers::IssuerRecord;
 use crate::approvals::policy::{ApprovalPolicy, CoveredActions};
-use crate::command::{RotationChange, UsageLimitChange};
-use crate::issuers::IssuerRecord;
-use crate::lifecycle::{DeletionPolicyChange, RestoredKeyState};
+use crate::keys::lifecycle::{DeletionPolicyChange, RestoredKeyState};
 use crate::limits::{DAY_MS, HOUR_MS};
-use crate::model::{BackupSchedule, RekeyParams};
+use crate::machine::command::{RotationChange, UsageLimitChange};
+use crate::machine::model::BackupSchedule;
+use crate::seal::renewal_model::RekeyParams;
 use aws_lc_rs::digest::{SHA256, digest};
 
 /// One phrase for each setting that changes.

@@ -1,10 +1,10 @@
 //! The line format of a ledger (revocation log). Each line ends with a checksum.
 
-use crate::canonical::CanonicalHasher;
 use crate::codec;
-use crate::records::Table;
-use crate::restore::fact::LedgerFact;
+use crate::codec::canonical_hash::CanonicalHasher;
+use crate::restore::ledger_fact::LedgerFact;
 use crate::state::State;
+use crate::state::records::Table;
 use uuid::Uuid;
 
 /// Identifies the state that a ledger describes at the end of a batch.

@@ -3,10 +3,10 @@
 use super::line::{self, LedgerLine, LedgerPosition};
 use super::v1;
 use crate::codec;
-use crate::digest::TouchedRecordKey;
-use crate::model::VersionRecord;
-use crate::records::{RecordsRead, Table};
-use crate::restore::fact::{self, LedgerFact};
+use crate::keys::model::VersionRecord;
+use crate::restore::ledger_fact::{self, LedgerFact};
+use crate::state::digest::TouchedRecordKey;
+use crate::state::records::{RecordsRead, Table};
 use crate::state::{State, decode_record, key_id_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -47,7 +47,7 @@ impl LedgerWriter {
     ) -> Result<LedgerWriter, E> {
         write(&(line::heading(cluster) + "\n"))?;
         for table in Table::ALL {
-            let Some(derive) = fact::of_table(table) else { continue };
+            let Some(derive) = ledger_fact::of_table(table) else { continue };
             let mut page = records.range(table, Bound::Unbounded, Bound::Unbounded, PAGE);
             while let Some((last, _)) = page.last() {
                 let mut text = String::new();
@@ -87,11 +87,11 @@ impl LedgerWriter {
         if index <= self.position.index {
             return batch;
         }
-        let relevant = touched.iter().filter(|it| fact::of_table(it.table).is_some());
+        let relevant = touched.iter().filter(|it| ledger_fact::of_table(it.table).is_some());
         let places: BTreeSet<_> = relevant.map(|it| (it.table, &it.key[..])).collect();
         for (table, key) in places {
             let value = records.get(table, key);
-            let derive = fact::of_table(table).zip(value.as_ref());
+            let derive = ledger_fact::of_table(table).zip(value.as_ref());
             let fact = derive.and_then(|(derive, value)| derive(key, value));
             let is_unchanged = match (table, &value) {
                 (Table::Meta, _) => {

@@ -2,15 +2,15 @@
 
 use super::records::{approval_id, recipient_id};
 use crate::script::*;
+use conclave_core::access::roles::{Action, Role};
 use conclave_core::approvals::acceptance::EntitlementKind;
-use conclave_core::command::*;
 use conclave_core::ids::MemberId;
-use conclave_core::lifecycle::{Allowed, DeletionPolicyError, KeyAction, KeyState};
-use conclave_core::outcome::{
+use conclave_core::keys::lifecycle::{Allowed, DeletionPolicyError, KeyAction, KeyState};
+use conclave_core::machine::command::*;
+use conclave_core::machine::outcome::{
     CeremonyProblem, Effect, KeyKindProblem, LimitKind, ObjectKind, Outcome, ReadmissionRefusal,
     Refusal, VersionProblem,
 };
-use conclave_core::roles::{Action, Role};
 use std::collections::BTreeSet;
 
 pub fn effects() -> Vec<Effect> {

@@ -3,25 +3,51 @@
 use super::commands::{jwt, member};
 use crate::random_ceremonies::{next_epoch, next_key, plan};
 use crate::script::*;
+use conclave_core::access::credentials::{Credential, CredentialRecord};
+use conclave_core::access::issuers::{IssuerRecord, JwtAlgorithm};
+use conclave_core::access::model::{
+    BindingRecord, FormerSecret, PrincipalRecord, SessionBinding, TokenRecord,
+};
+use conclave_core::access::roles::{Action, Role};
 use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalQuorum, CoveredActions};
 use conclave_core::approvals::statement::ApproverSignature;
 use conclave_core::approvals::{Approval, ApprovalRecord, ApprovalState, PrivilegeImpact};
+use conclave_core::audit::facts::AuditFacts;
+use conclave_core::audit::journal::Operation;
 use conclave_core::audit::{AuditRecord, JournalHead};
-use conclave_core::command::*;
-use conclave_core::credentials::{Credential, CredentialRecord};
-use conclave_core::entry::*;
-use conclave_core::facts::AuditFacts;
+use conclave_core::events::model::{
+    DeliveryRecord, NotificationDestination, NotifiedAlarm, NotifiedAlarms, OngoingDeliveryFailure,
+    StandingAlarm, SubscriptionRecord,
+};
+use conclave_core::events::topic::Topic;
 use conclave_core::ids::{ApprovalId, MemberId, PrincipalId, RecipientId, RequestId};
-use conclave_core::issuers::{IssuerRecord, JwtAlgorithm};
-use conclave_core::journal::Operation;
-use conclave_core::lifecycle::{DeletionPolicy, DeletionPreset, KeyState};
-use conclave_core::member::{
+use conclave_core::instances::model::{
+    ImportParams, InstanceClosure, InstanceRecord, KeyStateCounts, PolicySweep, Quota,
+    RetrievalLimit, RingRecord,
+};
+use conclave_core::keys::history::{
+    EventKind, EventRecord, HistoryRecord, RecoveryProgress, Tombstone,
+};
+use conclave_core::keys::lifecycle::{DeletionPolicy, DeletionPreset, KeyState};
+use conclave_core::keys::model::{
+    Deletion, DeletionTimerHold, KeyRecord, MaterialOrigin, RegistrationRecord, Rotation,
+    UsageLimit, VersionRecord,
+};
+use conclave_core::keys::usage_counts::{
+    LastUse, OperationCount, UsageRecord, UsageReportId, UsageReportsRecord,
+};
+use conclave_core::machine::command::*;
+use conclave_core::machine::command_signature::CommandKey;
+use conclave_core::machine::entry::*;
+use conclave_core::machine::model::{
+    AuditRetention, BackupSchedule, IdempotencySummary, MachineRecord, UnconfirmedClockJump,
+};
+use conclave_core::membership::{
     JoinInvitation, MembersRecord, PastMembershipChange, ReadmissionHistory, RevokedCertificate,
 };
-use conclave_core::model::*;
-use conclave_core::proof::CommandKey;
-use conclave_core::roles::{Action, Role};
-use conclave_core::topic::Topic;
+use conclave_core::seal::model::{CeremonyRecord, SealRecord, ShareDrillRecord};
+use conclave_core::seal::recovery_model::{Recovery, RecoveryGoal};
+use conclave_core::seal::renewal_model::{Renewal, RenewalPhase};
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 

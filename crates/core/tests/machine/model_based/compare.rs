@@ -2,15 +2,15 @@
 
 use super::model::{ModelKeyView, VersionView};
 use crate::machine::TestStateMachine;
+use conclave_core::access::roles::Action;
 use conclave_core::access::{Authenticated, Authorized, Resource, authorize};
 use conclave_core::ids::KeyId;
-use conclave_core::lifecycle::KeyState;
-use conclave_core::model::KeyRecord;
-use conclave_core::outcome::{Effect, Outcome, Refusal};
-use conclave_core::records::MemoryRecords;
-use conclave_core::roles::Action;
-use conclave_core::timers::{self, DeletionTimes};
-use conclave_core::usage::{ApprovalClearance, permit_use};
+use conclave_core::keys::lifecycle::KeyState;
+use conclave_core::keys::model::KeyRecord;
+use conclave_core::keys::timers::{self, DeletionTimes};
+use conclave_core::keys::use_permit::{ApprovalClearance, permit_use};
+use conclave_core::machine::outcome::{Effect, Outcome, Refusal};
+use conclave_core::state::records::MemoryRecords;
 
 /// Converts a result to `Ok` or the stable reason code of its refusal.
 pub fn answer<T>(result: Result<T, &Refusal>) -> Result<(), &'static str> {
@@ -96,7 +96,7 @@ impl MachineInspector<'_> {
         let missing = |what| Refusal::NotFound { what };
         let state = self.machine.state();
         let key = state.key(id).and_then(|key| timers::as_of(&key, self.now_ms));
-        let key = key.ok_or(missing(conclave_core::outcome::ObjectKind::Key))?;
+        let key = key.ok_or(missing(conclave_core::machine::outcome::ObjectKind::Key))?;
         let action = if wanted.is_some() { Action::Decrypt } else { Action::Encrypt };
         let (proof, free) = (self.proof(&key, action), free(&key, action));
         let newest = state.version(id, key.primary_version).expect("every key has its newest");
@@ -106,7 +106,7 @@ impl MachineInspector<'_> {
                 Some(version) => version,
                 None => {
                     permit_use(proof, free, &key, &newest, None, self.now_ms)?;
-                    return Err(missing(conclave_core::outcome::ObjectKind::Version));
+                    return Err(missing(conclave_core::machine::outcome::ObjectKind::Version));
                 }
             },
         };

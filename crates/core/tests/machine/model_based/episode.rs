@@ -2,21 +2,21 @@
 
 use super::compare::{self, MachineInspector};
 use super::model::{Command as ModelCommand, LifecycleModel, Policy, VERSION_CAP_DEFAULT};
-use super::moves::{self, INSTANCES, StepGenerator};
+use super::step_generator::{self, INSTANCES, StepGenerator};
 use crate::machine::TestStateMachine;
 use crate::script::*;
+use conclave_core::access::roles::Role;
 use conclave_core::access::{Authenticated, authenticate};
-use conclave_core::canonical::CanonicalHasher;
-use conclave_core::command::*;
-use conclave_core::digest::StateDigest;
-use conclave_core::entry::*;
+use conclave_core::codec::canonical_hash::CanonicalHasher;
 use conclave_core::ids::{KeyId, RequestId};
-use conclave_core::lifecycle::{DeletionPolicyChange, RestoredKeyState};
+use conclave_core::keys::lifecycle::{DeletionPolicyChange, RestoredKeyState};
 use conclave_core::limits;
-use conclave_core::outcome::{Applied, Outcome};
-use conclave_core::records::{MemoryRecords, Records};
-use conclave_core::roles::Role;
-use conclave_core::view::StateView as AccessView;
+use conclave_core::machine::command::*;
+use conclave_core::machine::entry::*;
+use conclave_core::machine::outcome::{Applied, Outcome};
+use conclave_core::state::digest::StateDigest;
+use conclave_core::state::records::{MemoryRecords, Records};
+use conclave_core::state::view::StateView as AccessView;
 use std::collections::BTreeMap;
 use std::fmt;
 use uuid::Uuid;
@@ -144,7 +144,7 @@ impl Episode {
     }
 
     fn judge(&mut self, command: ModelCommand) -> Result<CoverageCase, (u32, String)> {
-        let (name, key) = moves::name_and_key(&command);
+        let (name, key) = step_generator::name_and_key(&command);
         self.mover.note(self.now_ms);
         // The key's state before the command.
         let before = self.look().state(key_of(key)).unwrap_or("none");
@@ -282,7 +282,7 @@ impl Episode {
 
     fn translate(&mut self, command: &ModelCommand) -> (Caller, Command) {
         let either = *self.mover.dice.pick(&PEOPLE);
-        let key = key_of(moves::name_and_key(command).1);
+        let key = key_of(step_generator::name_and_key(command).1);
         let by = match command {
             ModelCommand::RegisterResource { principal, .. }
             | ModelCommand::UnregisterResource { principal, .. } => PEOPLE[*principal as usize],

@@ -2,13 +2,13 @@
 
 use super::{TwoRefusalScenario, create, labels, with_manager, with_writer};
 use crate::script::*;
-use conclave_core::command::{
+use conclave_core::access::roles::Role;
+use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset};
+use conclave_core::limits;
+use conclave_core::machine::command::{
     Command, CreateInstance, CreateKey, DeleteRing, RotationChange, Scope, SetKeyPolicy,
 };
-use conclave_core::lifecycle::{DeletionPolicyChange, DeletionPreset};
-use conclave_core::limits;
-use conclave_core::outcome::Refusal;
-use conclave_core::roles::Role;
+use conclave_core::machine::outcome::Refusal;
 
 pub fn situations() -> Vec<(&'static str, TwoRefusalScenario)> {
     vec![

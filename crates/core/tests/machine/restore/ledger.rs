@@ -2,12 +2,12 @@
 
 use super::{CLUSTER, ledger_of, read, restore, with_keys};
 use crate::script::*;
-use conclave_core::canonical::CanonicalHasher;
-use conclave_core::digest::TouchedRecordKey;
-use conclave_core::lifecycle::KeyState;
-use conclave_core::records::Table;
+use conclave_core::codec::canonical_hash::CanonicalHasher;
+use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::restore::LedgerGapPolicy;
 use conclave_core::restore::ledger::{LedgerError, LedgerSet};
+use conclave_core::state::digest::TouchedRecordKey;
+use conclave_core::state::records::Table;
 use uuid::Uuid;
 
 #[test]

@@ -3,13 +3,13 @@
 
 use super::{Node, reopen, with_keys};
 use crate::approvals::{approve, set_policy};
-use crate::dice::SeededRng;
 use crate::script::*;
+use crate::seeded_rng::SeededRng;
+use conclave_core::access::roles::Role;
 use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalPreset, CoveredActions};
-use conclave_core::command::*;
-use conclave_core::entry::{Entry, EntryTime};
-use conclave_core::lifecycle::{DeletionPolicyChange, DeletionPreset};
-use conclave_core::roles::Role;
+use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset};
+use conclave_core::machine::command::*;
+use conclave_core::machine::entry::{Entry, EntryTime};
 
 /// The state after the setup, and the entries that follow it.
 pub fn log(seed: u64, entries: u64) -> (Node, Vec<Entry>) {

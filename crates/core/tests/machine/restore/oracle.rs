@@ -2,15 +2,17 @@
 
 use super::{Node, pass_time};
 use crate::script::*;
+use conclave_core::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use conclave_core::access::roles::Role;
 use conclave_core::approvals::policy::ApprovalPolicy;
-use conclave_core::command::*;
-use conclave_core::digest::DigestTrackingRecords;
-use conclave_core::lifecycle::{DeletionPolicy, KeyState};
-use conclave_core::model::{BindingRecord, KeyRecord, MachineRecord, PrincipalRecord, TokenRecord};
-use conclave_core::roles::Role;
+use conclave_core::keys::lifecycle::{DeletionPolicy, KeyState};
+use conclave_core::keys::model::KeyRecord;
+use conclave_core::keys::timers;
+use conclave_core::machine::command::*;
+use conclave_core::machine::model::MachineRecord;
+use conclave_core::state::digest::DigestTrackingRecords;
+use conclave_core::state::view::StateView;
 use conclave_core::state::{State, StateMut};
-use conclave_core::timers;
-use conclave_core::view::StateView;
 
 const ALL: usize = usize::MAX;
 

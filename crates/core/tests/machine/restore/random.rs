@@ -1,15 +1,15 @@
 //! Tests with random logs, a backup at a random point, a crash, and a restore with random revocation logs.
 
 use super::{Node, ledger_of, lifecycles, oracle, read, restore};
-use crate::dice::SeededRng;
 use crate::random_ceremonies;
 use crate::random_log::RandomLogGenerator;
-use conclave_core::command::Command;
-use conclave_core::entry::Entry;
-use conclave_core::outcome::Outcome;
+use crate::seeded_rng::SeededRng;
+use conclave_core::machine::command::Command;
+use conclave_core::machine::entry::Entry;
+use conclave_core::machine::outcome::Outcome;
 use conclave_core::restore::LedgerGapPolicy;
+use conclave_core::restore::command_rules::{ReappliedChange, RestoreRule};
 use conclave_core::restore::ledger::LedgerWriter;
-use conclave_core::restore::rule::{ReappliedChange, RestoreRule};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Generates commands of all kinds except ceremonies, at the newest feature level or, like old backups, the first.

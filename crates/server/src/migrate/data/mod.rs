@@ -1,11 +1,12 @@
 //! `conclave migrate data`: converts one node's data directory of format 1 into the first node of a new cluster.
 //!
 //! The old directory is verified completely before anything is written. The result is prepared in a staging directory and
-//! starts like a restored backup (see [`crate::anew`]), except that keys and deletions keep their states.
+//! starts like a restored backup (see [`crate::restore`]), except that keys and deletions keep their states.
 
 mod format1;
 mod staging;
 
+use crate::restore;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -16,8 +17,8 @@ use serde_json::{Value, json};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use crate::system::SystemEntropy;
-use crate::{anew, data_dir};
+use crate::node::data_dir;
+use crate::process::system::SystemEntropy;
 use format1::Format1Directory;
 use staging::StagingDirectory;
 
@@ -63,18 +64,21 @@ async fn migrate(
 
     let staging = StagingDirectory::create(&target)?;
     let failed = |error: io::Error| staging::cannot_write(&target, &error);
-    let files = anew::open_existing(staging.disk())?;
+    let files = restore::open_existing(staging.disk())?;
     let mut records = files.bulk_records();
     let keys = old.convert_state(&mut records)?;
     let seal = State(&records).seal().ok_or_else(|| old.not_initialized())?;
     records.finish();
     let last = old.last_log_id();
-    files.begin_converted(ACTION, anew::lineage(), last.term, last.index).await.map_err(failed)?;
+    files
+        .begin_converted(ACTION, restore::lineage(), last.term, last.index)
+        .await
+        .map_err(failed)?;
     old.copy_journals(&**staging.disk())?;
     let (cluster_name, node_id) = (old.cluster_name(), old.node_id());
     data_dir::create_identity(&**staging.disk(), cluster_name, node_id, &SystemEntropy)
         .map_err(failed)?;
-    anew::mark_ready(staging.disk())?;
+    restore::mark_ready(staging.disk())?;
     staging.publish().map_err(failed)?;
 
     json["data_dir"] = target.display().to_string().into();

@@ -3,7 +3,7 @@
 use std::process::{Command, Output};
 
 use super::budget::OperationCost;
-use super::counted::TIMES;
+use crate::case_runner::TIMES;
 
 /// Callgrind's symbol pattern for `counted`, the function whose instructions are counted.
 const COUNTED: &str = "instructions::counted::counted*";

@@ -5,8 +5,8 @@
 mod allocator;
 mod budget;
 mod callgrind;
-mod counted;
-mod verdict;
+mod case_runner;
+mod comparison;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -16,7 +16,7 @@ use clap::builder::PossibleValuesParser;
 use conclave_simulator::measure::CASES;
 
 use budget::InstructionBudget;
-use verdict::BudgetComparison;
+use comparison::BudgetComparison;
 
 /// Counts the instructions of the hot path under valgrind and compares them with the budget
 ///
@@ -53,7 +53,7 @@ fn main() -> ExitCode {
 /// Executes the command line. Returns true if all counts are within the budget.
 fn run(cli: &Cli) -> Result<bool, String> {
     if let Some(case) = &cli.count {
-        println!("{}", counted::run(case));
+        println!("{}", case_runner::run(case));
         return Ok(true);
     }
     check_machine()?;
@@ -67,7 +67,7 @@ fn run(cli: &Cli) -> Result<bool, String> {
         .into_iter()
         .filter(|case| cli.cases.is_empty() || cli.cases.iter().any(|chosen| chosen == case));
     let mut verdicts = Vec::new();
-    println!("{}", verdict::HEAD);
+    println!("{}", comparison::HEAD);
     for case in cases {
         let verdict = BudgetComparison::of(case, callgrind::count(case)?, &budget);
         println!("{verdict}");
@@ -83,7 +83,7 @@ fn run(cli: &Cli) -> Result<bool, String> {
 fn record(cli: &Cli, mut budget: InstructionBudget, valgrind: String) -> Result<bool, String> {
     let before = budget.clone();
     budget.reset_for_recording(valgrind);
-    println!("{}", verdict::HEAD);
+    println!("{}", comparison::HEAD);
     for case in CASES {
         let count = callgrind::count(case)?;
         println!("{}", BudgetComparison::of(case, count, &before));

@@ -7,8 +7,8 @@ use conclave_simulator::plan::SimulationPlan;
 use conclave_simulator::report::SimulationReport;
 use conclave_simulator::shrink;
 
-use super::attempt::PlanRunOptions;
-use super::say::say;
+use crate::output::say;
+use crate::run_options::PlanRunOptions;
 
 /// Returns the file name for a plan, without the extension.
 pub(super) fn name(plan: &SimulationPlan) -> String {

@@ -3,12 +3,12 @@
 #![allow(clippy::unwrap_used, clippy::panic, clippy::print_stdout, clippy::print_stderr)]
 
 mod args;
-mod attempt;
 mod failure;
-mod many;
 #[cfg(debug_assertions)]
 mod mutants;
-mod say;
+mod output;
+mod run_options;
+mod seed_range;
 
 use std::fs::File;
 use std::io::Write;
@@ -20,8 +20,8 @@ use conclave_simulator::plan::SimulationPlan;
 use conclave_simulator::report::SimulationReport;
 
 use args::{Cli, Command, ReplayPlanArgs, SeedRunArgs};
-use attempt::PlanRunOptions;
-use say::say;
+use output::say;
+use run_options::PlanRunOptions;
 
 fn main() -> ExitCode {
     let cli = Cli::parse();
@@ -56,7 +56,7 @@ fn seeds(options: SeedRunArgs) -> Result<bool, String> {
     let SeedRunArgs { which, jobs, shrink, narrative, how } = options;
     how.prepare()?;
     if let Some(seeds) = which.seeds {
-        return many::run(seeds, many::threads(jobs), shrink, &how);
+        return seed_range::run(seeds, seed_range::threads(jobs), shrink, &how);
     }
     let plan = SimulationPlan::from_seed(which.seed.unwrap_or_default());
     let report = one(&plan, narrative.as_deref(), &how)?;

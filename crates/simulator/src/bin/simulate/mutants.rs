@@ -12,9 +12,9 @@ use conclave_simulator::plan::{Fault, ScheduledFault, SimulationPlan};
 use conclave_simulator::run;
 
 use super::args;
-use super::attempt::caught;
-use super::many::threads;
-use super::say::say;
+use crate::output::say;
+use crate::run_options::caught;
+use crate::seed_range::threads;
 
 /// Reported in place of an invariant name when a run panicked without a report.
 const PANICKED: &str = "the run panicked";

@@ -1,20 +1,20 @@
-use conclave_core::apply::apply;
-use conclave_core::command::{
+use conclave_core::ids::{
+    CeremonyId, InstanceId, KeyId, KeyspaceId, MemberId, PrincipalId, RequestId, TokenId,
+};
+use conclave_core::keys::lifecycle::{
+    self, DeletionPolicy, KeyAction, KeyState as CoreState, LifecycleStatus,
+};
+use conclave_core::machine::apply::apply;
+use conclave_core::machine::command::{
     Algorithm, CancelDeletion, Command, CompleteUnseal, CreateKey, DeleteKey, DisableKey,
     EnableKey, FirstAdmin, InitializeSeal, RecordShare, RotateKey, SetVersionEnabled, UpdateKey,
     WrappedMaterial, WrappedWrappingKey,
 };
-use conclave_core::digest::StateDigest;
-use conclave_core::entry::{Caller, CredentialRef, Entry, EntryTime, Proposal};
-use conclave_core::ids::{
-    CeremonyId, InstanceId, KeyId, KeyspaceId, MemberId, PrincipalId, RequestId, TokenId,
-};
-use conclave_core::lifecycle::{
-    self, DeletionPolicy, KeyAction, KeyState as CoreState, LifecycleStatus,
-};
-use conclave_core::outcome::{Effect, Outcome as CoreOutcome};
-use conclave_core::records::MemoryRecords;
+use conclave_core::machine::entry::{Caller, CredentialRef, Entry, EntryTime, Proposal};
+use conclave_core::machine::outcome::{Effect, Outcome as CoreOutcome};
 use conclave_core::state::State as CoreStateOf;
+use conclave_core::state::digest::StateDigest;
+use conclave_core::state::records::MemoryRecords;
 use uuid::Uuid;
 
 use super::*;

@@ -7,8 +7,8 @@ use uuid::Uuid;
 
 use crate::checker::KeyChangeOrders;
 use crate::checker::key_model::{KeyModel, KeyState, ask};
+use crate::checker::linearizability::SequentialModel;
 use crate::checker::version_oracle::LoggedKeyChange;
-use crate::checker::wgl::SequentialModel;
 use crate::history::{Action, History, KeyNo, ObservedResponse, Operation, Outcome, TokenNo};
 use conclave_testkit::SeededRng;
 use conclave_testkit::trace::Micros;

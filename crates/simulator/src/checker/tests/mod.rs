@@ -1,17 +1,16 @@
 //! Tests the checkers on histories with a known verdict: generated from a correct model, deliberately corrupted, or
 //! small enough for brute force.
 
-mod brute;
+mod brute_force;
 pub(super) mod generator;
-mod plants;
+mod injected_violations;
 
-use std::collections::BTreeMap;
-
-use super::*;
+use super::{linearizability, *};
 use crate::history::{ObservedKeyState, ObservedResponse};
 use conclave_testkit::SeededRng;
 use generator::{GeneratedHistory, HistoryParams};
-use plants::{ExpectedDetector, InjectionTarget, PLANTS, ViolationInjector};
+use injected_violations::{ExpectedDetector, InjectionTarget, PLANTS, ViolationInjector};
+use std::collections::BTreeMap;
 
 const HISTORIES: u64 = 1_000;
 
@@ -91,8 +90,8 @@ fn the_search_finds_what_trying_everything_finds() {
             if seed % 2 == 0 {
                 calls.iter_mut().for_each(|call| call.rank = None);
             }
-            let expected = brute::is_linearizable::<KeyModel>(&calls);
-            let verdict = wgl::check::<KeyModel>(&calls, BUDGET);
+            let expected = brute_force::is_linearizable::<KeyModel>(&calls);
+            let verdict = linearizability::check::<KeyModel>(&calls, BUDGET);
             let found = verdict == LinearizabilityVerdict::Linearizable;
             assert_eq!(found, expected, "seed {seed}, key {key}: {verdict:?} of {calls:#?}");
             *verdicts.get_mut(&expected).unwrap() += 1;
@@ -108,7 +107,7 @@ fn the_oracle_finds_what_trying_everything_in_order_finds() {
         let run = small(seed);
         let operations: Vec<_> = run.on_key(0).collect();
         let order = &run.orders[&0];
-        let expected = brute::follows(order, &operations);
+        let expected = brute_force::follows(order, &operations);
         let violations = version_oracle::check(order, &operations);
         let texts = text(&violations);
         assert_eq!(violations.is_empty(), expected, "seed {seed}: {texts} {run:#?}");

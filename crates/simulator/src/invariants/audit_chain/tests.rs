@@ -1,5 +1,6 @@
-use conclave_core::model::AuditRetention;
-use conclave_core::records::{MemoryRecords, Records, Table};
+use crate::invariants::member_state;
+use conclave_core::machine::model::AuditRetention;
+use conclave_core::state::records::{MemoryRecords, Records, Table};
 
 use super::*;
 use crate::history::Action;
@@ -42,7 +43,7 @@ fn the_chain_of_the_state_machine_verifies() {
 #[test]
 fn the_hash_is_the_one_of_the_records() {
     let evidence = script().evidence();
-    for (_, bytes) in chain::stored(&evidence.ends[0]) {
+    for (_, bytes) in member_state::stored(&evidence.ends[0]) {
         let record: AuditRecord = codec::decode(&bytes).unwrap();
         assert_eq!(hash(&record), record.hash());
     }
@@ -149,7 +150,7 @@ fn files_have_the_records_of_the_state() {
     let found = |change: fn(&mut Vec<AuditRecord>)| {
         let mut evidence = script().evidence();
         let end = &mut evidence.ends[1];
-        end.changes = chain::MemberAuditLog::of(end).records().to_vec();
+        end.changes = member_state::MemberAuditLog::of(end).records().to_vec();
         change(&mut end.changes);
         check(&evidence).into_iter().map(|violation| violation.text).collect::<Vec<_>>()
     };

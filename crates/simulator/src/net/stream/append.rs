@@ -1,23 +1,21 @@
 //! A pipelined stream of Raft append requests and their responses.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
-
-use conclave_core::codec;
-use conclave_raft::transport::{AppendResponseStream, PeerRejection, TransportError};
-use conclave_raft::wire;
-use futures::StreamExt;
-use futures::stream::{self, BoxStream};
-use tokio::sync::mpsc;
-use tokio::time::{sleep, timeout};
-
 use super::pipe::StreamDirection;
 use super::{
     Connection, Frame, StreamResponseEvent, StreamSenderEnd, lost, not_sent, once, patience,
     received,
 };
 use crate::net::route::Route;
+use conclave_core::codec;
+use conclave_raft::transport::{AppendResponseStream, PeerRejection, TransportError, messages};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::stream::{self, BoxStream};
+use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
 
 /// Maximum number of frames in flight in each direction.
 const WINDOW: usize = 64;
@@ -61,7 +59,7 @@ fn counted(
     requests
         .map(move |body| {
             outstanding.fetch_add(1, Ordering::AcqRel);
-            net.saw_leadership(wire::leadership(&body));
+            net.saw_leadership(messages::leadership(&body));
             Frame::Body(body)
         })
         .boxed()

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_core::codec;
+use conclave_raft::transport::messages::{InstallSnapshotResponse, SnapshotHead};
 use conclave_raft::transport::{PeerRejection, TransportError};
-use conclave_raft::wire::{InstallSnapshotResponse, SnapshotHead};
 use conclave_storage::SnapshotFile;
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
@@ -89,7 +89,7 @@ async fn confirmed(
 fn answer(heard: StreamResponseEvent) -> Result<InstallSnapshotResponse, TransportError> {
     match heard {
         StreamResponseEvent::Answer(body) => {
-            conclave_raft::codec::decode(&body).map_err(|error| lost(&error.to_string()))
+            conclave_raft::adapter::codec::decode(&body).map_err(|error| lost(&error.to_string()))
         }
         StreamResponseEvent::Failure(error) => Err(error),
         StreamResponseEvent::Open | StreamResponseEvent::End => {
@@ -117,7 +117,7 @@ async fn serve(
     let answer = match taken {
         Ok(answer) => {
             connection.route.net.snapshot_arrived(connection.route.from.node, to.node);
-            Frame::Body(conclave_raft::codec::encode(&answer))
+            Frame::Body(conclave_raft::adapter::codec::encode(&answer))
         }
         Err(PeerRejection(why)) => Frame::Status(why),
     };

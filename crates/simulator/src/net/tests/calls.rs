@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use conclave_raft::adapter::types::AppendRequest;
+use conclave_raft::transport::messages::{MAX_FRAME_BYTES, PeerRequest};
 use conclave_raft::transport::{PeerTarget, TransportError};
-use conclave_raft::types::AppendRequest;
-use conclave_raft::wire::{MAX_FRAME_BYTES, PeerRequest};
 
-use super::side::vote;
+use super::recording_peer::vote;
 use super::*;
 
 #[test]

@@ -1,10 +1,10 @@
 //! Tests of determinism: the same seed gives the same run, a different seed gives a different one, and faults on one
 //! link do not affect another.
 
-use conclave_raft::types::AppendRequest;
+use conclave_raft::adapter::types::AppendRequest;
 use futures::StreamExt;
 
-use super::side::{request, vote};
+use super::recording_peer::{request, vote};
 use super::*;
 
 /// Runs a mix of traffic and faults. Returns the trace hash, the observed numbers and the message counters.

@@ -1,11 +1,11 @@
 //! Tests that snapshots arrive completely or not at all, and that a fault can interrupt a transfer.
 
+use conclave_raft::adapter::types::SnapshotMeta;
 use conclave_raft::transport::TransportError;
-use conclave_raft::types::SnapshotMeta;
-use conclave_raft::wire::{InstallSnapshotResponse, SnapshotHead};
+use conclave_raft::transport::messages::{InstallSnapshotResponse, SnapshotHead};
 use conclave_storage::{SnapshotFile, SnapshotStore, SnapshotStream, StateFile};
 
-use super::side::vote;
+use super::recording_peer::vote;
 use super::*;
 use conclave_testkit::{FatalLog, ManualClock, SimDisk};
 

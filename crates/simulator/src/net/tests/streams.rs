@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use conclave_raft::adapter::types::AppendRequest;
 use conclave_raft::transport::AppendResponseStream;
-use conclave_raft::types::AppendRequest;
-use conclave_raft::wire::MAX_FRAME_BYTES;
+use conclave_raft::transport::messages::MAX_FRAME_BYTES;
 use futures::StreamExt;
 use tokio::sync::mpsc;
 
-use super::side::{number_of, request, vote};
+use super::recording_peer::{number_of, request, vote};
 use super::*;
 use crate::net::state::HELD_FOR;
 
@@ -291,7 +291,12 @@ fn leaders_are_seen_in_streams() {
                 entries: Vec::new(),
                 leader_commit: None,
             };
-            sender.requests.as_ref().unwrap().send(conclave_raft::codec::encode(&append)).unwrap();
+            sender
+                .requests
+                .as_ref()
+                .unwrap()
+                .send(conclave_raft::adapter::codec::encode(&append))
+                .unwrap();
         }
         sender.finish(true).await;
         assert_eq!(world.net.leaders(), [(4, [member(1)].into())].into());

@@ -1,11 +1,12 @@
 //! Decoders for format 1 Raft log entries.
 
-use conclave_core::command::{self as c, Command, RotationChange};
-use conclave_core::entry::{Caller, CredentialRef, Entry, EntryTime, Proposal};
 use conclave_core::ids::{
     CeremonyId, InstanceId, KeyId, KeyspaceId, MemberId, PrincipalId, RequestId, RingId, TokenId,
 };
-use conclave_core::lifecycle::{DeletionPolicyChange, DeletionPreset};
+use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset};
+use conclave_core::machine::command as c;
+use conclave_core::machine::command::{Command, RotationChange};
+use conclave_core::machine::entry::{Caller, CredentialRef, Entry, EntryTime, Proposal};
 
 use super::postcard::{MalformedPostcard, PostcardReader, PostcardResult};
 use super::values::{algorithm, grant, labels, material, restore_to, wrapping_key};

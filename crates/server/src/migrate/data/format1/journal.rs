@@ -4,7 +4,7 @@ use std::path::Path;
 use std::{fs, io};
 
 use conclave_client::{Error, Reason};
-use conclave_storage::journal::{self, Anchors, AuditVerifyError};
+use conclave_storage::audit::journal::{self, Anchors, AuditVerifyError};
 use conclave_storage::{AUDIT_DIRECTORY, Disk, write_small_file_atomically};
 
 use super::unreadable;

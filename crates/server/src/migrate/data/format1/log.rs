@@ -2,7 +2,7 @@
 
 use std::io;
 
-use conclave_core::entry::Entry;
+use conclave_core::machine::entry::Entry;
 use conclave_storage::{ReadOnlyDatabase, TableKeyType};
 
 use super::entries::{LogId, log_entry, log_id};

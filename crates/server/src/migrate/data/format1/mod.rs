@@ -24,9 +24,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use conclave_client::{Error, Reason};
-use conclave_core::command::Command;
-use conclave_core::records::{Records, Table};
+use conclave_core::machine::command::Command;
 use conclave_core::state::SEAL;
+use conclave_core::state::records::{Records, Table};
 use conclave_storage::{Disk, ReadOnlyDatabase};
 use rustix::fs::{FlockOperation, flock};
 use serde::Deserialize;

@@ -1,15 +1,18 @@
 //! Decoders for format 1 state records. Fields that format 1 lacks are set to `None`, as for any older record.
 
+use conclave_core::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use conclave_core::audit::AuditRecord;
 use conclave_core::ids::{
     CeremonyId, InstanceId, KeyId, KeyspaceId, MemberId, PrincipalId, RequestId, RingId, TokenId,
 };
-use conclave_core::lifecycle::{DeletionPolicy, KeyState};
-use conclave_core::model::{
-    BindingRecord, CeremonyRecord, Deletion, EventKind, EventRecord, HistoryRecord, InstanceRecord,
-    KeyRecord, KeyStateCounts, MachineRecord, PrincipalRecord, RegistrationRecord, RingRecord,
-    Rotation, SealRecord, TokenRecord, Tombstone, VersionRecord,
+use conclave_core::instances::model::{InstanceRecord, KeyStateCounts, RingRecord};
+use conclave_core::keys::history::{EventKind, EventRecord, HistoryRecord, Tombstone};
+use conclave_core::keys::lifecycle::{DeletionPolicy, KeyState};
+use conclave_core::keys::model::{
+    Deletion, KeyRecord, RegistrationRecord, Rotation, VersionRecord,
 };
+use conclave_core::machine::model::MachineRecord;
+use conclave_core::seal::model::{CeremonyRecord, SealRecord};
 
 use super::postcard::{MalformedPostcard, PostcardReader, PostcardResult};
 use super::values::{algorithm, grant, labels, material, restore_to, wrapping_key};

@@ -3,20 +3,20 @@
 //! At feature level 1 the current state machine gives each command the same outcome as format 1 did. It expires tokens
 //! and request ids differently, so those indexes are hidden from it until the log has been applied.
 
+use super::requests::Format1IdempotencyTable;
+use conclave_core::ids::{InstanceId, PrincipalId};
+use conclave_core::instances::model::KeyStateCounts;
+use conclave_core::keys::history::{EventKind, EventRecord};
+use conclave_core::machine::apply::apply;
+use conclave_core::machine::command::Command;
+use conclave_core::machine::entry::{Caller, Entry};
+use conclave_core::machine::idempotency::{self, UsedRequestId};
+use conclave_core::machine::model::AuditRetention;
+use conclave_core::state::digest::StateDigest;
+use conclave_core::state::records::{MemoryRecords, Record, Records, RecordsRead, Table};
+use conclave_core::state::{State, StateMut};
 use std::collections::BTreeMap;
 use std::ops::Bound;
-
-use conclave_core::apply::apply;
-use conclave_core::command::Command;
-use conclave_core::digest::StateDigest;
-use conclave_core::entry::{Caller, Entry};
-use conclave_core::ids::{InstanceId, PrincipalId};
-use conclave_core::model::{AuditRetention, EventKind, EventRecord, KeyStateCounts};
-use conclave_core::records::{MemoryRecords, Record, Records, RecordsRead, Table};
-use conclave_core::request_memory::{self, UsedRequestId};
-use conclave_core::state::{State, StateMut};
-
-use super::requests::Format1IdempotencyTable;
 
 /// The number of key records read per page.
 const PAGE: usize = 1_000;
@@ -55,7 +55,7 @@ fn replay(
     let mut scratch = MemoryRecords::default();
     requests.write_floor(&mut scratch, principal);
     if let Some(known) = known {
-        request_memory::mark_used(&mut StateMut(&mut scratch), known);
+        idempotency::mark_used(&mut StateMut(&mut scratch), known);
     }
     let is_new = known.is_none();
     // This digest is discarded; the real one is computed once, from the finished state.

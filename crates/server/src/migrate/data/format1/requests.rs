@@ -3,18 +3,17 @@
 //! The stored responses are not converted. The current format computes request digests differently, so a retry never
 //! matches its record: it is refused with `REQUEST_ID_REUSED`, and does not run twice.
 
-use std::collections::BTreeMap;
-
+use super::postcard::{MalformedPostcard, PostcardResult, decode};
 use conclave_core::codec::encode;
 use conclave_core::ids::{PrincipalId, RequestId};
 use conclave_core::limits::IDEMPOTENCY_RETENTION_MS;
-use conclave_core::model::IdempotencySummary;
-use conclave_core::records::{Records, Table};
-use conclave_core::request_memory::{self, UsedRequestId};
+use conclave_core::machine::idempotency::{self, UsedRequestId};
+use conclave_core::machine::model::IdempotencySummary;
 use conclave_core::state::StateMut;
-use uuid::Uuid;
+use conclave_core::state::records::{Records, Table};
+use std::collections::BTreeMap;
 
-use super::postcard::{MalformedPostcard, PostcardResult, decode};
+use uuid::Uuid;
 
 /// The maximum number of request ids in format 1's idempotency table.
 const CAPACITY: usize = 1_000_000;
@@ -74,7 +73,7 @@ impl Format1IdempotencyTable {
     /// Writes all requests, and returns their number.
     pub fn write_requests(&self, records: &mut dyn Records) -> u64 {
         for used in self.by_index.values() {
-            request_memory::mark_used(&mut StateMut(records), used);
+            idempotency::mark_used(&mut StateMut(records), used);
         }
         self.by_index.len() as u64
     }

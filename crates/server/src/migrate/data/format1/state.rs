@@ -3,9 +3,9 @@
 use std::io;
 
 use conclave_core::codec::encode;
-use conclave_core::digest::StateDigest;
 use conclave_core::ids::KeyId;
-use conclave_core::records::Table;
+use conclave_core::state::digest::StateDigest;
+use conclave_core::state::records::Table;
 use conclave_core::state::{MACHINE, SEAL};
 use conclave_storage::{ReadOnlyDatabase, TableKeyType};
 

@@ -3,10 +3,10 @@
 #[path = "../../../../../../tests/compatibility/archive.rs"]
 mod archive;
 
-use conclave_core::entry::Entry;
 use conclave_core::ids::RequestId;
 use conclave_core::limits::{AUDIT_RECORDS, DEAD_TOKEN_MS, IDEMPOTENCY_RETENTION_MS};
-use conclave_core::records::{MemoryRecords, RecordsRead};
+use conclave_core::machine::entry::Entry;
+use conclave_core::state::records::{MemoryRecords, RecordsRead};
 use conclave_core::state::{State, StateMut};
 use redb::{Database, ReadableTable, TableDefinition};
 use tempfile::TempDir;
@@ -76,7 +76,8 @@ fn a_repeated_request_runs_again_only_after_format_1_has_forgotten_it() {
         entry.stamp.unscaled_ms += after_ms;
         entry.proposal.request = RequestId(Uuid::from_u128(request));
         entry.proposal.seen_index = None;
-        entry.proposal.command = Command::DisableKey(conclave_core::command::DisableKey { key });
+        entry.proposal.command =
+            Command::DisableKey(conclave_core::machine::command::DisableKey { key });
         (index, entry)
     };
     // Refused or not, each command that runs adds to the key's history.
@@ -90,7 +91,7 @@ fn a_repeated_request_runs_again_only_after_format_1_has_forgotten_it() {
     // A day later, other callers' requests (refused here) evict that request id, removing up to eight ids each.
     for number in index + 3..2 * index {
         let (number, mut other) = disable(number, number.into(), IDEMPOTENCY_RETENTION_MS);
-        other.proposal.caller = conclave_core::entry::Caller::Custodian;
+        other.proposal.caller = conclave_core::machine::entry::Caller::Custodian;
         log.push((number, other));
     }
     let memory = State(&replayed(&log)).memory(last.proposal.caller.principal());
@@ -124,8 +125,11 @@ fn a_full_audit_table_loses_no_record_to_the_migration() {
     (machine.next_audit, machine.kept_audit) = (AUDIT_RECORDS, None);
     StateMut(&mut records).put_machine(&machine);
     replay::finish_state(&mut records, Format1IdempotencyTable::default(), &[]);
-    let anew =
-        conclave_core::anew::ForcedNewCluster { action: "MigrateData", index: 1, lineage: [0; 16] };
+    let anew = conclave_core::restore::force_new_cluster::ForcedNewCluster {
+        action: "MigrateData",
+        index: 1,
+        lineage: [0; 16],
+    };
     anew.finish(&mut records, &mut Default::default());
     assert_eq!(State(&records).audit(0, 1)[0].seq, 0);
 }

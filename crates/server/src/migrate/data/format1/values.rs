@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use conclave_core::command::{Grant, Scope, Subject, WrappedMaterial, WrappedWrappingKey};
+use conclave_core::access::roles::Role;
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RingId};
-use conclave_core::lifecycle::RestoredKeyState;
-use conclave_core::roles::Role;
+use conclave_core::keys::lifecycle::RestoredKeyState;
+use conclave_core::machine::command::{Grant, Scope, Subject, WrappedMaterial, WrappedWrappingKey};
 use conclave_formats::Algorithm;
 
 use super::postcard::{MalformedPostcard, PostcardReader, PostcardResult};

@@ -1,0 +1,27 @@
+//! The service `conclave.v1.Access`.
+
+mod bindings;
+mod credentials;
+pub mod parse;
+mod permissions;
+mod principals;
+mod tokens;
+
+use crate::handlers::handlers;
+use conclave_core::ports::platform::Entropy;
+use conclave_proto::v1::access_server::Access;
+use conclave_service::request::mutation::MutationPipeline;
+use conclave_service::request::node_context::NodeContext;
+use std::sync::Arc;
+
+/// Implements the `Access` gRPC service. See `proto/conclave/v1/access.proto`.
+pub struct AccessService {
+    pub(crate) gate: Arc<NodeContext>,
+    pub(crate) entropy: Arc<dyn Entropy>,
+    pub(crate) mutations: Arc<MutationPipeline>,
+}
+
+conclave_proto::access_calls! { handlers Access for AccessService, get_ref }
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,117 @@
+//! Validates the request fields for credentials and JWT issuers.
+
+use conclave_core::access::credentials::Credential;
+use conclave_core::access::issuers::{IssuerRecord, JwtAlgorithm};
+use conclave_formats::names;
+use conclave_proto::v1;
+use conclave_proto::v1::add_credential_request::Credential as Given;
+use conclave_service::config::ApiConfig;
+use conclave_service::error::ApiError;
+use conclave_service::request::validate::{cert_san, group, is_safe_url};
+use http::Uri;
+use jsonwebtoken::jwk::JwkSet;
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+/// The default audience (`aud`) that an issuer's JWTs must have.
+const AUDIENCE: &str = "conclave";
+/// The signature algorithms allowed by default, which cover nearly every issuer.
+const ALGORITHMS: [JwtAlgorithm; 3] =
+    [JwtAlgorithm::EdDSA, JwtAlgorithm::ES256, JwtAlgorithm::RS256];
+/// Maximum characters in a JWT subject or group name. This is the OpenID Connect limit for subjects.
+const MAX_ASSERTED: usize = 255;
+
+pub fn credential(given: Option<&Given>, config: &ApiConfig) -> Result<Credential, ApiError> {
+    let needed = || {
+        ApiError::field(
+            "credential",
+            "a certificate name, a JWT subject or a signing key is needed",
+        )
+    };
+    match given.ok_or_else(needed)? {
+        Given::CertSan(uri) => {
+            cert_san(uri, config)?.map(Credential::Certificate).ok_or_else(needed)
+        }
+        Given::JwtSubject(text) => {
+            let (issuer, subject) = of_issuer("jwt_subject", text)?;
+            Ok(Credential::Subject { issuer, subject })
+        }
+        Given::SigningKey(key) => {
+            let key = key.as_slice().try_into().map_err(|_| {
+                ApiError::field(
+                    "signing_key",
+                    format!("32 bytes are needed, {} were given", key.len()),
+                )
+            })?;
+            Ok(Credential::SigningKey(key))
+        }
+    }
+}
+
+/// Validates the group of a role binding: a local group name, or `ISSUER:GROUP` for a group asserted in JWTs.
+pub fn group_with_roles(text: &str) -> Result<String, ApiError> {
+    match text.contains(':') {
+        true => of_issuer("group", text).map(|_| text.to_owned()),
+        false => group(text),
+    }
+}
+
+/// Parses `ISSUER:NAME`, where `NAME` is a subject or group as the issuer spells it.
+fn of_issuer(field: &str, text: &str) -> Result<(String, String), ApiError> {
+    let found = text.split_once(':').filter(|(issuer, name)| {
+        let is_named = (1..=MAX_ASSERTED).contains(&name.chars().count());
+        names::principal_name(issuer).is_ok() && is_named && !name.contains(char::is_control)
+    });
+    let (issuer, name) = found.ok_or_else(|| {
+        let allowed =
+            format!("allowed is ISSUER:NAME, the name with at most {MAX_ASSERTED} characters");
+        ApiError::field(field, allowed)
+    })?;
+    Ok((issuer.to_owned(), name.to_owned()))
+}
+
+pub fn issuer(given: &v1::AddIssuerRequest) -> Result<IssuerRecord, ApiError> {
+    names::principal_name(&given.name).map_err(|_| {
+        ApiError::field("name", "an issuer has 1 to 64 characters out of a-z 0-9 . _ @ -")
+    })?;
+    if !is_safe_url(&given.url) {
+        return Err(ApiError::field(
+            "url",
+            "allowed is https://HOST/PATH, as the claim `iss` has it; http only for a loopback address",
+        ));
+    }
+    let algorithms = given.algorithms.iter().map(|name| name.parse());
+    let mut algorithms = algorithms
+        .collect::<Result<BTreeSet<JwtAlgorithm>, _>>()
+        .map_err(|error| ApiError::field("algorithms", error))?;
+    if algorithms.is_empty() {
+        algorithms.extend(ALGORITHMS);
+    }
+    let audience = if given.audience.is_empty() { AUDIENCE } else { &given.audience };
+    Ok(IssuerRecord {
+        name: given.name.clone(),
+        url: given.url.clone(),
+        audience: audience.to_owned(),
+        algorithms,
+        keys: (!given.jwks.is_empty()).then(|| key_set(&given.jwks)).transpose()?,
+        removed: false,
+        changed_at: None,
+    })
+}
+
+/// Validates a JSON Web Key Set. It must contain only public keys, because it is stored unencrypted.
+fn key_set(text: &str) -> Result<String, ApiError> {
+    let wrong = |sentence: &str| ApiError::field("jwks", sentence);
+    let not_one = |_| wrong("a JSON Web Key Set is needed: {\"keys\": […]}");
+    let set: JwkSet = serde_json::from_str(text).map_err(not_one)?;
+    let raw: Value = serde_json::from_str(text).map_err(not_one)?;
+    if set.keys.is_empty() {
+        return Err(wrong("at least one key is needed"));
+    }
+    let keys = raw["keys"].as_array().into_iter().flatten();
+    if keys.clone().any(|key| key.get("d").is_some() || key.get("k").is_some()) {
+        return Err(wrong("only public keys are allowed; this set holds a private or secret one"));
+    }
+    Ok(text.to_owned())
+}

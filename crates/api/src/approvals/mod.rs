@@ -1,0 +1,146 @@
+//! The service `conclave.v1.Approvals`.
+
+mod acceptance;
+pub mod parse;
+mod policies;
+
+use crate::handlers::handlers;
+use conclave_core::approvals::{ApprovalRecord, is_visible_to};
+use conclave_core::ids::{ApprovalId, PrincipalId};
+use conclave_core::machine::command::{Approve, Command, RejectApproval, WithdrawApproval};
+use conclave_core::machine::outcome::{Effect, ObjectKind};
+use conclave_core::ports::replica::StateRead;
+use conclave_core::state::State;
+use conclave_proto::rpc::{Change, Rpc};
+use conclave_proto::v1::approvals_server::Approvals;
+use conclave_proto::{rpc, v1};
+use conclave_service::approvals::render;
+use conclave_service::error::ApiError;
+use conclave_service::request::call::CallContext;
+use conclave_service::request::mutation::{AppliedMutation, MutationPipeline, unexpected_effect};
+use conclave_service::request::node_context::NodeContext;
+use conclave_service::request::validate;
+use std::sync::Arc;
+
+/// Implements the `Approvals` gRPC service. See `proto/conclave/v1/approvals.proto`.
+pub struct ApprovalsService {
+    pub(crate) gate: Arc<NodeContext>,
+    pub(crate) mutations: Arc<MutationPipeline>,
+}
+
+conclave_proto::approvals_calls! { handlers Approvals for ApprovalsService, get_ref }
+
+impl ApprovalsService {
+    async fn list_approvals(
+        &self,
+        call: &CallContext,
+        request: &v1::ListApprovalsRequest,
+    ) -> Result<v1::ListApprovalsAnswer, ApiError> {
+        let limit = validate::limit(request.limit)?;
+        let mut after = validate::cursor(&request.cursor)?.map(ApprovalId);
+        let wanted = parse::approval_state(&request.state)?;
+        let point = self.gate.fresh(call).await?;
+        let who = point.authenticate(call)?;
+        let caller = who.caller().principal();
+        let snapshot = self.gate.replica().state();
+        let state = State(&*snapshot);
+        let mut approvals = Vec::new();
+        loop {
+            let page = state.approvals(after, limit);
+            let Some(last) = page.last() else { break };
+            after = Some(last.id);
+            for record in &page {
+                let now = record.state_at(&state, point.now.approvals_ms()).name();
+                if wanted.is_none_or(|wanted| wanted == now)
+                    && is_visible_to(&state, &who, record, point.now.rights_ms())
+                {
+                    approvals.push(render::approval(&state, &point, record, caller));
+                    if approvals.len() == limit {
+                        let next_cursor = record.id.to_string();
+                        return Ok(v1::ListApprovalsAnswer { approvals, next_cursor });
+                    }
+                }
+            }
+        }
+        Ok(v1::ListApprovalsAnswer { approvals, next_cursor: String::new() })
+    }
+
+    async fn get_approval(
+        &self,
+        call: &CallContext,
+        request: &v1::GetApprovalRequest,
+    ) -> Result<v1::ApprovalAnswer, ApiError> {
+        let id = validate::approval_id(&request.id)?;
+        let point = self.gate.fresh(call).await?;
+        let who = point.authenticate(call)?;
+        let snapshot = self.gate.replica().state();
+        let state = State(&*snapshot);
+        let is_seen =
+            |record: &ApprovalRecord| is_visible_to(&state, &who, record, point.now.rights_ms());
+        let record = state.approval(id).filter(is_seen);
+        let record = record.ok_or_else(|| ApiError::not_found(ObjectKind::Approval, id))?;
+        Ok(v1::ApprovalAnswer {
+            approval: Some(render::detailed(&state, &point, &record, &who)),
+            log_index: StateRead::applied_index(&*snapshot),
+            replayed: false,
+        })
+    }
+
+    async fn approve(
+        &self,
+        call: &CallContext,
+        request: &v1::ApproveRequest,
+    ) -> Result<v1::ApprovalAnswer, ApiError> {
+        let signature = parse::signature(request.signature.as_ref())?;
+        let command = |approval| Command::Approve(Approve { approval, signature });
+        self.decide::<rpc::Approve>(call, request, &request.id, command).await
+    }
+
+    async fn reject_approval(
+        &self,
+        call: &CallContext,
+        request: &v1::DecideRequest,
+    ) -> Result<v1::ApprovalAnswer, ApiError> {
+        let command = |approval| Command::RejectApproval(RejectApproval { approval });
+        self.decide::<rpc::RejectApproval>(call, request, &request.id, command).await
+    }
+
+    async fn withdraw_approval(
+        &self,
+        call: &CallContext,
+        request: &v1::DecideRequest,
+    ) -> Result<v1::ApprovalAnswer, ApiError> {
+        let command = |approval| Command::WithdrawApproval(WithdrawApproval { approval });
+        self.decide::<rpc::WithdrawApproval>(call, request, &request.id, command).await
+    }
+
+    async fn decide<R: Rpc<Request: Change>>(
+        &self,
+        call: &CallContext,
+        request: &R::Request,
+        id: &str,
+        command: impl Fn(ApprovalId) -> Command,
+    ) -> Result<v1::ApprovalAnswer, ApiError> {
+        let asked = call.asked::<R>(request)?;
+        let id = validate::approval_id(id)?;
+        let AppliedMutation { index, replayed, effect } =
+            self.mutations.decide(call, asked, command(id)).await?;
+        let Effect::Approval { approval, .. } = effect else { return Err(unexpected_effect()) };
+        let snapshot = self.gate.state_at(index, &call.deadline).await?;
+        let state = State(&*snapshot);
+        let record = state.approval(approval).ok_or_else(unexpected_effect)?;
+        Ok(v1::ApprovalAnswer {
+            approval: Some(render::approval(
+                &state,
+                &self.gate.local(),
+                &record,
+                call.principal().unwrap_or(PrincipalId::NOBODY),
+            )),
+            log_index: index,
+            replayed,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

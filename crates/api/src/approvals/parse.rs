@@ -1,0 +1,82 @@
+//! Validates the request fields for approval policies and approval decisions.
+
+use conclave_core::access::roles::Action;
+use conclave_core::approvals::ApprovalState;
+use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalQuorum, CoveredActions};
+use conclave_core::approvals::statement::ApproverSignature;
+use conclave_core::ids::ApprovalId;
+use conclave_proto::v1;
+use conclave_service::error::ApiError;
+use conclave_service::request::validate::role;
+use std::collections::BTreeSet;
+use uuid::Uuid;
+
+pub fn approval_policy(given: &v1::SetApprovalPolicyRequest) -> Result<ApprovalPolicy, ApiError> {
+    let covered = match (given.preset.as_str(), given.actions.as_slice()) {
+        ("", []) => return Err(ApiError::field("preset", "a preset or actions are needed")),
+        ("", actions) => CoveredActions::Actions(
+            actions.iter().map(|name| guarded(name)).collect::<Result<BTreeSet<_>, _>>()?,
+        ),
+        (preset, []) => {
+            let preset = preset.parse().map_err(|error| ApiError::field("preset", error))?;
+            CoveredActions::Preset(preset)
+        }
+        _ => return Err(ApiError::field("actions", "give a preset or actions, not both")),
+    };
+    let mut policy = ApprovalPolicy::dual(covered);
+    match (given.approvers, &policy.covered) {
+        (0, CoveredActions::Preset(_)) => {}
+        (approvers, _) => {
+            let quorum = u8::try_from(approvers).ok().and_then(ApprovalQuorum::new);
+            let allowed = format!("allowed are 2 to {}", ApprovalQuorum::MOST);
+            policy.quorum = quorum.ok_or_else(|| ApiError::field("approvers", allowed))?;
+        }
+    }
+    if !given.role.is_empty() {
+        policy.role = role(&given.role)?;
+    }
+    policy.signed = given.signed;
+    if given.life_s != 0 {
+        policy.life_ms = crate::keys::parse::millis("life_s", given.life_s)?;
+    }
+    Ok(policy)
+}
+
+/// Parses an action that an approval policy can cover: one that changes state or uses a key.
+fn guarded(name: &str) -> Result<Action, ApiError> {
+    let action: Action = conclave_service::request::validate::action(name)
+        .map_err(|error| ApiError::field("actions", error.message()))?;
+    match action.is_change() || action.is_use() {
+        true => Ok(action),
+        false => {
+            let message =
+                format!("{action} neither changes anything nor uses a key: it cannot wait");
+            Err(ApiError::field("actions", message))
+        }
+    }
+}
+
+pub fn signature(given: Option<&v1::Signature>) -> Result<Option<ApproverSignature>, ApiError> {
+    let Some(given) = given else { return Ok(None) };
+    let sized = |field: &str, bytes: &[u8], length: usize| {
+        ApiError::field(field, format!("{length} bytes are needed, {} were given", bytes.len()))
+    };
+    let key = given.key.as_slice().try_into();
+    let signature = given.signature.as_slice().try_into();
+    Ok(Some(ApproverSignature {
+        key: key.map_err(|_| sized("signature.key", &given.key, 32))?,
+        signature: signature.map_err(|_| sized("signature.signature", &given.signature, 64))?,
+    }))
+}
+
+/// Validates the name of an approval request state. An empty string yields `None`.
+pub fn approval_state(text: &str) -> Result<Option<&str>, ApiError> {
+    match text {
+        "" => Ok(None),
+        known if ApprovalState::NAMES.contains(&known) => Ok(Some(known)),
+        _ => Err(ApiError::field(
+            "state",
+            format!("allowed are {}", ApprovalState::NAMES.join(", ")),
+        )),
+    }
+}

@@ -1,0 +1,183 @@
+//! The service `conclave.v1.Audit`: queries the audit logs of all nodes and merges the records by time.
+
+use crate::handlers::handlers;
+use conclave_core::access::roles::Action;
+use conclave_core::audit::AuditRecord;
+use conclave_core::audit::journal::AuditJournal;
+use conclave_core::audit::journal::files::AuditStore;
+use conclave_core::audit::journal::search::{
+    AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult, RecordCollector, merged,
+};
+use conclave_core::ids::MemberId;
+use conclave_core::ports::replica::{Member, Unavailable};
+use conclave_core::state::State;
+use conclave_proto::v1;
+use conclave_proto::v1::audit_server::Audit;
+use conclave_service::audit::incremental_read;
+use conclave_service::audit::render::records;
+use conclave_service::audit::search::{AUDIT_READ_BATCH, ask_others, blocking, uses};
+use conclave_service::error::ApiError;
+use conclave_service::peer::messages::{SealPeerReply, SealRequest_, unexpected};
+use conclave_service::request::call::CallContext;
+use conclave_service::request::node_context::NodeContext;
+use conclave_service::request::read_point::ReadPoint;
+use conclave_service::request::validate::{self, KeySelector};
+use conclave_service::time::timestamp;
+use futures::future::join_all;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Implements the `Audit` gRPC service. See `proto/conclave/v1/audit.proto`.
+pub struct AuditService {
+    pub(crate) gate: Arc<NodeContext>,
+}
+
+conclave_proto::audit_calls! { handlers Audit for AuditService, get_ref }
+
+impl AuditService {
+    async fn list_audit(
+        &self,
+        call: &CallContext,
+        request: &v1::ListAuditRequest,
+    ) -> Result<v1::ListAuditAnswer, ApiError> {
+        let point = self.gate.fresh(call).await?;
+        point.judge(call, Action::ReadAudit)?;
+        let search = self.search(call, &point, request)?;
+        let (own, changes) = (uses(&self.gate, search.clone()), self.changes(search.clone()));
+        let others = ask_others(
+            &self.gate,
+            call,
+            |_| SealRequest_::Uses(search.clone()),
+            |node, reply| match reply {
+                SealPeerReply::Uses(found) if found.can_be_of(node, &search) => Some(found),
+                _ => None,
+            },
+        );
+        let (own, changes, others) = tokio::join!(own, changes, others);
+        let own = own?;
+        let (mut all, mut missing_nodes) = (vec![changes?], Vec::new());
+        let mut damaged_nodes =
+            Vec::from_iter(own.damaged.filter(|is| *is).map(|_| self.gate.config.node_id));
+        all.push(own);
+        for (member, found) in others {
+            match found {
+                Ok(mut found) => {
+                    if found.stops_early(&search) {
+                        found.looked_back_to_ms = search.from_ms;
+                        missing_nodes.push(member.node_id);
+                    }
+                    damaged_nodes.extend(found.damaged.filter(|is| *is).map(|_| member.node_id));
+                    all.push(found);
+                }
+                Err(_) => missing_nodes.push(member.node_id),
+            }
+        }
+        let found = merged(&search, all);
+        Ok(v1::ListAuditAnswer {
+            records: records(&State(&*self.gate.replica().state()), &point.view, &found.records),
+            looked_back_to: Some(timestamp(found.looked_back_to_ms)),
+            kept_since: Some(found.kept_since_ms).filter(|since| *since > 0).map(timestamp),
+            missing_nodes,
+            damaged_nodes,
+        })
+    }
+
+    async fn read_audit(
+        &self,
+        call: &CallContext,
+        request: &v1::ReadAuditRequest,
+    ) -> Result<v1::ReadAuditAnswer, ApiError> {
+        let point = self.gate.fresh(call).await?;
+        point.judge(call, Action::ReadAudit)?;
+        let filter = request.filter.clone().unwrap_or_default();
+        let search = self.search(call, &point, &filter)?;
+        let read =
+            incremental_read::read(&self.gate, call, search, &request.after, request.only_new);
+        let (portion, next, missing_nodes, damaged_nodes) = read.await?;
+        Ok(v1::ReadAuditAnswer {
+            records: records(&State(&*self.gate.replica().state()), &point.view, &portion.records),
+            next,
+            missing_nodes,
+            damaged_nodes,
+            is_end: portion.is_end,
+        })
+    }
+
+    fn search(
+        &self,
+        call: &CallContext,
+        point: &ReadPoint,
+        request: &v1::ListAuditRequest,
+    ) -> Result<AuditSearchQuery, ApiError> {
+        let snapshot = self.gate.replica().state();
+        let state = State(&*snapshot);
+        let principal = match &request.principal[..] {
+            "" => None,
+            name => Some(validate::principal(name)?.resolve(&state)?),
+        };
+        let key = match validate::optional_key(&request.key)? {
+            // Do not look the id up: audit records outlive a purged key.
+            Some(KeySelector::Id(id)) => Some(id),
+            Some(alias) => {
+                let found = point.key(call, &state, &alias);
+                let missing = || {
+                    conclave_service::request::read_point::AccessTarget::Key(&alias).missing(call)
+                };
+                Some(found.ok_or_else(missing)?.id)
+            }
+            None => None,
+        };
+        let before_ms = validate::time("before", request.before)?.unwrap_or(u64::MAX);
+        Ok(AuditSearchQuery {
+            from_ms: validate::time("from", request.from)?.unwrap_or(0),
+            before_ms,
+            principal,
+            key,
+            action: Some(request.action.clone()).filter(|action| !action.is_empty()),
+            limit: u32::try_from(validate::limit(request.limit)?).unwrap_or(u32::MAX),
+            anchors: Some(request.anchors),
+        })
+    }
+
+    /// Searches the control-plane audit log: recent records in the state, then older ones in local files.
+    async fn changes(&self, search: AuditSearchQuery) -> Result<AuditSearchResult, ApiError> {
+        let (replica, files) = (self.gate.replica().clone(), self.gate.config.audit.files.clone());
+        blocking(&self.gate, move || {
+            let snapshot = replica.state();
+            let state = State(&*snapshot);
+            let mut newest = RecordCollector::of(&search);
+            let mut next = state.machine().next_audit;
+            while next > 0 {
+                let from = next.saturating_sub(AUDIT_READ_BATCH);
+                let mut page = state.audit(from, (next - from) as usize);
+                page.retain(|record| record.seq < next);
+                let Some((oldest, oldest_ms)) = page.first().map(|it| (it.seq, it.at_ms)) else {
+                    break;
+                };
+                for record in page {
+                    let wanted =
+                        search.wants(record.at_ms, record.principal, record.key, &record.action);
+                    if wanted {
+                        newest.add(record.into());
+                    }
+                }
+                next = oldest;
+                if oldest_ms < newest.back_to_ms() {
+                    return Ok(newest.found());
+                }
+                if oldest > from {
+                    // The state holds only the newest records; the older ones are in the files.
+                    break;
+                }
+            }
+            drop(snapshot);
+            let found = newest.found();
+            let Some(files) = files.filter(|_| next > 0) else { return Ok(found) };
+            Ok(merged(&search, [found, files.changes(next, &search)?]))
+        })
+        .await
+    }
+}
+
+#[cfg(test)]
+mod tests;

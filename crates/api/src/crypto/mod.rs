@@ -1,0 +1,330 @@
+//! The service `conclave.v1.Crypto`.
+
+mod batches;
+
+use conclave_core::access::roles::Action;
+use conclave_core::audit::journal::Operation;
+use conclave_core::ids::KeyId;
+use conclave_core::machine::command::KeyUsePurpose;
+use conclave_core::ports::platform::Entropy;
+use conclave_core::state::State;
+use conclave_crypto::algorithm::aes_gcm_siv::{DecryptError, EncryptError};
+use conclave_formats::Reason;
+use conclave_formats::ciphertext::{Envelope, EnvelopeError};
+use conclave_formats::limits::{MAX_ASSOCIATED_DATA, MAX_ENVELOPE, MAX_PLAINTEXT, MAX_RANDOM};
+use conclave_proto::v1::crypto_server::Crypto;
+use conclave_proto::{dispatch, v1};
+use conclave_service::audit::journal_writer::{AuditDraft, JournalWriter, Unaudited};
+use conclave_service::error::ApiError;
+use conclave_service::keyring::{
+    DecryptPurpose, KeyUseManager, KeyVersionSelector, RewrapPurpose, not_authentic,
+};
+use conclave_service::limits::{DATA_KEY_BYTES, DATA_KEY_DEFAULT, RANDOM_DEFAULT};
+use conclave_service::request::call::CallContext;
+use conclave_service::request::node_context::NodeContext;
+use conclave_service::request::validate::{self, KeySelector};
+use std::sync::Arc;
+use tonic::{Request, Response, Status};
+use zeroize::Zeroizing;
+
+/// Implements the `Crypto` gRPC service. See `proto/conclave/v1/crypto.proto`.
+pub struct CryptoService {
+    pub(crate) gate: Arc<NodeContext>,
+    pub(crate) entropy: Arc<dyn Entropy>,
+    pub(crate) key_use: Arc<KeyUseManager>,
+    pub(crate) journal: Arc<JournalWriter>,
+}
+
+/// Generates the `Crypto` handlers. Each parses the call, runs it, writes the audit record and then responds.
+macro_rules! handlers {
+    ($service:ident for $holder:ident; $($method:ident($request:ident) -> $answer:ident: $operation:ident;)*) => {
+        #[tonic::async_trait]
+        impl $service for $holder {
+            $(
+                async fn $method(
+                    &self,
+                    request: Request<v1::$request>,
+                ) -> Result<Response<v1::$answer>, Status> {
+                    answered!(self, request, $method: $operation)
+                }
+            )*
+        }
+    };
+}
+
+/// Expands to a handler body. Batch RPCs write one audit record per item; all other RPCs write a single one.
+macro_rules! answered {
+    ($holder:ident, $request:ident, batch_encrypt: $operation:ident) => {
+        $holder.batch_encrypt($request).await
+    };
+    ($holder:ident, $request:ident, batch_decrypt: $operation:ident) => {
+        $holder.batch_decrypt($request).await
+    };
+    ($holder:ident, $request:ident, $method:ident: $operation:ident) => {{
+        let mut draft = AuditDraft::new(Operation::$operation, $request.get_ref().size());
+        let call = draft.requested(&$request).and_then(|()| $holder.gate.call(&$request));
+        let outcome = match call {
+            Ok(call) => {
+                let request = $request.into_inner();
+                let outcome = CryptoService::$method($holder, &call, request, &mut draft).await;
+                outcome.inspect_err(|error| draft.failed(&$holder.gate, &call, error))
+            }
+            Err(error) => Err(error),
+        };
+        $holder.journal.answer(draft.ends(&*$holder.gate.clock, outcome)).await
+    }};
+}
+
+conclave_proto::crypto_calls! { handlers Crypto for CryptoService }
+conclave_proto::crypto_calls! { dispatch Crypto for CryptoService }
+
+/// The byte count for a request's audit record: the size of the data sent or requested.
+trait AuditedByteCount {
+    fn size(&self) -> usize;
+}
+
+impl AuditedByteCount for v1::EncryptRequest {
+    fn size(&self) -> usize {
+        self.plaintext.len()
+    }
+}
+
+impl AuditedByteCount for v1::DecryptRequest {
+    fn size(&self) -> usize {
+        self.ciphertext.len()
+    }
+}
+
+impl AuditedByteCount for v1::RewrapRequest {
+    fn size(&self) -> usize {
+        self.ciphertext.len()
+    }
+}
+
+impl AuditedByteCount for v1::ExportKeyRequest {
+    fn size(&self) -> usize {
+        0
+    }
+}
+
+impl AuditedByteCount for v1::GenerateDataKeyRequest {
+    fn size(&self) -> usize {
+        self.bytes as usize
+    }
+}
+
+impl AuditedByteCount for v1::RandomRequest {
+    fn size(&self) -> usize {
+        self.bytes as usize
+    }
+}
+
+impl CryptoService {
+    async fn encrypt(
+        &self,
+        call: &CallContext,
+        request: v1::EncryptRequest,
+        draft: &mut AuditDraft,
+    ) -> Result<Unaudited<v1::EncryptAnswer>, ApiError> {
+        let plaintext = Zeroizing::new(request.plaintext);
+        within("plaintext", plaintext.len(), MAX_PLAINTEXT)?;
+        within("associated_data", request.associated_data.len(), MAX_ASSOCIATED_DATA)?;
+        let (aad, purpose) =
+            (&request.associated_data, KeyUsePurpose::Encrypt { bytes: plaintext.len() as u64 });
+        let made = self.encrypt_under(call, &request.key, purpose, &plaintext, aad, draft).await?;
+        Ok(made.map(|(ciphertext, key_id, version)| v1::EncryptAnswer {
+            ciphertext,
+            key_id: key_id.to_string(),
+            version,
+        }))
+    }
+
+    async fn generate_data_key(
+        &self,
+        call: &CallContext,
+        request: v1::GenerateDataKeyRequest,
+        draft: &mut AuditDraft,
+    ) -> Result<Unaudited<v1::GenerateDataKeyAnswer>, ApiError> {
+        let len = validate::number("bytes", request.bytes, DATA_KEY_DEFAULT, &DATA_KEY_BYTES)?;
+        draft.bytes(len);
+        within("associated_data", request.associated_data.len(), MAX_ASSOCIATED_DATA)?;
+        let mut plaintext = Zeroizing::new(vec![0; len as usize]);
+        self.entropy.fill(&mut plaintext);
+        let (aad, purpose) =
+            (&request.associated_data, KeyUsePurpose::DataKey { bytes: len.into() });
+        let made = self.encrypt_under(call, &request.key, purpose, &plaintext, aad, draft).await?;
+        Ok(made.map(|(wrapped, key_id, version)| v1::GenerateDataKeyAnswer {
+            plaintext: std::mem::take(&mut *plaintext),
+            wrapped,
+            key_id: key_id.to_string(),
+            version,
+        }))
+    }
+
+    pub(crate) async fn encrypt_under(
+        &self,
+        call: &CallContext,
+        key: &str,
+        purpose: KeyUsePurpose,
+        plaintext: &[u8],
+        associated_data: &[u8],
+        draft: &mut AuditDraft,
+    ) -> Result<Unaudited<(Vec<u8>, KeyId, u32)>, ApiError> {
+        let selector = validate::key(key)?;
+        let target = KeyVersionSelector::Primary(&selector);
+        let decision = self.key_use.permit_use(call, &purpose, &target, draft).await?;
+        let (key, version) = (decision.key(), decision.version());
+        let encrypted = self.key_use.with_key(&decision, |data_key| {
+            data_key.encrypt(&*self.entropy, key.0, version, plaintext, associated_data)
+        })?;
+        let ciphertext = encrypted.transpose().map_err(too_large)?;
+        Ok(ciphertext.map(|ciphertext| (ciphertext, key, version)))
+    }
+
+    async fn decrypt(
+        &self,
+        call: &CallContext,
+        request: v1::DecryptRequest,
+        draft: &mut AuditDraft,
+    ) -> Result<Unaudited<v1::DecryptAnswer>, ApiError> {
+        let (envelope, only) =
+            read_ciphertext(&request.ciphertext, &request.associated_data, &request.key)?;
+        let target = wanted(&envelope, only.as_ref());
+        let purpose = DecryptPurpose(&request.ciphertext);
+        let decision = self.key_use.permit_use(call, &purpose, &target, draft).await?;
+        let decrypted = self.key_use.with_key(&decision, |data_key| {
+            data_key.decrypt(&envelope, &request.associated_data)
+        })?;
+        let decrypted = decrypted.transpose().map_err(|DecryptError| not_authentic())?;
+        Ok(decrypted.map(|mut plaintext| v1::DecryptAnswer {
+            plaintext: std::mem::take(&mut *plaintext),
+            key_id: decision.key().to_string(),
+            version: decision.version(),
+            primary_version: decision.primary_version(),
+        }))
+    }
+
+    async fn rewrap(
+        &self,
+        call: &CallContext,
+        request: v1::RewrapRequest,
+        draft: &mut AuditDraft,
+    ) -> Result<Unaudited<v1::RewrapAnswer>, ApiError> {
+        let (envelope, only) =
+            read_ciphertext(&request.ciphertext, &request.associated_data, &request.key)?;
+        let aad = &request.associated_data;
+        let target = wanted(&envelope, only.as_ref());
+        let purpose = RewrapPurpose(&request.ciphertext);
+        let old = self.key_use.permit_use(call, &purpose, &target, draft).await?;
+        let missing = || ApiError::alarm("nothing was decided about the newest version");
+        let new = old.for_newest().ok_or_else(missing)?;
+        let (key, version) = (new.key(), new.version());
+        let decrypted = self.key_use.with_key(&old, |key| key.decrypt(&envelope, aad))?;
+        let decrypted = decrypted.map(|plain| plain.map_err(|DecryptError| not_authentic()));
+        let encrypted = decrypted.then(|plain| {
+            self.key_use
+                .with_key(&new, |data| data.encrypt(&*self.entropy, key.0, version, &plain, aad))?
+                .transpose()
+                .map_err(too_large)
+        })?;
+        Ok(encrypted.map(|ciphertext| v1::RewrapAnswer {
+            ciphertext,
+            key_id: key.to_string(),
+            version,
+            from_version: old.version(),
+        }))
+    }
+
+    async fn export_key(
+        &self,
+        call: &CallContext,
+        request: v1::ExportKeyRequest,
+        draft: &mut AuditDraft,
+    ) -> Result<Unaudited<v1::ExportKeyAnswer>, ApiError> {
+        let selector = validate::key(&request.key)?;
+        let version = match request.version {
+            // Pin the current primary version: the export may need approval, and the key may rotate until then.
+            0 => {
+                let point = self.gate.fresh(call).await?;
+                let state = self.gate.replica().state();
+                point.key(call, &State(&*state), &selector).map(|key| key.primary_version)
+            }
+            version => Some(version),
+        };
+        let target = match version {
+            // The key does not exist; `permit_use` reports the error.
+            None => KeyVersionSelector::Primary(&selector),
+            Some(version) => KeyVersionSelector::Version(&selector, version),
+        };
+        let purpose = KeyUsePurpose::Export { version: version.unwrap_or_default() };
+        let decision = self.key_use.permit_use(call, &purpose, &target, draft).await?;
+        let material = self.key_use.export(&decision)?;
+        Ok(material.map(|material| v1::ExportKeyAnswer {
+            material: material.expose().to_vec(),
+            key_id: decision.key().to_string(),
+            version: decision.version(),
+            algorithm: decision.algorithm().name().to_owned(),
+        }))
+    }
+
+    async fn random(
+        &self,
+        call: &CallContext,
+        request: v1::RandomRequest,
+        draft: &mut AuditDraft,
+    ) -> Result<Unaudited<v1::RandomAnswer>, ApiError> {
+        let most = u32::try_from(MAX_RANDOM).unwrap_or(u32::MAX);
+        let len = validate::number("bytes", request.bytes, RANDOM_DEFAULT, &(1..=most))?;
+        draft.bytes(len);
+        self.gate.fresh(call).await?.authorize_data_plane(call, Action::Random, draft)?;
+        let mut bytes = vec![0; len as usize];
+        self.entropy.fill(&mut bytes);
+        Ok(Unaudited::new(v1::RandomAnswer { bytes }))
+    }
+}
+
+/// Parses the ciphertext of a decrypt or rewrap request, and the optional key that it must belong to.
+fn read_ciphertext(
+    ciphertext: &[u8],
+    associated_data: &[u8],
+    key: &str,
+) -> Result<(Envelope, Option<KeySelector>), ApiError> {
+    within("associated_data", associated_data.len(), MAX_ASSOCIATED_DATA)?;
+    let only = validate::optional_key(key)?;
+    let envelope =
+        Envelope::decode(ciphertext).map_err(|error| unreadable(error, ciphertext.len()))?;
+    Ok((envelope, only))
+}
+
+fn wanted<'a>(envelope: &Envelope, only: Option<&'a KeySelector>) -> KeyVersionSelector<'a> {
+    KeyVersionSelector::Named { key: KeyId(envelope.key_id), version: envelope.version, only }
+}
+
+fn unreadable(error: EnvelopeError, len: usize) -> ApiError {
+    match error {
+        EnvelopeError::TooLong => ApiError::too_large("ciphertext", len, MAX_ENVELOPE),
+        error => ApiError::new(
+            Reason::CiphertextInvalid,
+            error.to_string(),
+            "give the ciphertext as Encrypt returned it (the binary form)",
+        ),
+    }
+}
+
+fn too_large(error: EncryptError) -> ApiError {
+    match error {
+        EncryptError::PlaintextTooLarge { found } => {
+            ApiError::too_large("plaintext", found, MAX_PLAINTEXT)
+        }
+        EncryptError::AssociatedDataTooLarge { found } => {
+            ApiError::too_large("associated_data", found, MAX_ASSOCIATED_DATA)
+        }
+    }
+}
+
+pub(crate) fn within(field: &str, given: usize, limit: usize) -> Result<(), ApiError> {
+    if given <= limit { Ok(()) } else { Err(ApiError::too_large(field, given, limit)) }
+}
+
+#[cfg(test)]
+mod tests;

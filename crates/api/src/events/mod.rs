@@ -1,0 +1,310 @@
+//! The service `conclave.v1.Events`: manages subscriptions to event notifications.
+
+pub mod parse;
+
+use crate::handlers::handlers;
+use crate::pagination::PageRequest;
+use conclave_core::access::roles::Action;
+use conclave_core::access::{Authenticated, Resource};
+use conclave_core::events::model::{NotificationDestination, SubscriptionRecord};
+use conclave_core::events::{NotificationRecipient, has_own_role, may_know_of};
+use conclave_core::ids::{PrincipalId, RecipientId};
+use conclave_core::machine::command::{AddSubscription, Command, RemoveSubscription};
+use conclave_core::machine::outcome::{Effect, ObjectKind};
+use conclave_core::ports::platform::{Entropy, random_uuid};
+use conclave_core::ports::replica::StateRead;
+use conclave_core::state::State;
+use conclave_crypto::hierarchy::wrap::WrapContext;
+use conclave_crypto::identity::webhook::Webhook;
+use conclave_formats::Reason;
+use conclave_proto::v1::add_subscription_request::To;
+use conclave_proto::v1::events_server::Events;
+use conclave_proto::{rpc, v1};
+use conclave_service::error::ApiError;
+use conclave_service::events::test_limiter::SubscriptionTestLimiter;
+use conclave_service::events::{NotificationBuilder, webhook_context};
+use conclave_service::keyring::KeyUseManager;
+use conclave_service::keys::render;
+use conclave_service::request::call::CallContext;
+use conclave_service::request::mutation::{
+    AppliedMutation, Mutation, MutationPipeline, unexpected_effect,
+};
+use conclave_service::request::node_context::NodeContext;
+use conclave_service::request::rate_limit::RateLimiter;
+use conclave_service::request::read_point::{AccessTarget, ReadPoint};
+use conclave_service::request::validate;
+use conclave_service::time::timestamp;
+use std::sync::Arc;
+
+/// Maximum number of events scanned to count a subscription's undelivered events.
+const MAX_EVENTS_COUNTED: usize = 1_000;
+
+/// Implements the `Events` gRPC service. See `proto/conclave/v1/events.proto`.
+pub struct EventsService {
+    gate: Arc<NodeContext>,
+    entropy: Arc<dyn Entropy>,
+    mutations: Arc<MutationPipeline>,
+    key_use: Arc<KeyUseManager>,
+    tests: Arc<SubscriptionTestLimiter>,
+}
+
+conclave_proto::events_calls! { handlers Events for EventsService, into_inner }
+
+/// The validated destination of a new subscription: a webhook with its host name, or a mail address.
+enum SubscriptionDestination {
+    Webhook(Webhook, String),
+    Mail(String),
+}
+
+impl EventsService {
+    pub(crate) fn new(
+        gate: Arc<NodeContext>,
+        entropy: Arc<dyn Entropy>,
+        mutations: Arc<MutationPipeline>,
+        key_use: Arc<KeyUseManager>,
+        tests: Arc<SubscriptionTestLimiter>,
+    ) -> EventsService {
+        EventsService { gate, entropy, mutations, key_use, tests }
+    }
+
+    async fn add_subscription(
+        &self,
+        call: &CallContext,
+        mut request: v1::AddSubscriptionRequest,
+    ) -> Result<v1::SubscriptionAnswer, ApiError> {
+        let webhook = match &mut request.to {
+            // Exclude the webhook from the request digest, which is logged and would allow guessing the secret.
+            Some(To::Webhook(webhook)) => Some(std::mem::take(webhook)),
+            _ => None,
+        };
+        let asked = call.asked::<rpc::AddSubscription>(&request)?;
+        let v1::AddSubscriptionRequest { name, to, events, .. } = request;
+        // Authorize first, so that unauthorized callers cannot make this node resolve host names.
+        let point = self.gate.fresh(call).await?;
+        let owner = point.judge(call, Action::Status)?.caller().principal();
+        if !has_own_role(&State(&*self.gate.replica().state()), owner, point.now) {
+            let message = "a subscription tells what the roles of its owner permit, and you have none of your own: yours come with the groups in your token";
+            let next = "ask an Administrator for a role of your own";
+            return Err(ApiError::new(Reason::PermissionDenied, message, next));
+        }
+        parse::subscription(&name)?;
+        let topics = parse::topics(&events)?;
+        let state = self.gate.replica().state();
+        let unknown =
+            topics.iter().find(|it| !may_know_of(&State(&*state), owner, **it, point.now));
+        if let Some(topic) = unknown {
+            let message = format!("your roles do not let you know of {}", topic.name());
+            let next = "leave it out, or ask an Administrator for a role";
+            return Err(ApiError::new(Reason::PermissionDenied, message, next));
+        }
+        drop(state);
+        let wanted = self.wanted(to, webhook).await?;
+        let id = RecipientId(random_uuid(&*self.entropy));
+        let mutation = Mutation { call, asked, action: Action::Status, on: AccessTarget::Cluster };
+        let done = self
+            .mutations
+            .run(mutation, &mut |basis| {
+                let to = match &wanted {
+                    SubscriptionDestination::Mail(address) => {
+                        NotificationDestination::Mail(address.clone())
+                    }
+                    SubscriptionDestination::Webhook(webhook, host) => {
+                        NotificationDestination::Webhook {
+                            host: host.clone(),
+                            wrapped: self.key_use.with_wrapping(
+                                basis.point,
+                                None,
+                                |of, wrapping| {
+                                    webhook_context(of, id).seal(wrapping, &webhook.join())
+                                },
+                            )?,
+                        }
+                    }
+                };
+                let (name, topics) = (name.clone(), topics.clone());
+                Ok(Command::AddSubscription(AddSubscription { id, name, to, topics }))
+            })
+            .await?;
+        self.answer(call, &done, &name).await
+    }
+
+    /// Validates a subscription's destination and checks that this node's configuration allows sending to it.
+    async fn wanted(
+        &self,
+        to: Option<To>,
+        webhook: Option<v1::Webhook>,
+    ) -> Result<SubscriptionDestination, ApiError> {
+        let courier = self.gate.config.notices.0.as_ref();
+        let nobody = || Err("this node sends nothing".to_owned());
+        match to {
+            Some(To::Email(address)) => {
+                let address = parse::mail("email", &address)?;
+                let permitted = courier.map_or_else(nobody, |it| it.permits_mail(&address));
+                permitted.map_err(|why| {
+                    ApiError::field("email", why).with_next(
+                        "an operator sets notice.smtp and notice.allow in the configuration of the nodes",
+                    )
+                })?;
+                Ok(SubscriptionDestination::Mail(address))
+            }
+            Some(To::Webhook(_)) => {
+                let webhook = webhook.unwrap_or_default();
+                let (secret, host) = parse::webhook(&webhook.url, &webhook.secret)?;
+                let permitted = match courier {
+                    Some(courier) => courier.permits(webhook.url.clone()).await,
+                    None => nobody(),
+                };
+                permitted.map_err(|why| {
+                    ApiError::field("webhook.url", why).with_next(
+                        "an operator allows it: notice.allow in the configuration of the nodes",
+                    )
+                })?;
+                Ok(SubscriptionDestination::Webhook(Webhook::new(&webhook.url, secret), host))
+            }
+            _ => Err(ApiError::field("to", "give `webhook` or `email`")),
+        }
+    }
+
+    async fn remove_subscription(
+        &self,
+        call: &CallContext,
+        request: v1::RemoveSubscriptionRequest,
+    ) -> Result<v1::SubscriptionAnswer, ApiError> {
+        let asked = call.asked::<rpc::RemoveSubscription>(&request)?;
+        let name = request.name;
+        let mutation = Mutation { call, asked, action: Action::Status, on: AccessTarget::Cluster };
+        let done = self
+            .mutations
+            .run(mutation, &mut |basis| {
+                let who = basis.point.authenticate(call)?;
+                let SubscriptionRecord { name, id, .. } =
+                    find(&basis.state, basis.point, &who, &name)?;
+                Ok(Command::RemoveSubscription(RemoveSubscription { name, id }))
+            })
+            .await?;
+        self.answer(call, &done, &name).await
+    }
+
+    async fn answer(
+        &self,
+        call: &CallContext,
+        done: &AppliedMutation,
+        name: &str,
+    ) -> Result<v1::SubscriptionAnswer, ApiError> {
+        let Effect::Subscription(id) = done.effect else { return Err(unexpected_effect()) };
+        let snapshot = self.gate.state_at(done.index, &call.deadline).await?;
+        let (state, point) = (State(&*snapshot), self.gate.local());
+        let found = state.subscriptions_named(name).into_iter().find(|found| found.id == id);
+        Ok(v1::SubscriptionAnswer {
+            subscription: found.map(|found| shown(&state, &point, found)),
+            log_index: done.index,
+            replayed: done.replayed,
+        })
+    }
+
+    async fn list_subscriptions(
+        &self,
+        call: &CallContext,
+        request: v1::ListSubscriptionsRequest,
+    ) -> Result<v1::ListSubscriptionsAnswer, ApiError> {
+        let page = PageRequest::new(request.limit, request.cursor)?;
+        let point = self.gate.fresh(call).await?;
+        let who = point.judge(call, Action::Status)?;
+        let snapshot = self.gate.replica().state();
+        let state = State(&*snapshot);
+        let seen = state.subscriptions().into_iter().filter(|it| is_seen(&point, &who, it));
+        let (seen, next_cursor) = page.select(seen, |subscription| subscription.id.0);
+        Ok(v1::ListSubscriptionsAnswer {
+            next_cursor,
+            subscriptions: seen.into_iter().map(|found| shown(&state, &point, found)).collect(),
+            log_index: StateRead::applied_index(&*snapshot),
+        })
+    }
+
+    async fn test_subscription(
+        &self,
+        call: &CallContext,
+        request: v1::TestSubscriptionRequest,
+    ) -> Result<v1::TestSubscriptionAnswer, ApiError> {
+        let point = self.gate.fresh(call).await?;
+        let who = point.judge(call, Action::Status)?;
+        let found = find(&State(&*self.gate.replica().state()), &point, &who, &request.name)?;
+        let now_ms = self.gate.clock.elapsed_ms();
+        self.tests.0.count(who.caller().principal(), now_ms).map_err(|pause| {
+            let message = "too many tests one after the other";
+            ApiError::new(Reason::RateLimited, message, "wait, then try again")
+                .with_retry_after(pause)
+        })?;
+        let desk = NotificationBuilder { gate: &self.gate, key_use: &self.key_use, point: &point };
+        let (outgoing, mut next) = (desk.test(&found)?, 0);
+        let sent = outgoing.send(&self.gate, &mut next);
+        let sent = tokio::time::timeout(call.deadline.remaining(), sent);
+        let why_not = match sent.await {
+            Ok(Ok(())) => String::new(),
+            Ok(Err(why)) => why,
+            Err(_) => "it has not answered in time".to_owned(),
+        };
+        Ok(v1::TestSubscriptionAnswer { why_not })
+    }
+}
+
+/// Finds a subscription by `NAME` or `OWNER/NAME`. A bare name prefers the caller's own subscription.
+fn find(
+    state: &State<'_>,
+    point: &ReadPoint,
+    who: &Authenticated,
+    given: &str,
+) -> Result<SubscriptionRecord, ApiError> {
+    let (owner, name) =
+        given.split_once('/').map_or((None, given), |(owner, name)| (Some(owner), name));
+    let mut found = state.subscriptions_named(name);
+    found.retain(|it| is_seen(point, who, it));
+    let own = who.caller().principal();
+    match owner {
+        Some(owner) => found.retain(|it| point.view.principal_named(owner) == Some(it.owner)),
+        None if found.iter().any(|it| it.owner == own) => found.retain(|it| it.owner == own),
+        None => {}
+    }
+    if found.len() > 1 {
+        let several = format!("several principals have a subscription {name}; give OWNER/{name}");
+        return Err(ApiError::field("name", several));
+    }
+    found.pop().ok_or_else(|| ApiError::not_found(ObjectKind::Subscription, given))
+}
+
+/// Returns whether the caller may view, test and remove a subscription.
+fn is_seen(point: &ReadPoint, who: &Authenticated, record: &SubscriptionRecord) -> bool {
+    let manages = || point.held(who).permit(Action::ManagePrincipals, Resource::Cluster).is_ok();
+    record.owner == who.caller().principal() || manages()
+}
+
+fn shown(state: &State<'_>, point: &ReadPoint, record: SubscriptionRecord) -> v1::Subscription {
+    let told = state.delivery(record.id);
+    let next = told.as_ref().map_or(u64::MAX, |told| told.next);
+    // Count only events that this subscription receives: even the number of other events must not leak.
+    let waiting =
+        NotificationRecipient::of(state, record.clone(), point.now).map_or(0, |recipient| {
+            let events = state.events(next, MAX_EVENTS_COUNTED).into_iter();
+            events.filter(|event| recipient.should_notify(state, event, point.now)).count()
+        });
+    let (webhook, email) = match record.to {
+        NotificationDestination::Webhook { host, .. } => (host, String::new()),
+        NotificationDestination::Mail(address) => (String::new(), address),
+    };
+    let failing = told.as_ref().and_then(|told| told.failing.clone());
+    v1::Subscription {
+        name: record.name,
+        owner: render::name_of(&point.view, record.owner),
+        webhook,
+        email,
+        events: record.topics.into_iter().map(|topic| topic.name().to_owned()).collect(),
+        created_at: Some(timestamp(record.created_at_ms)),
+        waiting: waiting as u64,
+        missed_at: told.and_then(|told| told.missed_ms).map(timestamp),
+        failing_since: failing.as_ref().map(|failing| timestamp(failing.since_ms)),
+        why: failing.map_or_else(String::new, |failing| failing.why),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,70 @@
+//! Validates the request fields for notifications: subscription names, topics, mail addresses and webhooks.
+
+use conclave_core::events::topic::Topic;
+use conclave_core::limits::URL_BYTES;
+use conclave_crypto::SecretBytes;
+use conclave_crypto::identity::webhook::SECRET_BYTES;
+use conclave_formats::names;
+use conclave_service::error::ApiError;
+use data_encoding::BASE64;
+use http::Uri;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use zeroize::Zeroizing;
+
+/// The prefix of a base64 webhook secret in the Standard Webhooks format.
+const SECRET_PREFIX: &str = "whsec_";
+
+pub fn subscription(name: &str) -> Result<(), ApiError> {
+    names::principal_name(name).map_err(|_| {
+        ApiError::field("name", "a subscription has 1 to 64 characters out of a-z 0-9 . _ @ -")
+    })
+}
+
+pub fn topics(names: &[String]) -> Result<BTreeSet<Topic>, ApiError> {
+    let topic = |name: &String| {
+        Topic::named(name).ok_or_else(|| {
+            let known = Topic::ALL.map(Topic::name).join(", ");
+            ApiError::field("events", format!("there is no event {name:?}; allowed are {known}"))
+        })
+    };
+    names.iter().map(topic).collect()
+}
+
+pub fn mail(field: &str, address: &str) -> Result<String, ApiError> {
+    names::mail(address).map_err(|error| ApiError::field(field, error))?;
+    Ok(address.to_owned())
+}
+
+/// Validates a principal's optional mail address. An empty string yields `None`.
+pub fn optional_mail(address: &str) -> Result<Option<String>, ApiError> {
+    if address.is_empty() { Ok(None) } else { mail("email", address).map(Some) }
+}
+
+/// Validates a webhook's URL and secret. Returns the decoded secret and the URL's host.
+pub fn webhook(url: &str, secret: &str) -> Result<(SecretBytes, String), ApiError> {
+    let wrong_url = || {
+        let allowed = "allowed is https://HOST/PATH; http only for a loopback address";
+        ApiError::field("webhook.url", allowed)
+    };
+    let uri = url.parse::<Uri>().map_err(|_| wrong_url())?;
+    let host = uri.host().filter(|_| url.len() <= URL_BYTES && !url.contains(['#', '@']));
+    let host = host.ok_or_else(wrong_url)?;
+    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    let is_here = host == "localhost" || address.is_ok_and(|address| address.is_loopback());
+    match uri.scheme_str() {
+        Some("https") => {}
+        Some("http") if is_here => {}
+        _ => return Err(wrong_url()),
+    }
+    let bytes = secret.strip_prefix(SECRET_PREFIX).and_then(|text| {
+        let bytes = BASE64.decode(text.trim_end().as_bytes()).ok().map(Zeroizing::new)?;
+        SECRET_BYTES.contains(&bytes.len()).then(|| SecretBytes::copy_from(&bytes))
+    });
+    let bytes = bytes.ok_or_else(|| {
+        let (least, most) = (SECRET_BYTES.start(), SECRET_BYTES.end());
+        let allowed = format!("{SECRET_PREFIX} and {least} to {most} bytes in base64 are needed");
+        ApiError::field("webhook.secret", allowed)
+    })?;
+    Ok((bytes, host.to_owned()))
+}

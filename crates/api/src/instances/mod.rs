@@ -1,0 +1,269 @@
+//! The service `conclave.v1.Instances`.
+
+pub(crate) mod render;
+mod rings;
+
+use crate::handlers::handlers;
+use crate::keys::parse;
+use crate::pagination::PageRequest;
+use conclave_core::access::roles::Action;
+use conclave_core::ids::InstanceId;
+use conclave_core::instances::model::InstanceRecord;
+use conclave_core::machine::command::{
+    CloseInstance, Command, CreateInstance, DeleteInstance, ReopenInstance, SetDeletionFloor,
+    SetInstancePolicy, SetQuota,
+};
+use conclave_core::machine::outcome::Effect;
+use conclave_core::ports::platform::{Entropy, random_uuid};
+use conclave_core::ports::replica::StateRead;
+use conclave_core::state::State;
+use conclave_proto::v1::instances_server::Instances;
+use conclave_proto::{rpc, v1};
+use conclave_service::error::ApiError;
+use conclave_service::request::call::{CallContext, IdempotencyKey};
+use conclave_service::request::mutation::{
+    AppliedMutation, Mutation, MutationPipeline, unexpected_effect,
+};
+use conclave_service::request::node_context::NodeContext;
+use conclave_service::request::read_point::AccessTarget;
+use conclave_service::request::visibility::Visibility;
+use conclave_service::request::{selector, validate};
+use std::sync::Arc;
+
+/// Implements the `Instances` gRPC service. See `proto/conclave/v1/instances.proto`.
+pub struct InstancesService {
+    pub(crate) gate: Arc<NodeContext>,
+    pub(crate) entropy: Arc<dyn Entropy>,
+    pub(crate) mutations: Arc<MutationPipeline>,
+}
+
+conclave_proto::instances_calls! { handlers Instances for InstancesService, get_ref }
+
+impl InstancesService {
+    async fn create_instance(
+        &self,
+        call: &CallContext,
+        request: &v1::CreateInstanceRequest,
+    ) -> Result<v1::InstanceAnswer, ApiError> {
+        let asked = call.asked::<rpc::CreateInstance>(request)?;
+        let name = selector::group_name(&request.name)?;
+        let policy = parse::policy_change(request.policy.as_ref())?;
+        let id = InstanceId(random_uuid(&*self.entropy));
+        let (action, on) = (Action::CreateInstance, AccessTarget::Cluster);
+        let done = self
+            .mutations
+            .run(Mutation { call, asked, action, on }, &mut |_| {
+                let (name, policy) = (name.clone(), policy.clone());
+                Ok(Command::CreateInstance(CreateInstance { id, name, policy }))
+            })
+            .await?;
+        self.instance_answer(call, done, Some(id)).await
+    }
+
+    async fn set_instance_policy(
+        &self,
+        call: &CallContext,
+        request: &v1::SetInstancePolicyRequest,
+    ) -> Result<v1::InstanceAnswer, ApiError> {
+        let asked = call.asked::<rpc::SetInstancePolicy>(request)?;
+        let selector = selector::instance("instance", &request.instance)?;
+        let policy = parse::policy_change(request.policy.as_ref())?;
+        let (action, on) = (Action::SetInstancePolicy, AccessTarget::Instance(&selector));
+        let done = self
+            .mutations
+            .run(Mutation { call, asked, action, on }, &mut |basis| {
+                let instance = basis.instance(&selector)?;
+                Ok(Command::SetInstancePolicy(SetInstancePolicy {
+                    instance,
+                    policy: policy.clone(),
+                }))
+            })
+            .await?;
+        self.instance_answer(call, done, None).await
+    }
+
+    async fn set_quota(
+        &self,
+        call: &CallContext,
+        request: &v1::SetQuotaRequest,
+    ) -> Result<v1::InstanceAnswer, ApiError> {
+        let asked = call.asked::<rpc::SetQuota>(request)?;
+        let selector = selector::instance("instance", &request.instance)?;
+        let (keys, calls_per_second) = (request.keys, request.calls_per_second);
+        if keys.is_none() && calls_per_second.is_none() {
+            return Err(ApiError::field(
+                "keys",
+                "say what is to change: `keys`, `calls_per_second`",
+            ));
+        }
+        let (action, on) = (Action::CreateInstance, AccessTarget::Cluster);
+        let done = self
+            .mutations
+            .run(Mutation { call, asked, action, on }, &mut |basis| {
+                let instance = basis.instance(&selector)?;
+                Ok(Command::SetQuota(SetQuota { instance, keys, calls_per_second }))
+            })
+            .await?;
+        self.instance_answer(call, done, None).await
+    }
+
+    async fn delete_instance(
+        &self,
+        call: &CallContext,
+        request: &v1::InstanceRequest,
+    ) -> Result<v1::DeletedAnswer, ApiError> {
+        let asked = call.asked::<rpc::DeleteInstance>(request)?;
+        let selector = selector::instance("instance", &request.instance)?;
+        let (action, on) = (Action::DeleteInstance, AccessTarget::Instance(&selector));
+        let done = self
+            .mutations
+            .run(Mutation { call, asked, action, on }, &mut |basis| {
+                Ok(Command::DeleteInstance(DeleteInstance { instance: basis.instance(&selector)? }))
+            })
+            .await?;
+        let Effect::Instance(id) = done.effect else { return Err(unexpected_effect()) };
+        let (log_index, replayed) = (done.index, done.replayed);
+        Ok(v1::DeletedAnswer { id: id.to_string(), log_index, replayed })
+    }
+
+    async fn close_instance(
+        &self,
+        call: &CallContext,
+        request: &v1::InstanceRequest,
+    ) -> Result<v1::InstanceAnswer, ApiError> {
+        let asked = call.asked::<rpc::CloseInstance>(request)?;
+        let command = |instance| Command::CloseInstance(CloseInstance { instance });
+        self.open_or_close(call, asked, request, Action::DeleteInstance, command).await
+    }
+
+    async fn reopen_instance(
+        &self,
+        call: &CallContext,
+        request: &v1::InstanceRequest,
+    ) -> Result<v1::InstanceAnswer, ApiError> {
+        let asked = call.asked::<rpc::ReopenInstance>(request)?;
+        let command = |instance| Command::ReopenInstance(ReopenInstance { instance });
+        self.open_or_close(call, asked, request, Action::CancelDeletion, command).await
+    }
+
+    async fn open_or_close(
+        &self,
+        call: &CallContext,
+        asked: IdempotencyKey,
+        request: &v1::InstanceRequest,
+        action: Action,
+        command: impl Fn(InstanceId) -> Command + Send + Sync,
+    ) -> Result<v1::InstanceAnswer, ApiError> {
+        let selector = selector::instance("instance", &request.instance)?;
+        let on = AccessTarget::Instance(&selector);
+        let done = self
+            .mutations
+            .run(Mutation { call, asked, action, on }, &mut |basis| {
+                Ok(command(basis.instance(&selector)?))
+            })
+            .await?;
+        self.instance_answer(call, done, None).await
+    }
+
+    async fn get_instance(
+        &self,
+        call: &CallContext,
+        request: &v1::GetInstanceRequest,
+    ) -> Result<v1::InstanceAnswer, ApiError> {
+        let selector = selector::instance("instance", &request.instance)?;
+        let point = self.gate.fresh(call).await?;
+        let snapshot = self.gate.replica().state();
+        let state = State(&*snapshot);
+        let on = AccessTarget::Instance(&selector);
+        point.authorize_on(call, Action::GetInstance, &state, on)?;
+        let found = point.instance(Some(&selector)).and_then(|id| state.instance(id));
+        let record = found.ok_or_else(|| on.missing(call))?;
+        Ok(v1::InstanceAnswer {
+            instance: Some(render::instance(&state, &point.view, &record)),
+            log_index: StateRead::applied_index(&*snapshot),
+            replayed: false,
+        })
+    }
+
+    async fn list_instances(
+        &self,
+        call: &CallContext,
+        request: &v1::ListInstancesRequest,
+    ) -> Result<v1::ListInstancesAnswer, ApiError> {
+        let page = PageRequest::new(request.limit, request.cursor)?;
+        let point = self.gate.fresh(call).await?;
+        let snapshot = self.gate.replica().state();
+        let state = State(&*snapshot);
+        let held = point.held(&point.authenticate(call)?);
+        let mut found = state.instances();
+        let sight = Visibility::of(&held, Action::GetInstance, &state);
+        found.retain(|instance| sight.has_instance(instance.id));
+        found.sort_by(|a, b| a.name.cmp(&b.name));
+        let (found, next_cursor) = page.select(found, |instance| instance.id.0);
+        let shown = |record: &InstanceRecord| match sight.has_whole(record.id) {
+            true => render::instance(&state, &point.view, record),
+            false => render::partly_visible_instance(record),
+        };
+        Ok(v1::ListInstancesAnswer {
+            instances: found.iter().map(shown).collect(),
+            next_cursor,
+            log_index: StateRead::applied_index(&*snapshot),
+        })
+    }
+
+    async fn instance_answer(
+        &self,
+        call: &CallContext,
+        done: AppliedMutation,
+        made: Option<InstanceId>,
+    ) -> Result<v1::InstanceAnswer, ApiError> {
+        let Effect::Instance(id) = done.effect else { return Err(unexpected_effect()) };
+        let snapshot = self.gate.state_at(done.index, &call.deadline).await?;
+        let state = State(&*snapshot);
+        let view = self.gate.view.load();
+        let record = state.instance(id);
+        Ok(v1::InstanceAnswer {
+            // `None` if the instance has been deleted in the meantime.
+            instance: record.map(|record| render::instance(&state, &view, &record)),
+            log_index: done.index,
+            replayed: done.replayed && made != Some(id),
+        })
+    }
+
+    async fn set_deletion_floor(
+        &self,
+        call: &CallContext,
+        request: &v1::SetDeletionFloorRequest,
+    ) -> Result<v1::DeletionFloorAnswer, ApiError> {
+        let asked = call.asked::<rpc::SetDeletionFloor>(request)?;
+        let floor_ms = parse::millis("floor_s", request.floor_s)?;
+        let (action, on) = (Action::SetDeletionFloor, AccessTarget::Cluster);
+        let mutation = Mutation { call, asked, action, on };
+        let done = self
+            .mutations
+            .run(mutation, &mut |_| Ok(Command::SetDeletionFloor(SetDeletionFloor { floor_ms })))
+            .await?;
+        let Effect::DeletionFloor { floor_ms } = done.effect else {
+            return Err(unexpected_effect());
+        };
+        let (log_index, replayed) = (done.index, done.replayed);
+        Ok(v1::DeletionFloorAnswer { floor_s: floor_ms / 1_000, log_index, replayed })
+    }
+
+    async fn get_deletion_floor(
+        &self,
+        call: &CallContext,
+        _: &v1::GetDeletionFloorRequest,
+    ) -> Result<v1::DeletionFloorAnswer, ApiError> {
+        self.gate.fresh(call).await?.judge(call, Action::GetInstance)?;
+        let snapshot = self.gate.replica().state();
+        Ok(v1::DeletionFloorAnswer {
+            floor_s: State(&*snapshot).machine().deletion_floor_ms / 1_000,
+            log_index: StateRead::applied_index(&*snapshot),
+            replayed: false,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,329 @@
+//! Membership RPCs: add, promote and remove nodes, and transfer leadership. Each records the desired membership in the
+//! state for the leader to carry out. Changes that would lose the quorum or the last unsealed node are refused.
+
+use conclave_core::access::roles::Action;
+use conclave_core::limits::JOIN_TOKEN_MS;
+use conclave_core::machine::command::{
+    AddMember, ChangeMember, Command, InviteMember, MemberChange, RevokeCertificate,
+};
+use conclave_core::membership::{RevokedCertificate, token_hash};
+use conclave_core::ports::platform::Entropy;
+use conclave_core::ports::replica::Member;
+use conclave_crypto::identity::token;
+use conclave_formats::Reason;
+use conclave_formats::names::CertName;
+use conclave_proto::rpc::{self, Change, Rpc};
+use conclave_proto::v1;
+use conclave_service::error::ApiError;
+use conclave_service::health::member_reports::{MemberReports, answers};
+use conclave_service::limits::REPORT_TIMEOUT;
+use conclave_service::request::call::CallContext;
+use conclave_service::request::mutation::{
+    AppliedMutation, Mutation, MutationPipeline, PrepareCommand, PrepareContext,
+};
+use conclave_service::request::node_context::NodeContext;
+use conclave_service::request::read_point::AccessTarget;
+use conclave_service::request::validate;
+use conclave_service::time::timestamp;
+use std::borrow::Cow;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Polling interval while waiting for the leader to complete a membership change.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How long before the caller's deadline to stop waiting for a change, so that the response arrives in time.
+const RESPONSE_MARGIN: Duration = Duration::from_millis(500);
+
+/// Handles the operator RPCs that change cluster membership.
+pub struct MembershipHandler {
+    pub(crate) gate: Arc<NodeContext>,
+    pub(crate) entropy: Arc<dyn Entropy>,
+    pub(crate) mutations: Arc<MutationPipeline>,
+}
+
+impl MembershipHandler {
+    pub(crate) async fn add(
+        &self,
+        call: &CallContext,
+        request: &v1::AddMemberRequest,
+    ) -> Result<v1::AddMemberAnswer, ApiError> {
+        let node = request.node;
+        self.check_not_live_member(call, node).await?;
+        let mut added = None;
+        let add = &mut |_: &PrepareContext<'_>| {
+            let member = self.applicant(node, &request.member_id)?;
+            added = Some(member.member);
+            Ok(Command::AddMember(AddMember { member }))
+        };
+        let done = self.change_members::<rpc::AddMember>(call, request, add).await?;
+        Ok(v1::AddMemberAnswer {
+            node,
+            member_id: added.map(|id| format!("{id:016x}")).unwrap_or_default(),
+            log_index: done.index,
+            replayed: done.replayed,
+        })
+    }
+
+    pub(crate) async fn invite(
+        &self,
+        call: &CallContext,
+        request: &v1::InviteMemberRequest,
+    ) -> Result<v1::InviteMemberAnswer, ApiError> {
+        let node_id = request.node;
+        if node_id == 0 {
+            return Err(ApiError::field("node", "nodes are numbered from 1"));
+        }
+        self.check_not_live_member(call, node_id).await?;
+        let token = token::issue(&*self.entropy);
+        let hash = token_hash(token.secret());
+        let invite =
+            &mut |_: &PrepareContext<'_>| Ok(Command::InviteMember(InviteMember { node_id, hash }));
+        let done = self.change_members::<rpc::InviteMember>(call, request, invite).await?;
+        let shown = if done.replayed { String::new() } else { token.encode().to_string() };
+        Ok(v1::InviteMemberAnswer {
+            node: node_id,
+            token: shown,
+            expires_at: Some(timestamp(self.gate.local().now.rights_ms() + JOIN_TOKEN_MS)),
+            log_index: done.index,
+            replayed: done.replayed,
+        })
+    }
+
+    pub(crate) async fn change(
+        &self,
+        call: &CallContext,
+        request: &v1::ChangeMemberRequest,
+    ) -> Result<v1::ChangeMemberAnswer, ApiError> {
+        let to = match request.to() {
+            v1::MemberChange::Voter => MemberChange::Voter,
+            v1::MemberChange::Removed => MemberChange::Removed,
+            v1::MemberChange::Leader => MemberChange::Leader,
+            v1::MemberChange::Unspecified => {
+                return Err(ApiError::field("to", "must be VOTER, REMOVED or LEADER"));
+            }
+        };
+        self.gate.fresh(call).await?.judge(call, Action::ManageMembers)?;
+        let reports = self.gate.replica().report_all(None, REPORT_TIMEOUT).await;
+        let member = chosen(&reports, request.node, to)?.clone();
+        let (id, node) = (member.member, member.node_id);
+        if to == MemberChange::Removed && id == self.gate.replica().member_id().0 {
+            // A node cannot remove itself, because it would not learn that the removal has completed.
+            return Err(ApiError::no_quorum(format!("node {node} does not remove itself"))
+                .with_next("ask another node: `addrs`"));
+        }
+        let change = &mut |_: &PrepareContext<'_>| {
+            let member = member.clone();
+            Ok(Command::ChangeMember(ChangeMember { member, to }))
+        };
+        let done = self.change_members::<rpc::ChangeMember>(call, request, change).await?;
+        Ok(v1::ChangeMemberAnswer {
+            node,
+            member_id: format!("{id:016x}"),
+            done: self.is_done(call, id, done.index).await,
+            log_index: done.index,
+            replayed: done.replayed,
+        })
+    }
+
+    pub(crate) async fn revoke_certificate(
+        &self,
+        call: &CallContext,
+        request: &v1::RevokeCertificateRequest,
+    ) -> Result<v1::RevokeCertificateAnswer, ApiError> {
+        let sha256 = validate::sha256("sha256", &request.sha256)?
+            .ok_or_else(|| ApiError::field("sha256", "the SHA-256 of the public key is needed"))?;
+        let ends = request.expires_at.as_ref().and_then(|at| u64::try_from(at.seconds).ok());
+        let ends =
+            ends.ok_or_else(|| ApiError::field("expires_at", "say when the certificate expires"))?;
+        let certificate = RevokedCertificate { sha256, over_ms: ends.saturating_mul(1_000) };
+        let revoke = &mut |_: &PrepareContext<'_>| {
+            let certificate = certificate.clone();
+            Ok(Command::RevokeCertificate(RevokeCertificate { certificate }))
+        };
+        let done = self.change_members::<rpc::RevokeCertificate>(call, request, revoke).await?;
+        Ok(v1::RevokeCertificateAnswer { log_index: done.index, replayed: done.replayed })
+    }
+
+    /// Returns the members' addresses to a caller that presents a node certificate of this cluster.
+    pub(crate) async fn find(&self, call: &CallContext) -> Result<v1::FindMembersAnswer, ApiError> {
+        let certificate = call.peer.certificate.as_ref();
+        let shown = certificate.and_then(|shown| Some((shown.name.as_ref()?, shown.key_sha256)));
+        let is_node = shown.is_some_and(|(name, key)| match name {
+            CertName::Node { cluster, id } if *cluster == self.gate.config.cluster_name => {
+                let view = self.gate.view.load();
+                u32::try_from(*id).is_ok_and(|id| !view.members().refuses(id, &key))
+            }
+            _ => false,
+        });
+        if !is_node {
+            let message = "the certificate is not that of a node of this cluster, or was revoked";
+            let next =
+                "set `tls.cert` to the certificate of a node; a removed node needs another number";
+            return Err(ApiError::new(Reason::PermissionDenied, message, next));
+        }
+        let replica = self.gate.replica();
+        let address = |member: Member| {
+            let Member { node_id: id, api, peer, .. } = member;
+            v1::MemberAddress { id, api, peer }
+        };
+        let cluster_id = replica.report(None, REPORT_TIMEOUT).await.cluster_id;
+        Ok(v1::FindMembersAnswer {
+            cluster_id: cluster_id.map(|id| id.to_string()).unwrap_or_default(),
+            members: replica.members().into_iter().map(address).collect(),
+        })
+    }
+
+    /// Reloads this node's TLS certificate and trusted CAs.
+    pub(crate) async fn reload(&self, call: &CallContext) -> Result<v1::ReloadAnswer, ApiError> {
+        self.gate.fresh(call).await?.judge(call, Action::ManageMembers)?;
+        if let Some(reload) = &self.gate.config.reload.0 {
+            reload().map_err(|why| {
+                let node = self.gate.config.node_id;
+                let message = format!(
+                    "node {node} goes on with its old files, and refuses the new ones: {why}"
+                );
+                ApiError::new(
+                    Reason::InvalidArgument,
+                    message,
+                    "correct the files, and reload again",
+                )
+            })?;
+        }
+        let report = self.gate.replica().report(None, REPORT_TIMEOUT).await;
+        Ok(v1::ReloadAnswer {
+            node: self.gate.config.node_id,
+            certificate_expires_at: report.certificate_over_ms.map(timestamp),
+        })
+    }
+
+    async fn change_members<R: Rpc<Request: Change>>(
+        &self,
+        call: &CallContext,
+        request: &R::Request,
+        prepare: &mut PrepareCommand<'_>,
+    ) -> Result<AppliedMutation, ApiError> {
+        let (asked, action) = (call.asked::<R>(request)?, Action::ManageMembers);
+        self.mutations
+            .run(Mutation { call, asked, action, on: AccessTarget::Cluster }, prepare)
+            .await
+    }
+
+    /// Fails if `node` is already a member and is responding.
+    async fn check_not_live_member(&self, call: &CallContext, node: u32) -> Result<(), ApiError> {
+        self.gate.fresh(call).await?.judge(call, Action::ManageMembers)?;
+        let reports = self.gate.replica().report_all(None, REPORT_TIMEOUT).await;
+        if answers(&reports).any(|(member, _)| member.node_id == node) {
+            let message = format!("node {node} is a member already, and answers");
+            let next = "see `Status`; only a new node is added, or one that has lost its data";
+            return Err(ApiError::new(Reason::AlreadyExists, message, next));
+        }
+        Ok(())
+    }
+
+    /// Returns the member that is waiting to join as `node`. `member_id` selects one if there are several.
+    fn applicant(&self, node: u32, member_id: &str) -> Result<Member, ApiError> {
+        let waiting = self.gate.replica().applicants(node);
+        let ids: Vec<_> = waiting.iter().map(|it| format!("{:016x}", it.member)).collect();
+        let is_meant = |id: &String| member_id.is_empty() || id == member_id;
+        let mut meant = waiting.into_iter().zip(&ids).filter(|(_, id)| is_meant(id));
+        match (meant.next(), meant.next()) {
+            (Some((member, _)), None) => Ok(member),
+            (None, _) if ids.is_empty() => {
+                let message = format!("no node {node} waits to be let in");
+                let next = "start it; its log says that it waits. A new node needs a join token: `InviteMember`";
+                Err(ApiError::new(Reason::NotFound, message, next))
+            }
+            (None, _) => {
+                let message = format!(
+                    "node {node} waits as member {}, not as {member_id}",
+                    ids.join(" and ")
+                );
+                let next = "compare with the log of the node; if that names another member, somebody else has its certificate";
+                Err(ApiError::new(Reason::NotFound, message, next))
+            }
+            (Some(_), Some(_)) => {
+                let why =
+                    format!("several machines come as node {node}: members {}", ids.join(" and "));
+                let next =
+                    "stop the wrong ones, or name the member that the log of the right one names";
+                Err(ApiError::field("node", why).with_next(next))
+            }
+        }
+    }
+
+    /// Waits until no membership change is pending for `member`. Returns false if the call's deadline comes first.
+    async fn is_done(&self, call: &CallContext, member: u64, since: u64) -> bool {
+        let deadline = call.deadline.remaining().saturating_sub(RESPONSE_MARGIN);
+        let done = async {
+            loop {
+                let view = self.gate.view.load_full();
+                let wishes = view.members();
+                let mut wished = wishes.coming.iter().chain(&wishes.leaving).map(|it| it.member);
+                let is_wished = wished.any(|it| it == member) || wishes.successor == Some(member);
+                if view.index() >= since && !is_wished {
+                    return;
+                }
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        };
+        tokio::time::timeout(deadline, done).await.is_ok()
+    }
+}
+
+/// Returns the member that the request selects, after checking that the change `to` is safe for it.
+fn chosen(reports: &MemberReports, node: u32, to: MemberChange) -> Result<&Member, ApiError> {
+    let voters = || answers(reports).filter(|(member, _)| member.voter);
+    if node == 0 && to == MemberChange::Leader {
+        let followers = voters().filter(|(_, report)| report.leader.is_some());
+        let others = followers.filter(|(member, report)| report.leader != Some(member.node_id));
+        let best = others.max_by_key(|(_, report)| (!report.sealed, report.last_log_index));
+        let best = best.map(|(member, _)| member);
+        return best.ok_or_else(|| ApiError::no_quorum("no other node can lead"));
+    }
+    let named = reports.iter().find(|(member, _)| member.node_id == node);
+    let (member, report) = named.ok_or_else(|| {
+        let message = format!("node {node} is not a member of the cluster");
+        ApiError::new(Reason::NotFound, message, "see `Status`")
+    })?;
+    match to {
+        MemberChange::Voter | MemberChange::Leader if report.is_err() => {
+            Err(wrong(format!("node {node} does not answer"), "start it first"))
+        }
+        MemberChange::Leader if !member.voter => {
+            Err(wrong(format!("node {node} has no vote"), "give it one first: `ChangeMember`"))
+        }
+        MemberChange::Removed if member.voter => quorum_without(reports, node).map(|()| member),
+        _ => Ok(member),
+    }
+}
+
+fn wrong(why: String, next: impl Into<Cow<'static, str>>) -> ApiError {
+    ApiError::field("node", why).with_next(next)
+}
+
+/// Checks that removing `node` leaves a responding majority of voters and does not remove the only unsealed node.
+fn quorum_without(reports: &MemberReports, node: u32) -> Result<(), ApiError> {
+    let left: Vec<_> =
+        reports.iter().filter(|(member, _)| member.voter && member.node_id != node).collect();
+    let silent: Vec<_> = left
+        .iter()
+        .filter(|(_, report)| report.is_err())
+        .map(|(member, _)| format!("node {}", member.node_id))
+        .collect();
+    if left.is_empty() {
+        let next = "let another node vote first: `ChangeMember`";
+        return Err(wrong(format!("node {node} is the only voter"), next));
+    }
+    if (left.len() - silent.len()) * 2 <= left.len() {
+        let silent = silent.join(" and ");
+        let why = format!("without node {node} there would be no majority that answers");
+        return Err(wrong(why, format!("start {silent} first")));
+    }
+    let is_open =
+        |of: &u32| answers(reports).any(|(member, report)| member.node_id == *of && !report.sealed);
+    if is_open(&node) && !left.iter().any(|(member, _)| is_open(&member.node_id)) {
+        let next = "unseal another one first: `SubmitShare`";
+        return Err(wrong(format!("node {node} is the only unsealed one"), next));
+    }
+    Ok(())
+}

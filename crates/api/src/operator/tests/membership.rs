@@ -1,0 +1,94 @@
+use crate::testing::{FakeCluster, TestCaller, reason, request_id};
+use conclave_core::ports::replica::Member;
+use conclave_proto::v1;
+use tonic_types::StatusExt;
+
+#[tokio::test]
+async fn only_a_node_that_waits_and_is_not_here_is_added() {
+    let (cluster, admin, _) = FakeCluster::unsealed(3).await;
+    cluster.upgrade();
+    let olga = admin.colleague("olga", "Operator").await;
+    let add = |node| v1::AddMemberRequest { request_id: request_id(), node, ..Default::default() };
+    assert_eq!(reason(&admin.add_member(add(4)).await.unwrap_err()), "PERMISSION_DENIED");
+    assert_eq!(reason(&olga.add_member(add(3)).await.unwrap_err()), "ALREADY_EXISTS");
+    assert_eq!(reason(&olga.add_member(add(4)).await.unwrap_err()), "NOT_FOUND");
+
+    let comes = |member| Member { member, node_id: 4, ..Member::default() };
+    *cluster.nodes[0].applicants.lock() = vec![comes(7), comes(8)];
+    assert_eq!(reason(&olga.add_member(add(4)).await.unwrap_err()), "INVALID_ARGUMENT");
+    *cluster.nodes[0].applicants.lock() = vec![comes(7)];
+    let other = v1::AddMemberRequest { member_id: "0000000000000008".into(), ..add(4) };
+    assert_eq!(reason(&olga.add_member(other).await.unwrap_err()), "NOT_FOUND");
+    let added = olga.add_member(add(4)).await.unwrap();
+    assert_eq!((added.node, added.member_id.as_str()), (4, "0000000000000007"));
+}
+
+#[tokio::test]
+async fn a_join_token_is_shown_once() {
+    let (cluster, admin, _) = FakeCluster::unsealed(3).await;
+    cluster.upgrade();
+    let olga = admin.colleague("olga", "Operator").await;
+    let request = v1::InviteMemberRequest { request_id: request_id(), node: 4 };
+    let first = olga.invite_member(request.clone()).await.unwrap();
+    assert!(first.token.starts_with("cnclv_"));
+    let again = olga.invite_member(request).await.unwrap();
+    assert_eq!((again.token.as_str(), again.replayed), ("", true));
+}
+
+#[tokio::test]
+async fn what_would_stop_the_cluster_is_refused_with_the_reason() {
+    let (cluster, admin, _) = FakeCluster::unsealed(3).await;
+    cluster.upgrade();
+    let olga = admin.colleague("olga", "Operator").await;
+    let change = |node, to: v1::MemberChange| {
+        olga.change_member(v1::ChangeMemberRequest {
+            request_id: request_id(),
+            node,
+            to: to.into(),
+        })
+    };
+    cluster.nodes[1].set_up(false);
+    let mut refused = Vec::new();
+    for (node, to) in [
+        (9, v1::MemberChange::Removed),
+        (1, v1::MemberChange::Removed),
+        (3, v1::MemberChange::Removed),
+        (2, v1::MemberChange::Leader),
+        (2, v1::MemberChange::Unspecified),
+    ] {
+        let error = change(node, to).await.unwrap_err();
+        let details = error.get_error_details();
+        let next = &details.error_info().unwrap().metadata["next"];
+        refused.push(format!("{} | {next}", error.message()));
+    }
+    insta::assert_snapshot!(refused.join("\n"), @r"
+    node 9 is not a member of the cluster | see `Status`
+    node: without node 1 there would be no majority that answers | start node 2 first
+    node: without node 3 there would be no majority that answers | start node 2 first
+    node: node 2 does not answer | start it first
+    to: must be VOTER, REMOVED or LEADER | correct the field to and send the request again
+    ");
+}
+
+#[tokio::test]
+async fn a_revoked_certificate_is_refused_on_open_connections() {
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
+    cluster.upgrade();
+    let olga = admin.colleague("olga", "Operator").await;
+    let node = TestCaller::with_certificate(&cluster.nodes[0], "conclave://test/node/2");
+    let find = || node.find_members(v1::FindMembersRequest {});
+    assert_eq!(find().await.unwrap().members.len(), 1);
+    assert_eq!(
+        reason(&olga.find_members(v1::FindMembersRequest {}).await.unwrap_err()),
+        "PERMISSION_DENIED"
+    );
+    olga.revoke_certificate(v1::RevokeCertificateRequest {
+        request_id: request_id(),
+        sha256: vec![9; 32],
+        expires_at: Some(prost_types::Timestamp { seconds: 4_102_444_800, nanos: 0 }),
+    })
+    .await
+    .unwrap();
+    assert_eq!(reason(&find().await.unwrap_err()), "PERMISSION_DENIED");
+    assert_eq!(olga.reload(v1::ReloadRequest {}).await.unwrap().node, 1);
+}

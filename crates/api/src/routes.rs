@@ -1,0 +1,119 @@
+//! Assembles the gRPC services of a node.
+
+use crate::access::AccessService;
+use crate::approvals::ApprovalsService;
+use crate::audit::AuditService;
+use crate::bench::BenchService;
+use crate::crypto::CryptoService;
+use crate::events::EventsService;
+use crate::health::HealthService;
+use crate::instances::InstancesService;
+use crate::keys::KeysService;
+use crate::middleware::{AuthRequirement, GrpcMiddleware};
+use crate::operator::OperatorService;
+use crate::operator::membership::MembershipHandler;
+use conclave_core::audit::journal::AuditJournal;
+use conclave_formats::limits::MAX_MESSAGE;
+use conclave_proto::PUBLIC_DESCRIPTORS;
+use conclave_proto::dispatch::Server;
+use conclave_service::audit::journal_writer::JournalWriter;
+use conclave_service::limits::MAX_UNAUTHENTICATED_MESSAGE;
+use conclave_service::node::{NodeComponents, Services};
+use std::sync::Arc;
+use tonic::service::Routes;
+use tonic_health::pb::health_server::HealthServer;
+
+/// Returns all gRPC services: Keys, Crypto, Access, Instances, Approvals, Audit, Events, Operator, health (no
+/// credential needed), reflection (any authenticated caller) and, on a development node, Bench. Each request must
+/// carry its connection's [`crate::access::peer_identity::PeerIdentity`] in its extensions.
+///
+/// Crypto operations are audited in `journal`. Each runtime has its own routes and audit log, and calls that
+/// complete in the same scheduler pass share one write.
+pub fn routes(services: &Services, journal: Arc<dyn AuditJournal>) -> Routes {
+    let (node, handlers) = (&services.0, Handlers(&services.0));
+    let gate = || node.gate.clone();
+    let rounds = Arc::default();
+    let journal = node.watch.journaled(journal);
+    let open = AuthRequirement::Open;
+    let keys = Server::new(handlers.keys(), MAX_MESSAGE);
+    let crypto = Server::new(handlers.crypto(journal.clone()), MAX_MESSAGE);
+    let access = Server::new(handlers.access(), MAX_MESSAGE);
+    let instances = Server::new(handlers.instances(), MAX_MESSAGE);
+    let approvals = Server::new(handlers.approvals(), MAX_MESSAGE);
+    let audit = Server::new(handlers.audit(), MAX_MESSAGE);
+    let events = Server::new(handlers.events(), MAX_MESSAGE);
+    let operator = Server::new(handlers.operator(), MAX_UNAUTHENTICATED_MESSAGE);
+    let health = HealthServer::new(HealthService(node.watch.clone()))
+        .max_decoding_message_size(MAX_UNAUTHENTICATED_MESSAGE);
+    let reflection = tonic_reflection::server::Builder::configure()
+        .register_encoded_file_descriptor_set(PUBLIC_DESCRIPTORS)
+        .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+        .build_v1()
+        .expect("the descriptors were made by this build");
+    let mut routes = Routes::new(GrpcMiddleware::new(keys, gate(), &rounds, open))
+        .add_service(GrpcMiddleware::new(crypto, gate(), &rounds, open))
+        .add_service(GrpcMiddleware::new(access, gate(), &rounds, open))
+        .add_service(GrpcMiddleware::new(instances, gate(), &rounds, open))
+        .add_service(GrpcMiddleware::new(approvals, gate(), &rounds, open))
+        .add_service(GrpcMiddleware::new(audit, gate(), &rounds, open))
+        .add_service(GrpcMiddleware::new(events, gate(), &rounds, open))
+        .add_service(GrpcMiddleware::new(operator, gate(), &rounds, open))
+        .add_service(GrpcMiddleware::new(health, gate(), &rounds, open))
+        .add_service(GrpcMiddleware::new(
+            reflection,
+            gate(),
+            &rounds,
+            AuthRequirement::Authenticated,
+        ));
+    if node.gate.config.development {
+        let bench = Server::new(BenchService(handlers.crypto(journal)), MAX_MESSAGE);
+        routes = routes.add_service(GrpcMiddleware::new(bench, gate(), &rounds, open));
+    }
+    routes.prepare()
+}
+
+/// Builds the handlers of each gRPC service from the components of a node.
+pub(crate) struct Handlers<'a>(pub(crate) &'a NodeComponents);
+
+impl Handlers<'_> {
+    pub(crate) fn keys(&self) -> KeysService {
+        let NodeComponents { gate, entropy, mutations, key_use, backups, .. } = self.0.clone();
+        KeysService { gate, entropy, mutations, key_use, backups }
+    }
+
+    pub(crate) fn crypto(&self, journal: Arc<JournalWriter>) -> CryptoService {
+        let NodeComponents { gate, entropy, key_use, .. } = self.0.clone();
+        CryptoService { gate, entropy, key_use, journal }
+    }
+
+    pub(crate) fn access(&self) -> AccessService {
+        let NodeComponents { gate, entropy, mutations, .. } = self.0.clone();
+        AccessService { gate, entropy, mutations }
+    }
+
+    pub(crate) fn instances(&self) -> InstancesService {
+        let NodeComponents { gate, entropy, mutations, .. } = self.0.clone();
+        InstancesService { gate, entropy, mutations }
+    }
+
+    pub(crate) fn approvals(&self) -> ApprovalsService {
+        let NodeComponents { gate, mutations, .. } = self.0.clone();
+        ApprovalsService { gate, mutations }
+    }
+
+    pub(crate) fn audit(&self) -> AuditService {
+        AuditService { gate: self.0.gate.clone() }
+    }
+
+    pub(crate) fn events(&self) -> EventsService {
+        let NodeComponents { gate, entropy, mutations, key_use, tests, .. } = self.0.clone();
+        EventsService::new(gate, entropy, mutations, key_use, tests)
+    }
+
+    pub(crate) fn operator(&self) -> OperatorService {
+        let NodeComponents { gate, ceremonies, watch, mutations, entropy, backups, .. } =
+            self.0.clone();
+        let members = MembershipHandler { gate: gate.clone(), entropy, mutations };
+        OperatorService { gate, ceremonies, watch, members, backups }
+    }
+}

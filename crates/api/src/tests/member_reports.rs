@@ -1,0 +1,21 @@
+//! Tests of how callers share a round of member reports.
+
+use conclave_service::limits::REPORT_TIMEOUT;
+
+use crate::testing::FakeCluster;
+
+#[tokio::test]
+async fn whoever_asks_while_others_wait_shares_the_next_round() {
+    let cluster = FakeCluster::new(3);
+    let watch = cluster.nodes[0].shared().watch;
+    let mut running = watch.last_reports.lock().await;
+    let mut waiting = std::pin::pin!(watch.reports(REPORT_TIMEOUT));
+    assert!(futures::poll!(waiting.as_mut()).is_pending());
+    // Simulate another caller's round of reports that started after this request arrived.
+    *running = Some((watch.gate.clock.elapsed_ms() + 1, Vec::new()));
+    drop(running);
+    assert!(waiting.await.is_empty());
+    cluster.clock.advance_ms(2);
+    let anew = watch.reports(REPORT_TIMEOUT).await;
+    assert_eq!(anew.len(), 3, "what is older than the question is no answer to it");
+}

@@ -1,0 +1,9 @@
+mod call_context;
+mod journal_writer;
+mod jwt;
+mod member_reports;
+mod mutation;
+mod proposal_signer;
+mod quota;
+mod validation;
+mod visibility;

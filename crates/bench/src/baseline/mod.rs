@@ -1,0 +1,6 @@
+//! What Conclave is compared with.
+
+pub(crate) mod cipher;
+pub mod etcd;
+pub(crate) mod fsync;
+pub(crate) mod openbao;

@@ -1,0 +1,67 @@
+//! Reads X.509 certificates from PEM files.
+
+use std::path::Path;
+
+use aws_lc_rs::digest;
+use x509_parser::extensions::GeneralName;
+use x509_parser::pem::Pem;
+
+use crate::error::CliError;
+use crate::io::files;
+
+/// The properties of an X.509 certificate that the CLI commands need.
+pub(crate) struct Certificate {
+    /// SHA-256 of its DER form.
+    pub(crate) sha256: Vec<u8>,
+    /// SHA-256 of its public key.
+    pub(crate) key_sha256: Vec<u8>,
+    /// Expiry time, in seconds since the Unix epoch.
+    pub(crate) ends_s: i64,
+    /// The URI subject alternative names, such as `conclave://prod/node/3`.
+    pub(crate) names: Vec<String>,
+}
+
+/// The first certificate in a PEM file.
+pub(crate) fn read(path: &Path) -> Result<Certificate, CliError> {
+    let pem = files::read(path)?;
+    let first = Pem::iter_from_buffer(&pem).next().and_then(Result::ok);
+    let section = first.filter(|section| section.label == "CERTIFICATE");
+    let parsed = section.as_ref().and_then(|section| section.parse_x509().ok());
+    let (Some(section), Some(parsed)) = (&section, parsed) else {
+        return Err(CliError::usage(
+            format!("{} does not begin with a certificate in PEM form", path.display()),
+            "give the certificate, not its key",
+        ));
+    };
+    let san = parsed.subject_alternative_name().ok().flatten();
+    let names = san.iter().flat_map(|san| &san.value.general_names);
+    let uri = |name: &GeneralName<'_>| match name {
+        GeneralName::URI(uri) => Some((*uri).to_owned()),
+        _ => None,
+    };
+    Ok(Certificate {
+        sha256: sha256(&section.contents),
+        key_sha256: sha256(parsed.public_key().raw),
+        ends_s: parsed.validity().not_after.timestamp(),
+        names: names.filter_map(uri).collect(),
+    })
+}
+
+fn sha256(bytes: &[u8]) -> Vec<u8> {
+    digest::digest(&digest::SHA256, bytes).as_ref().to_vec()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_no_certificate_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("c.pem");
+        for content in ["", "text", "-----BEGIN X-----\nAAAA\n-----END X-----\n"] {
+            std::fs::write(&path, content).unwrap();
+            assert_eq!(read(&path).err().unwrap().exit_code(), 2, "{content}");
+        }
+    }
+}

@@ -1,0 +1,8 @@
+//! The verbs for principals, roles, tokens and issuers.
+
+pub mod certificate;
+pub(crate) mod issuer;
+pub(crate) mod principal;
+pub(crate) mod role;
+pub(crate) mod signing;
+pub(crate) mod token;

@@ -1,0 +1,306 @@
+//! `conclave principal …`.
+
+use std::path::PathBuf;
+
+use super::signing;
+use crate::error::CliError;
+use crate::globals::GlobalArgs;
+use crate::io::output::{CliResult, CommandOutput};
+use crate::io::table;
+use crate::io::values::{text_json, time_json, time_text};
+use clap::{Args, Subcommand};
+use conclave_client::v1::add_credential_request::Credential;
+use conclave_client::{Client, Error, v1};
+use serde_json::{Value, json};
+
+/// Page size for listing principals.
+const PAGE: u32 = 1000;
+
+/// Verbs of `principal`. A principal is given by name or id.
+#[derive(Debug, Subcommand)]
+pub enum PrincipalSubcommand {
+    /// Create a principal
+    Create(CreateArgs),
+    /// Change the mail address of a principal
+    Update(UpdateArgs),
+    /// List all principals
+    List,
+    /// Show a principal with its groups and credentials
+    Show(NameArg),
+    /// Disable a principal: all of its credentials are refused
+    Disable(NameArg),
+    /// Add principals to groups and remove them
+    #[command(subcommand)]
+    Group(GroupSubcommand),
+    /// Add what a principal authenticates or signs with, and revoke it
+    #[command(subcommand)]
+    Credential(CredentialSubcommand),
+}
+
+/// Arguments of `principal create`.
+#[derive(Debug, Args)]
+pub struct CreateArgs {
+    /// 1 to 64 characters of a-z 0-9 . _ @ -
+    name: String,
+    /// SAN URI of the client certificates that authenticate this principal
+    #[arg(long, value_name = "URI", default_value = "", hide_default_value = true)]
+    cert_san: String,
+    /// Mail address: there it is told when a key changes its state on which it has a role, and what waits for it
+    #[arg(long, value_name = "ADDRESS", default_value = "", hide_default_value = true)]
+    email: String,
+}
+
+/// Arguments of `principal update`.
+#[derive(Debug, Args)]
+pub struct UpdateArgs {
+    /// Name or id
+    name: String,
+    /// Mail address; empty: it gets no mail any more
+    #[arg(long, value_name = "ADDRESS")]
+    email: String,
+}
+
+/// The principal that a verb is about.
+#[derive(Debug, Args)]
+pub struct NameArg {
+    /// Name or id
+    name: String,
+}
+
+/// Verbs of `principal group`.
+#[derive(Debug, Subcommand)]
+pub enum GroupSubcommand {
+    /// Add a principal to a group
+    Add(GroupArgs),
+    /// Remove a principal from a group
+    Remove(GroupArgs),
+}
+
+/// Verbs of `principal credential`.
+#[derive(Debug, Subcommand)]
+pub enum CredentialSubcommand {
+    /// Add client certificates, the subject of an issuer, or a key that signs approvals; tokens come from `token create`
+    Add(CredentialArgs),
+    /// List the credentials of a principal, tokens included
+    List(NameArg),
+    /// Revoke a credential; it is refused from then on
+    Revoke(CredentialIdArg),
+}
+
+/// Arguments of `principal credential add`.
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("credential").required(true).args(["cert_san", "jwt_sub", "signing_key"]))]
+pub struct CredentialArgs {
+    /// Name or id of the principal
+    name: String,
+    /// SAN URI of client certificates
+    #[arg(long, value_name = "URI")]
+    cert_san: Option<String>,
+    /// Name of an issuer, and the claim `sub` of its JWTs
+    #[arg(long, value_name = "ISSUER:SUB")]
+    jwt_sub: Option<String>,
+    /// File with an Ed25519 public key, as OpenSSH (.pub) or PEM
+    #[arg(long, value_name = "FILE")]
+    signing_key: Option<PathBuf>,
+}
+
+/// Arguments of `principal credential revoke`.
+#[derive(Debug, Args)]
+pub struct CredentialIdArg {
+    /// Id of the credential, as `principal credential list` shows it
+    credential_id: String,
+}
+
+/// A group and a principal.
+#[derive(Debug, Args)]
+pub struct GroupArgs {
+    /// Name of the group
+    group: String,
+    /// Name or id of the principal
+    name: String,
+}
+
+pub(crate) async fn run(verb: PrincipalSubcommand, globals: &GlobalArgs) -> CliResult {
+    let client = globals.client()?;
+    let request_id = globals.request_id();
+    let answer = match verb {
+        PrincipalSubcommand::List => return list(&client).await,
+        PrincipalSubcommand::Create(args) => {
+            let CreateArgs { name, cert_san, email } = args;
+            let request = v1::CreatePrincipalRequest { request_id, name, cert_san, email };
+            client.create_principal(request).await?
+        }
+        PrincipalSubcommand::Update(UpdateArgs { name, email }) => {
+            let request = v1::UpdatePrincipalRequest { request_id, principal: name, email };
+            client.update_principal(request).await?
+        }
+        PrincipalSubcommand::Show(args) => client.get_principal(&args.name).await?,
+        PrincipalSubcommand::Disable(args) => {
+            client
+                .disable_principal(v1::PrincipalRequest { request_id, principal: args.name })
+                .await?
+        }
+        PrincipalSubcommand::Credential(CredentialSubcommand::Add(args)) => {
+            let request = credential_request(request_id, args)?;
+            client.add_credential(request).await?
+        }
+        PrincipalSubcommand::Credential(CredentialSubcommand::List(args)) => {
+            let found = client.get_principal(&args.name).await?;
+            let credentials = found.principal.unwrap_or_default().credentials;
+            let json = credentials.iter().map(credential_json).collect::<Vec<_>>();
+            let text = credentials.iter().map(credential_text).collect::<String>();
+            return Ok(CommandOutput::new(json!({ "credentials": json }), text));
+        }
+        PrincipalSubcommand::Credential(CredentialSubcommand::Revoke(args)) => {
+            revoke(&client, request_id, args.credential_id).await?
+        }
+        PrincipalSubcommand::Group(GroupSubcommand::Add(args)) => {
+            client.add_to_group(group_request(request_id, args)).await?
+        }
+        PrincipalSubcommand::Group(GroupSubcommand::Remove(args)) => {
+            client.remove_from_group(group_request(request_id, args)).await?
+        }
+    };
+    let principal = answer.principal.unwrap_or_default();
+    let json = json!({
+        "principal": principal_json(&principal),
+        "log_index": answer.log_index,
+        "replayed": answer.replayed,
+    });
+    Ok(CommandOutput::new(json, principal_text(&principal)))
+}
+
+fn credential_request(
+    request_id: String,
+    args: CredentialArgs,
+) -> Result<v1::AddCredentialRequest, CliError> {
+    let credential = match (args.cert_san, args.jwt_sub, args.signing_key) {
+        (Some(uri), ..) => Some(Credential::CertSan(uri)),
+        (_, Some(subject), _) => Some(Credential::JwtSubject(subject)),
+        (.., Some(path)) => Some(Credential::SigningKey(signing::public_key(&path)?.to_vec())),
+        _ => None,
+    };
+    Ok(v1::AddCredentialRequest { request_id, principal: args.name, credential })
+}
+
+/// Revokes a credential of any kind. An id that is a UUID identifies a token.
+async fn revoke(
+    client: &Client,
+    request_id: String,
+    id: String,
+) -> Result<v1::PrincipalAnswer, Error> {
+    if uuid::Uuid::try_parse(&id).is_err() {
+        return client.revoke_credential(v1::RevokeCredentialRequest { request_id, id }).await;
+    }
+    let request = v1::RevokeTokenRequest { request_id, token_id: id };
+    let revoked = client.revoke_token(request).await?;
+    let token = revoked.token.unwrap_or_default();
+    let found = client.get_principal(&token.principal).await?;
+    let (log_index, replayed) = (revoked.log_index, revoked.replayed);
+    Ok(v1::PrincipalAnswer { principal: found.principal, log_index, replayed })
+}
+
+fn group_request(request_id: String, args: GroupArgs) -> v1::GroupRequest {
+    v1::GroupRequest { request_id, group: args.group, principal: args.name }
+}
+
+async fn list(client: &Client) -> CliResult {
+    let principals = all(client).await?;
+    let rows = principals.iter().map(|principal| {
+        let state = if principal.disabled { "disabled" } else { "active" };
+        let credentials = principal.credentials.len().to_string();
+        [
+            principal.name.clone(),
+            principal.id.clone(),
+            state.to_owned(),
+            principal.groups.join(","),
+            credentials,
+        ]
+    });
+    let text = table::table(["NAME", "ID", "STATE", "GROUPS", "CREDENTIALS"], rows);
+    let json = json!({
+        "principals": principals.iter().map(principal_json).collect::<Vec<_>>(),
+    });
+    Ok(CommandOutput::new(json, text))
+}
+
+/// Lists all principals, fetching every page.
+async fn all(client: &Client) -> Result<Vec<v1::Principal>, Error> {
+    let mut principals = Vec::new();
+    let mut cursor = String::new();
+    loop {
+        let request = v1::ListPrincipalsRequest { limit: PAGE, cursor };
+        let page = client.list_principals(request).await?;
+        principals.extend(page.principals);
+        cursor = page.next_cursor;
+        if cursor.is_empty() {
+            return Ok(principals);
+        }
+    }
+}
+
+fn principal_json(principal: &v1::Principal) -> Value {
+    json!({
+        "id": principal.id,
+        "name": principal.name,
+        "disabled": principal.disabled,
+        "groups": principal.groups,
+        "credentials": principal.credentials.iter().map(credential_json).collect::<Vec<_>>(),
+        "email": text_json(&principal.email),
+    })
+}
+
+fn principal_text(principal: &v1::Principal) -> String {
+    let mut text = table::fields(&[
+        ("name", principal.name.clone()),
+        ("id", principal.id.clone()),
+        ("state", if principal.disabled { "disabled" } else { "active" }.to_owned()),
+        ("groups", principal.groups.join(", ")),
+        ("email", principal.email.clone()),
+    ]);
+    text.extend(principal.credentials.iter().map(credential_text));
+    text
+}
+
+fn credential_json(credential: &v1::Credential) -> Value {
+    json!({
+        "kind": credential.kind,
+        "id": credential.id,
+        "expires_at": time_json(credential.expires_at.as_ref()),
+    })
+}
+
+fn credential_text(credential: &v1::Credential) -> String {
+    let expiry = time_text(credential.expires_at.as_ref());
+    let expiry = expiry.map(|time| format!(", until {time}")).unwrap_or_default();
+    format!("{}  {}{expiry}\n", credential.kind, credential.id)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_principal_has_the_promised_fields() {
+        let principal = v1::Principal {
+            id: "7b".to_owned(),
+            name: "app".to_owned(),
+            disabled: false,
+            groups: vec!["services".to_owned()],
+            credentials: vec![v1::Credential {
+                kind: "token".to_owned(),
+                id: "t1".to_owned(),
+                expires_at: Some(prost_types::Timestamp { seconds: 1_795_255_200, nanos: 0 }),
+            }],
+            email: String::new(),
+        };
+        assert_eq!(
+            principal_json(&principal),
+            json!({"id": "7b", "name": "app", "disabled": false, "groups": ["services"],
+            "credentials": [
+                {"kind": "token", "id": "t1", "expires_at": "2026-11-21T10:00:00Z"}
+            ], "email": null})
+        );
+        assert!(principal_text(&principal).contains("token  t1, until 2026-11-21T10:00:00Z"));
+    }
+}

@@ -1,0 +1,236 @@
+//! `conclave token …`.
+
+use super::certificate;
+use crate::approvals;
+use crate::error::CliError;
+use crate::globals::GlobalArgs;
+use crate::io::files::{OutFile, OverwritePolicy};
+use crate::io::output::{self, CliResult, CommandOutput};
+use crate::io::pagination::{self, PageArgs};
+use crate::io::table;
+use crate::io::values::{parse_duration, text_json, time_json, time_text};
+use conclave_client::{Client, Error, Reason, v1};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+use zeroize::Zeroizing;
+
+/// Verbs of `token`.
+#[derive(Debug, Subcommand)]
+pub enum TokenSubcommand {
+    /// Create a token and write it to a file; it is never displayed
+    Create(CreateArgs),
+    /// Renew the token that you authenticate with: it gets a new secret and a later end, up to one year after it was
+    /// created; the former secret works for another hour
+    Renew(RenewArgs),
+    /// List the tokens of one principal, or all tokens
+    List(ListArgs),
+    /// Revoke a token; it is refused from then on
+    Revoke(RevokeArgs),
+}
+
+/// Arguments of `token create`.
+#[derive(Debug, Args)]
+pub struct CreateArgs {
+    /// Name or id of the principal
+    principal: String,
+    /// Lifetime of the token, such as 72h or 30d
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "30d")]
+    ttl: Duration,
+    /// Bind the token to this client certificate
+    #[arg(long, value_name = "FILE")]
+    bind_cert: Option<PathBuf>,
+    /// File to write the token to (mode 0600); it must not exist yet
+    #[arg(long, value_name = "FILE")]
+    token_out: PathBuf,
+}
+
+/// Arguments of `token renew`.
+#[derive(Debug, Args)]
+pub struct RenewArgs {
+    /// Lifetime from now on, such as 72h or 30d
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "30d")]
+    ttl: Duration,
+    /// File to write the renewed token to (mode 0600): the file of --token-file, which is replaced, or one that does not
+    /// exist yet
+    #[arg(long, value_name = "FILE")]
+    token_out: PathBuf,
+}
+
+/// Arguments of `token list`.
+#[derive(Debug, Args)]
+pub struct ListArgs {
+    /// Name or id of a principal
+    principal: Option<String>,
+    #[command(flatten)]
+    page: PageArgs,
+}
+
+/// Arguments of `token revoke`.
+#[derive(Debug, Args)]
+pub struct RevokeArgs {
+    /// Id of the token
+    token_id: String,
+}
+
+pub(crate) async fn run(verb: TokenSubcommand, globals: &GlobalArgs) -> CliResult {
+    let client = globals.client()?;
+    match verb {
+        TokenSubcommand::Create(args) => create(args, globals, &client).await,
+        TokenSubcommand::Renew(args) => renew(args, globals, &client).await,
+        TokenSubcommand::List(args) => {
+            let (tokens, next) = match args.page.wanted() {
+                Some((limit, cursor)) => {
+                    let principal = args.principal.unwrap_or_default();
+                    let request = v1::ListTokensRequest { principal, limit, cursor };
+                    let page = client.list_tokens_page(request).await?;
+                    (page.tokens, page.next_cursor)
+                }
+                None => (client.list_tokens(args.principal.as_deref()).await?, None),
+            };
+            let shown: Vec<Value> = tokens.iter().map(|token| token_json(token, None)).collect();
+            Ok(pagination::answer("tokens", &shown, list_text(&tokens), next))
+        }
+        TokenSubcommand::Revoke(args) => {
+            let request = v1::RevokeTokenRequest {
+                request_id: globals.request_id(),
+                token_id: args.token_id,
+            };
+            let answer = client.revoke_token(request).await?;
+            let token = answer.token.unwrap_or_default();
+            Ok(answer_of(&token, None, answer.log_index, answer.replayed))
+        }
+    }
+}
+
+async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+    let bind_certificate_sha256 = match &args.bind_cert {
+        Some(path) => certificate::read(path)?.sha256,
+        None => Vec::new(),
+    };
+    let mut file = OutFile::create(&args.token_out, OverwritePolicy::Keep)?;
+    let request = v1::CreateTokenRequest {
+        request_id: globals.request_id(),
+        principal: args.principal,
+        ttl_s: args.ttl.as_secs(),
+        bind_certificate_sha256,
+    };
+    let answer = client.create_token(request).await?;
+    let secret = Zeroizing::new(answer.secret);
+    let token = answer.token.unwrap_or_default();
+    if secret.is_empty() && !answer.approval.is_empty() {
+        return approvals::show_waiting(&answer.approval, globals).await;
+    }
+    if secret.is_empty() {
+        return Err(token_replayed_error(&token.id));
+    }
+    file.write(secret.as_bytes())?;
+    file.write(b"\n")?;
+    let path = file.finish(OverwritePolicy::Keep)?;
+    if !answer.approval.is_empty() {
+        // Tell the user to keep the file: it is the only copy of the token, which becomes valid once approved.
+        output::note(&format!(
+            "{} holds the token; it works once others have approved",
+            path.display()
+        ));
+        return approvals::show_waiting(&answer.approval, globals).await;
+    }
+    Ok(answer_of(&token, Some(&path), answer.log_index, answer.replayed))
+}
+
+async fn renew(args: RenewArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+    let is_own = globals.token_file.as_ref() == Some(&args.token_out);
+    let existing = if is_own { OverwritePolicy::Replace } else { OverwritePolicy::Keep };
+    let mut file = OutFile::create(&args.token_out, existing)?;
+    let (request_id, ttl_s) = (globals.request_id(), args.ttl.as_secs());
+    let answer = client.renew_token(v1::RenewTokenRequest { request_id, ttl_s }).await?;
+    let secret = Zeroizing::new(answer.secret);
+    let token = answer.token.unwrap_or_default();
+    if secret.is_empty() {
+        let text = "this request has already renewed the token, and a token is shown only once";
+        let next =
+            "within a minute: renew it again without --request-id; later: ask for a new token";
+        return Err(Error::new(Reason::AlreadyExists, text, next).into());
+    }
+    file.write(secret.as_bytes())?;
+    file.write(b"\n")?;
+    let path = file.finish(existing)?;
+    Ok(answer_of(&token, Some(&path), answer.log_index, answer.replayed))
+}
+
+fn answer_of(
+    token: &v1::Token,
+    file: Option<&Path>,
+    log_index: u64,
+    replayed: bool,
+) -> CommandOutput {
+    let json = json!({
+        "token": token_json(token, file),
+        "log_index": log_index,
+        "replayed": replayed,
+    });
+    let text = table::fields(&[
+        ("id", token.id.clone()),
+        ("principal", token.principal.clone()),
+        ("expires", expiry(token)),
+        ("revoked", if token.revoked { "yes" } else { "" }.to_owned()),
+        ("file", file.map(|path| path.display().to_string()).unwrap_or_default()),
+    ]);
+    CommandOutput::new(json, text)
+}
+
+fn token_json(token: &v1::Token, file: Option<&Path>) -> Value {
+    json!({
+        "id": token.id,
+        "principal": token.principal,
+        "created_at": time_json(token.created_at.as_ref()),
+        "expires_at": time_json(token.expires_at.as_ref()),
+        "revoked": token.revoked,
+        "bound_certificate": text_json(&token.bound_certificate),
+        "file": file.map(|path| path.display().to_string()),
+    })
+}
+
+fn list_text(tokens: &[v1::Token]) -> String {
+    let rows = tokens.iter().map(|token| {
+        let revoked = if token.revoked { "revoked" } else { "" };
+        [token.id.clone(), token.principal.clone(), expiry(token), revoked.to_owned()]
+    });
+    table::table(["ID", "PRINCIPAL", "EXPIRES", ""], rows)
+}
+
+fn expiry(token: &v1::Token) -> String {
+    time_text(token.expires_at.as_ref()).unwrap_or_else(|| "never".to_owned())
+}
+
+fn token_replayed_error(id: &str) -> CliError {
+    Error::new(
+        Reason::AlreadyExists,
+        format!("this request already created token {id}, and a token is shown only once"),
+        format!("if it is lost: conclave token revoke {id}, then create another"),
+    )
+    .into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_token_has_the_promised_fields() {
+        let token = v1::Token {
+            id: "t1".to_owned(),
+            principal: "app".to_owned(),
+            expires_at: Some(prost_types::Timestamp { seconds: 1_795_255_200, nanos: 0 }),
+            ..Default::default()
+        };
+        assert_eq!(
+            token_json(&token, Some(Path::new("/run/app.token"))),
+            json!({"id": "t1", "principal": "app", "created_at": null,
+                "expires_at": "2026-11-21T10:00:00Z", "revoked": false,
+                "bound_certificate": null, "file": "/run/app.token"})
+        );
+    }
+}

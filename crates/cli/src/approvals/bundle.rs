@@ -1,0 +1,290 @@
+//! Approval bundles: files of signed approvals that can be verified offline.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use crate::access::signing;
+use crate::error::CliError;
+use crate::io::files::{self, OutFile, OverwritePolicy};
+use crate::io::output::{CliResult, CommandOutput};
+use crate::io::table;
+use conclave_client::{Error, Reason, v1};
+use conclave_core::approvals::description::{NameResolver, describe};
+use conclave_core::approvals::policy::ApprovalQuorum;
+use conclave_core::approvals::statement::{ApprovalStatement, ApproverSignature};
+use conclave_core::codec;
+use conclave_core::ids::{ApprovalId, KeyspaceId, PrincipalId};
+use conclave_core::machine::command::Command;
+use data_encoding::{BASE64, HEXLOWER};
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use uuid::Uuid;
+
+const FORMAT: &str = "conclave approval bundle v1";
+
+/// The file written by `approval show --bundle`. The signatures cover all but the names and the description.
+#[derive(Debug, Serialize, Deserialize)]
+struct ApprovalBundle {
+    format: String,
+    approval: Uuid,
+    keyspace: Uuid,
+    /// The command in its Raft log encoding, as Base64.
+    command: String,
+    description: String,
+    requested_by: Uuid,
+    approvers: u8,
+    expires_at_ms: u64,
+    /// Hex digest of the key state and policies that the approvals depend on.
+    basis: String,
+    signatures: Vec<BundleSignature>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct BundleSignature {
+    principal: String,
+    /// The Ed25519 public key, in hexadecimal.
+    key: String,
+    /// The Ed25519 signature, as Base64.
+    signature: String,
+}
+
+/// Builds the statement that approvers sign from the request's fields: the node's own digest is not trusted.
+pub(super) fn statement(approval: &v1::Approval) -> Option<ApprovalStatement> {
+    let given = approval.statement.as_ref()?;
+    Some(ApprovalStatement {
+        keyspace: KeyspaceId(given.keyspace.parse().ok()?),
+        approval: ApprovalId(approval.id.parse().ok()?),
+        command: given.command.clone(),
+        requested_by: PrincipalId(given.requested_by.parse().ok()?),
+        quorum: ApprovalQuorum::new(u8::try_from(given.approvers).ok()?)?,
+        expires_at_ms: given.expires_at_ms,
+        basis: given.basis.as_slice().try_into().ok()?,
+    })
+}
+
+/// Describes the command with all of its parameters. Uses only the signed bytes, so objects appear as ids.
+pub(super) fn command(statement: &ApprovalStatement) -> Option<String> {
+    codec::decode::<Command>(&statement.command)
+        .ok()
+        .map(|command| describe(&command, &IdOnlyNames))
+}
+
+struct IdOnlyNames;
+
+impl NameResolver for IdOnlyNames {
+    fn time(&self, at_ms: u64) -> String {
+        let time = i64::try_from(at_ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
+        time.map_or_else(|| "after the year 9999".to_owned(), |time| time.to_string())
+    }
+}
+
+/// The error for a node of an older release, which does not return the statement that approvers sign.
+pub(super) fn missing_statement_error() -> Error {
+    let text = "the node does not say what approvers agree to";
+    Error::new(Reason::ApprovalDenied, text, "upgrade all nodes, then try again")
+}
+
+/// Writes the signed approvals of a request to a file.
+pub(super) fn write(approval: &v1::Approval, path: &Path) -> Result<(), CliError> {
+    let statement = statement(approval).ok_or_else(missing_statement_error)?;
+    let signed = approval.agreements.iter().filter_map(|agreement| {
+        let signature = agreement.signature.as_ref()?;
+        Some(BundleSignature {
+            principal: agreement.principal.clone(),
+            key: HEXLOWER.encode(&signature.key),
+            signature: BASE64.encode(&signature.signature),
+        })
+    });
+    let bundle = ApprovalBundle {
+        format: FORMAT.to_owned(),
+        approval: statement.approval.0,
+        keyspace: statement.keyspace.0,
+        command: BASE64.encode(&statement.command),
+        description: approval.description.clone(),
+        requested_by: statement.requested_by.0,
+        approvers: statement.quorum.get(),
+        expires_at_ms: statement.expires_at_ms,
+        basis: HEXLOWER.encode(&statement.basis),
+        signatures: signed.collect(),
+    };
+    let text = serde_json::to_string_pretty(&bundle).unwrap_or_default();
+    let mut file = OutFile::create(path, OverwritePolicy::Replace)?;
+    file.write(text.as_bytes())?;
+    file.write(b"\n")?;
+    file.finish(OverwritePolicy::Replace)?;
+    Ok(())
+}
+
+/// Verifies the signatures in a bundle against the trusted public keys in the file `trust`.
+pub(super) fn verify(bundle: &Path, trust: &Path) -> CliResult {
+    let path = bundle;
+    let damaged = || {
+        let text = format!("{} is not a bundle of signed approvals", path.display());
+        CliError::usage(text, "write one: conclave approval show ID --bundle FILE")
+    };
+    let bundle: ApprovalBundle =
+        serde_json::from_slice(&files::read(path)?).map_err(|_| damaged())?;
+    let known = trusted(trust)?;
+    let (statement, signatures) = parts(&bundle).ok_or_else(damaged)?;
+    let mut approvers = BTreeSet::new();
+    for signature in &signatures {
+        let name = known.get(&signature.key).ok_or_else(|| {
+            let key = signing::to_openssh(&signature.key);
+            let text = format!("nobody in {} has the key {key}", trust.display());
+            refused(text, "if you know and trust its holder, add the line: NAME ssh-ed25519 AAAA…")
+        })?;
+        if !signature.is_of(&statement) {
+            let text = format!("the signature of {name} is not one of this command");
+            return Err(refused(text, "do not trust this bundle"));
+        }
+        approvers.insert(name.clone());
+    }
+    let needed = usize::from(statement.quorum.get());
+    if approvers.len() < needed {
+        let text = format!("{} of {needed} needed principals have signed", approvers.len());
+        return Err(refused(text, "wait for the others, then write the bundle again"));
+    }
+    let command = command(&statement).ok_or_else(damaged)?;
+    let name = codec::decode::<Command>(&statement.command).map_err(|_| damaged())?.name();
+    let names: Vec<_> = approvers.into_iter().collect();
+    let text = table::fields(&[
+        ("command", command.clone()),
+        ("signed by", names.join(", ")),
+        ("keyspace", statement.keyspace.to_string()),
+    ]);
+    let digest = HEXLOWER.encode(&statement.digest());
+    let (approval, keyspace) = (bundle.approval, bundle.keyspace);
+    let json = json!({
+        "valid": true, "approval": approval, "keyspace": keyspace, "command": command,
+        "command_name": name, "digest": digest, "signed_by": names, "needed": needed,
+    });
+    Ok(CommandOutput::new(json, text))
+}
+
+fn refused(text: String, next: &str) -> CliError {
+    Error::new(Reason::ApprovalDenied, text, next).into()
+}
+
+fn parts(bundle: &ApprovalBundle) -> Option<(ApprovalStatement, Vec<ApproverSignature>)> {
+    let statement = ApprovalStatement {
+        keyspace: KeyspaceId(bundle.keyspace),
+        approval: ApprovalId(bundle.approval),
+        command: BASE64.decode(bundle.command.as_bytes()).ok()?,
+        requested_by: PrincipalId(bundle.requested_by),
+        quorum: ApprovalQuorum::new(bundle.approvers)?,
+        expires_at_ms: bundle.expires_at_ms,
+        basis: HEXLOWER.decode(bundle.basis.as_bytes()).ok()?.try_into().ok()?,
+    };
+    let signature = |signed: &BundleSignature| {
+        Some(ApproverSignature {
+            key: HEXLOWER.decode(signed.key.as_bytes()).ok()?.try_into().ok()?,
+            signature: BASE64.decode(signed.signature.as_bytes()).ok()?.try_into().ok()?,
+        })
+    };
+    let signatures = bundle.signatures.iter().map(signature).collect::<Option<Vec<_>>>()?;
+    (bundle.format == FORMAT).then_some((statement, signatures))
+}
+
+/// Reads signer names by public key from an ssh-keygen `allowed_signers` file (`NAME ssh-ed25519 KEY` lines).
+fn trusted(path: &Path) -> Result<BTreeMap<[u8; 32], String>, CliError> {
+    let content = files::read(path)?;
+    let text = String::from_utf8_lossy(&content);
+    let mut known = BTreeMap::new();
+    for (number, line) in (1..).zip(text.lines()) {
+        let line = line.trim();
+        if line.is_empty() || line.starts_with('#') {
+            continue;
+        }
+        let found = line.split_once(char::is_whitespace).and_then(|(name, rest)| {
+            // A key with ssh-keygen options is trusted only for some purposes, so such lines are rejected.
+            Some((signing::of_openssh(rest.trim())?, name.to_owned()))
+        });
+        let (key, name) = found.ok_or_else(|| {
+            let text = format!("line {number} of {} names no Ed25519 key", path.display());
+            CliError::usage(text, "write: NAME ssh-ed25519 AAAA…, as the .pub file has it")
+        })?;
+        known.insert(key, name);
+    }
+    Ok(known)
+}
+
+#[cfg(test)]
+mod tests {
+    use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
+    use conclave_core::ids::KeyId;
+    use conclave_core::machine::command::DeleteKey;
+    use ssh_key::PublicKey;
+    use ssh_key::public::{Ed25519PublicKey, KeyData};
+
+    use super::*;
+
+    /// Returns an approval request signed by `signers`.
+    fn signed(signers: &[u8]) -> v1::Approval {
+        let key = KeyId(Uuid::from_u128(1));
+        let command = Command::DeleteKey(DeleteKey { key, force: false });
+        let mut approval = v1::Approval {
+            id: Uuid::from_u128(2).to_string(),
+            statement: Some(v1::Statement {
+                keyspace: Uuid::from_u128(3).to_string(),
+                command: codec::encode(&command),
+                requested_by: Uuid::from_u128(4).to_string(),
+                approvers: 2,
+                expires_at_ms: 5,
+                basis: vec![6; 32],
+            }),
+            ..Default::default()
+        };
+        let message = statement(&approval).unwrap().message();
+        approval.agreements = signers
+            .iter()
+            .map(|seed| {
+                let pair = pair(*seed);
+                let signature = v1::Signature {
+                    key: pair.public_key().as_ref().to_vec(),
+                    signature: pair.sign(&message).as_ref().to_vec(),
+                };
+                v1::Agreement { signature: Some(signature), ..Default::default() }
+            })
+            .collect();
+        approval
+    }
+
+    fn pair(seed: u8) -> Ed25519KeyPair {
+        Ed25519KeyPair::from_seed_unchecked(&[seed; 32]).unwrap()
+    }
+
+    fn line(name: &str, seed: u8) -> String {
+        let public = Ed25519PublicKey(pair(seed).public_key().as_ref().try_into().unwrap());
+        let key = PublicKey::new(KeyData::Ed25519(public), "");
+        format!("{name} {}\n", key.to_openssh().unwrap())
+    }
+
+    #[test]
+    fn two_who_are_trusted_must_have_signed_this_very_command() {
+        let dir = tempfile::tempdir().unwrap();
+        let (bundle, trust) = (dir.path().join("bundle.json"), dir.path().join("trust"));
+        let team = [line("mary", 1), line("max", 2), line("mary", 3)].concat();
+        let code = |signers: &[u8], trusted: &str, change: (&str, &str)| {
+            write(&signed(signers), &bundle).unwrap();
+            let text = std::fs::read_to_string(&bundle).unwrap();
+            assert!(text.contains(change.0));
+            std::fs::write(&bundle, text.replace(change.0, change.1)).unwrap();
+            std::fs::write(&trust, format!("# team\n\n{trusted}")).unwrap();
+            verify(&bundle, &trust)
+                .map_or_else(|failure| failure.exit_code(), |answer| answer.code())
+        };
+        let none = ("", "");
+        assert_eq!(code(&[1, 2], &team, none), 0);
+        assert_eq!(code(&[1], &team, none), 1, "one alone");
+        assert_eq!(code(&[1, 3], &team, none), 1, "one with two keys");
+        assert_eq!(code(&[1, 2, 4], &team, none), 1, "somebody unknown");
+        assert_eq!(code(&[1, 2], &line("mary", 1), none), 1, "somebody unknown");
+        assert_eq!(code(&[1, 2], &team, ("\"expires_at_ms\": 5", "\"expires_at_ms\": 6")), 1);
+        assert_eq!(code(&[1, 2], &team, ("\"approvers\": 2", "\"approvers\": 1")), 2);
+        assert_eq!(code(&[1, 2], &team, (FORMAT, "something else")), 2);
+        assert_eq!(code(&[1, 2], "mary ssh-rsa AAAA", none), 2);
+        let limited = team.replacen("mary ", "mary namespaces=\"git\" ", 1);
+        assert_eq!(code(&[1, 2], &limited, none), 2);
+    }
+}

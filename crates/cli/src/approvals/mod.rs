@@ -1,0 +1,414 @@
+//! `conclave approval …`: commands that are waiting for approval by other principals.
+
+mod bundle;
+pub(crate) mod policy;
+
+use crate::access::signing;
+use crate::error::CliError;
+use crate::globals::GlobalArgs;
+use crate::io::confirm::ConfirmationPrompt;
+use crate::io::output::{self, CliResult, CommandOutput};
+use crate::io::table;
+use crate::io::values::{text_json, time_json, time_text};
+use crate::{crypto, exit, instances, keys};
+use conclave_client::{Client, Error, Reason, v1};
+use conclave_core::codec;
+use conclave_core::machine::command::{Command, KeyUsePurpose};
+use std::path::{Path, PathBuf};
+
+use clap::builder::PossibleValuesParser;
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+
+const STATES: [&str; 8] =
+    ["open", "granted", "executed", "failed", "rejected", "withdrawn", "expired", "void"];
+
+/// Verbs of `approval`.
+#[derive(Debug, Subcommand)]
+pub enum ApprovalSubcommand {
+    /// List the requests for approvals that you may see; those that are over stay for 30 days
+    List(ListArgs),
+    /// Show a command that waits for approvals
+    Show(ShowArgs),
+    /// Show a command and approve it after confirmation; it is carried out when enough principals have agreed
+    Approve(ApproveArgs),
+    /// Reject a command: nobody can approve this request any more
+    Reject(ApprovalIdArg),
+    /// Withdraw a request, your own or one that you could have made
+    Withdraw(ApprovalIdArg),
+    /// Verify signed approvals, without a cluster: enough people whom you trust have signed exactly this command
+    Verify(VerifyArgs),
+}
+
+/// Arguments of `approval show`.
+#[derive(Debug, Args)]
+pub struct ShowArgs {
+    /// Id of the approval request
+    id: String,
+    /// Also write the signed approvals to this file, for `approval verify`
+    #[arg(long, value_name = "FILE")]
+    bundle: Option<PathBuf>,
+    /// Fail unless the request is to decrypt this file
+    #[arg(long, value_name = "FILE")]
+    ciphertext: Option<PathBuf>,
+}
+
+/// Arguments of `approval approve`.
+#[derive(Debug, Args)]
+pub struct ApproveArgs {
+    /// Id of the approval request
+    id: String,
+    /// Sign the approval with this Ed25519 private key, as OpenSSH or PEM; its public half is one of your credentials
+    #[arg(long, value_name = "FILE")]
+    sign_key: Option<PathBuf>,
+    /// Do not ask for confirmation; without a terminal there is no question anyway
+    #[arg(long)]
+    yes: bool,
+}
+
+/// Arguments of `approval verify`.
+#[derive(Debug, Args)]
+pub struct VerifyArgs {
+    /// File that `approval show --bundle` has written
+    bundle: PathBuf,
+    /// File with the keys of the people whom you trust: NAME ssh-ed25519 KEY, one a line
+    #[arg(long, value_name = "FILE")]
+    trust: PathBuf,
+}
+
+/// Arguments of `approval list`.
+#[derive(Debug, Args)]
+pub struct ListArgs {
+    /// Only those in this state
+    #[arg(long, value_parser = PossibleValuesParser::new(STATES))]
+    state: Option<String>,
+}
+
+/// Command name of an approval request for a key use. Once approved, the requester must repeat the call.
+const USE: &str = "UseKey";
+
+/// What a verb is about.
+#[derive(Debug, Args)]
+pub struct ApprovalIdArg {
+    /// Id of the approval request
+    id: String,
+}
+
+pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliResult {
+    let client = || globals.client();
+    let decide =
+        |arg: ApprovalIdArg| v1::DecideRequest { request_id: globals.request_id(), id: arg.id };
+    let is_approved = matches!(verb, ApprovalSubcommand::Approve(_));
+    let answer = match verb {
+        // The only verb that works without a cluster.
+        ApprovalSubcommand::Verify(args) => return bundle::verify(&args.bundle, &args.trust),
+        ApprovalSubcommand::List(args) => {
+            let state = args.state.unwrap_or_default();
+            let mut found = Vec::new();
+            let mut cursor = String::new();
+            loop {
+                let request =
+                    v1::ListApprovalsRequest { state: state.clone(), limit: 1_000, cursor };
+                let page = client()?.list_approvals(request).await?;
+                found.extend(page.approvals);
+                cursor = page.next_cursor;
+                if cursor.is_empty() {
+                    break;
+                }
+            }
+            let requests: Vec<Value> = found.iter().map(request_json).collect();
+            return Ok(CommandOutput::new(json!({ "requests": requests }), list_text(&found)));
+        }
+        ApprovalSubcommand::Show(args) => {
+            let answer = client()?.get_approval(&args.id).await?;
+            if let (Some(path), Some(approval)) = (&args.ciphertext, &answer.approval) {
+                check_ciphertext(approval, path).await?;
+            }
+            if let (Some(path), Some(approval)) = (&args.bundle, &answer.approval) {
+                bundle::write(approval, path)?;
+            }
+            answer
+        }
+        ApprovalSubcommand::Approve(args) => approve(args, globals).await?,
+        ApprovalSubcommand::Reject(arg) => client()?.reject_approval(decide(arg)).await?,
+        ApprovalSubcommand::Withdraw(arg) => client()?.withdraw_approval(decide(arg)).await?,
+    };
+    let approval = answer.approval.unwrap_or_default();
+    let code = if approval.state == "failed" { exit::REFUSED } else { exit::DONE };
+    let mut request = request_json(&approval);
+    if is_approved && approval.state == "executed" {
+        request["outcome"] = outcome(&approval.target, &client()?).await;
+    }
+    let json = json!({
+        "approval_request": request,
+        "log_index": answer.log_index,
+        "replayed": answer.replayed,
+    });
+    Ok(CommandOutput::new(json, detailed_text(&approval)).with_code(code))
+}
+
+/// Fails unless the approval request is for decrypting the file at `path`.
+async fn check_ciphertext(approval: &v1::Approval, path: &Path) -> Result<(), CliError> {
+    let statement = bundle::statement(approval).ok_or_else(bundle::missing_statement_error)?;
+    let purpose = KeyUsePurpose::decrypt(&crypto::envelope_of(path).await?);
+    match codec::decode(&statement.command) {
+        Ok(Command::UseKey(command)) if command.purpose == purpose => Ok(()),
+        _ => {
+            let text = format!("this request is not to decrypt {}", path.display());
+            let next = "ask whoever has made the request what it is for, or reject it";
+            Err(Error::new(Reason::ApprovalDenied, text, next).into())
+        }
+    }
+}
+
+/// Returns the key or instance `target` as JSON, as the approved command would have. Null if it cannot be read.
+async fn outcome(target: &str, client: &Client) -> Value {
+    let shown = match target.split_once(':') {
+        Some(("key", id)) => client.get_key(id).await.map(|answer| keys::answer_json(&answer)),
+        Some(("instance", id)) => {
+            client.get_instance(id).await.map(|it| instances::answer_json(&it))
+        }
+        _ => return Value::Null,
+    };
+    shown.unwrap_or(Value::Null)
+}
+
+/// Approves a request. On a terminal, first shows the request and asks for confirmation.
+async fn approve(args: ApproveArgs, globals: &GlobalArgs) -> Result<v1::ApprovalAnswer, CliError> {
+    let ApproveArgs { id, sign_key, yes } = args;
+    let client = globals.client()?;
+    let question =
+        ConfirmationPrompt { yes: yes || !output::can_prompt(), command: "approval approve" };
+    let signature = match sign_key {
+        Some(path) => Some(sign(&client, &id, &path, &question).await?),
+        None if question.yes => None,
+        None => {
+            let approval = client.get_approval(&id).await?.approval.unwrap_or_default();
+            question
+                .ask(&format!("{}\nYou approve this request.", detailed_text(&approval)))
+                .await?;
+            None
+        }
+    };
+    let request_id = globals.request_id();
+    Ok(client.approve(v1::ApproveRequest { request_id, id, signature }).await?)
+}
+
+/// Fetches approval request `id`, asks for confirmation, and signs its statement with the private key in `key`.
+async fn sign(
+    client: &Client,
+    id: &str,
+    key: &Path,
+    question: &ConfirmationPrompt<'_>,
+) -> Result<v1::Signature, CliError> {
+    let pair = signing::private_key(key).await?;
+    let approval = client.get_approval(id).await?.approval.unwrap_or_default();
+    let statement = bundle::statement(&approval).ok_or_else(bundle::missing_statement_error)?;
+    if id.parse() != Ok(statement.approval.0) {
+        let text = format!("the node answers with another request than {id}");
+        return Err(Error::new(Reason::ApprovalDenied, text, "do not trust this node").into());
+    }
+    let command = bundle::command(&statement).ok_or_else(|| {
+        let text =
+            format!("this program cannot read the command of request {id}, so it does not sign it");
+        Error::new(Reason::ApprovalDenied, text, "use the release of conclave that the nodes run")
+    })?;
+    let command = output::escape_hidden_chars(&command);
+    question.ask(&format!("{}\nYou sign: {command}", detailed_text(&approval))).await?;
+    let signature = pair.sign(&statement.message()).as_ref().to_vec();
+    Ok(v1::Signature { key: signing::public_key_bytes(&pair), signature })
+}
+
+/// Returns the output for a command that needs approval. `None` for other errors, or if the lookup fails.
+pub(crate) async fn waiting(error: &Error, globals: &GlobalArgs) -> Option<CommandOutput> {
+    if error.reason != Reason::ApprovalRequired {
+        return None;
+    }
+    show_waiting(error.metadata.get("approval")?, globals).await.ok()
+}
+
+/// Shows the pending approval request `id` and the command that the next approver must run.
+pub(crate) async fn show_waiting(id: &str, globals: &GlobalArgs) -> CliResult {
+    let approval = globals.client()?.get_approval(id).await?.approval.unwrap_or_default();
+    if globals.reason.as_deref().is_some_and(|given| given.trim() != approval.reason) {
+        output::warn(
+            "the request does not have your --reason: it already had a reason or an approval, or not all nodes \
+             are upgraded. To change the reason, withdraw the request and run the command again",
+        );
+    }
+    let next = next(&approval);
+    let json = json!({ "approval_request": request_json(&approval), "next": next });
+    let text = format!("{}next: {next}\n", text(&approval));
+    Ok(CommandOutput::new(json, text).with_code(exit::WAITING))
+}
+
+fn next(approval: &v1::Approval) -> String {
+    let approve = format!("conclave approval approve {}", approval.id);
+    let approve = match approval.signed {
+        true => format!("you and another {} each run: {approve} --sign-key FILE", approval.role),
+        false => format!("another {} runs: {approve}", approval.role),
+    };
+    match approval.command == USE {
+        true => format!("{approve}; then you run this command again"),
+        false => approve,
+    }
+}
+
+fn request_json(approval: &v1::Approval) -> Value {
+    let agreement = |agreement: &v1::Agreement| {
+        json!({
+            "principal": agreement.principal,
+            "at": time_json(agreement.at.as_ref()),
+            "signed": agreement.signature.is_some(),
+        })
+    };
+    json!({
+        "id": approval.id,
+        "command": approval.command,
+        "target": approval.target,
+        "description": approval.description,
+        "reason": text_json(&approval.reason),
+        "instance": text_json(&approval.instance),
+        "key_id": text_json(&approval.key_id),
+        "key_aliases": approval.key_aliases,
+        "impact": approval.key_details.as_ref().and_then(|it| it.impact.as_ref()).map(keys::impact_json),
+        "digest": approval.digest,
+        "requested_by": approval.requested_by,
+        "requested_at": time_json(approval.requested_at.as_ref()),
+        "approvals": approval.agreements.iter().map(agreement).collect::<Vec<_>>(),
+        "needed": approval.needed,
+        "missing": approval.missing,
+        "role": approval.role,
+        "signed": approval.signed,
+        "state": approval.state,
+        "expires_at": time_json(approval.expires_at.as_ref()),
+        "recovered_at": time_json(approval.recovered_at.as_ref()),
+        "executed_index": approval.executed_index,
+        "outcome": text_json(&approval.failure),
+    })
+}
+
+/// The request, followed by the state, recent uses and registrations of its key if the node has sent them.
+fn detailed_text(approval: &v1::Approval) -> String {
+    match keys::question_for_approver(approval) {
+        Some(details) => format!("{}\n{}\n", text(approval), details.trim_end()),
+        None => text(approval),
+    }
+}
+
+fn text(approval: &v1::Approval) -> String {
+    let agreed = approval.agreements.iter().map(|agreement| agreement.principal.as_str());
+    // If the policy requires signatures, the requester counts only after signing like any other approver.
+    let requester = (!approval.signed).then_some(approval.requested_by.as_str());
+    let agreed: Vec<_> = requester.into_iter().chain(agreed).collect();
+    let note = if votes(approval) < agreed.len() { " (not all of them count)" } else { "" };
+    let exactly = bundle::statement(approval).filter(|_| approval.signed);
+    let granted = (approval.state == "granted")
+        .then(|| format!("{} runs the same command again: it works once", approval.requested_by));
+    table::fields(&[
+        ("request", approval.id.clone()),
+        ("command", approval.description.clone()),
+        ("exactly", exactly.as_ref().and_then(bundle::command).unwrap_or_default()),
+        ("requester", approval.requested_by.clone()),
+        (
+            "reason",
+            if approval.reason.is_empty() { "(none given)" } else { &approval.reason }.to_owned(),
+        ),
+        ("target", approval.target.clone()),
+        ("instance", approval.instance.clone()),
+        ("aliases", approval.key_aliases.join(", ")),
+        ("state", approval.state.clone()),
+        ("because", approval.failure.clone()),
+        ("next", granted.unwrap_or_default()),
+        (
+            "agreed",
+            format!("{} of {}: {}{note}", votes(approval), approval.needed, agreed.join(", ")),
+        ),
+        (
+            "recovered",
+            time_text(approval.recovered_at.as_ref())
+                .map(|at| format!("by custodians, {at}"))
+                .unwrap_or_default(),
+        ),
+        ("role", approval.role.clone()),
+        ("expires", time_text(approval.expires_at.as_ref()).unwrap_or_default()),
+    ])
+}
+
+/// Returns the number of approvals that count. Only open requests report this; otherwise all are counted.
+fn votes(approval: &v1::Approval) -> usize {
+    let given = approval.agreements.len() + usize::from(!approval.signed);
+    approval.missing.map_or(given, |missing| approval.needed.saturating_sub(missing) as usize)
+}
+
+fn list_text(approvals: &[v1::Approval]) -> String {
+    let rows = approvals.iter().map(|approval| {
+        [
+            approval.id.clone(),
+            approval.state.clone(),
+            format!("{} of {}", votes(approval), approval.needed),
+            approval.requested_by.clone(),
+            approval.description.clone(),
+        ]
+    });
+    table::table(["REQUEST", "STATE", "AGREED", "REQUESTED BY", "COMMAND"], rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn example() -> v1::Approval {
+        v1::Approval {
+            id: "a1".to_owned(),
+            command: "DeleteKey".to_owned(),
+            target: "key:k1".to_owned(),
+            description: "delete key orders".to_owned(),
+            digest: "5f".to_owned(),
+            requested_by: "wendy".to_owned(),
+            requested_at: Some(prost_types::Timestamp { seconds: 1_795_255_200, nanos: 0 }),
+            agreements: vec![v1::Agreement { principal: "mary".to_owned(), ..Default::default() }],
+            needed: 3,
+            missing: Some(1),
+            state: "open".to_owned(),
+            expires_at: Some(prost_types::Timestamp { seconds: 1_795_860_000, nanos: 0 }),
+            executed_index: None,
+            failure: String::new(),
+            role: "Manager".to_owned(),
+            statement: None,
+            signed: false,
+            waits_for_caller: false,
+            reason: "CHG-7".to_owned(),
+            instance: "shop".to_owned(),
+            key_id: "k1".to_owned(),
+            key_aliases: vec!["orders".to_owned(), "sales".to_owned()],
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn a_request_has_the_promised_fields() {
+        assert_eq!(
+            request_json(&example()),
+            json!({"id": "a1", "command": "DeleteKey", "target": "key:k1",
+                "description": "delete key orders", "digest": "5f", "requested_by": "wendy",
+                "reason": "CHG-7", "instance": "shop", "key_id": "k1", "key_aliases": ["orders", "sales"],
+                "impact": null,
+                "requested_at": "2026-11-21T10:00:00Z",
+                "approvals": [{"principal": "mary", "at": null, "signed": false}],
+                "needed": 3, "missing": 1, "role": "Manager", "signed": false, "state": "open",
+                "expires_at": "2026-11-28T10:00:00Z",
+                "recovered_at": null, "executed_index": null, "outcome": null})
+        );
+    }
+
+    #[test]
+    fn a_request_for_people() {
+        assert_eq!(
+            text(&example()),
+            "request    a1\ncommand    delete key orders\nrequester  wendy\nreason     CHG-7\n\
+             target     key:k1\ninstance   shop\naliases    orders, sales\nstate      open\n\
+             agreed     2 of 3: wendy, mary\nrole       Manager\nexpires    2026-11-28T10:00:00Z\n"
+        );
+    }
+}

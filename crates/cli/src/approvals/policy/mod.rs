@@ -1,0 +1,233 @@
+//! `conclave policy …`: approval policies, which define who must approve which actions.
+
+mod acceptance;
+
+use crate::globals::GlobalArgs;
+use crate::io::confirm::ConfirmationPrompt;
+use crate::io::output::{CliResult, CommandOutput};
+use crate::io::table;
+use crate::io::values::{parse_seconds, seconds_text, text_json};
+use clap::{Args, Subcommand};
+use conclave_client::{Client, v1};
+use serde_json::{Value, json};
+
+/// Verbs of `policy`. SCOPE is cluster, instance:I or key:K, by id or name.
+#[derive(Debug, Subcommand)]
+pub enum PolicySubcommand {
+    /// List the approval policies of the cluster, its instances and their keys
+    List,
+    /// Show the approval policy of the cluster, an instance or a key
+    Show(ScopeArg),
+    /// Set an approval policy: on the cluster for everything in it, on an instance for it and its new keys, on a key for
+    /// good
+    Set(SetArgs),
+    /// Remove the approval policy of the cluster or an instance; its approvers must agree
+    Remove(ScopeArg),
+    /// List the roles and credentials that cannot approve in an instance or for a key, because they are newer than its policy
+    Unaccepted(acceptance::TenantScope),
+    /// Let principals approve with roles and credentials that are newer than the policy; its approvers must agree
+    Accept(acceptance::AcceptArgs),
+}
+
+/// Where a policy is.
+#[derive(Debug, Args)]
+pub struct ScopeArg {
+    /// cluster, instance:I or key:K, by id or name
+    scope: String,
+}
+
+/// Arguments of `policy set`.
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("what").required(true).args(["preset", "operations"]))]
+pub struct SetArgs {
+    /// cluster, instance:I or key:K, by id or name
+    scope: String,
+    /// dual-delete: deletion of keys takes two; dual-destructive: everything that destroys keys, or weakens
+    /// what protects them
+    #[arg(long, value_parser = ["dual-delete", "dual-destructive"])]
+    preset: Option<String>,
+    /// Actions that take approvals, for example DeleteKey,PurgeKey
+    #[arg(long, value_name = "ACTION,…", value_delimiter = ',', requires = "approvers")]
+    operations: Vec<String>,
+    /// How many principals must agree, whoever requests it included
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(2..=8))]
+    approvers: Option<u32>,
+    /// The role that approvers need [default: Manager]
+    #[arg(long)]
+    role: Option<String>,
+    /// How long a command waits for approvals, 1h to 90d [default: 7d]
+    #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
+    ttl: Option<u64>,
+    /// Require a signature for each approval; the request itself does not count as one then
+    #[arg(long)]
+    signed: bool,
+    /// Give the policy of an instance to its existing keys too; they keep it permanently
+    #[arg(long)]
+    existing_keys: bool,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    yes: bool,
+}
+
+pub(crate) async fn run(verb: PolicySubcommand, globals: &GlobalArgs) -> CliResult {
+    let client = globals.client()?;
+    let (scope, answer) = match verb {
+        PolicySubcommand::List => return list(&client).await,
+        PolicySubcommand::Unaccepted(arg) => return acceptance::list(arg, &client).await,
+        PolicySubcommand::Accept(args) => return acceptance::accept(args, globals, &client).await,
+        PolicySubcommand::Show(arg) => {
+            let answer = client.get_approval_policy(&arg.scope).await?;
+            (arg.scope, answer)
+        }
+        PolicySubcommand::Set(args) => return set(args, globals, &client).await,
+        PolicySubcommand::Remove(ScopeArg { scope }) => {
+            let request_id = globals.request_id();
+            let request = v1::RemoveApprovalPolicyRequest { request_id, scope: scope.clone() };
+            (scope, client.remove_approval_policy(request).await?)
+        }
+    };
+    Ok(shown(&scope, &answer))
+}
+
+async fn list(client: &Client) -> CliResult {
+    let v1::ListApprovalPoliciesAnswer { mut policies, log_index } =
+        client.list_approval_policies().await?;
+    let mut request = v1::ListKeyApprovalPoliciesRequest { limit: 1_000, cursor: String::new() };
+    loop {
+        let page = match client.list_key_approval_policies(request.clone()).await {
+            // Nodes of earlier releases cannot list the policies of keys.
+            Err(error) if error.code_name() == "UNIMPLEMENTED" => break,
+            page => page?,
+        };
+        policies.extend(page.policies);
+        request.cursor = page.next_cursor;
+        if request.cursor.is_empty() {
+            break;
+        }
+    }
+    let listed = |policy: &v1::ApprovalPolicy| {
+        let mut json = policy_json(policy);
+        json["missing_approvers"] = policy.missing_approvers.into();
+        json
+    };
+    let json = json!({"policies": policies.iter().map(listed).collect::<Vec<_>>(), "log_index": log_index});
+    Ok(CommandOutput::new(json, list_text(&policies)))
+}
+
+async fn set(args: SetArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+    if args.scope.starts_with("key:") || args.existing_keys {
+        let question = ConfirmationPrompt { yes: args.yes, command: "policy set" };
+        question.ensure_can_confirm()?;
+        question.ask("A key keeps its approval policy for good: nobody can remove it.").await?;
+    }
+    let request = v1::SetApprovalPolicyRequest {
+        request_id: globals.request_id(),
+        scope: args.scope.clone(),
+        preset: args.preset.unwrap_or_default(),
+        actions: args.operations,
+        approvers: args.approvers.unwrap_or_default(),
+        role: args.role.unwrap_or_default(),
+        life_s: args.ttl.unwrap_or_default(),
+        signed: args.signed,
+        existing_keys: args.existing_keys,
+    };
+    let answer = client.set_approval_policy(request).await?;
+    let mut text = text(&args.scope, &answer);
+    match (answer.uncovered_keys.unwrap_or_default(), args.existing_keys) {
+        (0, _) => {}
+        (keys, true) => {
+            text +=
+                &format!("\nexisting keys that will get this policy in the background: {keys}\n")
+        }
+        (keys, false) => {
+            text += &format!(
+                "\nexisting keys that this policy does not cover: {keys}\n\
+                 next: to cover them permanently, run this command again with --existing-keys\n"
+            );
+        }
+    }
+    let mut json = json(&answer);
+    json["uncovered_keys"] = answer.uncovered_keys.into();
+    Ok(CommandOutput::new(json, text))
+}
+
+pub(crate) fn shown(scope: &str, answer: &v1::ApprovalPolicyAnswer) -> CommandOutput {
+    CommandOutput::new(json(answer), text(scope, answer))
+}
+
+fn json(answer: &v1::ApprovalPolicyAnswer) -> Value {
+    json!({
+        "policy": answer.policy.as_ref().map(policy_json),
+        "log_index": answer.log_index,
+        "replayed": answer.replayed,
+    })
+}
+
+fn text(scope: &str, answer: &v1::ApprovalPolicyAnswer) -> String {
+    match &answer.policy {
+        Some(policy) => list_text(std::slice::from_ref(policy)),
+        None => format!("{scope} has no approval policy of its own"),
+    }
+}
+
+fn policy_json(policy: &v1::ApprovalPolicy) -> Value {
+    json!({
+        "scope": policy.scope,
+        "preset": text_json(&policy.preset),
+        "operations": policy.actions,
+        "approvers": policy.approvers,
+        "role": policy.role,
+        "ttl_s": policy.life_s,
+        "signed": policy.signed,
+    })
+}
+
+fn list_text(policies: &[v1::ApprovalPolicy]) -> String {
+    let rows = policies.iter().map(|policy| {
+        let what =
+            if policy.preset.is_empty() { policy.actions.join(",") } else { policy.preset.clone() };
+        let missing = policy.missing_approvers;
+        let notes = [
+            policy.signed.then(|| "signed".to_owned()),
+            (missing > 0).then(|| format!("approvers missing: {missing}")),
+        ];
+        [
+            policy.scope.clone(),
+            what,
+            policy.approvers.to_string(),
+            policy.role.clone(),
+            seconds_text(policy.life_s),
+            notes.into_iter().flatten().collect::<Vec<_>>().join(", "),
+        ]
+    });
+    table::table(["SCOPE", "REQUIRED FOR", "APPROVERS", "ROLE", "TTL", ""], rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_policy_has_the_promised_fields() {
+        let policy = v1::ApprovalPolicy {
+            scope: "instance:shop".to_owned(),
+            preset: "dual-delete".to_owned(),
+            actions: Vec::new(),
+            approvers: 2,
+            role: "Manager".to_owned(),
+            life_s: 604_800,
+            signed: false,
+            missing_approvers: 0,
+        };
+        assert_eq!(
+            policy_json(&policy),
+            json!({"scope": "instance:shop", "preset": "dual-delete", "operations": [],
+                "approvers": 2, "role": "Manager", "ttl_s": 604_800, "signed": false})
+        );
+        assert_eq!(
+            list_text(&[policy]),
+            "SCOPE          REQUIRED FOR  APPROVERS  ROLE     TTL\n\
+             instance:shop  dual-delete   2          Manager  7d\n"
+        );
+    }
+}

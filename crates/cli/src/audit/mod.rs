@@ -1,0 +1,352 @@
+//! `conclave audit …`: lists, follows, exports and verifies the audit logs.
+
+mod export;
+mod tail;
+
+use std::path::PathBuf;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use clap::{Args, Subcommand};
+use conclave_client::v1;
+use prost_types::Timestamp;
+use serde_json::{Value, json};
+
+use crate::error::CliError;
+use crate::exit;
+use crate::globals::GlobalArgs;
+use crate::io::output::{self, CliResult, CommandOutput};
+use crate::io::table;
+use crate::io::values::{parse_seconds, parse_time, text_json, time_json, time_text};
+use crate::offline::{OfflineRunner, OfflineTask};
+
+/// Maximum number of audit records that a node returns in one response.
+const PAGE: usize = 1_000;
+
+/// Verbs of `audit`.
+#[derive(Debug, Subcommand)]
+pub enum AuditSubcommand {
+    /// List what was done or refused, the newest first: changes of the cluster, and uses of keys on all nodes
+    List(ListArgs),
+    /// Print the newest records, the newest last; with -o json one JSON value on each line
+    Tail(tail::TailArgs),
+    /// Write all records into files: one for the changes of the cluster, one for each thread of a node that uses keys
+    ///
+    /// Each line is one record in JSON. `conclave audit verify` checks the folder.
+    Export(export::ExportArgs),
+    /// Check a copy of the folder `audit` of a node, or an export: whether anything in it was changed, left out or cut off
+    ///
+    /// Exit code 1: it is broken; 2: there is nothing to check. Needs no cluster.
+    Verify(VerifyArgs),
+}
+
+/// Arguments of `audit verify`.
+#[derive(Debug, Args)]
+pub struct VerifyArgs {
+    /// The folder
+    #[arg(value_name = "DIR")]
+    folder: PathBuf,
+    /// Records that `audit tail -o json` has printed and somebody has kept elsewhere; without them, what was cut off at the end
+    /// is not missed
+    #[arg(long, value_name = "FILE")]
+    anchors: Option<PathBuf>,
+}
+
+/// Which records are wanted.
+#[derive(Debug, Args)]
+struct AuditFilterArgs {
+    /// Only what this principal did
+    #[arg(long, value_name = "NAME")]
+    principal: Option<String>,
+    /// Only what was done with this key
+    #[arg(long, value_name = "KEY")]
+    key: Option<String>,
+    /// Only this command or operation, such as DisableKey or Decrypt
+    #[arg(long, value_name = "NAME")]
+    action: Option<String>,
+}
+
+impl AuditSubcommand {
+    /// Whether the command runs until it is interrupted (`audit tail --follow`).
+    pub(crate) fn runs_until_interrupted(&self) -> bool {
+        matches!(self, AuditSubcommand::Tail(args) if args.follow)
+    }
+}
+
+impl AuditFilterArgs {
+    fn request(&self) -> v1::ListAuditRequest {
+        let text = |given: &Option<String>| given.clone().unwrap_or_default();
+        v1::ListAuditRequest {
+            principal: text(&self.principal),
+            key: text(&self.key),
+            action: text(&self.action),
+            ..Default::default()
+        }
+    }
+}
+
+/// Arguments of `audit list`.
+#[derive(Debug, Args)]
+pub struct ListArgs {
+    /// How far back to look: a duration such as 7d, or a time
+    #[arg(long, value_name = "WHEN", value_parser = parse_since, default_value = "7d")]
+    since: SinceArg,
+    #[command(flatten)]
+    filter: AuditFilterArgs,
+    /// List about so many, and say how far back they reach
+    #[arg(long, value_name = "N", default_value_t = 1_000)]
+    limit: usize,
+}
+
+/// The start of a time range: an absolute time, or a number of seconds ago.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum SinceArg {
+    Ago(u64),
+    At(Timestamp),
+}
+
+fn parse_since(text: &str) -> Result<SinceArg, String> {
+    match parse_time(text) {
+        Ok(time) => Ok(SinceArg::At(time)),
+        Err(_) => parse_seconds(text).map(SinceArg::Ago).map_err(|_| {
+            format!("`{text}` is neither: write 7d, or a time like 2026-12-31T00:00:00Z")
+        }),
+    }
+}
+
+impl SinceArg {
+    fn time(self) -> Timestamp {
+        match self {
+            SinceArg::At(time) => time,
+            SinceArg::Ago(seconds) => {
+                let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+                let then = now.as_secs().saturating_sub(seconds);
+                Timestamp { seconds: i64::try_from(then).unwrap_or_default(), nanos: 0 }
+            }
+        }
+    }
+}
+
+pub(crate) async fn run(
+    verb: AuditSubcommand,
+    globals: &GlobalArgs,
+    offline: OfflineRunner,
+) -> CliResult {
+    match verb {
+        AuditSubcommand::Verify(VerifyArgs { folder, anchors }) => {
+            // Exit code 1 means a broken audit log, so a missing folder is reported as a usage error instead.
+            let done = offline(OfflineTask::VerifyAudit { folder, anchors }).await;
+            let (json, text) = done.map_err(|error| CliError::usage(error.message, error.next))?;
+            let code = if json["ok"] == true { exit::DONE } else { exit::REFUSED };
+            Ok(CommandOutput::new(json, text).with_code(code))
+        }
+        AuditSubcommand::List(args) => list(args, globals).await,
+        AuditSubcommand::Tail(args) => tail::run(args, globals).await,
+        AuditSubcommand::Export(args) => export::run(args, globals).await,
+    }
+}
+
+fn nodes_text(nodes: &[u32]) -> String {
+    let nodes: Vec<_> = nodes.iter().map(|node| format!("node {node}")).collect();
+    nodes.join(", ")
+}
+
+async fn list(args: ListArgs, globals: &GlobalArgs) -> CliResult {
+    let client = globals.client()?;
+    let from = args.since.time();
+    let mut request = v1::ListAuditRequest { from: Some(from), ..args.filter.request() };
+    let (mut records, mut missing, mut damaged) = (Vec::new(), Vec::new(), Vec::new());
+    let (back_to, kept_since) = loop {
+        let left = args.limit.saturating_sub(records.len()).clamp(1, PAGE);
+        request.limit = u32::try_from(left).unwrap_or_default();
+        let page = client.list_audit(request.clone()).await?;
+        records.extend(page.records);
+        missing.extend(page.missing_nodes);
+        damaged.extend(page.damaged_nodes);
+        let back_to = page.looked_back_to.unwrap_or(from);
+        let is_all = (back_to.seconds, back_to.nanos) <= (from.seconds, from.nanos);
+        if is_all || records.len() >= args.limit || request.before == Some(back_to) {
+            // Report the retention limit only if it falls within the requested time range.
+            break (back_to, page.kept_since.filter(|kept| kept.seconds > from.seconds));
+        }
+        request.before = Some(back_to);
+    };
+    for nodes in [&mut missing, &mut damaged] {
+        nodes.sort_unstable();
+        nodes.dedup();
+    }
+    warn_damaged(&damaged);
+    let json = json!({
+        "records": records.iter().map(record_json).collect::<Vec<_>>(),
+        "looked_back_to": time_json(Some(&back_to)),
+        "kept_since": time_json(kept_since.as_ref()),
+        "missing_nodes": missing,
+        "damaged_nodes": damaged,
+    });
+    Ok(CommandOutput::new(json, text(&records, &back_to, kept_since.as_ref(), &missing)))
+}
+
+/// Warns that damaged audit records on `nodes` were omitted from the output.
+fn warn_damaged(nodes: &[u32]) {
+    if !nodes.is_empty() {
+        let nodes = nodes_text(nodes);
+        output::warn(&format!(
+            "{nodes}: damaged records are left out; `conclave audit verify` shows where, in a copy of the folder `audit` of the node"
+        ));
+    }
+}
+
+/// Returns the JSON form of an audit record, used by `audit tail -o json` and for export to other systems.
+pub fn record_json(record: &v1::AuditRecord) -> Value {
+    let of_a_use = record.node != 0;
+    json!({
+        "seq": record.seq,
+        "prev": hex(&record.prev),
+        "hash": hex(&record.hash),
+        "at": time_json(record.at.as_ref()),
+        "node": of_a_use.then_some(record.node),
+        "thread": of_a_use.then_some(record.thread),
+        "index": record.log_index,
+        "principal": text_json(&record.principal),
+        "action": record.action,
+        "key_id": text_json(&record.key_id),
+        "version": (record.version > 0).then_some(record.version),
+        "verdict": verdict(record),
+        "reason": text_json(&record.reason),
+        "request_id": text_json(&record.request_id),
+        "bytes": record.bytes,
+        "about": (!record.about.is_empty()).then(|| json!(record.about)),
+        "principal_id": text_json(&record.principal_id),
+        "source": text_json(&record.source),
+        "approved_by": record.approved_by,
+        "key_aliases": record.key_aliases,
+        "key_instance": text_json(&record.key_instance),
+        "chains": (!record.chains.is_empty()).then(|| record.chains.iter().map(end_json).collect::<Vec<_>>()),
+    })
+}
+
+fn end_json(end: &v1::AuditChainEnd) -> Value {
+    json!({
+        "member": end.member.to_string(),
+        "node": end.node,
+        "thread": end.thread,
+        "records": end.records,
+        "hash": hex(&end.hash),
+    })
+}
+
+fn text(
+    records: &[v1::AuditRecord],
+    back_to: &Timestamp,
+    kept_since: Option<&Timestamp>,
+    missing: &[u32],
+) -> String {
+    let rows = records.iter().map(line);
+    let mut text = match records {
+        [] => "nothing was found\n".to_owned(),
+        _ => table::table(
+            ["TIME", "PRINCIPAL", "ACTION", "ABOUT", "OUTCOME", "NODE", "SOURCE"],
+            rows,
+        ),
+    };
+    let back_to = time_text(Some(back_to)).unwrap_or_default();
+    text.push_str(&format!("\nThis is all since {back_to}"));
+    if let Some(kept_since) = time_text(kept_since) {
+        text.push_str(&format!(", but records from before {kept_since} had to make room"));
+    }
+    match missing {
+        [] => text.push_str(".\n"),
+        nodes => text.push_str(&format!(". Uses are missing of {}.\n", nodes_text(nodes))),
+    }
+    text
+}
+
+/// Returns the table cells of an audit record: time, principal, action, subject, outcome, node and source.
+fn line(record: &v1::AuditRecord) -> [String; 7] {
+    let mut outcome = match record.reason.as_str() {
+        "" => verdict(record).to_owned(),
+        reason => format!("{} {reason}", verdict(record)),
+    };
+    if !record.approved_by.is_empty() {
+        outcome.push_str(&format!(", approved by {}", record.approved_by.join(", ")));
+    }
+    let key = match record.key_aliases.first() {
+        Some(alias) => format!("{}/{alias} ({})", record.key_instance, record.key_id),
+        None => record.key_id.clone(),
+    };
+    [
+        time_text(record.at.as_ref()).unwrap_or_default(),
+        record.principal.clone(),
+        record.action.clone(),
+        [&key[..], &record.about_text].join(" ").trim().to_owned(),
+        outcome,
+        if record.node == 0 { String::new() } else { record.node.to_string() },
+        record.source.clone(),
+    ]
+}
+
+fn verdict(record: &v1::AuditRecord) -> &'static str {
+    match record.verdict() {
+        v1::AuditVerdict::Refused => "refused",
+        v1::AuditVerdict::Failed => "failed",
+        _ => "ok",
+    }
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_duration_or_a_time_says_how_far_back() {
+        assert_eq!(parse_since("7d"), Ok(SinceArg::Ago(604_800)));
+        let time = Timestamp { seconds: 1_795_255_200, nanos: 0 };
+        assert_eq!(parse_since("2026-11-21T10:00:00Z"), Ok(SinceArg::At(time)));
+        assert!(parse_since("last week").is_err());
+    }
+
+    #[test]
+    fn records_for_programs_and_for_people() {
+        let time = |after: i64| Timestamp { seconds: 1_795_255_100 + after, nanos: 0 };
+        let disabled = v1::AuditRecord {
+            seq: 7,
+            prev: vec![1; 2],
+            hash: vec![0xab; 2],
+            at: Some(Timestamp { seconds: 1_795_255_200, nanos: 0 }),
+            log_index: 12,
+            principal: "ann".to_owned(),
+            action: "DisableKey".to_owned(),
+            key_id: "k1".to_owned(),
+            verdict: v1::AuditVerdict::Refused.into(),
+            reason: "KEY_STATE".to_owned(),
+            request_id: "r1".to_owned(),
+            source: "192.0.2.7".to_owned(),
+            approved_by: vec!["bob".to_owned()],
+            key_aliases: vec!["till".to_owned()],
+            key_instance: "shop".to_owned(),
+            ..Default::default()
+        };
+        assert_eq!(
+            record_json(&disabled),
+            json!({
+                "seq": 7, "prev": "0101", "hash": "abab", "at": "2026-11-21T10:00:00Z", "node": null,
+                "thread": null, "index": 12, "principal": "ann", "action": "DisableKey",
+                "key_id": "k1", "version": null, "verdict": "refused", "reason": "KEY_STATE",
+                "request_id": "r1", "bytes": null, "about": null, "principal_id": null,
+                "chains": null, "source": "192.0.2.7", "approved_by": ["bob"],
+                "key_aliases": ["till"], "key_instance": "shop",
+            })
+        );
+        assert_eq!(
+            text(&[disabled], &time(0), Some(&time(1)), &[2]),
+            "TIME                  PRINCIPAL  ACTION      ABOUT           OUTCOME                             NODE  SOURCE\n\
+             2026-11-21T10:00:00Z  ann        DisableKey  shop/till (k1)  refused KEY_STATE, approved by bob        192.0.2.7\n\
+             \n\
+             This is all since 2026-11-21T09:58:20Z, but records from before \
+             2026-11-21T09:58:21Z had to make room. Uses are missing of node 2.\n"
+        );
+    }
+}

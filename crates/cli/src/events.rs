@@ -1,0 +1,182 @@
+//! `conclave notify …`: manages webhook and email subscriptions to event notifications.
+
+use std::path::PathBuf;
+
+use crate::error::CliError;
+use crate::exit;
+use crate::globals::GlobalArgs;
+use crate::io::output::{CliResult, CommandOutput};
+use crate::io::values::{text_json, time_json, time_text};
+use crate::io::{files, table};
+use clap::{Args, Subcommand};
+use conclave_client::v1;
+use conclave_client::v1::add_subscription_request::To;
+use serde_json::{Value, json};
+
+/// Verbs of `notify`.
+#[derive(Debug, Subcommand)]
+pub enum NotifySubcommand {
+    /// Subscribe a webhook or a mail address to events that you may know yourself
+    Add(AddArgs),
+    /// List your subscriptions, and how many events wait for each; an Administrator sees all
+    List,
+    /// Remove a subscription
+    Remove(NameArg),
+    /// Send a message to a subscription now
+    Test(NameArg),
+}
+
+/// Arguments of `notify add`.
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("to").required(true).args(["webhook", "email"]))]
+pub struct AddArgs {
+    /// Name of the subscription: 1 to 64 characters of a-z 0-9 . _ @ -
+    name: String,
+    /// URL of the webhook; the configuration of the nodes must allow it (notice.allow)
+    #[arg(long, value_name = "URL", requires = "secret_file")]
+    webhook: Option<String>,
+    /// File with the secret that signs the messages: whsec_ and 24 to 64 random bytes in base64
+    #[arg(long, value_name = "FILE", requires = "webhook", conflicts_with = "email")]
+    secret_file: Option<PathBuf>,
+    /// Mail address
+    #[arg(long, value_name = "ADDRESS")]
+    email: Option<String>,
+    /// Only these events, such as key.state_changed,approval.waits [default: all]
+    #[arg(long, value_name = "EVENT", value_delimiter = ',')]
+    events: Vec<String>,
+}
+
+/// The subscription that a verb is about.
+#[derive(Debug, Args)]
+pub struct NameArg {
+    /// Name of the subscription; OWNER/NAME if several principals use that name
+    name: String,
+}
+
+pub(crate) async fn run(verb: NotifySubcommand, globals: &GlobalArgs) -> CliResult {
+    let client = globals.client()?;
+    let request_id = globals.request_id();
+    let answer = match verb {
+        NotifySubcommand::List => {
+            let answer = client.list_subscriptions().await?;
+            let subscriptions: Vec<Value> = answer.subscriptions.iter().map(shown_json).collect();
+            let json = json!({"subscriptions": subscriptions, "log_index": answer.log_index});
+            return Ok(CommandOutput::new(json, list_text(&answer.subscriptions)));
+        }
+        NotifySubcommand::Test(NameArg { name }) => {
+            return Ok(tested(&name, &client.test_subscription(&name).await?));
+        }
+        NotifySubcommand::Add(args) => client.add_subscription(request(request_id, args)?).await?,
+        NotifySubcommand::Remove(NameArg { name }) => {
+            client.remove_subscription(v1::RemoveSubscriptionRequest { request_id, name }).await?
+        }
+    };
+    let json = json!({
+        "subscription": answer.subscription.as_ref().map(shown_json),
+        "log_index": answer.log_index,
+        "replayed": answer.replayed,
+    });
+    let text = match &answer.subscription {
+        Some(subscription) => list_text(std::slice::from_ref(subscription)),
+        None => "the subscription is removed".to_owned(),
+    };
+    Ok(CommandOutput::new(json, text))
+}
+
+fn request(request_id: String, args: AddArgs) -> Result<v1::AddSubscriptionRequest, CliError> {
+    let AddArgs { name, webhook, secret_file, email, events } = args;
+    let to = match (webhook, secret_file, email) {
+        (Some(url), Some(file), _) => {
+            let secret = files::read(&file)?;
+            let secret = String::from_utf8_lossy(&secret).trim().to_owned();
+            Some(To::Webhook(v1::Webhook { url, secret }))
+        }
+        (_, _, Some(address)) => Some(To::Email(address)),
+        _ => None,
+    };
+    Ok(v1::AddSubscriptionRequest { request_id, name, to, events })
+}
+
+fn tested(name: &str, answer: &v1::TestSubscriptionAnswer) -> CommandOutput {
+    let json = json!({"arrived": answer.why_not.is_empty(), "why_not": text_json(&answer.why_not)});
+    match answer.why_not.is_empty() {
+        true => CommandOutput::new(json, format!("the message to {name} has arrived")),
+        false => {
+            let text = format!("the message to {name} has not arrived: {}", answer.why_not);
+            CommandOutput::new(json, text).with_code(exit::REFUSED)
+        }
+    }
+}
+
+fn shown_json(subscription: &v1::Subscription) -> Value {
+    json!({
+        "name": subscription.name,
+        "owner": subscription.owner,
+        "webhook": text_json(&subscription.webhook),
+        "email": text_json(&subscription.email),
+        "events": subscription.events,
+        "created_at": time_json(subscription.created_at.as_ref()),
+        "waiting": subscription.waiting,
+        "missed_at": time_json(subscription.missed_at.as_ref()),
+        "failing_since": time_json(subscription.failing_since.as_ref()),
+        "why": text_json(&subscription.why),
+    })
+}
+
+fn list_text(subscriptions: &[v1::Subscription]) -> String {
+    let rows = subscriptions.iter().map(|subscription| {
+        let to =
+            if subscription.email.is_empty() { &subscription.webhook } else { &subscription.email };
+        let events = match subscription.events.is_empty() {
+            true => "all".to_owned(),
+            false => subscription.events.join(","),
+        };
+        let state = if subscription.why.is_empty() { "ok" } else { &subscription.why };
+        [
+            subscription.name.clone(),
+            subscription.owner.clone(),
+            to.clone(),
+            events,
+            subscription.waiting.to_string(),
+            time_text(subscription.missed_at.as_ref()).unwrap_or_default(),
+            state.to_owned(),
+        ]
+    });
+    table::table(["NAME", "OWNER", "TO", "EVENTS", "WAITING", "MISSED SOME", "STATE"], rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_subscription_has_the_promised_fields() {
+        let subscription = v1::Subscription {
+            name: "hook".to_owned(),
+            owner: "app".to_owned(),
+            webhook: "hooks.example".to_owned(),
+            waiting: 3,
+            failing_since: Some(prost_types::Timestamp { seconds: 1_795_255_200, nanos: 0 }),
+            why: "it answers 500".to_owned(),
+            ..Default::default()
+        };
+        let expected = json!({
+            "name": "hook", "owner": "app", "webhook": "hooks.example", "email": null,
+            "events": [], "created_at": null, "waiting": 3, "missed_at": null,
+            "failing_since": "2026-11-21T10:00:00Z", "why": "it answers 500",
+        });
+        assert_eq!(shown_json(&subscription), expected);
+        assert_eq!(
+            list_text(&[subscription]),
+            "NAME  OWNER  TO             EVENTS  WAITING  MISSED SOME  STATE\n\
+             hook  app    hooks.example  all     3                     it answers 500\n"
+        );
+    }
+
+    #[test]
+    fn a_message_that_has_not_arrived_is_a_failure() {
+        let answer = |why_not: &str| v1::TestSubscriptionAnswer { why_not: why_not.to_owned() };
+        assert_eq!(tested("hook", &answer("")).code(), exit::DONE);
+        assert_eq!(tested("hook", &answer("it does not answer")).code(), exit::REFUSED);
+    }
+}

@@ -1,0 +1,199 @@
+//! `conclave instance …`.
+
+pub(crate) mod key_ring;
+mod show;
+
+use crate::error::CliError;
+use crate::globals::GlobalArgs;
+use crate::io::confirm::ConfirmationPrompt;
+use crate::io::output::{CliResult, CommandOutput};
+use crate::io::values::{parse_seconds, seconds_text};
+use crate::keys::deletion_policy::{DeletionPolicyArgs, POLICY_FLAGS, WINDOW_FLAGS};
+use clap::{Args, Subcommand};
+use conclave_client::{Client, v1};
+use serde_json::{Value, json};
+
+/// Verbs of `instance`. An instance is given by name or id.
+#[derive(Debug, Subcommand)]
+pub enum InstanceSubcommand {
+    /// Create an instance; its deletion policy is that of --preset (default: layered), as changed by
+    /// the other flags
+    Create(CreateArgs),
+    /// List the instances that you may read
+    List,
+    /// Show an instance: its deletion policy and how many keys are in each state
+    Show(NameArg),
+    /// Change the deletion policy for new keys; existing keys keep theirs
+    Policy(PolicyArgs),
+    /// Limit how many keys an instance may have, and how many calls about it a node answers; for Administrators
+    Quota(QuotaArgs),
+    /// Close an instance, with the approval of a second principal: none of its keys can be used any more; after 72h,
+    /// or the floor of the cluster if that is longer, they are purged and the instance is deleted
+    Close(DeleteArgs),
+    /// Reopen an instance that was closed; its keys are as they were
+    Reopen(NameArg),
+    /// Delete an instance without keys, or with only destroyed keys past their purge floor; purging
+    /// those takes the role KeyPurge
+    Delete(DeleteArgs),
+    /// Show or set the deletion floor of the cluster: the minimum of grace period plus restore window for
+    /// every deletion policy that is set from then on
+    Floor(DeletionFloorArgs),
+}
+
+/// Arguments of `instance create`.
+#[derive(Debug, Args)]
+pub struct CreateArgs {
+    /// 2 to 63 characters of a-z 0-9 -, not a UUID
+    name: String,
+    #[command(flatten)]
+    policy: DeletionPolicyArgs,
+}
+
+/// The instance that a verb is about.
+#[derive(Debug, Args)]
+pub struct NameArg {
+    /// Name or id
+    name: String,
+}
+
+/// Arguments of `instance policy`.
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args(POLICY_FLAGS).args(WINDOW_FLAGS))]
+pub struct PolicyArgs {
+    /// Name or id
+    name: String,
+    #[command(flatten)]
+    policy: DeletionPolicyArgs,
+}
+
+/// Arguments of `instance quota`.
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("limits").required(true).multiple(true).args(["keys", "calls_per_second"]))]
+pub struct QuotaArgs {
+    /// Name or id
+    name: String,
+    /// How many keys, in whatever state; a key counts until it is purged. 0: the default of 2000000
+    #[arg(long, value_name = "N")]
+    keys: Option<u64>,
+    /// How many calls a second for each node. 0: no limit
+    #[arg(long, value_name = "N")]
+    calls_per_second: Option<u32>,
+}
+
+/// Arguments of `instance delete` and `instance close`.
+#[derive(Debug, Args)]
+pub struct DeleteArgs {
+    /// Name or id
+    name: String,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    yes: bool,
+}
+
+/// Arguments of `instance floor`.
+#[derive(Debug, Args)]
+pub struct DeletionFloorArgs {
+    /// New floor, such as 72h or 30d; 0s: no floor
+    #[arg(value_parser = parse_seconds)]
+    duration: Option<u64>,
+}
+
+pub(crate) async fn run(verb: InstanceSubcommand, globals: &GlobalArgs) -> CliResult {
+    let client = globals.client()?;
+    let request_id = globals.request_id();
+    let answer = match verb {
+        InstanceSubcommand::List => return list(&client).await,
+        InstanceSubcommand::Delete(args) => return delete(args, globals, &client).await,
+        InstanceSubcommand::Floor(args) => return floor(args, globals, &client).await,
+        InstanceSubcommand::Create(CreateArgs { name, policy }) => {
+            let policy = policy.change();
+            client.create_instance(v1::CreateInstanceRequest { request_id, name, policy }).await?
+        }
+        InstanceSubcommand::Close(args) => close(args, globals, &client).await?,
+        InstanceSubcommand::Reopen(args) => {
+            client.reopen_instance(v1::InstanceRequest { request_id, instance: args.name }).await?
+        }
+        InstanceSubcommand::Show(args) => client.get_instance(&args.name).await?,
+        InstanceSubcommand::Quota(QuotaArgs { name, keys, calls_per_second }) => {
+            let instance = name;
+            let request = v1::SetQuotaRequest { request_id, instance, keys, calls_per_second };
+            client.set_quota(request).await?
+        }
+        InstanceSubcommand::Policy(PolicyArgs { name, policy }) => {
+            let (instance, policy) = (name, policy.change());
+            client
+                .set_instance_policy(v1::SetInstancePolicyRequest { request_id, instance, policy })
+                .await?
+        }
+    };
+    let json = answer_json(&answer);
+    Ok(CommandOutput::new(json, show::text(&answer.instance.unwrap_or_default())))
+}
+
+pub(crate) fn answer_json(answer: &v1::InstanceAnswer) -> Value {
+    let instance = answer.instance.clone().unwrap_or_default();
+    json!({
+        "instance": show::json(&instance),
+        "log_index": answer.log_index,
+        "replayed": answer.replayed,
+    })
+}
+
+/// Formats the result of deleting an instance or a key ring; `what` names the kind of object.
+pub(crate) fn deleted_answer(what: &str, answer: &v1::DeletedAnswer) -> CommandOutput {
+    let json = json!({
+        "deleted": {"id": answer.id},
+        "log_index": answer.log_index,
+        "replayed": answer.replayed,
+    });
+    CommandOutput::new(json, format!("{what} {} is deleted", answer.id))
+}
+
+async fn list(client: &Client) -> CliResult {
+    let answer = client.list_instances().await?;
+    let instances: Vec<Value> = answer.instances.iter().map(show::json).collect();
+    let json = json!({"instances": instances, "log_index": answer.log_index});
+    Ok(CommandOutput::new(json, show::list(&answer.instances)))
+}
+
+async fn close(
+    args: DeleteArgs,
+    globals: &GlobalArgs,
+    client: &Client,
+) -> Result<v1::InstanceAnswer, CliError> {
+    let question = ConfirmationPrompt { yes: args.yes, command: "instance close" };
+    question.ensure_can_confirm()?;
+    if !args.yes {
+        let instance = client.get_instance(&args.name).await?.instance.unwrap_or_default();
+        question.ask(&show::close_impact(&instance)).await?;
+    }
+    let request = v1::InstanceRequest { request_id: globals.request_id(), instance: args.name };
+    Ok(client.close_instance(request).await?)
+}
+
+async fn delete(args: DeleteArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+    let question = ConfirmationPrompt { yes: args.yes, command: "instance delete" };
+    question.ensure_can_confirm()?;
+    if !args.yes {
+        let instance = client.get_instance(&args.name).await?.instance.unwrap_or_default();
+        question.ask(&show::delete_impact(&instance)).await?;
+    }
+    let request = v1::InstanceRequest { request_id: globals.request_id(), instance: args.name };
+    Ok(deleted_answer("instance", &client.delete_instance(request).await?))
+}
+
+async fn floor(args: DeletionFloorArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+    let answer = match args.duration {
+        None => client.get_deletion_floor().await?,
+        Some(floor_s) => {
+            let request_id = globals.request_id();
+            client.set_deletion_floor(v1::SetDeletionFloorRequest { request_id, floor_s }).await?
+        }
+    };
+    let json = json!({
+        "floor_s": answer.floor_s,
+        "log_index": answer.log_index,
+        "replayed": answer.replayed,
+    });
+    Ok(CommandOutput::new(json, seconds_text(answer.floor_s)))
+}

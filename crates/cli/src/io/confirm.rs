@@ -1,0 +1,62 @@
+//! The confirmation prompt shown before a destructive command.
+
+use super::{output, prompt};
+use crate::error::CliError;
+
+/// A confirmation prompt for one command, which `--yes` skips.
+pub(crate) struct ConfirmationPrompt<'a> {
+    /// `--yes` was given.
+    pub(crate) yes: bool,
+    /// The command, for example `key disable`.
+    pub(crate) command: &'a str,
+}
+
+impl ConfirmationPrompt<'_> {
+    /// Fails unless `--yes` was given or a terminal is available for the prompt. Call before sending any request.
+    pub(crate) fn ensure_can_confirm(&self) -> Result<(), CliError> {
+        self.answerable(output::can_prompt())
+    }
+
+    /// Shows `impact` and asks the user to confirm, unless `--yes` was given.
+    pub(crate) async fn ask(&self, impact: &str) -> Result<(), CliError> {
+        if self.yes {
+            return Ok(());
+        }
+        output::note(impact);
+        let answer = prompt::line("Continue? Type yes: ").await?;
+        if answer.is_some_and(|answer| answer.trim() == "yes") {
+            return Ok(());
+        }
+        Err(CliError::usage(format!("{} was not confirmed", self.command), "nothing was done"))
+    }
+
+    fn answerable(&self, terminal: bool) -> Result<(), CliError> {
+        if self.yes || terminal {
+            return Ok(());
+        }
+        Err(CliError::usage(
+            format!("{} asks for confirmation, and there is no terminal to ask on", self.command),
+            format!("add --yes: conclave {} … --yes", self.command),
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn without_a_terminal_yes_is_needed() {
+        for (yes, terminal, good) in
+            [(true, true, true), (true, false, true), (false, true, true), (false, false, false)]
+        {
+            let question = ConfirmationPrompt { yes, command: "key disable" };
+            let outcome = question.answerable(terminal);
+            assert_eq!(outcome.is_ok(), good);
+            if let Err(failure) = outcome {
+                assert_eq!(failure.exit_code(), 2);
+                assert!(failure.error().next.contains("--yes"));
+            }
+        }
+    }
+}

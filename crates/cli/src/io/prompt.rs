@@ -1,0 +1,70 @@
+//! Terminal prompts: the prompt is written to stderr and the reply is read from stdin.
+
+use std::io::{self, BufRead};
+
+use conclave_client::{Error, Reason};
+use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
+use zeroize::Zeroizing;
+
+use super::input::blocking;
+use super::output;
+use crate::error::CliError;
+
+/// Prints the prompt `question` and reads one line; `None` at the end of input.
+pub(crate) async fn line(question: &str) -> Result<Option<Zeroizing<String>>, CliError> {
+    output::note_raw(question);
+    let open = PromptLineGuard;
+    let line = blocking(read_line).await;
+    std::mem::forget(open);
+    line
+}
+
+/// A guard for a prompt that is awaiting its reply. Dropping it prints a newline, so that output after an interruption
+/// starts on its own line.
+struct PromptLineGuard;
+
+impl Drop for PromptLineGuard {
+    fn drop(&mut self) {
+        output::note_raw("\n");
+    }
+}
+
+/// A guard that keeps terminal echo off until it is dropped, which also happens on Ctrl-C.
+pub(crate) struct NoEchoGuard {
+    before: Option<Termios>,
+}
+
+impl NoEchoGuard {
+    /// Turns off echo on stdin, which must be a terminal.
+    pub(crate) fn start() -> Result<Self, CliError> {
+        let failed = |error: rustix::io::Errno| {
+            let text = format!("cannot turn off the echo of the terminal: {error}");
+            CliError::from(Error::new(Reason::LocalFile, text, "give the share with --share-file"))
+        };
+        let before = tcgetattr(io::stdin()).map_err(failed)?;
+        let mut hidden = before.clone();
+        hidden.local_modes.remove(LocalModes::ECHO);
+        hidden.local_modes.insert(LocalModes::ECHONL);
+        tcsetattr(io::stdin(), OptionalActions::Flush, &hidden).map_err(failed)?;
+        Ok(NoEchoGuard { before: Some(before) })
+    }
+}
+
+impl Drop for NoEchoGuard {
+    fn drop(&mut self) {
+        if let Some(before) = self.before.take() {
+            // Flush unread input, so that a pasted secret does not reach the shell. If restoring the settings fails,
+            // nothing more can be done.
+            tcsetattr(io::stdin(), OptionalActions::Flush, &before).ok();
+        }
+    }
+}
+
+fn read_line() -> Result<Option<Zeroizing<String>>, Error> {
+    let mut line = Zeroizing::new(String::with_capacity(256));
+    match io::stdin().lock().read_line(&mut line) {
+        Ok(0) => Ok(None),
+        Ok(_) => Ok(Some(line)),
+        Err(error) => Err(Error::new(Reason::LocalFile, format!("cannot read stdin: {error}"), "")),
+    }
+}

@@ -1,0 +1,61 @@
+//! `conclave key create`.
+
+use std::time::Duration;
+
+use clap::Args;
+use conclave_client::v1;
+
+use crate::globals::GlobalArgs;
+use crate::io::values::{parse_duration, parse_label, parse_time};
+
+/// Arguments of `key create`.
+#[derive(Debug, Args)]
+pub struct CreateArgs {
+    #[command(flatten)]
+    new: NewKeyArgs,
+    /// Rotate the key automatically at this interval, 1d to 730d
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    rotate_every: Option<Duration>,
+}
+
+/// What can be said of a new key, wherever its material comes from.
+#[derive(Debug, Args)]
+pub(super) struct NewKeyArgs {
+    /// 2 to 90 characters of A-Z a-z 0-9 _ -, not a UUID
+    pub(super) alias: Option<String>,
+    /// `aes-256-gcm-siv` encrypts; `secret` is only kept, and exportable [default: aes-256-gcm-siv]
+    #[arg(long, default_value = "", hide_default_value = true)]
+    pub(super) algorithm: String,
+    /// Key ring of the new key [default: default]
+    #[arg(long, default_value = "", hide_default_value = true)]
+    pub(super) ring: String,
+    /// What the key is for
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    pub(super) description: String,
+    /// A label; may be given several times
+    #[arg(long = "label", value_name = "NAME=VALUE", value_parser = parse_label)]
+    pub(super) labels: Vec<(String, String)>,
+    /// Expiry date, for example 2026-12-31T00:00:00Z; from then on the key only decrypts
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub(super) expires: Option<prost_types::Timestamp>,
+    /// Let `conclave key export` give out the key; this never changes
+    #[arg(long)]
+    pub(super) exportable: bool,
+}
+
+impl CreateArgs {
+    pub(super) fn request(self, globals: &GlobalArgs) -> v1::CreateKeyRequest {
+        let CreateArgs { new, rotate_every } = self;
+        v1::CreateKeyRequest {
+            request_id: globals.request_id(),
+            alias: new.alias.unwrap_or_default(),
+            algorithm: new.algorithm,
+            description: new.description,
+            labels: new.labels.into_iter().collect(),
+            ring: new.ring,
+            expires_at: new.expires,
+            rotate_every_s: rotate_every.map_or(0, |period| period.as_secs()),
+            exportable: new.exportable,
+        }
+    }
+}

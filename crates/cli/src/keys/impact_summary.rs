@@ -1,0 +1,248 @@
+//! The impact summaries shown in the confirmation prompt before a key is disabled or destroyed.
+
+use super::registration::{registrations_count, registrations_text};
+use super::text::state;
+use super::usage::recent_text;
+use crate::io::values::{counted, seconds_text, time_text};
+use conclave_client::{Error, v1};
+use conclave_core::codec;
+use conclave_core::machine::command::Command;
+
+/// Maximum number of registrations shown before the confirmation prompt; a longer list would bury the prompt.
+const SHOWN_REGISTRATIONS: usize = 10;
+
+pub(super) fn disable(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
+    format!(
+        "{}.\n{}{}Once it is disabled, no node encrypts or decrypts with it until it is enabled \
+         again. Data keys that applications already hold in plain keep working.",
+        present(key),
+        recent_text(impact),
+        registrations(impact),
+    )
+}
+
+pub(super) fn delete(key: &v1::Key, impact: &v1::ImpactAnswer, force: bool) -> String {
+    let destroyed = match time_text(impact.destroys_at.as_ref()) {
+        Some(time) if policy(key).grace_s > 0 => format!(
+            "it is destroyed at {time}, unless `conclave key cancel-deletion` cancels the deletion \
+             before then"
+        ),
+        _ => "it is destroyed at once".to_owned(),
+    };
+    let purged = time_text(impact.purge_at.as_ref()).map(|time| format!("at {time}"));
+    let obstacles = impact.blocked_by.iter().map(|obstacle| match obstacle.as_str() {
+        "registrations" if force => "registrations (--force overrides them)",
+        other => other,
+    });
+    format!(
+        "{}.\n{}{}{}After this command no node encrypts or decrypts with it; {destroyed}. {}",
+        present(key),
+        recent_text(impact),
+        registrations(impact),
+        blockers_text(obstacles),
+        after_destruction(key, purged),
+    )
+}
+
+pub(super) fn delete_now(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
+    let rest = match time_text(impact.destroys_at.as_ref()) {
+        Some(time) => format!(" The rest of the grace period, until {time}, is skipped."),
+        None => String::new(),
+    };
+    // A pending deletion has already passed the checks of state and registrations. Only a registration that
+    // prevents any deletion can still block it.
+    let pending = key.state() == v1::KeyState::PendingDeletion;
+    let obstacles = impact.blocked_by.iter().map(String::as_str);
+    let obstacles = obstacles.filter(|obstacle| !pending || *obstacle == "retention");
+    format!(
+        "{}.\n{}{}{}The key is destroyed now.{rest} {}",
+        present(key),
+        recent_text(impact),
+        registrations(impact),
+        blockers_text(obstacles),
+        after_destruction(key, None),
+    )
+}
+
+pub(super) fn purge(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
+    let otherwise = match time_text(impact.purge_at.as_ref()) {
+        Some(time) => format!(" Without this command it would be purged at {time}."),
+        None => String::new(),
+    };
+    format!(
+        "{}.\n{}{}The key is removed permanently and only a tombstone is left: data encrypted with \
+         it can never be decrypted again.{otherwise}",
+        present(key),
+        recent_text(impact),
+        registrations(impact),
+    )
+}
+
+/// Returns the impact summary that an approver sees for the key of a request, the same one the requester saw. `None` if
+/// the node sent no key details.
+pub(crate) fn for_approver(approval: &v1::Approval) -> Option<String> {
+    let details = approval.key_details.as_ref()?;
+    let impact = details.impact.as_ref()?;
+    let key = v1::Key { registrations: impact.registrations.clone(), ..details.key.clone()? };
+    let command = approval.statement.as_ref().and_then(|it| codec::decode(&it.command).ok());
+    Some(match command {
+        Some(Command::DisableKey(_)) => disable(&key, impact),
+        Some(Command::DeleteKey(command)) => delete(&key, impact, command.force),
+        Some(Command::DeleteNow(_)) => delete_now(&key, impact),
+        Some(Command::PurgeKey(_)) => purge(&key, impact),
+        _ => format!("{}.\n{}{}", present(&key), recent_text(impact), registrations(impact)),
+    })
+}
+
+/// Returns the text shown instead of the impact summary when the caller may not read the key.
+pub(super) fn unseen(command: &str, key: &str, why: &Error) -> String {
+    format!(
+        "You may not see key {key}: {}.\n`{command}` can run all the same, but its impact cannot \
+         be shown.",
+        why.message
+    )
+}
+
+/// Returns a one-line summary such as `Key orders (0b0e…): Enabled, 2 versions, 1 registration`.
+fn present(key: &v1::Key) -> String {
+    let name = match key.aliases.first() {
+        Some(alias) => format!("{alias} ({})", key.id),
+        None => key.id.clone(),
+    };
+    let registrations = match registrations_count(&key.registrations) {
+        none if none.is_empty() => none,
+        some => format!(", {some}"),
+    };
+    let versions = counted(key.versions.len() as u64, "version");
+    format!("Key {name}: {}, {versions}{registrations}", state(key))
+}
+
+/// Returns a table of the registered resources, truncated to `SHOWN_REGISTRATIONS` rows.
+fn registrations(impact: &v1::ImpactAnswer) -> String {
+    if impact.registrations.is_empty() {
+        return String::new();
+    }
+    let shown = &impact.registrations[..impact.registrations.len().min(SHOWN_REGISTRATIONS)];
+    let mut text = registrations_text(shown);
+    let more = impact.registrations.len() - shown.len();
+    if more > 0 {
+        text.push_str(&format!("and {more} more: conclave key impact {}\n", impact.key_id));
+    }
+    text
+}
+
+fn blockers_text<'a>(obstacles: impl Iterator<Item = &'a str>) -> String {
+    match obstacles.collect::<Vec<_>>() {
+        none if none.is_empty() => String::new(),
+        some => format!("Blocked by: {}.\n", some.join(", ")),
+    }
+}
+
+/// Describes how long the destroyed key can be restored and when it will be purged: at the time `purged` if that is
+/// known, otherwise relative to its destruction.
+fn after_destruction(key: &v1::Key, purged: Option<String>) -> String {
+    let policy = policy(key);
+    if policy.auto_purge_s == 0 {
+        return "Once destroyed, it is purged immediately: data encrypted with it can never be \
+                decrypted again."
+            .to_owned();
+    }
+    let when = purged.unwrap_or_else(|| format!("{} later", seconds_text(policy.auto_purge_s)));
+    let restorable = match policy.restore_window_s {
+        0 => "Once destroyed, it cannot be restored".to_owned(),
+        seconds => format!("Once destroyed, it can be restored for {}", seconds_text(seconds)),
+    };
+    format!("{restorable}; it is purged {when}: then only a tombstone is left.")
+}
+
+fn policy(key: &v1::Key) -> v1::DeletionPolicy {
+    key.deletion_policy.clone().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use conclave_client::Reason;
+
+    use super::*;
+    use crate::keys::fixtures::{example, full, impact};
+
+    #[test]
+    fn disable_names_key_and_state() {
+        let text = disable(&example(), &v1::ImpactAnswer::default());
+        assert!(text.starts_with("Key orders (0b0e1f3c-"), "{text}");
+        assert!(text.contains("): Disabled, 2 versions.\n"), "{text}");
+        assert_eq!(text.lines().count(), 3);
+        let text = disable(&full(), &impact());
+        assert!(
+            text.contains(": PendingDeletion, 2 versions, 2 registrations, 1 of them prevents")
+        );
+        assert!(text.contains("\narn:disk/2  no "), "{text}");
+    }
+
+    #[test]
+    fn delete_shows_registrations_obstacles_and_dates() {
+        let mut impact = impact();
+        impact.blocked_by = vec!["retention".to_owned(), "registrations".to_owned()];
+        let text = delete(&full(), &impact, false);
+        assert!(text.contains("\narn:disk/1  yes "), "{text}");
+        assert!(text.contains("\nBlocked by: retention, registrations.\n"), "{text}");
+        assert!(text.contains("destroyed at 2026-11-24T10:00:00Z, unless"), "{text}");
+        assert!(text.contains("can be restored for 30d; it is purged at 2027-02-22T10:00:00Z:"));
+        let forced = delete(&full(), &impact, true);
+        assert!(forced.contains("registrations (--force overrides them).\n"), "{forced}");
+    }
+
+    #[test]
+    fn a_policy_without_delays_is_said() {
+        let none = v1::ImpactAnswer::default();
+        // Without a grace period the node reports the current time as the destruction time, which is not worth showing.
+        let now = v1::ImpactAnswer { registrations: Vec::new(), ..impact() };
+        for (impact, lines) in [(&none, 3), (&now, 6)] {
+            let text = delete(&example(), impact, false);
+            assert_eq!(text.lines().count(), lines);
+            assert!(text.contains("destroyed at once. Once destroyed, it is purged"), "{text}");
+        }
+        let text = delete_now(&example(), &none);
+        assert!(text.contains("\nThe key is destroyed now. Once destroyed, it is"), "{text}");
+    }
+
+    #[test]
+    fn delete_now_shows_what_is_skipped_and_what_is_left() {
+        let mut impact = impact();
+        let obstacles = ["state", "registrations"].map(str::to_owned);
+        impact.blocked_by = obstacles.to_vec();
+        let text = delete_now(&full(), &impact);
+        assert!(!text.contains("Blocked by"), "{text}");
+        assert!(text.contains("grace period, until 2026-11-24T10:00:00Z, is skipped."), "{text}");
+        assert!(text.contains("can be restored for 30d; it is purged 90d later:"), "{text}");
+        impact.blocked_by.push("retention".to_owned());
+        assert!(delete_now(&full(), &impact).contains("\nBlocked by: retention.\n"));
+        let text = delete_now(&example(), &impact);
+        assert!(text.contains("\nBlocked by: state, registrations, retention.\n"), "{text}");
+    }
+
+    #[test]
+    fn purge_says_that_it_is_for_good() {
+        let text = purge(&full(), &impact());
+        assert!(text.contains("again. Without this command it would be purged at 2027-02"));
+    }
+
+    #[test]
+    fn who_may_not_look_is_told_so() {
+        let why = Error::new(Reason::PermissionDenied, "no role of the caller permits GetKey", "");
+        assert_eq!(
+            unseen("key purge", "orders", &why),
+            "You may not see key orders: no role of the caller permits GetKey.\n\
+             `key purge` can run all the same, but its impact cannot be shown."
+        );
+    }
+
+    #[test]
+    fn many_registrations_do_not_hide_the_question() {
+        let mut impact = impact();
+        impact.registrations = vec![impact.registrations[0].clone(); 13];
+        let text = purge(&full(), &impact);
+        assert_eq!(text.matches("arn:disk/1").count(), 10);
+        assert!(text.contains("\nand 3 more: conclave key impact 0b0e1f3c-"), "{text}");
+    }
+}

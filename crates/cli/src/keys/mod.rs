@@ -1,0 +1,150 @@
+//! `conclave key …`.
+
+mod create;
+mod deletion;
+pub(crate) mod deletion_policy;
+mod enable;
+mod history;
+mod impact;
+mod impact_summary;
+mod import;
+mod json;
+mod list;
+mod policy;
+mod registration;
+mod state;
+mod text;
+mod update;
+mod usage;
+
+use crate::globals::GlobalArgs;
+use crate::io::output::{CliResult, CommandOutput};
+use clap::{Args, Subcommand};
+use conclave_client::{Client, v1};
+use serde_json::{Value, json};
+
+pub(crate) use impact::impact_json;
+pub(crate) use impact_summary::for_approver as question_for_approver;
+pub(crate) use state::{STATES, state_name};
+
+/// Verbs of `key`. KEY is a key id (UUID) or an alias everywhere.
+#[derive(Debug, Subcommand)]
+pub enum KeySubcommand {
+    /// Create a key
+    Create(create::CreateArgs),
+    /// Get a public key under which to wrap a key that you want to import
+    ImportParams(import::ImportParamsArgs),
+    /// Import a key, or a new version of an imported key
+    Import(import::ImportArgs),
+    /// Get the bytes of an exportable key
+    Export(import::ExportArgs),
+    /// List keys
+    List(list::ListArgs),
+    /// Show a key
+    Show(KeyArg),
+    /// Show the versions of a key
+    Versions(KeyArg),
+    /// Show what happened to a key, refused commands included
+    History(KeyArg),
+    /// Show who has used a key on each of the last 90 days, and for what
+    Usage(KeyArg),
+    /// Show who uses a key, what blocks its deletion, and when it would be destroyed and purged
+    Impact(KeyArg),
+    /// Create a new primary version of a key; older versions still decrypt
+    Rotate(KeyArg),
+    /// Enable a disabled key, or all of them
+    Enable(enable::EnableArgs),
+    /// Disable a key on every node: it neither encrypts nor decrypts
+    Disable(deletion::ConfirmedKeyArgs),
+    /// Enable a disabled version of a key
+    VersionEnable(update::VersionArgs),
+    /// Disable one version of a key; the primary version cannot be disabled
+    VersionDisable(update::VersionArgs),
+    /// Change the description, labels or key ring of a key
+    Update(update::UpdateArgs),
+    /// Add or remove aliases of a key
+    #[command(subcommand)]
+    Alias(update::AliasSubcommand),
+    /// Change the rotation schedule of a key, lengthen the periods of its deletion policy, or require two people for
+    /// its deletion
+    Policy(policy::PolicyArgs),
+    /// Register a resource that a key protects, or change its registration
+    Register(registration::RegisterArgs),
+    /// Remove the registration of a resource
+    Unregister(registration::UnregisterArgs),
+    /// Request the deletion of a key; its deletion policy sets when it is destroyed and purged
+    Delete(deletion::DeleteArgs),
+    /// Cancel the deletion of a key during its grace period
+    CancelDeletion(KeyArg),
+    /// Destroy a key now and skip the rest of its grace period
+    DeleteNow(deletion::ConfirmedKeyArgs),
+    /// Restore a destroyed key during its restore window
+    Restore(KeyArg),
+    /// Permanently remove a destroyed key; only a tombstone is left
+    Purge(deletion::ConfirmedKeyArgs),
+}
+
+/// The key that a verb is about.
+#[derive(Debug, Args)]
+pub struct KeyArg {
+    /// Key id (UUID) or alias
+    key: String,
+}
+
+pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult {
+    let client = globals.client()?;
+    let request = |arg: KeyArg| v1::KeyRequest { request_id: globals.request_id(), key: arg.key };
+    let answer = match verb {
+        KeySubcommand::List(args) => return list::run(args, &client).await,
+        KeySubcommand::Versions(arg) => return versions(&arg.key, &client).await,
+        KeySubcommand::History(arg) => return history::run(&arg.key, &client).await,
+        KeySubcommand::Usage(arg) => return usage::run(&arg.key, &client).await,
+        KeySubcommand::Impact(arg) => return impact::run(&arg.key, &client).await,
+        KeySubcommand::ImportParams(args) => return import::params(args, globals, &client).await,
+        KeySubcommand::Import(args) => import::import(args, globals, &client).await?,
+        KeySubcommand::Export(args) => return import::export(args, &client).await,
+        KeySubcommand::Create(args) => client.create_key(args.request(globals)).await?,
+        KeySubcommand::Show(arg) => client.get_key(&arg.key).await?,
+        KeySubcommand::Rotate(arg) => client.rotate_key(request(arg)).await?,
+        KeySubcommand::Enable(args) => match args.key {
+            Some(key) => client.enable_key(request(KeyArg { key })).await?,
+            None => return enable::all(args.yes, globals, &client).await,
+        },
+        KeySubcommand::Disable(args) => deletion::disable(args, globals, &client).await?,
+        KeySubcommand::VersionEnable(args) => {
+            client.set_version_enabled(args.request(true, globals)).await?
+        }
+        KeySubcommand::VersionDisable(args) => {
+            client.set_version_enabled(args.request(false, globals)).await?
+        }
+        KeySubcommand::Update(args) => client.update_key(args.request(globals)).await?,
+        KeySubcommand::Alias(verb) => update::alias(verb, globals, &client).await?,
+        KeySubcommand::Policy(args) => return policy::run(args, globals, &client).await,
+        KeySubcommand::Register(args) => client.register_resource(args.request(globals)).await?,
+        KeySubcommand::Unregister(args) => {
+            client.unregister_resource(args.request(globals)).await?
+        }
+        KeySubcommand::Delete(args) => deletion::delete(args, globals, &client).await?,
+        KeySubcommand::CancelDeletion(arg) => client.cancel_deletion(request(arg)).await?,
+        KeySubcommand::DeleteNow(args) => deletion::delete_now(args, globals, &client).await?,
+        KeySubcommand::Restore(arg) => client.restore_key(request(arg)).await?,
+        KeySubcommand::Purge(args) => deletion::purge(args, globals, &client).await?,
+    };
+    Ok(answer_of(&answer))
+}
+
+pub(crate) fn answer_json(answer: &v1::KeyAnswer) -> Value {
+    json::answer(answer)
+}
+
+fn answer_of(answer: &v1::KeyAnswer) -> CommandOutput {
+    CommandOutput::new(answer_json(answer), text::answer(answer))
+}
+
+async fn versions(key: &str, client: &Client) -> CliResult {
+    let key = client.get_key(key).await?.key.unwrap_or_default();
+    Ok(CommandOutput::new(json!({ "versions": json::versions(&key) }), text::versions(&key)))
+}
+
+#[cfg(test)]
+mod fixtures;

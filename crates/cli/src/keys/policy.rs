@@ -1,0 +1,110 @@
+//! `conclave key policy`.
+
+use super::answer_of;
+use super::deletion_policy::{DeletionWindowArgs, WINDOW_FLAGS};
+use crate::approvals::policy;
+use crate::globals::GlobalArgs;
+use crate::io::confirm::ConfirmationPrompt;
+use crate::io::output::CliResult;
+use crate::io::values::parse_duration;
+use clap::Args;
+use conclave_client::{Client, v1};
+
+/// Arguments of `key policy`.
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("change").required(true).multiple(true)
+    .args(["rotate_every", "max_uses", "dual_auth"]).args(WINDOW_FLAGS))]
+pub struct PolicyArgs {
+    /// Key id (UUID) or alias
+    key: String,
+    /// Rotate the key automatically at this interval, 1d to 730d; off: never
+    #[arg(long, value_name = "DURATION|off", value_parser = parse_period)]
+    rotate_every: Option<u64>,
+    /// Let each version encrypt at most this often; off: no limit. Uses before the key had a limit do not count
+    #[arg(long, value_name = "N|off", value_parser = parse_uses)]
+    max_uses: Option<u64>,
+    /// What the key does at that limit [default: rotate; an imported key refuses]
+    #[arg(long, value_parser = ["rotate", "refuse"], requires = "max_uses")]
+    at_limit: Option<String>,
+    #[command(flatten)]
+    windows: DeletionWindowArgs,
+    /// Two principals must agree before this key is deleted. Nobody can undo this. It cannot be combined with
+    /// other changes
+    #[arg(long, conflicts_with = "rotate_every", conflicts_with = "max_uses", conflicts_with_all = WINDOW_FLAGS)]
+    dual_auth: bool,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    yes: bool,
+}
+
+pub(super) async fn run(args: PolicyArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+    if args.dual_auth {
+        return dual_auth(args, globals, client).await;
+    }
+    let refuses = args.at_limit.as_deref() == Some("refuse");
+    let request = v1::SetKeyPolicyRequest {
+        request_id: globals.request_id(),
+        key: args.key,
+        rotate_every_s: args.rotate_every,
+        windows: args.windows.change(),
+        usage_limit: args.max_uses.map(|uses| v1::UsageLimit { uses, refuses }),
+    };
+    Ok(answer_of(&client.set_key_policy(request).await?))
+}
+
+async fn dual_auth(args: PolicyArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+    let question = ConfirmationPrompt { yes: args.yes, command: "key policy --dual-auth" };
+    question.ensure_can_confirm()?;
+    let impact =
+        "From now on two principals must agree before this key is deleted. Nobody can undo this.";
+    question.ask(impact).await?;
+    let request = v1::SetApprovalPolicyRequest {
+        request_id: globals.request_id(),
+        scope: format!("key:{}", args.key),
+        preset: "dual-delete".to_owned(),
+        ..Default::default()
+    };
+    let scope = request.scope.clone();
+    let done = client.set_approval_policy(request).await?;
+    Ok(match client.get_key(&args.key).await {
+        Ok(shown) => {
+            let v1::ApprovalPolicyAnswer { log_index, replayed, .. } = done;
+            answer_of(&v1::KeyAnswer { log_index, replayed, ..shown })
+        }
+        // The policy was set even if the key cannot be read: an Administrator may set it without seeing the key.
+        Err(_) => policy::shown(&scope, &done),
+    })
+}
+
+/// Parses a positive number of uses, or `off` as 0.
+fn parse_uses(text: &str) -> Result<u64, &'static str> {
+    match text.parse() {
+        Ok(uses @ 1..) => Ok(uses),
+        _ if text == "off" => Ok(0),
+        _ => Err("give a whole number from 1, or off"),
+    }
+}
+
+/// Parses a duration into seconds, or `off` as 0.
+fn parse_period(text: &str) -> Result<u64, String> {
+    if text == "off" {
+        return Ok(0);
+    }
+    let period = parse_duration(text).map_err(|wrong| format!("{wrong}; off ends the schedule"))?;
+    Ok(period.as_secs())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_period_or_off() {
+        assert_eq!(parse_period("90d"), Ok(7_776_000));
+        assert_eq!(parse_period("off"), Ok(0));
+        for text in ["", "0s", "never", "Off"] {
+            let wrong = parse_period(text).unwrap_err();
+            assert!(wrong.ends_with("off ends the schedule"), "{wrong}");
+        }
+    }
+}

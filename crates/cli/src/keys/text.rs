@@ -1,0 +1,257 @@
+//! Formats keys as human-readable text.
+
+use conclave_client::v1;
+
+use super::deletion_policy::windows_text;
+use super::registration::registrations_count;
+use super::state_name;
+use crate::io::table;
+use crate::io::values::{backup_text, minute_text, seconds_text, time_text, yes_no};
+
+/// Formats the response of a `key` command as human-readable text.
+pub(super) fn answer(answer: &v1::KeyAnswer) -> String {
+    match &answer.key {
+        Some(shown) => key(shown),
+        None => format!("key {} is purged; only a tombstone is left\n", answer.key_id),
+    }
+}
+
+pub(super) fn versions(key: &v1::Key) -> String {
+    let rows = key.versions.iter().map(|version| {
+        let primary = if version.version == key.primary_version { "primary" } else { "" };
+        [
+            version.version.to_string(),
+            yes_no(version.enabled).to_owned(),
+            yes_no(version.usable).to_owned(),
+            if version.erased { "erased" } else { "present" }.to_owned(),
+            time_text(version.created_at.as_ref()).unwrap_or_default(),
+            primary.to_owned(),
+        ]
+    });
+    table::table(["VERSION", "ENABLED", "USABLE", "MATERIAL", "CREATED", ""], rows)
+}
+
+/// The name of the key's state.
+pub(super) fn state(key: &v1::Key) -> String {
+    state_name(key.state()).unwrap_or("unknown").to_owned()
+}
+
+/// Describes the key's next scheduled event (expiry, rotation, destruction, erasure or purge) and its time.
+pub(super) fn next(key: &v1::Key) -> String {
+    let (state, deletion) = (key.state(), key.deletion.clone().unwrap_or_default());
+    let policy = key.deletion_policy.clone().unwrap_or_default();
+    let rotates = match state {
+        v1::KeyState::Enabled => true,
+        v1::KeyState::Disabled => policy.rotate_while_disabled,
+        v1::KeyState::PendingDeletion => policy.rotate_while_pending,
+        _ => false,
+    };
+    let rotation = key.rotation.filter(|rotation| rotates && rotation.on);
+    let erased = key.versions.iter().all(|version| version.erased);
+    let destroyed = state == v1::KeyState::Destroyed;
+    let coming = [
+        ("expiry", key.expires_at.filter(|_| state == v1::KeyState::Enabled)),
+        ("rotation", rotation.and_then(|rotation| rotation.next_at)),
+        ("destruction", deletion.destroys_at.filter(|_| state == v1::KeyState::PendingDeletion)),
+        ("material erasure", deletion.material_erases_at.filter(|_| destroyed && !erased)),
+        ("purge", deletion.purge_at.filter(|_| destroyed)),
+    ];
+    let coming = coming.into_iter().filter_map(|(what, at)| Some((at?, what)));
+    let next = coming.min_by_key(|(at, _)| (at.seconds, at.nanos));
+    let shown = next.and_then(|(at, what)| Some(format!("{what} {}", minute_text(&at)?)));
+    shown.unwrap_or_default()
+}
+
+fn key(key: &v1::Key) -> String {
+    let mut labels: Vec<String> =
+        key.labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    labels.sort();
+    let policy = key.deletion_policy.as_ref().map(windows_text);
+    let mut fields = vec![
+        ("id", key.id.clone()),
+        ("aliases", key.aliases.join(", ")),
+        ("instance", key.instance.clone()),
+        ("ring", key.ring.clone()),
+        ("state", state(key)),
+        ("dual auth", if key.dual_auth { "two principals must agree" } else { "" }.to_owned()),
+    ];
+    fields.extend(key.deletion.iter().flat_map(deletion));
+    fields.extend([
+        ("expires", time(key.expires_at.as_ref())),
+        ("last used", time(key.last_used_at.as_ref())),
+        ("algorithm", key.algorithm.clone()),
+        (
+            "origin",
+            if key.origin() == v1::KeyOrigin::Imported { "imported" } else { "" }.to_owned(),
+        ),
+        ("exportable", if key.exportable { "yes" } else { "" }.to_owned()),
+        ("primary version", key.primary_version.to_string()),
+        ("versions", key.versions.len().to_string()),
+        ("rotation", key.rotation.as_ref().map(rotation).unwrap_or_default()),
+        ("usage limit", key.usage_limit.map(|limit| usage_limit(key, limit)).unwrap_or_default()),
+        ("registrations", registrations_count(&key.registrations)),
+        ("deletion policy", policy.unwrap_or_default()),
+        ("description", key.description.clone()),
+        ("labels", labels.join(", ")),
+        ("created", time(key.created_at.as_ref())),
+        ("created by", key.created_by.clone()),
+        ("backup", key.backup.as_ref().map(backup_text).unwrap_or_default()),
+    ]);
+    table::fields(&fields)
+}
+
+/// Returns the past and scheduled steps of a key's deletion as labelled fields.
+fn deletion(deletion: &v1::Deletion) -> [(&'static str, String); 8] {
+    let requested = match deletion.requested_by.as_str() {
+        "" => time(deletion.requested_at.as_ref()),
+        by => format!("{} by {by}", time(deletion.requested_at.as_ref())),
+    };
+    let destroys = match deletion.destroyed_at {
+        Some(_) => String::new(),
+        None => time(deletion.destroys_at.as_ref()),
+    };
+    [
+        ("deletion requested", requested),
+        ("destroy at", destroys),
+        ("destroyed", time(deletion.destroyed_at.as_ref())),
+        ("restore until", time(deletion.restore_until.as_ref())),
+        ("erase material at", time(deletion.material_erases_at.as_ref())),
+        ("purge allowed from", time(deletion.purge_from.as_ref())),
+        ("automatic purge at", time(deletion.purge_at.as_ref())),
+        ("on hold", if deletion.held { "until the restore is confirmed" } else { "" }.to_owned()),
+    ]
+}
+
+fn usage_limit(key: &v1::Key, limit: v1::UsageLimit) -> String {
+    let counted = key.versions.last().and_then(|version| version.uses).unwrap_or_default();
+    format!(
+        "{counted} of {} encryptions reserved, then {}",
+        limit.uses,
+        super::json::at_limit(limit)
+    )
+}
+
+fn rotation(rotation: &v1::Rotation) -> String {
+    let every = format!("every {}", seconds_text(rotation.every_s));
+    match (rotation.on, time_text(rotation.next_at.as_ref())) {
+        (true, Some(next)) => format!("{every}, next {next}"),
+        (true, None) => every,
+        (false, _) => format!("{every}, stopped: the key has reached the limit of versions"),
+    }
+}
+
+/// Formats a timestamp; empty if it is absent.
+fn time(time: Option<&prost_types::Timestamp>) -> String {
+    time_text(time).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::keys::fixtures::{example, full};
+
+    #[test]
+    fn a_key_for_people() {
+        assert_eq!(
+            key(&example()),
+            "id               0b0e1f3c-6a54-4a0e-9d0a-0d3c7a4a2f10\n\
+             aliases          orders\n\
+             instance         default\n\
+             ring             default\n\
+             state            Disabled\n\
+             algorithm        aes-256-gcm-siv\n\
+             primary version  2\n\
+             versions         2\n\
+             labels           env=prod\n\
+             created          2026-11-21T10:00:00Z\n\
+             created by       admin\n"
+        );
+    }
+
+    #[test]
+    fn a_key_on_its_way_out_for_people() {
+        assert_eq!(
+            key(&full()),
+            "id                  0b0e1f3c-6a54-4a0e-9d0a-0d3c7a4a2f10\n\
+             aliases             orders\n\
+             instance            default\n\
+             ring                default\n\
+             state               PendingDeletion\n\
+             deletion requested  2026-11-21T10:00:00Z by app\n\
+             destroy at          2026-11-24T10:00:00Z\n\
+             restore until       2026-12-24T10:00:00Z\n\
+             erase material at   2026-12-24T10:00:00Z\n\
+             purge allowed from  2026-11-24T14:00:00Z\n\
+             automatic purge at  2027-02-22T10:00:00Z\n\
+             expires             2027-11-21T10:00:00Z\n\
+             algorithm           aes-256-gcm-siv\n\
+             primary version     2\n\
+             versions            2\n\
+             rotation            every 90d, next 2027-02-19T10:00:00Z\n\
+             registrations       2 registrations, 1 of them prevents deletion\n\
+             deletion policy     layered: grace 3d, restore window 30d, purge floor 4h, auto purge 90d\n\
+             labels              env=prod\n\
+             created             2026-11-21T10:00:00Z\n\
+             created by          admin\n"
+        );
+    }
+
+    /// The next event shown for a key is the earliest one that is possible in the key's state.
+    #[test]
+    fn what_comes_next_depends_on_the_state() {
+        use v1::KeyState as S;
+        let of = |state: S, change: fn(&mut v1::Key)| {
+            let mut key = v1::Key { state: state.into(), ..full() };
+            change(&mut key);
+            next(&key)
+        };
+        let as_it_is = |_: &mut v1::Key| ();
+        assert_eq!(of(S::Enabled, as_it_is), "rotation 2027-02-19 10:00Z");
+        let stopped = |key: &mut v1::Key| key.rotation.as_mut().unwrap().on = false;
+        assert_eq!(of(S::Enabled, stopped), "expiry 2027-11-21 10:00Z");
+        assert_eq!(of(S::Disabled, as_it_is), "rotation 2027-02-19 10:00Z");
+        let pauses =
+            |key: &mut v1::Key| key.deletion_policy.as_mut().unwrap().rotate_while_disabled = false;
+        assert_eq!(of(S::Disabled, pauses), "");
+        assert_eq!(of(S::Deactivated, as_it_is), "");
+        assert_eq!(of(S::PendingDeletion, as_it_is), "destruction 2026-11-24 10:00Z");
+        assert_eq!(of(S::Destroyed, as_it_is), "material erasure 2026-12-24 10:00Z");
+        let erased = |key: &mut v1::Key| key.versions.iter_mut().for_each(|it| it.erased = true);
+        assert_eq!(of(S::Destroyed, erased), "purge 2027-02-22 10:00Z");
+    }
+
+    #[test]
+    fn a_destroyed_key_shows_when_it_was_and_not_when_it_would_be() {
+        let mut destroyed = full();
+        let deletion = destroyed.deletion.as_mut().unwrap();
+        deletion.destroyed_at = deletion.destroys_at;
+        let text = key(&destroyed);
+        assert!(text.contains("\ndestroyed           2026-11-24T10:00:00Z\n"), "{text}");
+        assert!(!text.contains("\ndestroy at "), "{text}");
+    }
+
+    #[test]
+    fn a_schedule_that_has_stopped_says_why() {
+        let stopped = v1::Rotation { every_s: 86_400, next_at: None, on: false };
+        assert_eq!(
+            rotation(&stopped),
+            "every 1d, stopped: the key has reached the limit of versions"
+        );
+    }
+
+    #[test]
+    fn a_purged_key_for_people() {
+        let gone = v1::KeyAnswer { key_id: "k1".to_owned(), ..Default::default() };
+        assert_eq!(answer(&gone), "key k1 is purged; only a tombstone is left\n");
+    }
+
+    #[test]
+    fn versions_for_people() {
+        assert_eq!(
+            versions(&full()),
+            "VERSION  ENABLED  USABLE  MATERIAL  CREATED\n\
+             1        yes      no      erased    2026-11-21T10:00:00Z\n\
+             2        no       no      present   2026-11-21T10:00:01.5Z  primary\n"
+        );
+    }
+}

@@ -1,0 +1,154 @@
+//! `conclave operator …`.
+
+mod accept_time;
+mod certificates;
+mod confirm_restore;
+mod custodian;
+mod diagnose;
+mod drill;
+mod init;
+mod members;
+mod qr;
+mod recover;
+mod rekey_and_rotate;
+mod seal;
+mod share_input;
+mod share_output;
+mod snapshot;
+mod unseal;
+
+use clap::Subcommand;
+use conclave_client::{Error, Reason};
+
+use crate::globals::GlobalArgs;
+use crate::io::output::CliResult;
+use crate::offline::OfflineRunner;
+
+/// Verbs of `operator`.
+#[derive(Debug, Subcommand)]
+pub enum OperatorSubcommand {
+    /// Create the root key and its shares; the first unseal confirms them
+    Init(init::InitArgs),
+    /// Submit shares of the root key until the cluster is unsealed
+    Unseal(unseal::UnsealArgs),
+    /// Prove that a share is there and readable, without sending it
+    Drill(drill::DrillArgs),
+    /// Replace the root key and its shares: for other custodians, another threshold, or a lost share
+    #[command(subcommand)]
+    Rekey(rekey_and_rotate::RekeySubcommand),
+    /// Replace the key that wraps all key material; the shares stay
+    #[command(subcommand)]
+    RotateWrappingKey(rekey_and_rotate::RotateWrappingKeySubcommand),
+    /// Let custodians stand in for an Administrator or for approvers who are gone, after a public delay
+    #[command(subcommand)]
+    Recover(recover::RecoverSubcommand),
+    /// Seal the cluster: every node removes the keys from its memory
+    Seal(seal::SealArgs),
+    /// Change which nodes take part
+    #[command(subcommand)]
+    Members(members::MembersSubcommand),
+    /// Save and check backups, and begin a new cluster from one
+    #[command(subcommand)]
+    Snapshot(snapshot::SnapshotSubcommand),
+    /// Begin a new cluster with the only data directory that is left, when most nodes are lost for good
+    RecoverQuorum(snapshot::RecoverArgs),
+    /// Let each node in --addr look at its machine and at the others, and say what to do
+    Diagnose,
+    /// Let each node in --addr read its certificate and the trusted authorities again
+    Reload,
+    /// Refuse a certificate that was stolen or lost
+    RevokeCertificate(certificates::RevokeArgs),
+    /// Put cluster time forward to the clocks of the nodes: keys that are due by then are destroyed
+    AcceptTime(accept_time::AcceptArgs),
+    /// After a restore or recover-quorum, restart the timers that erase destroyed keys and purge closed instances
+    ConfirmRestore(confirm_restore::ConfirmArgs),
+}
+
+pub(crate) async fn run(
+    verb: OperatorSubcommand,
+    globals: &GlobalArgs,
+    offline: OfflineRunner,
+) -> CliResult {
+    match verb {
+        OperatorSubcommand::Init(args) => init::run(args, globals).await,
+        OperatorSubcommand::Unseal(args) => unseal::run(&args, globals, offline).await,
+        OperatorSubcommand::Drill(args) => drill::run(&args, globals, offline).await,
+        OperatorSubcommand::Rekey(verb) => rekey_and_rotate::rekey(verb, globals, offline).await,
+        OperatorSubcommand::RotateWrappingKey(verb) => {
+            rekey_and_rotate::rotate(verb, globals, offline).await
+        }
+        OperatorSubcommand::Recover(verb) => recover::run(verb, globals, offline).await,
+        OperatorSubcommand::Seal(args) => seal::run(&args, globals).await,
+        OperatorSubcommand::Members(verb) => members::run(verb, globals).await,
+        OperatorSubcommand::Snapshot(verb) => snapshot::run(verb, globals, offline).await,
+        OperatorSubcommand::RecoverQuorum(args) => snapshot::recover_quorum(args, offline).await,
+        OperatorSubcommand::Diagnose => diagnose::run(globals).await,
+        OperatorSubcommand::Reload => certificates::reload(globals).await,
+        OperatorSubcommand::RevokeCertificate(args) => certificates::revoke(&args, globals).await,
+        OperatorSubcommand::AcceptTime(args) => accept_time::accept(&args, globals).await,
+        OperatorSubcommand::ConfirmRestore(args) => confirm_restore::run(&args, globals).await,
+    }
+}
+
+/// Returns the Ctrl-C error for operator commands that cannot simply be retried with the same request id.
+pub(crate) fn interruption(verb: &OperatorSubcommand) -> Option<Error> {
+    let (message, next) = match verb {
+        OperatorSubcommand::Init(_) => (
+            "interrupted; shares may have been created that nobody has saved",
+            "run `conclave operator init` again: it invalidates all earlier shares, unless a \
+             first unseal has confirmed them",
+        ),
+        OperatorSubcommand::Unseal(_) => (
+            "interrupted; a share that was already sent may have been counted",
+            "check `conclave status`, and give the share again: it is never counted twice",
+        ),
+        OperatorSubcommand::RecoverQuorum(_) => (
+            "interrupted; the data directory may be half made ready",
+            "run `conclave operator recover-quorum` again before the node is started",
+        ),
+        OperatorSubcommand::Rekey(_)
+        | OperatorSubcommand::RotateWrappingKey(_)
+        | OperatorSubcommand::Recover(_) => (
+            "interrupted; what was already sent may have been counted, and the ceremony goes on",
+            "`conclave status` says how far it is and what to do; a share is never counted twice",
+        ),
+        OperatorSubcommand::Drill(_) => (
+            "interrupted; the drill may not have been counted",
+            "run `conclave operator drill` again",
+        ),
+        OperatorSubcommand::Seal(_)
+        | OperatorSubcommand::Snapshot(_)
+        | OperatorSubcommand::Members(_)
+        | OperatorSubcommand::Diagnose
+        | OperatorSubcommand::Reload
+        | OperatorSubcommand::RevokeCertificate(_)
+        | OperatorSubcommand::ConfirmRestore(_)
+        | OperatorSubcommand::AcceptTime(_) => return None,
+    };
+    Some(Error::new(Reason::Interrupted, message, next))
+}
+
+/// Returns the error for a replayed request whose secret (`what`) was returned only in the first response.
+fn shown_once(what: &str) -> Error {
+    let text = format!("this request has already made the {what}, which is shown only once");
+    Error::new(Reason::AlreadyExists, text, "make another one: leave out --request-id")
+}
+
+/// Formats the seal state of each member as text: `node 1 unsealed, node 2 unreachable`.
+fn members_text(members: &[conclave_client::v1::MemberSeal]) -> String {
+    let one = |member: &conclave_client::v1::MemberSeal| {
+        let seal = match member.sealed {
+            Some(true) => "sealed",
+            Some(false) => "unsealed",
+            None => "unreachable",
+        };
+        format!("node {} {seal}", member.id)
+    };
+    members.iter().map(one).collect::<Vec<_>>().join(", ")
+}
+
+/// Formats the seal state of each member as JSON; `sealed` is `null` for an unreachable member.
+fn members_json(members: &[conclave_client::v1::MemberSeal]) -> Vec<serde_json::Value> {
+    let one = |member: &conclave_client::v1::MemberSeal| serde_json::json!({"id": member.id, "sealed": member.sealed, "why": crate::io::values::text_json(&member.why)});
+    members.iter().map(one).collect()
+}

@@ -1,0 +1,176 @@
+//! `conclave pki …`: creates a cluster's certificates locally. Keys are ECDSA P-256, each cluster has one CA, and every
+//! certificate identifies its holder in a URI SAN.
+//!
+//! An existing PKI works just as well: the nodes only require the SANs.
+
+mod authority;
+pub mod issue;
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use conclave_client::{Error, Reason};
+use prost_types::Timestamp;
+use serde_json::json;
+use zeroize::Zeroizing;
+
+use crate::access::certificate;
+use crate::error::CliError;
+use crate::io::files::{self, OutFile, OverwritePolicy};
+use crate::io::output::{CliResult, CommandOutput};
+use crate::io::table;
+use crate::io::values::{time_json, time_text};
+
+pub use authority::init;
+pub use issue::{CertificateSubject, issue};
+
+/// Default validity of a certificate, in days.
+pub const DEFAULT_DAYS: u32 = 365;
+
+/// Verbs of `pki`.
+#[derive(Debug, Subcommand)]
+pub enum PkiSubcommand {
+    /// Create the certificate authority of a cluster: ca.pem and ca.key
+    Init(InitArgs),
+    /// Issue a certificate to a node, an operator or a principal
+    Issue(IssueArgs),
+}
+
+/// Arguments of `pki init`.
+#[derive(Debug, Args)]
+pub struct InitArgs {
+    /// Directory for the files (0700, files 0600)
+    #[arg(long)]
+    dir: PathBuf,
+    /// Name of the cluster
+    #[arg(long, value_name = "NAME")]
+    cluster: String,
+}
+
+/// Arguments of `pki issue`.
+#[derive(Debug, Args)]
+pub struct IssueArgs {
+    /// Directory with ca.pem and ca.key; the new files are written there too
+    #[arg(long)]
+    dir: PathBuf,
+    #[command(flatten)]
+    subject: SubjectArgs,
+    /// DNS names and IP addresses at which the node is reached
+    #[arg(long = "host", value_name = "HOST[,…]", value_delimiter = ',', conflicts_with_all = ["operator", "principal"])]
+    hosts: Vec<String>,
+    /// Validity of the certificate in days
+    #[arg(long, default_value_t = DEFAULT_DAYS, value_parser = clap::value_parser!(u32).range(1..=3650))]
+    days: u32,
+}
+
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+struct SubjectArgs {
+    /// Issue the certificate for the node with this id
+    #[arg(long, value_name = "N", requires = "hosts", value_parser = clap::value_parser!(u64).range(1..))]
+    node: Option<u64>,
+    /// Issue the certificate for an operator, who may initialise the cluster
+    #[arg(long, value_name = "NAME")]
+    operator: Option<String>,
+    /// Issue the certificate for a principal
+    #[arg(long, value_name = "NAME")]
+    principal: Option<String>,
+}
+
+/// Paths of a certificate and its private key, both PEM files.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CertFiles {
+    /// Path of the certificate.
+    pub cert: PathBuf,
+    /// Path of the private key (PKCS #8, mode 0600).
+    pub key: PathBuf,
+}
+
+pub(crate) fn run(verb: PkiSubcommand) -> CliResult {
+    match verb {
+        PkiSubcommand::Init(args) => {
+            let files = init(&args.dir, &args.cluster).map_err(failure)?;
+            let json = json!({
+                "cluster": args.cluster,
+                "ca_cert": files.cert.display().to_string(),
+                "ca_key": files.key.display().to_string(),
+            });
+            Ok(CommandOutput::new(json, text(&files)))
+        }
+        PkiSubcommand::Issue(args) => {
+            let subject = subject(args.subject, args.hosts)?;
+            let files = issue(&args.dir, &subject, args.days).map_err(failure)?;
+            let ends_s = certificate::read(&files.cert)?.ends_s;
+            let ends = Timestamp { seconds: ends_s, nanos: 0 };
+            let json = json!({
+                "cert": files.cert.display().to_string(),
+                "key": files.key.display().to_string(),
+                "expires_at": time_json(Some(&ends)),
+            });
+            let expires = ("expires", time_text(Some(&ends)).unwrap_or_default());
+            Ok(CommandOutput::new(json, text(&files) + &table::fields(&[expires])))
+        }
+    }
+}
+
+fn subject(args: SubjectArgs, hosts: Vec<String>) -> Result<CertificateSubject, CliError> {
+    match (args.node, args.operator, args.principal) {
+        (Some(id), _, _) => Ok(CertificateSubject::Node { id, hosts }),
+        (_, Some(name), _) => Ok(CertificateSubject::Operator(name)),
+        (_, _, Some(name)) => Ok(CertificateSubject::Principal(name)),
+        // clap requires one of the three.
+        (None, None, None) => Err(CliError::usage(
+            "the certificate needs a holder",
+            "give --node N, --operator NAME or --principal NAME",
+        )),
+    }
+}
+
+fn text(files: &CertFiles) -> String {
+    table::fields(&[
+        ("certificate", files.cert.display().to_string()),
+        ("key", files.key.display().to_string()),
+    ])
+}
+
+/// Classifies `INVALID_ARGUMENT` as a usage error and any other error as a failed operation.
+fn failure(error: Error) -> CliError {
+    match error.reason {
+        Reason::InvalidArgument => CliError::Usage(Box::new(error)),
+        _ => CliError::Call(Box::new(error)),
+    }
+}
+
+/// Writes key and certificate: both or none. Existing files are not overwritten.
+fn write_pair(
+    dir: &Path,
+    stem: &str,
+    cert: &str,
+    key: &Zeroizing<String>,
+) -> Result<CertFiles, Error> {
+    let paths =
+        CertFiles { cert: dir.join(format!("{stem}.pem")), key: dir.join(format!("{stem}.key")) };
+    let write = || -> Result<(), CliError> {
+        files::make_private_dir(dir)?;
+        let mut cert_file = OutFile::create(&paths.cert, OverwritePolicy::Keep)?;
+        let mut key_file = OutFile::create(&paths.key, OverwritePolicy::Keep)?;
+        cert_file.write(cert.as_bytes())?;
+        key_file.write(key.as_bytes())?;
+        key_file.finish(OverwritePolicy::Keep)?;
+        cert_file
+            .finish(OverwritePolicy::Keep)
+            .inspect_err(|_| drop(std::fs::remove_file(&paths.key)))?;
+        Ok(())
+    };
+    write().map_err(|failure| failure.error().clone())?;
+    Ok(paths)
+}
+
+/// Converts an `rcgen` error into an internal error: it indicates a bug in Conclave, not bad input.
+fn internal(error: &rcgen::Error) -> Error {
+    let reason = Reason::Other("INTERNAL".into());
+    Error::new(reason, format!("cannot create the certificate: {error}"), "report this")
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,29 @@
+//! `conclave status`.
+
+mod json;
+pub(crate) mod seal;
+mod text;
+
+use clap::Args;
+
+use crate::exit;
+use crate::globals::GlobalArgs;
+use crate::io::output::{CliResult, CommandOutput};
+
+pub(crate) use json::state;
+
+/// Arguments of `status`.
+#[derive(Debug, Args)]
+pub struct StatusArgs {
+    /// Wait until each node has applied this log index, at most --timeout, and show the digest of its state
+    /// at exactly that index
+    #[arg(long, value_name = "N")]
+    at_index: Option<u64>,
+}
+
+pub(crate) async fn run(args: &StatusArgs, globals: &GlobalArgs) -> CliResult {
+    let status = globals.client()?.status(args.at_index).await?;
+    let quorum = status.cluster.as_ref().is_some_and(|cluster| cluster.quorum);
+    let code = if quorum { exit::DONE } else { exit::UNAVAILABLE };
+    Ok(CommandOutput::new(json::status(&status), text::status(&status)).with_code(code))
+}

@@ -1,0 +1,280 @@
+//! A single attempt of a call at one node, and whether that attempt may have taken effect.
+
+use std::error::Error as _;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use conclave_proto::rpc;
+use http::header::AUTHORIZATION;
+use http::{HeaderMap, HeaderValue};
+use rustls::ClientConfig;
+use tokio::time::{Instant, timeout_at};
+use tonic::codegen::Bytes;
+use tonic::metadata::MetadataMap;
+use tonic::{Code, Request, Response, Status};
+use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
+
+use super::connection::TransportError;
+use super::encoded_call::{AnyResponse, EncodedCall};
+use super::node::{ConnectionHandle, NodeEndpoint};
+use crate::error::Error;
+use crate::reason::Reason;
+
+/// Request header: the node must have applied at least this log index before it responds.
+const MIN_INDEX: &str = "x-conclave-min-index";
+/// Request header: the instance in which keys, aliases and key rings are resolved.
+const INSTANCE: &str = "x-conclave-instance";
+/// Response header: the log index that the node had applied.
+const INDEX: &str = "x-conclave-index";
+/// Path of the standard gRPC health check.
+const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
+/// Maximum margin by which the deadline sent to the node precedes the client's own, so that the node's error (for
+/// example, that it has no quorum) still arrives in time.
+const RESPONSE_SLACK: Duration = Duration::from_millis(250);
+
+/// How long to wait for the TLS alert that says why a node rejected the client certificate.
+const REFUSAL_WAIT: Duration = Duration::from_secs(1);
+
+/// The outcome of one attempt of a call at one node.
+pub(crate) enum AttemptOutcome {
+    /// The node executed the request and responded.
+    Answered(AnyResponse),
+    /// The node rejected the request with an error.
+    Refused(Error),
+    /// The request was never sent, so it certainly had no effect.
+    NotSent(Error),
+    /// The request may have been sent but no response arrived, so it may have taken effect.
+    Lost(Error),
+}
+
+/// The timeouts of one attempt, both measured from its start.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct AttemptTimeouts {
+    /// Time allowed for establishing the connection.
+    pub(crate) connection: Duration,
+    /// Time allowed for receiving the response; at least `connection`.
+    pub(crate) answer: Duration,
+}
+
+/// Sends single attempts. Holds the state they share: TLS configuration, headers and the log indexes seen.
+pub(crate) struct AttemptSender {
+    tls: Arc<ClientConfig>,
+    bearer: Option<HeaderValue>,
+    instance: Option<HeaderValue>,
+    /// The highest log index seen in a response.
+    index: AtomicU64,
+    /// The log index that had been seen when the client sent its first mutation.
+    first_index: OnceLock<u64>,
+}
+
+impl AttemptSender {
+    /// Creates a sender that adds the `bearer` and `instance` headers to every request.
+    pub(crate) fn new(
+        tls: Arc<ClientConfig>,
+        bearer: Option<HeaderValue>,
+        instance: Option<HeaderValue>,
+    ) -> Self {
+        AttemptSender {
+            tls,
+            bearer,
+            instance,
+            index: AtomicU64::new(0),
+            first_index: OnceLock::new(),
+        }
+    }
+
+    /// The highest log index seen so far.
+    pub(crate) fn index(&self) -> u64 {
+        self.index.load(Ordering::Relaxed)
+    }
+
+    /// See [`crate::Client::first_index`].
+    pub(crate) fn first_index(&self) -> Option<u64> {
+        self.first_index.get().copied().filter(|index| *index > 0)
+    }
+
+    /// Records the log index seen before a mutation is sent (0 if none). Only the first call has an effect.
+    pub(crate) fn begins(&self, seen_index: u64) {
+        self.first_index.get_or_init(|| seen_index);
+    }
+
+    /// Sends a health check to `node`, only to learn the log index that every response carries.
+    pub(crate) async fn look(
+        &self,
+        node: &NodeEndpoint,
+        budget: AttemptTimeouts,
+    ) -> Result<(), Error> {
+        // This health check also works on sealed nodes and involves no other node.
+        let request = HealthCheckRequest { service: "conclave.v1.Operator".to_owned() };
+        let call = EncodedCall::new::<_, HealthCheckResponse>(HEALTH_CHECK, &request);
+        match self.attempt(node, &call, 0, budget).await {
+            AttemptOutcome::Answered(_) | AttemptOutcome::Refused(_) => Ok(()),
+            AttemptOutcome::NotSent(error) | AttemptOutcome::Lost(error) => Err(error),
+        }
+    }
+
+    /// Makes one attempt, requiring the node's state to be at least at `min_index`. If the request was not sent because
+    /// a reused connection had died, retries immediately on a new connection.
+    pub(crate) async fn attempt(
+        &self,
+        node: &NodeEndpoint,
+        call: &EncodedCall,
+        min_index: u64,
+        budget: AttemptTimeouts,
+    ) -> AttemptOutcome {
+        let start = Instant::now();
+        let end = start + budget.answer;
+        loop {
+            let wire = match timeout_at(start + budget.connection, node.wire(&self.tls)).await {
+                Ok(Ok(wire)) => wire,
+                Ok(Err(why)) => return AttemptOutcome::NotSent(unreachable(node, &why)),
+                Err(_) => {
+                    let why = format!("no connection within {}", seconds(budget.connection));
+                    return AttemptOutcome::NotSent(unreachable(node, &why));
+                }
+            };
+            let ConnectionHandle { connection, origin, reused } = wire;
+            let left = end.saturating_duration_since(Instant::now());
+            let message = self.message(call, min_index, left);
+            let sent = rpc::unary_encoded(connection, origin, call.path, message);
+            let outcome = match timeout_at(end, sent).await {
+                Ok(outcome) => outcome,
+                Err(_) => {
+                    node.forget().await;
+                    return AttemptOutcome::Lost(no_answer(node, budget.answer));
+                }
+            };
+            match self.outcome(node, call, outcome) {
+                AttemptOutcome::NotSent(_) if reused => node.forget().await,
+                failed @ (AttemptOutcome::NotSent(_) | AttemptOutcome::Lost(_)) if !reused => {
+                    return self.explain(node, end, failed).await;
+                }
+                other => return other,
+            }
+        }
+    }
+
+    /// Checks whether a new connection failed because the node rejects the client certificate. If so, returns a
+    /// refusal, since the node processed no request; otherwise returns `failed`.
+    async fn explain(
+        &self,
+        node: &NodeEndpoint,
+        end: Instant,
+        failed: AttemptOutcome,
+    ) -> AttemptOutcome {
+        if !self.tls.client_auth_cert_resolver.has_certs() {
+            return failed;
+        }
+        let end = end.min(Instant::now() + REFUSAL_WAIT);
+        match timeout_at(end, node.certificate_refusal(&self.tls)).await {
+            Ok(Some(alert)) => AttemptOutcome::Refused(certificate_refused(node, &alert)),
+            _ => failed,
+        }
+    }
+
+    fn message(&self, call: &EncodedCall, min_index: u64, left: Duration) -> Request<Bytes> {
+        let mut headers = self.headers(min_index);
+        if let Some(reason) = &call.reason {
+            headers.insert(conclave_formats::approval_reason::HEADER, reason.clone());
+        }
+        let mut message = Request::new(call.request.clone());
+        *message.metadata_mut() = MetadataMap::from_headers(headers);
+        message.set_timeout(left.saturating_sub(RESPONSE_SLACK.min(left / 10)));
+        message
+    }
+
+    fn outcome(
+        &self,
+        node: &NodeEndpoint,
+        call: &EncodedCall,
+        outcome: Result<Response<Bytes>, Status>,
+    ) -> AttemptOutcome {
+        match outcome {
+            Ok(answer) => {
+                self.note_index(answer.metadata());
+                match (call.decode)(answer.into_inner()) {
+                    Ok(answer) => AttemptOutcome::Answered(answer),
+                    Err(status) => classify(node, &status),
+                }
+            }
+            Err(status) => {
+                self.note_index(status.metadata());
+                classify(node, &status)
+            }
+        }
+    }
+
+    /// Builds the headers sent with every call. The token and instance values are shared, not copied.
+    fn headers(&self, min_index: u64) -> HeaderMap {
+        let mut headers = HeaderMap::with_capacity(4);
+        if let Some(bearer) = &self.bearer {
+            headers.insert(AUTHORIZATION, bearer.clone());
+        }
+        if let Some(instance) = &self.instance {
+            headers.insert(INSTANCE, instance.clone());
+        }
+        if min_index > 0 {
+            headers.insert(MIN_INDEX, HeaderValue::from(min_index));
+        }
+        headers
+    }
+
+    fn note_index(&self, metadata: &MetadataMap) {
+        let seen = metadata.get(INDEX).and_then(|value| value.to_str().ok()?.parse().ok());
+        self.index.fetch_max(seen.unwrap_or(0), Ordering::Relaxed);
+    }
+}
+
+/// Distinguishes a rejection by the node from a transport failure.
+fn classify(node: &NodeEndpoint, status: &Status) -> AttemptOutcome {
+    if let Some(refusal) = Error::from_refusal(status) {
+        return AttemptOutcome::Refused(refusal);
+    }
+    if let Some(cause) = status.source().and_then(|cause| cause.downcast_ref::<TransportError>()) {
+        let error = unreachable(node, &cause.to_string());
+        return if cause.sent {
+            AttemptOutcome::Lost(error)
+        } else {
+            AttemptOutcome::NotSent(error)
+        };
+    }
+    let error = Error::from_bare_status(status, node.addr());
+    match status.code() {
+        Code::Unauthenticated
+        | Code::PermissionDenied
+        | Code::InvalidArgument
+        | Code::NotFound
+        | Code::AlreadyExists
+        | Code::FailedPrecondition
+        | Code::ResourceExhausted
+        | Code::OutOfRange
+        | Code::Unimplemented => AttemptOutcome::Refused(error),
+        _ => AttemptOutcome::Lost(error),
+    }
+}
+
+fn unreachable(node: &NodeEndpoint, why: &str) -> Error {
+    Error::new(
+        Reason::Unreachable,
+        format!("{} cannot be reached: {why}", node.addr()),
+        "check the address (`addrs`), that the node runs, and the CA certificate (`ca_cert`)",
+    )
+}
+
+fn no_answer(node: &NodeEndpoint, waited: Duration) -> Error {
+    let text = format!("{} gave no answer within {}", node.addr(), seconds(waited));
+    Error::new(Reason::DeadlineExceeded, text, "see which nodes answer: `Status`")
+}
+
+fn certificate_refused(node: &NodeEndpoint, alert: &str) -> Error {
+    Error::new(
+        Reason::Unauthenticated,
+        format!("{} refused the client certificate: {alert}", node.addr()),
+        "show a certificate that the cluster's CA issued and that has not expired",
+    )
+}
+
+fn seconds(duration: Duration) -> String {
+    format!("{:.1} s", duration.as_secs_f64())
+}

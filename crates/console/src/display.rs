@@ -1,0 +1,229 @@
+//! Formats times, durations and key states for display.
+
+use crate::error::sentence;
+use askama::filters::{Html, HtmlSafe};
+use conclave_proto::v1::{Key, KeyState};
+use jiff::tz::TimeZone;
+use prost_types::Timestamp;
+use std::fmt;
+
+const MINUTE: u64 = 60;
+const HOUR: u64 = 60 * MINUTE;
+const DAY: u64 = 24 * HOUR;
+
+/// A timestamp rendered in UTC. A script in the page converts it to the user's time zone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct HtmlTime(jiff::Timestamp);
+
+impl HtmlTime {
+    pub(crate) fn of(at: &Timestamp) -> Option<HtmlTime> {
+        jiff::Timestamp::new(at.seconds, at.nanos).ok().map(HtmlTime)
+    }
+
+    pub(crate) fn ms(at_ms: u64) -> Option<HtmlTime> {
+        i64::try_from(at_ms)
+            .ok()
+            .and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok())
+            .map(HtmlTime)
+    }
+
+    /// Formats the time relative to `now_ms`, such as "in 3 days" or "2 hours ago".
+    pub(crate) fn from(self, now_ms: u64) -> String {
+        let now_s = i64::try_from(now_ms / 1_000).unwrap_or(i64::MAX);
+        let far_s = self.0.as_second().saturating_sub(now_s);
+        let rough = rough(far_s.unsigned_abs());
+        match far_s {
+            60.. => format!("in {rough}"),
+            ..=-60 => format!("{rough} ago"),
+            _ => "now".to_owned(),
+        }
+    }
+
+    pub(crate) fn day(self) -> String {
+        self.0.to_zoned_datetime(TimeZone::UTC).strftime("%Y-%m-%d").to_string()
+    }
+}
+
+impl fmt::Display for HtmlTime {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let at = self.0.to_zoned_datetime(TimeZone::UTC);
+        let exact = at.strftime("%Y-%m-%dT%H:%M:%SZ");
+        write!(f, r#"<time datetime="{exact}">{} UTC</time>"#, at.strftime("%Y-%m-%d %H:%M"))
+    }
+}
+
+/// Safe without escaping: the output is fixed markup and digits.
+impl HtmlSafe for HtmlTime {}
+
+pub(crate) fn time(at: Option<&Timestamp>) -> Option<HtmlTime> {
+    at.and_then(HtmlTime::of)
+}
+
+/// Formats a count with a singular or plural unit: "1 key", "2 keys".
+pub(crate) fn counted(count: u64, unit: &str) -> String {
+    format!("{count} {unit}{}", if count == 1 { "" } else { "s" })
+}
+
+/// A description from the API, rendered as HTML with its timestamps shown in the user's time zone.
+#[derive(Clone, Debug)]
+pub(crate) struct HtmlDescription(String);
+
+impl HtmlDescription {
+    pub(crate) fn new(text: &str) -> HtmlDescription {
+        HtmlDescription(sentence(text))
+    }
+}
+
+impl fmt::Display for HtmlDescription {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (at, word) in self.0.split(' ').enumerate() {
+            if at > 0 {
+                f.write_str(" ")?;
+            }
+            let bare = word.trim_end_matches([',', '.', ';', ':']);
+            match bare.parse::<jiff::Timestamp>() {
+                Ok(instant) => write!(f, "{}{}", HtmlTime(instant), &word[bare.len()..])?,
+                Err(_) => {
+                    write!(f, "{}", askama::filters::escape(word, Html).map_err(|_| fmt::Error)?)?
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Safe without further escaping: `fmt` escapes every word.
+impl HtmlSafe for HtmlDescription {}
+
+fn rough(seconds: u64) -> String {
+    match seconds {
+        0..HOUR => counted(seconds.div_ceil(MINUTE), "minute"),
+        HOUR..DAY => counted(seconds / HOUR, "hour"),
+        _ => counted(seconds / DAY, "day"),
+    }
+}
+
+/// Formats a configured duration exactly, such as "72 hours" or "30 days".
+pub(crate) fn span(seconds: u64) -> String {
+    match seconds {
+        0 => "none".to_owned(),
+        _ if seconds.is_multiple_of(DAY) && seconds > 3 * DAY => counted(seconds / DAY, "day"),
+        _ if seconds.is_multiple_of(HOUR) => counted(seconds / HOUR, "hour"),
+        _ if seconds.is_multiple_of(MINUTE) => counted(seconds / MINUTE, "minute"),
+        _ => counted(seconds, "second"),
+    }
+}
+
+/// A key state, with its label and explanation for display.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct KeyStateLabel(pub(crate) KeyState);
+
+impl KeyStateLabel {
+    /// All key states that users can filter by.
+    pub(crate) const ALL: [KeyStateLabel; 5] = [
+        KeyStateLabel(KeyState::Enabled),
+        KeyStateLabel(KeyState::Disabled),
+        KeyStateLabel(KeyState::Deactivated),
+        KeyStateLabel(KeyState::PendingDeletion),
+        KeyStateLabel(KeyState::Destroyed),
+    ];
+
+    pub(crate) fn of(key: &Key) -> KeyStateLabel {
+        KeyStateLabel(key.state())
+    }
+
+    /// Returns the state's identifier for URLs and CSS classes.
+    pub(crate) fn code(self) -> &'static str {
+        match self.0 {
+            KeyState::Unspecified => "unknown",
+            KeyState::Enabled => "enabled",
+            KeyState::Disabled => "disabled",
+            KeyState::Deactivated => "deactivated",
+            KeyState::PendingDeletion => "pending",
+            KeyState::Destroyed => "destroyed",
+        }
+    }
+
+    pub(crate) fn meaning(self) -> &'static str {
+        match self.0 {
+            KeyState::Unspecified => "",
+            KeyState::Enabled => "It encrypts and decrypts.",
+            KeyState::Disabled => "It neither encrypts nor decrypts until somebody enables it.",
+            KeyState::Deactivated => "It has expired: it decrypts, but encrypts nothing new.",
+            KeyState::PendingDeletion => {
+                "It neither encrypts nor decrypts. It is destroyed when its grace period is over, \
+                 unless somebody cancels that."
+            }
+            KeyState::Destroyed => {
+                "It is destroyed. Nothing can be decrypted with it unless it is restored."
+            }
+        }
+    }
+}
+
+impl fmt::Display for KeyStateLabel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self.0 {
+            KeyState::Unspecified => "Unknown",
+            KeyState::Enabled => "Enabled",
+            KeyState::Disabled => "Disabled",
+            KeyState::Deactivated => "Deactivated",
+            KeyState::PendingDeletion => "Pending deletion",
+            KeyState::Destroyed => "Destroyed",
+        })
+    }
+}
+
+/// Returns a key's display name: its first alias, or its id if it has none.
+pub(crate) fn name_of(key: &Key) -> &str {
+    key.aliases.first().unwrap_or(&key.id)
+}
+
+/// Encodes a string for use as a value in a URL query.
+pub(crate) fn urlencoded(text: &str) -> String {
+    form_urlencoded::byte_serialize(text.as_bytes()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_are_near_or_far() {
+        const NOW: u64 = 1_800_000_000_000;
+        for (seconds, expected) in [
+            (0, "now"),
+            (-59, "now"),
+            (61, "in 2 minutes"),
+            (3_600, "in 1 hour"),
+            (-7_300, "2 hours ago"),
+            (3 * 86_400, "in 3 days"),
+            (-86_400, "1 day ago"),
+        ] {
+            let at = HtmlTime::ms(NOW.saturating_add_signed(seconds * 1_000)).unwrap();
+            assert_eq!(at.from(NOW), expected);
+        }
+    }
+
+    #[test]
+    fn what_is_described_is_escaped_and_its_times_are_the_readers() {
+        let text = "delete <b>, destroyed 2030-01-02T03:04:05.678Z at the earliest";
+        let time = r#"<time datetime="2030-01-02T03:04:05Z">2030-01-02 03:04 UTC</time>"#;
+        let expected = format!("Delete &#60;b&#62;, destroyed {time} at the earliest.");
+        assert_eq!(HtmlDescription::new(text).to_string(), expected);
+    }
+
+    #[test]
+    fn spans_are_as_people_set_them() {
+        for (seconds, expected) in [
+            (0, "none"),
+            (30, "30 seconds"),
+            (3_600, "1 hour"),
+            (72 * 3_600, "72 hours"),
+            (30 * 86_400, "30 days"),
+            (90, "90 seconds"),
+        ] {
+            assert_eq!(span(seconds), expected);
+        }
+    }
+}

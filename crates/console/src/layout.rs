@@ -1,0 +1,145 @@
+//! The layout data shared by all pages: current section, signed-in user, messages and hidden form fields.
+
+use crate::error::{ConsoleError, PageError};
+use crate::request::ConsoleRequest;
+use askama::filters::HtmlSafe;
+use conclave_proto::{rpc, v1};
+use std::collections::BTreeMap;
+use std::fmt;
+use uuid::Uuid;
+
+pub(crate) struct PageLayout {
+    /// The navigation section that the page belongs to.
+    pub(crate) place: &'static str,
+    /// The name of the signed-in principal.
+    pub(crate) person: String,
+    /// The signed-in principal's permissions at cluster scope.
+    pub(crate) may: Permissions,
+    pub(crate) said: Option<FlashMessage>,
+    pub(crate) refused: Option<PageError>,
+    pub(crate) hidden: HiddenFormFields,
+}
+
+impl PageLayout {
+    pub(crate) async fn of(
+        visit: &ConsoleRequest,
+        place: &'static str,
+    ) -> Result<PageLayout, ConsoleError> {
+        let (person, may, _) = permissions(visit, "cluster").await?;
+        Ok(PageLayout {
+            place,
+            person,
+            may,
+            said: FlashMessage::of(visit),
+            ..PageLayout::empty(visit)
+        })
+    }
+
+    /// Returns a layout without user or permissions, for when the caller's identity cannot be determined.
+    pub(crate) fn empty(visit: &ConsoleRequest) -> PageLayout {
+        let hidden = HiddenFormFields { session: visit.session, request_id: visit.request_id };
+        PageLayout {
+            place: "",
+            person: String::new(),
+            may: Permissions::default(),
+            said: None,
+            refused: visit.refused.clone(),
+            hidden,
+        }
+    }
+}
+
+/// The actions that the user may perform in one scope, each with the number of approvers it requires.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Permissions(BTreeMap<String, u32>);
+
+impl Permissions {
+    pub(crate) fn has(&self, action: &str) -> bool {
+        self.0.contains_key(action)
+    }
+
+    pub(crate) fn approvers(&self, action: &str) -> u32 {
+        self.0.get(action).copied().unwrap_or_default()
+    }
+}
+
+/// Returns the caller's name, its permissions in `scope` and, for a key, the actions that its state allows.
+pub(crate) async fn permissions(
+    visit: &ConsoleRequest,
+    scope: &str,
+) -> Result<(String, Permissions, Vec<String>), ConsoleError> {
+    let request = v1::ListPermissionsRequest { scope: scope.to_owned() };
+    let answer = visit.call::<rpc::ListPermissions>(request).await?;
+    let each = answer.permissions.into_iter().map(|it| (it.action, it.approvers));
+    Ok((answer.principal, Permissions(each.collect()), answer.allowed))
+}
+
+/// The hidden fields of every form: the session id (a CSRF check) and the request id (idempotency key).
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HiddenFormFields {
+    session: Option<Uuid>,
+    request_id: Uuid,
+}
+
+impl fmt::Display for HiddenFormFields {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let HiddenFormFields { session, request_id } = self;
+        write!(f, r#"<input type="hidden" name="request_id" value="{request_id}">"#)?;
+        let Some(session) = session else { return Ok(()) };
+        write!(f, r#"<input type="hidden" name="session" value="{session}">"#)
+    }
+}
+
+/// Safe without escaping: the only variable output is two UUIDs.
+impl HtmlSafe for HiddenFormFields {}
+
+/// A status message about the previous action. The `said` query parameter selects it, so no state is stored.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FlashMessage(&'static str);
+
+impl FlashMessage {
+    const ALL: [(&'static str, &'static str); 19] = [
+        (
+            FlashMessage::BEFORE,
+            "This form was sent before, and has changed something only then. This is how it is now.",
+        ),
+        ("created", "The key was created."),
+        ("rotated", "The key was rotated. New data is encrypted under the new version."),
+        ("enabled", "The key was enabled."),
+        ("disabled", "The key was disabled. Nothing is encrypted or decrypted with it now."),
+        ("deleted", "The deletion was requested."),
+        ("cancelled", "The deletion was cancelled. Enable the key to use it again."),
+        ("destroyed", "The key was destroyed."),
+        ("restored", "The key was restored."),
+        ("purged", "The key was purged. Nothing can bring it back."),
+        ("waits", "Others must agree to this first. Nothing was changed yet."),
+        ("approved", "You have approved it."),
+        ("rejected", "You have rejected it. It will not be carried out."),
+        ("withdrawn", "You have withdrawn it. It will not be carried out."),
+        ("revoked", "The token was revoked. It does not work any more."),
+        ("bound", "The role was given."),
+        ("unbound", "The role was taken away."),
+        ("signed-out", "You have signed out."),
+        ("session-over", "Your session is over. Sign in again."),
+    ];
+
+    /// The message code for a form that was submitted again after it had already taken effect.
+    const BEFORE: &'static str = "before";
+
+    /// Returns the message code for the next page: `code`, or `BEFORE` if the request was a replay.
+    pub(crate) fn done(code: &'static str, replayed: bool) -> &'static str {
+        if replayed { FlashMessage::BEFORE } else { code }
+    }
+
+    pub(crate) fn of(visit: &ConsoleRequest) -> Option<FlashMessage> {
+        let code = visit.query("said");
+        let (_, text) = FlashMessage::ALL.into_iter().find(|(known, _)| *known == code)?;
+        visit.refused.is_none().then_some(FlashMessage(text))
+    }
+}
+
+impl fmt::Display for FlashMessage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.0)
+    }
+}

@@ -1,0 +1,239 @@
+//! Lifecycle actions on a key: their confirmation pages and their execution.
+
+use super::if_permitted;
+use super::recent_uses::RecentUses;
+use crate::display::{HtmlTime, name_of, span, time};
+use crate::error::{ConsoleError, PageError};
+use crate::layout::{FlashMessage, PageLayout, Permissions, permissions};
+use crate::request::{ConsoleRequest, ROOT};
+use crate::response::ConsoleResponse;
+use askama::Template;
+use conclave_proto::{rpc, v1};
+use futures::try_join;
+
+/// A lifecycle action on a key that the console offers, such as rotate or disable.
+struct KeyActionSpec {
+    /// The action's segment in the URL path.
+    code: &'static str,
+    /// The button label.
+    title: &'static str,
+    /// The permission that the user needs for this action.
+    action: &'static str,
+    /// The lifecycle transition that the key's state must allow.
+    allowed: &'static str,
+    /// Whether the action cuts off the key's users. If so, the user must type the key's name to confirm.
+    is_dangerous: bool,
+    what: &'static str,
+    /// The code of the status message shown after the action.
+    said: &'static str,
+}
+
+const KEY_ACTIONS: [KeyActionSpec; 8] = [
+    KeyActionSpec {
+        code: "enable",
+        title: "Enable",
+        action: "EnableKey",
+        allowed: "Enable",
+        is_dangerous: false,
+        what: "It encrypts and decrypts again.",
+        said: "enabled",
+    },
+    KeyActionSpec {
+        code: "rotate",
+        title: "Rotate",
+        action: "RotateKey",
+        allowed: "Rotate",
+        is_dangerous: false,
+        what: "New data is encrypted under a new version. Older versions still decrypt.",
+        said: "rotated",
+    },
+    KeyActionSpec {
+        code: "cancel-deletion",
+        title: "Cancel the deletion",
+        action: "CancelDeletion",
+        allowed: "CancelDeletion",
+        is_dangerous: false,
+        what: "It stays. Nothing is encrypted or decrypted with it until somebody enables it.",
+        said: "cancelled",
+    },
+    KeyActionSpec {
+        code: "restore",
+        title: "Restore",
+        action: "RestoreKey",
+        allowed: "Restore",
+        is_dangerous: false,
+        what: "What it has encrypted can be decrypted again.",
+        said: "restored",
+    },
+    KeyActionSpec {
+        code: "disable",
+        title: "Disable",
+        action: "DisableKey",
+        allowed: "Disable",
+        is_dangerous: true,
+        what: "Once the key is disabled, no node encrypts or decrypts with it.",
+        said: "disabled",
+    },
+    KeyActionSpec {
+        code: "delete",
+        title: "Request deletion",
+        action: "DeleteKey",
+        allowed: "Delete",
+        is_dangerous: true,
+        what: "Nothing is encrypted or decrypted with it any more.",
+        said: "deleted",
+    },
+    KeyActionSpec {
+        code: "delete-now",
+        title: "Delete immediately",
+        action: "DeleteKey",
+        allowed: "DeleteNow",
+        is_dangerous: true,
+        what: "It is destroyed now, without the rest of its grace period.",
+        said: "destroyed",
+    },
+    KeyActionSpec {
+        code: "purge",
+        title: "Purge",
+        action: "PurgeKey",
+        allowed: "Purge",
+        is_dangerous: true,
+        what: "Nothing is left of it. What it has encrypted can never be decrypted again.",
+        said: "purged",
+    },
+];
+
+/// An action button on a key's page.
+pub(super) struct KeyActionButton {
+    pub(super) code: &'static str,
+    pub(super) title: &'static str,
+    pub(super) is_dangerous: bool,
+    pub(super) approvers: u32,
+}
+
+/// Returns the buttons for the actions that the user may perform or request in the key's current state.
+pub(super) fn choices(may: &Permissions, allowed: &[String]) -> Vec<KeyActionButton> {
+    let is_possible = |deed: &&KeyActionSpec| {
+        may.has(deed.action) && allowed.iter().any(|allowed| allowed == deed.allowed)
+    };
+    let choice = |deed: &KeyActionSpec| KeyActionButton {
+        code: deed.code,
+        title: deed.title,
+        is_dangerous: deed.is_dangerous,
+        approvers: may.approvers(deed.action),
+    };
+    KEY_ACTIONS.iter().filter(is_possible).map(choice).collect()
+}
+
+#[derive(Template)]
+#[template(path = "deed.html")]
+struct ConfirmKeyActionPage {
+    frame: PageLayout,
+    deed: &'static KeyActionSpec,
+    id: String,
+    name: String,
+    approvers: u32,
+    /// Explains whether and how the action can be undone.
+    way_back: String,
+    back_until: Option<HtmlTime>,
+    uses: RecentUses,
+    registrations: Vec<v1::Registration>,
+}
+
+fn find(code: &str) -> Result<&'static KeyActionSpec, ConsoleError> {
+    let found = KEY_ACTIONS.iter().find(|deed| deed.code == code);
+    found.ok_or_else(|| PageError::nothing_here().into())
+}
+
+pub(super) async fn ask(
+    visit: &ConsoleRequest,
+    key: &str,
+    deed: &str,
+) -> Result<ConsoleResponse, ConsoleError> {
+    let deed = find(deed)?;
+    let named = || v1::GetKeyRequest { key: key.to_owned() };
+    let scope = format!("key:{key}");
+    // A user with only the purge permission cannot read the key, so tolerate denied reads.
+    let (frame, found, (_, may, _), impact) = try_join!(
+        PageLayout::of(visit, "keys"),
+        async { if_permitted(visit.call::<rpc::GetKey>(named()).await) },
+        permissions(visit, &scope),
+        async { if_permitted(visit.call::<rpc::GetImpact>(named()).await.map(Some)) },
+    )?;
+    let (uses, impact) = (RecentUses::of(impact.as_ref()), impact.unwrap_or_default());
+    let found = found.key.unwrap_or_else(|| v1::Key { id: key.to_owned(), ..Default::default() });
+    let destroys = time(impact.destroys_at.as_ref());
+    let (way_back, back_until) = way_back(deed, &found, destroys);
+    Ok(ConsoleResponse::page(&ConfirmKeyActionPage {
+        frame,
+        deed,
+        id: found.id.clone(),
+        name: name_of(&found).to_owned(),
+        approvers: may.approvers(deed.action),
+        way_back,
+        back_until,
+        uses,
+        registrations: impact.registrations,
+    }))
+}
+
+/// Returns an explanation of how the action can be undone, and the deadline for that, if any.
+fn way_back(
+    deed: &KeyActionSpec,
+    key: &v1::Key,
+    destroys: Option<HtmlTime>,
+) -> (String, Option<HtmlTime>) {
+    let policy = key.deletion_policy.clone().unwrap_or_default();
+    let restore = match policy.restore_window_s {
+        0 => "Then it cannot be restored.".to_owned(),
+        _ if key.expires_at.is_some() => {
+            "Then it can be restored only as long as it has not expired.".to_owned()
+        }
+        window => format!("Then it can be restored for {}.", span(window)),
+    };
+    match deed.code {
+        "disable" => ("You can enable it again at any time.".to_owned(), None),
+        "delete" if policy.grace_s > 0 => (restore, destroys),
+        "delete" | "delete-now" => (format!("It is destroyed at once. {restore}"), None),
+        _ => (String::new(), None),
+    }
+}
+
+pub(super) async fn act(
+    visit: &ConsoleRequest,
+    key: &str,
+    deed: &str,
+) -> Result<ConsoleResponse, ConsoleError> {
+    let deed = find(deed)?;
+    // A user with only the purge permission cannot read the key, so tolerate a denied read.
+    let request = v1::GetKeyRequest { key: key.to_owned() };
+    let found = if_permitted(visit.call::<rpc::GetKey>(request).await)?.key;
+    let name = found.as_ref().map_or(key, name_of);
+    if deed.is_dangerous && visit.form("name") != name {
+        return Err(PageError::wrong_name(name).into());
+    }
+    let named = || v1::KeyRequest { key: key.to_owned(), ..Default::default() };
+    let answer = match deed.code {
+        "enable" => visit.change::<rpc::EnableKey>(named()).await?,
+        "rotate" => visit.change::<rpc::RotateKey>(named()).await?,
+        "cancel-deletion" => visit.change::<rpc::CancelDeletion>(named()).await?,
+        "restore" => visit.change::<rpc::RestoreKey>(named()).await?,
+        "disable" => visit.change::<rpc::DisableKey>(named()).await?,
+        "delete-now" => visit.change::<rpc::DeleteNow>(named()).await?,
+        "purge" => visit.change::<rpc::PurgeKey>(named()).await?,
+        _ => {
+            let (key, force) = (key.to_owned(), visit.ticked("force"));
+            let request = v1::DeleteKeyRequest { key, force, ..Default::default() };
+            visit.change::<rpc::DeleteKey>(request).await?
+        }
+    };
+    let said = FlashMessage::done(deed.said, answer.replayed);
+    match deed.code {
+        // A purged key has no page, so redirect to the key list.
+        "purge" => {
+            let instance = found.map_or_else(String::new, |key| key.instance);
+            Ok(ConsoleResponse::go(format!("{ROOT}/keys?instance={instance}&said={said}")))
+        }
+        _ => Ok(ConsoleResponse::go(format!("{ROOT}/keys/{key}?said={said}"))),
+    }
+}

@@ -1,0 +1,63 @@
+//! Renewing an API token.
+
+use crate::access::Authenticated;
+use crate::access::caller::{Caller, CredentialRef};
+use crate::access::grant::Scope;
+use crate::access::model::FormerSecret;
+use crate::limits;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use minicbor::{Decode, Encode};
+
+/// Replaces the secret of the caller's token and extends its expiry. The token keeps its id and creation time.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RenewToken {
+    /// The SHA-256 hash of the secret that the caller presented.
+    #[cbor(n(0), with = "minicbor::bytes")]
+    pub shown: [u8; 32],
+    /// The SHA-256 hash of the new secret.
+    #[cbor(n(1), with = "minicbor::bytes")]
+    pub hash: [u8; 32],
+    /// The new lifetime in milliseconds, counted from the timestamp of the log entry.
+    #[n(2)]
+    pub ttl_ms: u64,
+}
+
+impl CommandRules for RenewToken {
+    fn about(&self) -> CommandSpec {
+        let acts_on = CommandTarget::Place(Scope::Cluster);
+        CommandSpec { name: "RenewToken", given_by: RequiredCaller::AnyPrincipal, acts_on }
+    }
+
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
+        let Caller::Principal { credential: CredentialRef::Token(id), .. } = who.caller() else {
+            return Err(Refusal::CredentialInvalid);
+        };
+        let now_ms = step.time.rights_ms();
+        let token = step.read().token(*id);
+        let token = token.filter(|token| token.hashes(now_ms).any(|hash| hash == self.shown));
+        // Sessions cannot be renewed, so a stolen session cannot be kept alive.
+        let token = token.filter(|token| token.session.is_none());
+        let mut token = token.ok_or(Refusal::CredentialInvalid)?;
+        // After a short retry window, a leaked previous secret must not obtain a new one.
+        let is_late = token.former.is_some_and(|former| {
+            now_ms > former.replaced_ms.saturating_add(limits::RENEW_AGAIN_MS)
+        });
+        if self.shown != token.hash && is_late {
+            return Err(Refusal::CredentialInvalid);
+        }
+        let longest_ms = token.created_at_ms.saturating_add(limits::TOKEN_LIFE_MS);
+        let end_ms = step.access_expiry_ms(self.ttl_ms)?.min(longest_ms);
+        // A caller that presents the previous secret never received the current one, so keep the previous one valid.
+        if self.shown == token.hash {
+            let until_ms = now_ms.saturating_add(limits::FORMER_SECRET_MS);
+            let until_ms = token.expires_at_ms.map_or(until_ms, |end| until_ms.min(end));
+            token.former = Some(FormerSecret { hash: token.hash, until_ms, replaced_ms: now_ms });
+        }
+        token.hash = self.hash;
+        token.expires_at_ms = token.expires_at_ms.map(|end| end.max(end_ms));
+        step.state.put_token(&token);
+        Ok(Effect::Token { token: token.id, expires_at_ms: token.expires_at_ms })
+    }
+}

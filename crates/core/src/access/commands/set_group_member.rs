@@ -1,0 +1,75 @@
+//! Changing group membership.
+
+use crate::access::grant::{Scope, Subject};
+use crate::access::roles::Action;
+use crate::access::{Authenticated, principals};
+use crate::approvals::{PrivilegeImpact, acceptance};
+use crate::audit::facts::AuditFacts;
+use crate::ids::PrincipalId;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, LimitKind, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::mutants::Mutant;
+use crate::{limits, seal};
+use minicbor::{Decode, Encode};
+
+/// Adds a principal to a group or removes it from the group.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SetGroupMember {
+    /// Name of the group.
+    #[n(0)]
+    pub group: String,
+    /// The principal to add or remove.
+    #[n(1)]
+    pub principal: PrincipalId,
+    /// Add (true) or remove (false).
+    #[n(2)]
+    pub member: bool,
+}
+
+impl CommandRules for SetGroupMember {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("SetGroupMember", Action::ManagePrincipals, Scope::Cluster)
+    }
+
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
+        match self.member {
+            true => PrivilegeImpact::As(Subject::Group(self.group.clone())),
+            false => PrivilegeImpact::Nothing,
+        }
+    }
+
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("group", &self.group)
+            .and("principal", self.principal)
+            .and("member", self.member)
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        // Joining a group confers its roles, which would bypass the rule against granting roles to oneself.
+        if self.principal == step.principal && !Mutant::SelfGrant.active() {
+            return Err(Refusal::SelfGrant);
+        }
+        seal::confirmed(step.state)?;
+        let mut record = principals::find(step.state, self.principal)?;
+        if self.member {
+            LimitKind::NameBytes.check(self.group.len(), limits::NAME_BYTES)?;
+            let has_roles =
+                !step.read().bindings_of(&Subject::Group(self.group.clone())).is_empty();
+            let is_new = record.groups.insert(self.group.clone());
+            if is_new && acceptance::is_required(&step.read()) {
+                record.joined.get_or_insert_default().insert(self.group.clone(), step.index);
+            } else if is_new && has_roles {
+                record.since = step.since();
+            }
+            LimitKind::Groups.check(record.groups.len(), limits::GROUPS_PER_PRINCIPAL)?;
+        } else {
+            record.groups.remove(&self.group);
+            if let Some(joined) = &mut record.joined {
+                joined.remove(&self.group);
+            }
+        }
+        step.state.put_principal(&record);
+        Ok(Effect::Principal(self.principal))
+    }
+}

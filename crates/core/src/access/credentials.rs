@@ -1,0 +1,68 @@
+//! Credentials other than API tokens.
+
+use super::model::PrincipalRecord;
+use minicbor::{Decode, Encode};
+use std::collections::BTreeSet;
+
+/// A principal's credential other than an API token.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Credential {
+    /// Client certificates with this SAN URI.
+    #[n(0)]
+    Certificate(#[n(0)] String),
+    /// The subject of the JWTs of an issuer.
+    #[n(1)]
+    Subject {
+        /// Name of the issuer.
+        #[n(0)]
+        issuer: String,
+        /// The subject.
+        #[n(1)]
+        subject: String,
+    },
+    /// An Ed25519 public key for signing approvals. It cannot be used to log in.
+    #[n(2)]
+    SigningKey(#[cbor(n(0), with = "minicbor::bytes")] [u8; 32]),
+}
+
+impl Credential {
+    /// The credential's id, which belongs to at most one principal.
+    pub fn id(&self) -> String {
+        match self {
+            Credential::Certificate(uri) => uri.clone(),
+            Credential::Subject { issuer, subject } => format!("jwt:{issuer}:{subject}"),
+            Credential::SigningKey(key) => {
+                key.iter().fold("ed25519:".to_owned(), |id, byte| format!("{id}{byte:02x}"))
+            }
+        }
+    }
+}
+
+/// A credential of a principal.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct CredentialRecord {
+    /// The credential.
+    #[n(0)]
+    pub credential: Credential,
+    /// The log index at which the credential was added.
+    #[n(1)]
+    pub since: u64,
+    /// The log indexes inherited if its holder created it, see [`crate::approvals::acceptance::Entitlement::index`].
+    #[n(2)]
+    pub inherited: Option<BTreeSet<u64>>,
+}
+
+impl PrincipalRecord {
+    /// The principal's credentials other than tokens, oldest first, starting with its initial certificate.
+    pub fn credentials(&self) -> impl Iterator<Item = Credential> {
+        let first = self.certificate.iter().cloned().map(Credential::Certificate);
+        let added = self.credentials.iter().flatten().map(|added| added.credential.clone());
+        first.chain(added)
+    }
+
+    /// The log index at which a credential was added; `None` for the initial certificate or an unknown credential.
+    pub(crate) fn added_at(&self, id: &str) -> Option<u64> {
+        let mut added = self.credentials.iter().flatten();
+        added.find(|added| added.credential.id() == id).map(|added| added.since)
+    }
+}

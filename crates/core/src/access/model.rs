@@ -1,0 +1,170 @@
+//! Records of principals, their tokens and their role bindings.
+
+use super::caller::CredentialRef;
+use super::credentials::CredentialRecord;
+use super::grant::Grant;
+use crate::codec::Encodable;
+use crate::ids::{PrincipalId, TokenId};
+use crate::limits;
+use minicbor::{Decode, Encode};
+use std::collections::{BTreeMap, BTreeSet};
+use uuid::Uuid;
+
+/// A principal: a person or workload that can authenticate and hold roles.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct PrincipalRecord {
+    /// The principal's id.
+    #[n(0)]
+    pub id: PrincipalId,
+    /// The principal's unique name.
+    #[n(1)]
+    pub name: String,
+    /// Whether the principal is disabled, in which case all its credentials are rejected.
+    #[n(2)]
+    pub disabled: bool,
+    /// The cluster-managed groups that the principal belongs to.
+    #[n(3)]
+    pub groups: BTreeSet<String>,
+    /// The SAN URI of client certificates that authenticate as this principal.
+    #[n(4)]
+    pub certificate: Option<String>,
+    /// The number of the principal's tokens that are neither revoked nor expired.
+    #[n(5)]
+    pub tokens: u32,
+    /// Log index of creation, or of the last group join not recorded in `joined`. `None` if it predates approvals.
+    #[n(6)]
+    pub since: Option<u64>,
+    /// The principal's additional credentials, oldest first.
+    #[n(7)]
+    pub credentials: Option<Vec<CredentialRecord>>,
+    /// The email address for notifications.
+    #[n(8)]
+    pub mail: Option<String>,
+    /// When all the principal's credentials expire, in milliseconds since the Unix epoch. Set only by a recovery.
+    #[n(9)]
+    pub until_ms: Option<u64>,
+    /// The log index at which the principal joined each group. Older releases did not record it.
+    #[n(10)]
+    pub joined: Option<BTreeMap<String, u64>>,
+}
+
+impl Encodable for PrincipalRecord {}
+
+impl PrincipalRecord {
+    pub(crate) fn joined_at(&self, group: &str) -> Option<u64> {
+        self.joined.as_ref()?.get(group).copied()
+    }
+}
+
+/// An API token or a console session token.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct TokenRecord {
+    /// The token's id.
+    #[n(0)]
+    pub id: TokenId,
+    /// The principal that owns the token.
+    #[n(1)]
+    pub principal: PrincipalId,
+    /// SHA-256 of the secret.
+    #[cbor(n(2), with = "minicbor::bytes")]
+    pub hash: [u8; 32],
+    /// The creation time, in milliseconds since the Unix epoch.
+    #[n(3)]
+    pub created_at_ms: u64,
+    /// The expiry time, or `None` if the token never expires (development only).
+    #[n(4)]
+    pub expires_at_ms: Option<u64>,
+    /// Whether the token was revoked.
+    #[n(5)]
+    pub revoked: bool,
+    /// When the token stopped counting towards its owner's token limit, in milliseconds since the Unix epoch.
+    #[n(6)]
+    pub over_ms: Option<u64>,
+    /// SHA-256 of the client certificate that the token is bound to.
+    #[cbor(n(7), with = "minicbor::bytes")]
+    pub bound_certificate: Option<[u8; 32]>,
+    /// The log index at which the token was created. `None` if it predates approvals.
+    #[n(8)]
+    pub since: Option<u64>,
+    /// The secret that the last renewal replaced, which stays valid for a short time.
+    #[n(9)]
+    pub former: Option<FormerSecret>,
+    /// The conditions for the session's validity, if this is a session token.
+    #[n(10)]
+    pub session: Option<Box<SessionBinding>>,
+    /// Inherited log indexes, if the owner created the token; see [`crate::approvals::acceptance::Entitlement::index`].
+    #[n(11)]
+    pub inherited: Option<BTreeSet<u64>>,
+}
+
+impl Encodable for TokenRecord {}
+
+/// The conditions on which a console session depends, in addition to its own expiry time.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SessionBinding {
+    /// The credential used to sign in. The session becomes invalid when that credential does.
+    #[n(0)]
+    pub begun_with: CredentialRef,
+    /// The seal generation at sign-in. Sealing the cluster invalidates the session.
+    #[n(1)]
+    pub generation: u64,
+    /// The only client network from which the session is valid, as nodes format it. `None` if bound to a certificate.
+    #[n(2)]
+    pub network: Option<String>,
+}
+
+/// A token's previous secret, which a renewal has replaced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct FormerSecret {
+    /// SHA-256 of the previous secret.
+    #[cbor(n(0), with = "minicbor::bytes")]
+    pub hash: [u8; 32],
+    /// When the previous secret stops being valid, in milliseconds since the Unix epoch.
+    #[n(1)]
+    pub until_ms: u64,
+    /// When the secret was replaced, in milliseconds since the Unix epoch.
+    #[n(2)]
+    pub replaced_ms: u64,
+}
+
+impl TokenRecord {
+    /// Returns the hashes of the secrets that are valid at `now_ms`, in milliseconds since the Unix epoch.
+    pub fn hashes(&self, now_ms: u64) -> impl Iterator<Item = [u8; 32]> {
+        let former = self.former.filter(|former| now_ms < former.until_ms);
+        [self.hash].into_iter().chain(former.map(|former| former.hash))
+    }
+
+    /// Returns the token's next deadline: its expiry or, once it is expired or revoked, the deletion of its record.
+    pub fn next_ms(&self) -> Option<u64> {
+        match self.over_ms {
+            None => self.expires_at_ms,
+            Some(over_ms) => over_ms.checked_add(limits::DEAD_TOKEN_MS),
+        }
+    }
+}
+
+/// A role binding.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct BindingRecord {
+    /// The binding's id.
+    #[cbor(n(0), with = "crate::codec::uuid")]
+    pub id: Uuid,
+    /// The role, subject and scope of the binding.
+    #[n(1)]
+    pub grant: Grant,
+    /// When the binding expires, in milliseconds since the Unix epoch.
+    #[n(2)]
+    pub until_ms: Option<u64>,
+    /// The log index at which the binding was created. `None` if it predates approvals.
+    #[n(3)]
+    pub since: Option<u64>,
+}
+
+impl Encodable for BindingRecord {}
+
+impl BindingRecord {
+    /// Whether the binding is still valid at `now_ms`, in milliseconds since the Unix epoch.
+    pub fn is_current(&self, now_ms: u64) -> bool {
+        self.until_ms.is_none_or(|end| now_ms < end)
+    }
+}

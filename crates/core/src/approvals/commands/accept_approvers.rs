@@ -1,0 +1,65 @@
+//! Accepting approvers who are newer than a policy.
+
+use crate::access::Authenticated;
+use crate::access::grant::Scope;
+use crate::access::roles::Action;
+use crate::approvals::PrivilegeImpact;
+use crate::approvals::acceptance::{self, Entitlement};
+use crate::audit::facts::AuditFacts;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, LimitKind, ObjectKind, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::{instances, keys, limits};
+use minicbor::{Decode, Encode};
+
+const NAME: &str = "AcceptApprovers";
+
+/// Lets the listed roles and credentials vote under the approval policies of an instance or a key. This command itself
+/// needs approval under those policies.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AcceptApprovers {
+    /// An instance or a key.
+    #[n(0)]
+    pub scope: Scope,
+    /// The exact entitlements to accept. Any that a principal gains while approval is pending are not accepted.
+    #[n(1)]
+    pub entitlements: Vec<Entitlement>,
+}
+
+impl CommandRules for AcceptApprovers {
+    fn about(&self) -> CommandSpec {
+        match self.scope {
+            Scope::Key(key) => CommandSpec::of_key(NAME, Action::SetApprovalPolicy, key),
+            place => CommandSpec::of_place(NAME, Action::SetApprovalPolicy, place),
+        }
+    }
+
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
+        PrivilegeImpact::Policy(self.scope)
+    }
+
+    fn facts(&self) -> AuditFacts {
+        let each = self.entitlements.iter().take(limits::ENTITLEMENTS_PER_COMMAND);
+        let each = each.map(|it| format!("{}@{}", it.principal, it.index));
+        AuditFacts::one("scope", self.scope).and("accepted", each.collect::<Vec<_>>().join(" "))
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let id = match self.scope {
+            Scope::Instance(id) => instances::find(step, id)?.id.0,
+            Scope::Key(id) if step.key.is_some() => id.0,
+            Scope::Key(_) => return Err(Refusal::NotFound { what: ObjectKind::Key }),
+            Scope::Cluster | Scope::Ring(..) => return Err(Refusal::NothingToAccept),
+        };
+        LimitKind::Entitlements.check(self.entitlements.len(), limits::ENTITLEMENTS_PER_COMMAND)?;
+        let is_held = |it: &Entitlement| acceptance::is_held(&step.read(), it);
+        if self.entitlements.is_empty() || !self.entitlements.iter().all(is_held) {
+            return Err(Refusal::NothingToAccept);
+        }
+        acceptance::accept(step, id, &self.entitlements);
+        if let Some(key) = step.key.take() {
+            keys::note_unchanged(step, key, NAME, None);
+        }
+        Ok(Effect::ApprovalPolicy { scope: self.scope })
+    }
+}

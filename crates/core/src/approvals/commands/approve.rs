@@ -1,0 +1,87 @@
+//! Approving a pending request.
+
+use crate::access::Authenticated;
+use crate::approvals::statement::ApproverSignature;
+use crate::approvals::{self, Approval, ApprovalRecord, ApprovalState};
+use crate::audit::facts::AuditFacts;
+use crate::ids::ApprovalId;
+use crate::keys::rotation;
+use crate::machine::command::Command;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::mutants::Mutant;
+use crate::seal::{self, rewrap};
+use minicbor::{Decode, Encode};
+
+/// Approves a request. If this completes the quorum, the requested command executes in the same log entry.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Approve {
+    /// The request to approve.
+    #[n(0)]
+    pub approval: ApprovalId,
+    /// A signature over the [`crate::approvals::statement::ApprovalStatement`] by one of the caller's signing keys.
+    #[n(1)]
+    pub signature: Option<ApproverSignature>,
+}
+
+impl CommandRules for Approve {
+    fn about(&self) -> CommandSpec {
+        CommandSpec {
+            name: "Approve",
+            given_by: RequiredCaller::AnyPrincipal,
+            acts_on: CommandTarget::Approval(self.approval),
+        }
+    }
+
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("approval", self.approval)
+    }
+
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
+        let mut record = approvals::open(step, who, self.approval)?;
+        if record.state == ApprovalState::Granted {
+            return Err(Refusal::ApprovalOver { state: record.state.name().to_owned() });
+        }
+        if step.time.approvals_ms() >= record.expires_at_ms {
+            // Voting has closed; only a custodian recovery keeps the request open.
+            return Err(Refusal::ApprovalOver { state: ApprovalState::Expired.name().to_owned() });
+        }
+        check_executable(step, &record)?;
+        let principal = step.principal;
+        let is_requester = record.requested_by == principal;
+        let has_agreed = record.approvals.iter().any(|approval| approval.principal == principal);
+        // Making the request counts as the requester's approval, unless a policy requires a signature.
+        let has_agreed =
+            has_agreed || (is_requester && !approvals::awaits_requester(step, &record));
+        if has_agreed && !Mutant::SamePrincipal.active() {
+            return Err(Refusal::AgreedBefore);
+        }
+        if !is_requester || Mutant::SamePrincipal.active() {
+            approvals::check_approver(step, who, &record, self.signature.as_ref())?;
+        } else {
+            approvals::check_requester(step, who, &record, self.signature.as_ref())?;
+        }
+        approvals::check_signature(step, &record, self.signature.as_ref())?;
+        let credential = who.credential().ok_or(Refusal::WrongCaller)?.clone();
+        let signature = self.signature;
+        record.approvals.push(Approval { principal, at_ms: step.now_ms, signature, credential });
+        step.state.put_approval(&record);
+        let complete = approvals::has_enough_approvals(step, &record);
+        Ok(Effect::Approval { approval: record.id, complete })
+    }
+}
+
+/// Refuses the approval while the command would fail for a transient reason, which would waste the collected votes.
+pub(crate) fn check_executable(
+    step: &ApplyContext,
+    record: &ApprovalRecord,
+) -> Result<(), Refusal> {
+    if !matches!(record.command(), Command::AcceptTime(_)) {
+        step.check_clock_confirmed()?;
+    }
+    match rewrap::in_request(&step.read(), record) {
+        Some((_, wrapped)) => rotation::accept_generation(&seal::confirmed(step.state)?, &wrapped),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,37 @@
+//! Rejecting an approval request.
+
+use crate::access::Authenticated;
+use crate::approvals::{self, ApprovalState};
+use crate::audit::facts::AuditFacts;
+use crate::ids::ApprovalId;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use minicbor::{Decode, Encode};
+
+/// Rejects an approval request. One eligible approver's rejection is final.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RejectApproval {
+    /// The request to reject.
+    #[n(0)]
+    pub approval: ApprovalId,
+}
+
+impl CommandRules for RejectApproval {
+    fn about(&self) -> CommandSpec {
+        let acts_on = CommandTarget::Approval(self.approval);
+        CommandSpec { name: "RejectApproval", given_by: RequiredCaller::AnyPrincipal, acts_on }
+    }
+
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("approval", self.approval)
+    }
+
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
+        let record = approvals::open(step, who, self.approval)?;
+        approvals::check_approver(step, who, &record, None)?;
+        let by = step.principal;
+        approvals::end(step, record, ApprovalState::Rejected { by });
+        Ok(Effect::Approval { approval: self.approval, complete: false })
+    }
+}

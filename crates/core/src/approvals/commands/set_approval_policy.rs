@@ -1,0 +1,111 @@
+//! Setting or removing an approval policy.
+
+use crate::access::Authenticated;
+use crate::access::grant::Scope;
+use crate::access::roles::Action;
+use crate::approvals::policy::{ApprovalPolicy, CoveredActions};
+use crate::approvals::roster::check_satisfiable;
+use crate::approvals::{ApprovalNeed, PrivilegeImpact, acceptance, key_policy_sweep};
+use crate::audit::facts::AuditFacts;
+use crate::keys::lifecycle::KeyAction;
+use crate::keys::{decide, on_key};
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::{feature_levels, instances, limits, seal};
+use minicbor::{Decode, Encode};
+
+/// Sets or removes the approval policy of the cluster, an instance or a key. A key's policy can only be tightened.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SetApprovalPolicy {
+    /// The cluster, instance or key whose policy changes.
+    #[n(0)]
+    pub scope: Scope,
+    /// The new policy; `None` removes the policy.
+    #[n(1)]
+    pub policy: Option<ApprovalPolicy>,
+    /// Whether the policy of an instance also covers its existing keys.
+    #[n(2)]
+    pub existing_keys: Option<bool>,
+}
+
+impl CommandRules for SetApprovalPolicy {
+    fn about(&self) -> CommandSpec {
+        match self.scope {
+            Scope::Key(key) => {
+                CommandSpec::of_key("SetApprovalPolicy", Action::SetApprovalPolicy, key)
+            }
+            place => CommandSpec::of_place("SetApprovalPolicy", Action::SetApprovalPolicy, place),
+        }
+    }
+
+    fn since(&self) -> u32 {
+        match self.policy.as_ref().map(|policy| &policy.covered) {
+            _ if self.existing_keys.is_some() => feature_levels::ACCEPTED_APPROVERS,
+            Some(CoveredActions::Actions(actions)) => {
+                actions.iter().map(|action| action.since()).max().unwrap_or(1)
+            }
+            _ => 1,
+        }
+    }
+
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
+        PrivilegeImpact::Policy(self.scope)
+    }
+
+    fn facts(&self) -> AuditFacts {
+        let facts = AuditFacts::one("scope", self.scope);
+        self.existing_keys.into_iter().fold(facts, |facts, it| facts.and("existing_keys", it))
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        seal::confirmed(step.state)?;
+        match self.scope {
+            Scope::Cluster => {
+                step.machine.approvals = self.replacing(step, step.machine.approvals.as_ref())?;
+                Ok(Effect::ApprovalPolicy { scope: self.scope })
+            }
+            Scope::Instance(id) => {
+                let mut instance = instances::find_open(step, id)?;
+                instance.approvals = self.replacing(step, instance.approvals.as_ref())?;
+                step.state.put_instance(&instance);
+                if self.existing_keys == Some(true) {
+                    key_policy_sweep::cover_existing(step, instance);
+                }
+                Ok(Effect::ApprovalPolicy { scope: self.scope })
+            }
+            Scope::Ring(..) => Err(Refusal::NoPolicyHere),
+            Scope::Key(_) => on_key(step, self, |step, key| {
+                let next = decide(key, KeyAction::SetPolicy, step.now_ms)?;
+                let level = step.machine.feature_level();
+                let keeps = |new: &&ApprovalPolicy| {
+                    key.approvals.iter().all(|old| new.includes(old, level))
+                };
+                let policy = self.policy.as_ref().filter(keeps).ok_or(Refusal::PolicyStays)?;
+                key.approvals = self.replacing(step, key.approvals.as_ref())?;
+                instances::note_approvals(step, key.instance, policy);
+                Ok(next)
+            }),
+        }
+    }
+}
+
+impl SetApprovalPolicy {
+    /// The policy to store in place of `former`, if it is valid.
+    fn replacing(
+        &self,
+        step: &ApplyContext,
+        former: Option<&ApprovalPolicy>,
+    ) -> Result<Option<ApprovalPolicy>, Refusal> {
+        let Some(policy) = &self.policy else { return Ok(None) };
+        if !limits::APPROVAL_LIFE_MS.contains(&policy.life_ms) {
+            return Err(Refusal::ApprovalLife);
+        }
+        // Keep `set_at`, so that changing a policy does not implicitly accept newer approvers.
+        let now = acceptance::is_required(&step.read()).then_some(step.index);
+        let set_at = former.map_or(now, |former| former.set_at);
+        let need = ApprovalNeed::of(self.scope, ApprovalPolicy { set_at, ..policy.clone() });
+        check_satisfiable(step, &need)?;
+        Ok(Some(need.policy))
+    }
+}

@@ -1,0 +1,44 @@
+//! Withdrawing an approval request.
+
+use crate::access::Authenticated;
+use crate::approvals::{self, ApprovalState};
+use crate::audit::facts::AuditFacts;
+use crate::ids::ApprovalId;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use minicbor::{Decode, Encode};
+
+/// Withdraws an approval request. The requester may do so, as may any principal that could request the same change. A
+/// request to use a key can be withdrawn only by its requester.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct WithdrawApproval {
+    /// The request to withdraw.
+    #[n(0)]
+    pub approval: ApprovalId,
+}
+
+impl CommandRules for WithdrawApproval {
+    fn about(&self) -> CommandSpec {
+        let acts_on = CommandTarget::Approval(self.approval);
+        CommandSpec { name: "WithdrawApproval", given_by: RequiredCaller::AnyPrincipal, acts_on }
+    }
+
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("approval", self.approval)
+    }
+
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
+        let record = approvals::open(step, who, self.approval)?;
+        let by = step.principal;
+        if record.requested_by != by {
+            if record.action.is_use() {
+                return Err(Refusal::PermissionDenied { action: record.action });
+            }
+            let on = crate::access::Resource::of_scope(&step.read(), record.scope);
+            approvals::may_request(&step.read(), who, record.action, on, step.time.rights_ms())?;
+        }
+        approvals::end(step, record, ApprovalState::Withdrawn { by });
+        Ok(Effect::Approval { approval: self.approval, complete: false })
+    }
+}

@@ -1,0 +1,295 @@
+//! Multi-party approval: commands that execute only after several principals have approved them.
+//!
+//! A command that a policy covers is stored as an [`ApprovalRecord`]. Each approver submits a separate command. The one
+//! that completes the quorum executes the original command in the same log entry, after repeating all checks. `apply`
+//! enforces this, so no front end can bypass it.
+//!
+//! **Which policies apply.** The cluster's policy applies everywhere. An instance's policy guards the instance itself.
+//! New keys copy that policy and keep it, even if the instance's policy changes later.
+//!
+//! **No single principal can create an approver.** A command that would create one needs the approvals of the policy
+//! itself: that is its [`PrivilegeImpact`]. A policy of an instance or a key cannot delay commands outside its instance, so it
+//! restricts whose votes count instead: see [`acceptance`].
+
+pub mod acceptance;
+pub(crate) mod commands;
+pub mod description;
+mod dry_run;
+pub(crate) mod key_policy_sweep;
+pub mod policy;
+mod privilege_impact;
+pub(crate) mod reason;
+pub(crate) mod record;
+mod requirements;
+pub mod roster;
+pub mod statement;
+mod votes;
+
+pub(crate) use dry_run::dry_run_command;
+pub use privilege_impact::PrivilegeImpact;
+pub use record::{Approval, ApprovalRecord, ApprovalState};
+pub use requirements::{ApprovalNeed, ApprovalPolicySource, approvers};
+pub use votes::awaits;
+pub(crate) use votes::{
+    awaits_requester, check_approver, check_requester, check_signature, has_enough_approvals,
+};
+
+use crate::access::grant::Scope;
+use crate::access::roles::Action;
+use crate::access::{self, AccessLookup, Authenticated, HeldRoles, Resource};
+use crate::codec::canonical_hash::CanonicalHasher;
+use crate::ids::ApprovalId;
+use crate::keys::history::EventKind;
+use crate::keys::model::KeyRecord;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{LimitKind, ObjectKind, Refusal};
+use crate::mutants::Mutant;
+use crate::state::State;
+use crate::state::records::Table;
+use crate::{codec, feature_levels, limits};
+use policy::ApprovalQuorum;
+use requirements::{in_force, key_of, needs};
+
+/// The feature level that introduced approvals.
+pub(crate) const SINCE: u32 = 2;
+
+/// The properties of a command that determine which approvals it needs.
+#[derive(Clone, Copy)]
+pub(crate) struct GuardedCommand<'a> {
+    pub(crate) action: Action,
+    pub(crate) scope: Scope,
+    pub(crate) stake: &'a PrivilegeImpact,
+}
+
+impl ApprovalRecord {
+    /// The effective state of the request at `now_ms`, even if no log entry has recorded that state yet.
+    pub fn state_at(&self, state: &State<'_>, now_ms: u64) -> ApprovalState {
+        match &self.state {
+            over if over.is_over() => over.clone(),
+            _ if now_ms >= self.ends_at_ms() => ApprovalState::Expired,
+            _ if basis(state, self.scope) != self.basis => ApprovalState::Void,
+            // No policy applies any more, so no principal could approve or reject the request.
+            _ if self.needs(state).is_empty() => ApprovalState::Void,
+            open => open.clone(),
+        }
+    }
+
+    /// Whether approvers can still vote. A custodian recovery can keep a request open after voting has closed.
+    pub(crate) fn takes_votes(&self, state: &State<'_>, now_ms: u64) -> bool {
+        now_ms < self.expires_at_ms && self.state_at(state, now_ms) == ApprovalState::Open
+    }
+
+    fn guarded(&self) -> GuardedCommand<'_> {
+        GuardedCommand { action: self.action, scope: self.scope, stake: &self.stake }
+    }
+
+    /// The policies that the request must currently satisfy.
+    pub fn needs(&self, state: &State<'_>) -> Vec<ApprovalNeed> {
+        needs(state, self.guarded())
+    }
+}
+
+/// Hashes the preconditions of a request: its key's state and retention, the applicable policies, and when its instance
+/// last closed or reopened. Rotations, labels and key usage do not affect the hash.
+fn basis(state: &State<'_>, scope: Scope) -> [u8; 32] {
+    let mut form = CanonicalHasher::new("conclave approval basis v1");
+    let key = key_of(state, scope);
+    if let Some(key) = &key {
+        form.number(key.state as u64);
+        form.number(key.registrations.into()).number(key.protecting.into());
+        form.number(key.turned_at.unwrap_or_default());
+    }
+    for need in in_force(state, scope, key.as_ref()) {
+        form.bytes(&codec::encode(&need.policy));
+    }
+    let instance = match scope {
+        Scope::Cluster => None,
+        Scope::Instance(id) | Scope::Ring(id, _) => Some(id),
+        Scope::Key(_) => key.map(|key| key.instance),
+    };
+    let turned_at = instance.and_then(|id| state.instance(id)).and_then(|it| it.turned_at);
+    form.number(turned_at.unwrap_or_default());
+    form.finish()
+}
+
+/// Returns the policies that the command must satisfy before it executes; empty if it needs no approval.
+pub(crate) fn needed(step: &ApplyContext, guarded: GuardedCommand<'_>) -> Vec<ApprovalNeed> {
+    // Members of older releases would execute the command directly, and the replicas would diverge.
+    let is_known = step.machine.feature_level() >= SINCE;
+    let is_free = |key: &KeyRecord| key.approvals.is_none();
+    // Fast path for nearly all commands: it needs no further reads.
+    let is_plain = step.machine.approvals.is_none()
+        && *guarded.stake == PrivilegeImpact::Nothing
+        && step.key.as_ref().is_some_and(is_free);
+    if is_known && !is_plain { needs(&step.read(), guarded) } else { Vec::new() }
+}
+
+/// Creates an approval request and returns its id. Reuses the principal's open request for the same command.
+pub(crate) fn ask(
+    step: &mut ApplyContext,
+    who: &Authenticated,
+    name: &str,
+    guarded: GuardedCommand<'_>,
+    needs: &[ApprovalNeed],
+    command: Vec<u8>,
+) -> Result<ApprovalId, Refusal> {
+    // Only principals can request approvals; the other kinds of caller have their own commands.
+    let credential = who.credential().ok_or(Refusal::WrongCaller)?;
+    let state = step.read();
+    votes::check_session(&state, who)?;
+    let before = state.approvals_of(step.principal);
+    let is_open = |found: &ApprovalRecord| found.takes_votes(&state, step.time.approvals_ms());
+    if let Some(found) = before.iter().find(|found| found.command == command && is_open(found)) {
+        return Ok(found.id);
+    }
+    if before.len() >= limits::APPROVALS_PER_PRINCIPAL {
+        let is_over =
+            |found: &&ApprovalRecord| found.state_at(&state, step.time.approvals_ms()).is_over();
+        let oldest = before.iter().find(is_over).cloned();
+        let limit = limits::APPROVALS_PER_PRINCIPAL as u64;
+        let oldest = oldest.ok_or(Refusal::Limit { what: LimitKind::Approvals, limit })?;
+        step.state.delete_approval(&oldest);
+    }
+    let life_ms = needs.iter().map(|need| need.policy.life_ms).min().unwrap_or_default();
+    let record = ApprovalRecord {
+        id: new_id(step),
+        command,
+        name: name.to_owned(),
+        action: guarded.action,
+        scope: guarded.scope,
+        stake: guarded.stake.clone(),
+        requested_by: step.principal,
+        request: step.request,
+        requested_at_ms: step.now_ms,
+        requested_index: step.index,
+        quorum: needs.iter().map(|need| need.policy.quorum).max().unwrap_or(ApprovalQuorum::TWO),
+        expires_at_ms: step.time.approvals_ms().saturating_add(life_ms),
+        approvals: Vec::new(),
+        basis: basis(&step.read(), guarded.scope),
+        state: ApprovalState::Open,
+        over_ms: None,
+        credential: credential.clone(),
+        rewrapped: None,
+        recovered_at_ms: None,
+        held_until_ms: None,
+        reason: None,
+    };
+    step.state.put_approval(&record);
+    let about = step.key.clone();
+    step.announce(about.as_ref(), EventKind::ApprovalWaits { approval: record.id });
+    Ok(record.id)
+}
+
+/// Derives a request id. An entry creates at most one. The id starts with the time, so the oldest sort first.
+fn new_id(step: &ApplyContext) -> ApprovalId {
+    let mut form = CanonicalHasher::new("conclave approval id v1");
+    let hash = form.number(step.index).bytes(step.request.bytes()).finish();
+    let mut rest = [0; 10];
+    rest.copy_from_slice(&hash[..10]);
+    ApprovalId(uuid::Builder::from_unix_timestamp_millis(step.now_ms, &rest).into_uuid())
+}
+
+/// Consumes the caller's granted request for exactly this command, if one exists and its votes are still valid.
+pub(crate) fn consume_grant(step: &mut ApplyContext, command: &[u8]) -> bool {
+    let state = step.read();
+    let is_granted = |record: &ApprovalRecord| {
+        record.command == command
+            && record.state_at(&state, step.time.approvals_ms()) == ApprovalState::Granted
+            && access::is_unrevoked(&state, record.requested_by, &record.credential)
+            && has_enough_approvals(step, record)
+    };
+    let granted = state.approvals_of(step.principal).into_iter().find(is_granted);
+    let Some(record) = granted else { return false };
+    if !Mutant::DoneAgain.active() {
+        let index = step.index;
+        end(step, record, ApprovalState::Executed { index });
+    }
+    true
+}
+
+/// Looks up an approval request, which must still be open or granted and be visible to the caller.
+pub(crate) fn open(
+    step: &mut ApplyContext,
+    who: &Authenticated,
+    id: ApprovalId,
+) -> Result<ApprovalRecord, Refusal> {
+    let missing = || Refusal::NotFound { what: ObjectKind::Approval };
+    let record = step.read().approval(id).ok_or_else(missing)?;
+    if let Scope::Key(key) = record.scope {
+        // Run the key's due timers first: they can void the request.
+        step.settle(key);
+    }
+    let state = step.read();
+    if !is_visible_to(&state, who, &record, step.time.rights_ms()) {
+        return Err(missing());
+    }
+    match record.state_at(&state, step.time.approvals_ms()) {
+        over if !over.is_over() => Ok(record),
+        ApprovalState::Executed { .. } if Mutant::DoneAgain.active() => Ok(record),
+        over => Err(Refusal::ApprovalOver { state: over.name().to_owned() }),
+    }
+}
+
+/// Whether the caller may see a request: as its requester, with a role on its target, or as a possible approver.
+pub fn is_visible_to(
+    state: &State<'_>,
+    who: &Authenticated,
+    record: &ApprovalRecord,
+    now_ms: u64,
+) -> bool {
+    let held = HeldRoles::of(state, who, now_ms);
+    let on = |scope: Scope| held.on(Resource::of_scope(state, scope));
+    let approves = |need: ApprovalNeed| on(need.place).any(|role| need.policy.is_approver(role));
+    who.caller().principal() == record.requested_by
+        || on(record.scope).next().is_some()
+        || record.needs(state).into_iter().any(approves)
+}
+
+/// Moves a request to the granted state or a final state. A finished request is deleted after a retention period.
+pub(crate) fn end(step: &mut ApplyContext, mut record: ApprovalRecord, state: ApprovalState) {
+    // If the request made cluster time jump, count from the new time, or its record could be deleted at once.
+    let ends_after_jump = step.machine.feature_level() >= feature_levels::LATE_ENDS;
+    let now_ms = if ends_after_jump { step.machine.cluster_time_ms } else { step.now_ms };
+    record.over_ms = state.is_over().then_some(now_ms);
+    record.state = state;
+    step.state.put_approval(&record);
+}
+
+/// Expires or deletes a bounded number of approval requests that are due. Returns how many.
+pub(crate) fn lapse(step: &mut ApplyContext) -> u32 {
+    let due = step.read().due(Table::ApprovalEnds, step.now_ms, limits::APPROVALS_PER_TICK);
+    let mut lapsed = 0;
+    for (_, id) in due {
+        let Some(record) = step.read().approval(ApprovalId(id)) else { continue };
+        match record.over_ms {
+            Some(_) => step.state.delete_approval(&record),
+            None => {
+                let over = record.state_at(&step.read(), step.now_ms);
+                end(step, record, over);
+            }
+        }
+        lapsed += 1;
+    }
+    lapsed
+}
+
+/// Checks that the caller may request approval for an action. A Writer may request the deletion of a key, although it
+/// cannot delete the key directly.
+///
+/// # Errors
+/// As [`access::authorize`].
+pub fn may_request(
+    facts: &dyn AccessLookup,
+    who: &Authenticated,
+    action: Action,
+    on: Resource,
+    now_ms: u64,
+) -> Result<(), Refusal> {
+    let permits = |action| access::authorize(facts, who, action, on, now_ms).map(|_| ());
+    match permits(action) {
+        Err(refused @ Refusal::PermissionDenied { .. }) if action == Action::DeleteKey => {
+            permits(Action::CreateKey).map_err(|_| refused)
+        }
+        permitted => permitted,
+    }
+}

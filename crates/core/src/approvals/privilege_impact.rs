@@ -1,0 +1,37 @@
+//! The privilege impact of a command: how it could weaken or bypass approval policies.
+
+use crate::access::grant::{Scope, Subject};
+use crate::access::roles::Role;
+use minicbor::{Decode, Encode};
+
+/// A command's privilege impact: why it can need approval even if no policy covers its action.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum PrivilegeImpact {
+    /// The command has no such impact.
+    #[n(0)]
+    Nothing,
+    /// The command grants this role in this scope, which could create an approver.
+    #[n(1)]
+    Role(#[n(0)] Role, #[n(1)] Scope),
+    /// The command lets someone act as this principal or as a member of this group, which may be an approver.
+    #[n(2)]
+    As(#[n(0)] Subject),
+    /// The command changes which approvals are required in this scope.
+    #[n(3)]
+    Policy(#[n(0)] Scope),
+    /// The command moves or removes keys in this scope.
+    #[n(4)]
+    Keys(#[n(0)] Scope),
+    /// The command overrides a guarantee, such as a retention or grace period. Always needs two principals.
+    #[n(5)]
+    Promise,
+    /// The command destroys all keys in this scope. Always needs two principals.
+    #[n(6)]
+    AllKeys(#[n(0)] Scope),
+    /// The command imports key material, so an outsider who knows the material can decrypt without approval.
+    #[n(7)]
+    Material,
+    /// The command frees an alias, which could then direct applications to a key without the policy.
+    #[n(8)]
+    Alias,
+}

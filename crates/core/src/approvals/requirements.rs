@@ -1,0 +1,164 @@
+//! Determines which approval policies a command must satisfy.
+
+use super::policy::{ApprovalPolicy, CoveredActions};
+use super::{GuardedCommand, PrivilegeImpact, acceptance};
+use crate::access::grant::{Scope, Subject};
+use crate::access::model::BindingRecord;
+use crate::access::roles::{Action, Role};
+use crate::instances::model::InstanceRecord;
+use crate::keys::model::KeyRecord;
+use crate::mutants::Mutant;
+use crate::state::State;
+
+/// An approval policy that a command must satisfy, with the scope in which it applies.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ApprovalNeed {
+    /// The policy.
+    pub policy: ApprovalPolicy,
+    /// The scope in which approvers must hold the policy's role.
+    pub place: Scope,
+    /// The owner of the policy.
+    pub source: ApprovalPolicySource,
+}
+
+/// The owner of the policy in a [`ApprovalNeed`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ApprovalPolicySource {
+    /// The cluster-wide policy.
+    Cluster,
+    /// The policy of an instance or a key.
+    Tenant,
+    /// A built-in rule: the command always requires two principals.
+    BuiltIn,
+}
+
+impl ApprovalNeed {
+    /// Creates the requirement for the policy that is stored in the scope `place`.
+    pub fn of(place: Scope, policy: ApprovalPolicy) -> ApprovalNeed {
+        let source = if place == Scope::Cluster {
+            ApprovalPolicySource::Cluster
+        } else {
+            ApprovalPolicySource::Tenant
+        };
+        ApprovalNeed { policy, place, source }
+    }
+}
+
+/// How many principals must agree to an action in a scope, the requester included; 0 if no approval is required. The
+/// [`PrivilegeImpact`] of a command can require more.
+pub fn approvers(state: &State<'_>, action: Action, scope: Scope) -> u8 {
+    let needs = needs(state, GuardedCommand { action, scope, stake: &PrivilegeImpact::Nothing });
+    needs.iter().map(|need| need.policy.quorum.get()).max().unwrap_or_default()
+}
+
+/// The policies that a command must satisfy.
+pub(super) fn needs(state: &State<'_>, command: GuardedCommand<'_>) -> Vec<ApprovalNeed> {
+    if Mutant::NobodyIsAsked.active() {
+        return Vec::new();
+    }
+    let GuardedCommand { action, scope, stake } = command;
+    let mut needs = in_force(state, scope, key_of(state, scope).as_ref());
+    needs.retain(|need| need.policy.covers(action) || evades(stake, need));
+    let counting = |role: Role, scope: Scope| {
+        in_force_within(state, scope).into_iter().filter(move |need| need.policy.counts(role))
+    };
+    match stake {
+        PrivilegeImpact::Nothing
+        | PrivilegeImpact::Material
+        | PrivilegeImpact::Alias
+        | PrivilegeImpact::Promise => {}
+        PrivilegeImpact::Role(role, scope) => needs.extend(counting(*role, *scope)),
+        PrivilegeImpact::As(subject) => {
+            let mut bindings = bindings_with_groups(state, subject);
+            if acceptance::is_required(state) {
+                // Tenants control the other bindings, and must not be able to delay a cluster-wide command.
+                bindings.retain(|binding| binding.grant.scope == Scope::Cluster);
+            }
+            needs.extend(bindings.iter().flat_map(|it| counting(it.grant.role, it.grant.scope)));
+        }
+        PrivilegeImpact::Policy(scope)
+        | PrivilegeImpact::Keys(scope)
+        | PrivilegeImpact::AllKeys(scope) => {
+            needs.extend(in_force_within(state, *scope));
+        }
+    }
+    if matches!(stake, PrivilegeImpact::Promise | PrivilegeImpact::AllKeys(_)) {
+        let policy = ApprovalPolicy::dual(CoveredActions::Actions([action].into()));
+        needs.push(ApprovalNeed { policy, place: scope, source: ApprovalPolicySource::BuiltIn });
+    }
+    needs.sort();
+    needs.dedup();
+    needs
+}
+
+/// Whether a command on a key would bypass a policy that does not cover the command's own action.
+fn evades(stake: &PrivilegeImpact, need: &ApprovalNeed) -> bool {
+    match stake {
+        PrivilegeImpact::Material => need.policy.covers(Action::Decrypt),
+        // The cluster's policy also covers the key that gets the alias next, but that key's material may be known.
+        PrivilegeImpact::Alias => {
+            need.source == ApprovalPolicySource::Tenant || need.policy.covers(Action::Decrypt)
+        }
+        _ => false,
+    }
+}
+
+pub(super) fn key_of(state: &State<'_>, scope: Scope) -> Option<KeyRecord> {
+    if let Scope::Key(id) = scope { state.key(id) } else { None }
+}
+
+/// The policies that apply to the object that a scope names.
+pub(super) fn in_force(
+    state: &State<'_>,
+    scope: Scope,
+    key: Option<&KeyRecord>,
+) -> Vec<ApprovalNeed> {
+    let own = match scope {
+        Scope::Cluster => None,
+        Scope::Instance(id) | Scope::Ring(id, _) => state.instance(id).and_then(|it| it.approvals),
+        Scope::Key(_) => key.and_then(|key| key.approvals.clone()),
+    };
+    of_cluster(state, scope)
+        .into_iter()
+        .chain(own.map(|policy| ApprovalNeed::of(scope, policy)))
+        .collect()
+}
+
+/// The policies that a command on a whole scope must satisfy. For an instance, this includes its keys' policies.
+pub(super) fn in_force_within(state: &State<'_>, scope: Scope) -> Vec<ApprovalNeed> {
+    let instances = match scope {
+        Scope::Cluster if acceptance::is_required(state) => Vec::new(),
+        Scope::Cluster => state.instances(),
+        Scope::Instance(id) | Scope::Ring(id, _) => state.instance(id).into_iter().collect(),
+        Scope::Key(_) => return in_force(state, scope, key_of(state, scope).as_ref()),
+    };
+    let of_instance = |instance: InstanceRecord| {
+        let place = Scope::Instance(instance.id);
+        let unindexed = instance.key_approvals.unwrap_or_default();
+        let of_keys = state.key_policy_classes(instance.id).into_iter().map(|entry| entry.policy);
+        let policies = instance.approvals.into_iter().chain(unindexed).chain(of_keys);
+        policies.map(move |policy| ApprovalNeed::of(place, policy))
+    };
+    of_cluster(state, scope)
+        .into_iter()
+        .chain(instances.into_iter().flat_map(of_instance))
+        .collect()
+}
+
+fn of_cluster(state: &State<'_>, place: Scope) -> Option<ApprovalNeed> {
+    state.approval_policy().map(|policy| ApprovalNeed {
+        policy,
+        place,
+        source: ApprovalPolicySource::Cluster,
+    })
+}
+
+/// The role bindings of a subject, including those of its groups that are stored in the cluster.
+pub(super) fn bindings_with_groups(state: &State<'_>, subject: &Subject) -> Vec<BindingRecord> {
+    let groups = match subject {
+        Subject::Principal(id) => state.principal(*id).map(|found| found.groups),
+        Subject::Group(_) => None,
+    };
+    let groups = groups.unwrap_or_default().into_iter().map(Subject::Group);
+    [subject.clone()].into_iter().chain(groups).flat_map(|it| state.bindings_of(&it)).collect()
+}

@@ -1,0 +1,3 @@
+//! The command that anchors the audit files in the state.
+
+pub(crate) mod anchor_audit;

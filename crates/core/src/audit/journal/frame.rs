@@ -1,0 +1,175 @@
+//! Data-plane audit record encoding: length, fixed fields, optional fields, reason, chain hash. Little endian.
+
+use super::optional_fields::{self, OptionalAuditFields};
+use super::{AuditOutcome, HashChainPosition, JournalRecord, LINK_BYTES, Operation, link};
+use crate::ids::{KeyId, PrincipalId, RequestId};
+use uuid::Uuid;
+
+/// The size of the length prefix, in bytes.
+const LENGTH_BYTES: usize = 2;
+/// The size of the fixed fields, in bytes.
+const FIELDS_BYTES: usize = 86;
+/// The maximum size of a reason; longer ones are truncated. Conclave's reason codes are under half of this.
+const MAX_REASON_BYTES: usize = 64;
+
+/// The maximum number of bytes between the length prefix and the chain hash.
+const MAX_BODY_BYTES: usize = FIELDS_BYTES + optional_fields::MAX_OPTIONAL_BYTES + MAX_REASON_BYTES;
+
+/// The size of a record without a reason and without optional fields, in bytes.
+pub const MIN_JOURNAL_FRAME_BYTES: usize = LENGTH_BYTES + FIELDS_BYTES + LINK_BYTES;
+/// The maximum size of a record, in bytes.
+pub const MAX_JOURNAL_FRAME_BYTES: usize = LENGTH_BYTES + MAX_BODY_BYTES + LINK_BYTES;
+
+/// A decoded data-plane audit record with its position in the hash chain.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JournalFrame {
+    /// Number of the record in its chain, from 0.
+    pub seq: u64,
+    /// The recorded operation.
+    pub recorded: JournalRecord,
+    /// The record's chain hash.
+    pub link: [u8; LINK_BYTES],
+    /// The size of the record in the file, in bytes.
+    pub bytes: usize,
+}
+
+/// An error in decoding a data-plane audit record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum JournalFrameError {
+    /// The input ends in the middle of the record.
+    #[error("the file ends within a record")]
+    Short,
+    /// The length prefix is out of range.
+    #[error("a record with an impossible length")]
+    Length,
+    /// The chain hash does not match the record and the previous chain hash.
+    #[error("a record whose link does not match")]
+    Link,
+    /// A field has a value that this release does not know.
+    #[error("a record with an unknown field")]
+    Field,
+}
+
+/// Appends a record to `chained`, which must end with the previous chain hash, and advances `position`. Does not
+/// allocate if the caller reuses a buffer with spare capacity.
+pub fn append_frame(
+    chained: &mut Vec<u8>,
+    position: &mut HashChainPosition,
+    recorded: &JournalRecord,
+) {
+    let before = chained.len() - LINK_BYTES;
+    let reason = recorded.reason.as_deref().unwrap_or_default().as_bytes();
+    let reason = &reason[..reason.len().min(MAX_REASON_BYTES)];
+    let uuid = |id: Option<Uuid>| *id.unwrap_or_default().as_bytes();
+    let length_at = chained.len();
+    chained.extend_from_slice(&[0; LENGTH_BYTES]);
+    for number in [position.next_seq, recorded.at_ms, recorded.index, recorded.bytes] {
+        chained.extend_from_slice(&number.to_le_bytes());
+    }
+    chained.extend_from_slice(&recorded.version.unwrap_or_default().to_le_bytes());
+    chained.push(recorded.operation as u8);
+    let verdict_at = chained.len();
+    chained.push(verdict_number(recorded.verdict));
+    chained.extend_from_slice(recorded.principal.bytes());
+    chained.extend_from_slice(&uuid(recorded.key.map(|key| key.0)));
+    chained.extend_from_slice(&uuid(recorded.request.map(|request| request.0)));
+    let flags = recorded.details.append(chained);
+    chained[verdict_at] |= flags;
+    chained.extend_from_slice(reason);
+    // The length is at most `MAX_BODY_BYTES`, so it fits in a `u16`.
+    let length = (chained.len() - length_at - LENGTH_BYTES) as u16;
+    chained[length_at..][..LENGTH_BYTES].copy_from_slice(&length.to_le_bytes());
+    let head = link(&chained[before..]);
+    chained.extend_from_slice(&head);
+    *position = HashChainPosition { next_seq: position.next_seq + 1, head };
+}
+
+/// Decodes a record and verifies its chain hash. `chained` must start with the previous chain hash, followed by the record.
+///
+/// # Errors
+/// The record is truncated, corrupt or has an unknown field.
+pub fn read_frame(chained: &[u8]) -> Result<JournalFrame, JournalFrameError> {
+    let (covered, stored) = cut(chained.get(LINK_BYTES..).ok_or(JournalFrameError::Short)?)?;
+    if link(&chained[..LINK_BYTES + covered.len()]) != *stored {
+        return Err(JournalFrameError::Link);
+    }
+    frame(covered, stored)
+}
+
+/// Decodes a record without verifying its chain hash, for searching data that this node wrote or has verified.
+///
+/// # Errors
+/// The record is truncated or malformed.
+pub fn parse_frame(bytes: &[u8]) -> Result<JournalFrame, JournalFrameError> {
+    cut(bytes).and_then(|(covered, stored)| frame(covered, stored))
+}
+
+/// Splits the first record in `bytes` into its contents and its chain hash.
+fn cut(bytes: &[u8]) -> Result<(&[u8], &[u8; LINK_BYTES]), JournalFrameError> {
+    let length = bytes.first_chunk().map(|length| u16::from_le_bytes(*length));
+    let length = usize::from(length.ok_or(JournalFrameError::Short)?);
+    if !(FIELDS_BYTES..=MAX_BODY_BYTES).contains(&length) {
+        return Err(JournalFrameError::Length);
+    }
+    let frame = bytes.get(..LENGTH_BYTES + length + LINK_BYTES).ok_or(JournalFrameError::Short)?;
+    frame.split_last_chunk().ok_or(JournalFrameError::Short)
+}
+
+fn frame(covered: &[u8], stored: &[u8; LINK_BYTES]) -> Result<JournalFrame, JournalFrameError> {
+    let (seq, recorded) = fields(&covered[LENGTH_BYTES..]).ok_or(JournalFrameError::Field)?;
+    Ok(JournalFrame { seq, recorded, link: *stored, bytes: covered.len() + LINK_BYTES })
+}
+
+fn fields(mut rest: &[u8]) -> Option<(u64, JournalRecord)> {
+    let seq = number(&mut rest)?;
+    let at_ms = number(&mut rest)?;
+    let index = number(&mut rest)?;
+    let bytes = number(&mut rest)?;
+    let version = u32::from_le_bytes(take(&mut rest)?);
+    let [operation, verdict] = take(&mut rest)?;
+    let (flags, verdict) = (verdict & optional_fields::FLAGS, verdict & !optional_fields::FLAGS);
+    let principal = PrincipalId(Uuid::from_bytes(take(&mut rest)?));
+    let key = id(&mut rest)?;
+    let request = id(&mut rest)?;
+    let details = OptionalAuditFields::read(flags, &mut rest)?;
+    let reason = str::from_utf8(rest).ok()?;
+    let recorded = JournalRecord {
+        at_ms,
+        index,
+        principal,
+        operation: Operation::recorded().find(|it| *it as u8 == operation)?,
+        key: key.map(KeyId),
+        version: (version != 0).then_some(version),
+        verdict: AuditOutcome::ALL.into_iter().find(|it| verdict_number(*it) == verdict)?,
+        reason: (!reason.is_empty()).then(|| reason.to_owned().into()),
+        request: request.map(RequestId),
+        bytes,
+        details,
+    };
+    Some((seq, recorded))
+}
+
+fn number(rest: &mut &[u8]) -> Option<u64> {
+    take(rest).map(u64::from_le_bytes)
+}
+
+/// Reads an optional id. All zeros means `None`, since real ids are never nil.
+fn id(rest: &mut &[u8]) -> Option<Option<Uuid>> {
+    let id = Uuid::from_bytes(take(rest)?);
+    Some((!id.is_nil()).then_some(id))
+}
+
+pub(super) fn take<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
+    let (taken, left) = rest.split_first_chunk()?;
+    *rest = left;
+    Some(*taken)
+}
+
+/// The verdict's number in the file format. Existing numbers must never change.
+const fn verdict_number(verdict: AuditOutcome) -> u8 {
+    match verdict {
+        AuditOutcome::Ok => 1,
+        AuditOutcome::Refused => 2,
+        AuditOutcome::Failed => 3,
+    }
+}

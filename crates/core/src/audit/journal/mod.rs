@@ -1,0 +1,167 @@
+//! The data-plane audit log (journal): one hash-chained record per data-plane operation of a node. Refused operations
+//! are recorded too; payloads and key material never are.
+//!
+//! This module defines the record format, the hash chain and the trait for writing the files. Each chain hash (link)
+//! covers its record and the 32 bytes before it, which are the previous link, so a sequential reader needs nothing else
+//! to verify them. `docs/formats.md` describes the files.
+
+pub mod files;
+mod frame;
+mod optional_fields;
+pub mod search;
+
+use crate::ids::{KeyId, PrincipalId, RequestId};
+use crate::ports::replica::BoxFuture;
+use minicbor::{Decode, Encode};
+use std::borrow::Cow;
+
+pub use crate::keys::operation::Operation;
+pub use frame::{
+    JournalFrame, JournalFrameError, MAX_JOURNAL_FRAME_BYTES, MIN_JOURNAL_FRAME_BYTES,
+    append_frame, parse_frame, read_frame,
+};
+pub use optional_fields::OptionalAuditFields;
+
+/// The size of a chain hash (link), in bytes.
+pub const LINK_BYTES: usize = 32;
+
+/// The BLAKE3 key for chain hashes, which separates them from all other hashes in Conclave.
+const LINK_KEY: &[u8; 32] = b"conclave journal of uses link v1";
+
+/// The outcome of an audited operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum AuditOutcome {
+    /// The operation succeeded. The caller received the response, or it was about to be sent.
+    #[n(1)]
+    Ok,
+    /// The request was understood and denied.
+    #[n(2)]
+    Refused,
+    /// The node could not perform the operation: it was sealed, had no quorum or hit a broken invariant.
+    #[n(3)]
+    Failed,
+}
+
+/// The audit record of one data-plane operation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JournalRecord {
+    /// The node's wall clock when the operation ended, in milliseconds since the Unix epoch.
+    pub at_ms: u64,
+    /// The log index of the state against which the operation was authorized.
+    pub index: u64,
+    /// The caller; [`PrincipalId::NOBODY`] if the caller could not be identified.
+    pub principal: PrincipalId,
+    /// The requested operation.
+    pub operation: Operation,
+    /// The key, if the request got as far as resolving it.
+    pub key: Option<KeyId>,
+    /// The key version, if the request got as far as resolving it.
+    pub version: Option<u32>,
+    /// The outcome of the operation.
+    pub verdict: AuditOutcome,
+    /// The reason for a refusal or failure; `None` on success.
+    pub reason: Option<Cow<'static, str>>,
+    /// The caller's request id, if it gave one.
+    pub request: Option<RequestId>,
+    /// The size in bytes of the input (plaintext of Encrypt, ciphertext of Decrypt) or of the requested output (data
+    /// key, random bytes).
+    pub bytes: u64,
+    /// Fields that only some records have.
+    pub details: OptionalAuditFields,
+}
+
+/// The position at which an audit hash chain continues.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HashChainPosition {
+    /// The sequence number of the next record.
+    pub next_seq: u64,
+    /// The chain hash of the last record.
+    pub head: [u8; LINK_BYTES],
+}
+
+impl HashChainPosition {
+    /// Before the first record of a chain.
+    pub const START: HashChainPosition = HashChainPosition { next_seq: 0, head: [0; LINK_BYTES] };
+}
+
+/// Writes the data-plane audit log of one worker runtime of a node.
+pub trait AuditJournal: Send + Sync + 'static {
+    /// Appends all of these records, or none, in one write. On return the operating system has them, so only a machine
+    /// crash can lose them.
+    ///
+    /// # Errors
+    /// The file cannot be written. The results of these operations must then not be returned to callers.
+    fn append(&self, uses: &[JournalRecord]) -> Result<(), JournalBlocked>;
+
+    /// Whether the last attempt to write has failed.
+    fn is_blocked(&self) -> bool;
+
+    /// Returns a future that completes when earlier appends are durable; `None` if callers need not wait.
+    fn durable(&self) -> Option<BoxFuture<'_, ()>> {
+        None
+    }
+}
+
+/// The data-plane audit log cannot be written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct JournalBlocked;
+
+/// Computes the chain hash over `chained`, which is the previous chain hash followed by the record.
+pub fn link(chained: &[u8]) -> [u8; LINK_BYTES] {
+    *blake3::keyed_hash(LINK_KEY, chained).as_bytes()
+}
+
+/// Separates the RPC name from the reason code in the reason field of a refused call.
+const REASON_SEPARATOR: &str = ": ";
+
+impl JournalRecord {
+    /// Creates the record for a backup or snapshot of the state at log index `index`, with its size in bytes.
+    pub fn of_copy(operation: Operation, at_ms: u64, index: u64, bytes: u64) -> JournalRecord {
+        JournalRecord {
+            at_ms,
+            index,
+            principal: PrincipalId::NOBODY,
+            operation,
+            key: None,
+            version: None,
+            verdict: AuditOutcome::Ok,
+            reason: None,
+            request: None,
+            bytes,
+            details: OptionalAuditFields::default(),
+        }
+    }
+
+    /// Builds the reason field for a refused call from the RPC name and the reason code.
+    pub fn reason_of(call: &str, why: &str) -> String {
+        [call, why].join(REASON_SEPARATOR)
+    }
+
+    /// Returns the name of the operation or refused RPC, and the reason if it did not succeed.
+    pub fn names(&self) -> (&str, Option<&str>) {
+        let reason = self.reason.as_deref();
+        match (self.operation, reason.and_then(|reason| reason.split_once(REASON_SEPARATOR))) {
+            (Operation::Call, Some((call, why))) => (call, Some(why)),
+            _ => (self.operation.as_str(), reason),
+        }
+    }
+}
+
+impl AuditOutcome {
+    /// All verdicts.
+    pub const ALL: [AuditOutcome; 3] =
+        [AuditOutcome::Ok, AuditOutcome::Refused, AuditOutcome::Failed];
+
+    /// The verdict's name in displayed audit records.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            AuditOutcome::Ok => "ok",
+            AuditOutcome::Refused => "refused",
+            AuditOutcome::Failed => "failed",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,242 @@
+//! The encoding of everything that is stored or sent between members: a version byte for the type, then CBOR in which
+//! each field and variant has an explicit number, `#[n(…)]`.
+//!
+//! Numbers are never reused. A new field must come last and be an `Option`, because old data lacks it. Older members
+//! ignore such a field in records, but refuse log entries that contain it. Declaration order does not affect the
+//! encoding. A change that numbering cannot express must raise the version of the type.
+
+pub mod canonical_hash;
+
+use minicbor::{Decode, Decoder, Encode, Encoder};
+
+/// A top-level type that is stored or sent with its own version byte.
+pub trait Encodable: Encode<()> + for<'b> Decode<'b, ()> {
+    /// The encoding version. Raise it for any change that older releases would misread.
+    const VERSION: u8 = 1;
+}
+
+impl Encodable for u64 {}
+
+/// Why bytes could not be decoded.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum DecodeError {
+    /// The version byte is missing or unsupported.
+    #[error(
+        "version {} is not known here (this release reads version {known}); use the release that wrote it",
+        found.map_or_else(|| "none".to_owned(), |found| found.to_string())
+    )]
+    Version {
+        /// The version in the input.
+        found: Option<u8>,
+        /// The version that this release reads.
+        known: u8,
+    },
+    /// The input is not a valid encoding of the type.
+    #[error("the bytes cannot be read: {0}")]
+    Damaged(String),
+}
+
+/// The initial buffer capacity, which fits nearly all records.
+const USUAL_BYTES: usize = 256;
+
+/// Encodes a value with its version.
+pub fn encode<T: Encodable>(value: &T) -> Vec<u8> {
+    // Preallocate: growing the vector would cost more than encoding the record.
+    let mut bytes = Vec::with_capacity(USUAL_BYTES);
+    bytes.push(T::VERSION);
+    append(value, bytes)
+}
+
+/// Appends a value without its version.
+pub fn append(value: &impl Encode<()>, bytes: Vec<u8>) -> Vec<u8> {
+    let mut bytes = InlineVecWriter(bytes);
+    minicbor::encode(value, &mut bytes).expect("encoding to memory of plain data cannot fail");
+    bytes.0
+}
+
+/// An inlinable CBOR writer. The library's `Vec` writer is not inlined, and most writes are one or two bytes.
+struct InlineVecWriter(Vec<u8>);
+
+impl minicbor::encode::Write for InlineVecWriter {
+    type Error = std::convert::Infallible;
+
+    #[inline]
+    fn write_all(&mut self, bytes: &[u8]) -> Result<(), Self::Error> {
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
+}
+
+/// Decodes what [`encode`] wrote; every byte must be used.
+///
+/// # Errors
+/// See [`DecodeError`].
+pub fn decode<T: Encodable>(bytes: &[u8]) -> Result<T, DecodeError> {
+    let body = body::<T>(bytes)?;
+    let damaged = |error: minicbor::decode::Error| DecodeError::Damaged(error.to_string());
+    let mut decoder = Decoder::new(body);
+    let value = decoder.decode().map_err(damaged)?;
+    if decoder.position() != body.len() {
+        return Err(DecodeError::Damaged("something follows its end".to_owned()));
+    }
+    Ok(value)
+}
+
+/// Defines a non-generic decoder for a large type that other types embed. The derived decoder is generic, so every
+/// crate that uses it would compile it again; this one is compiled once.
+macro_rules! decoded_here {
+    ($name:ident -> $type:ty) => {
+        /// A non-generic decoder that is compiled only once. See [`crate::codec`].
+        pub(crate) fn $name<C>(
+            from: &mut minicbor::Decoder<'_>,
+            _: &mut C,
+        ) -> Result<$type, minicbor::decode::Error> {
+            #[inline(never)]
+            fn read(from: &mut minicbor::Decoder<'_>) -> Result<$type, minicbor::decode::Error> {
+                from.decode()
+            }
+            read(from)
+        }
+    };
+}
+pub(crate) use decoded_here;
+
+/// Checks the version byte and returns the bytes after it.
+///
+/// # Errors
+/// [`DecodeError::Version`].
+pub fn body<T: Encodable>(bytes: &[u8]) -> Result<&[u8], DecodeError> {
+    match bytes.split_first() {
+        Some((version, body)) if *version == T::VERSION => Ok(body),
+        first => {
+            let found = first.map(|(version, _)| *version);
+            Err(DecodeError::Version { found, known: T::VERSION })
+        }
+    }
+}
+
+type EncodeResult<W> = Result<(), minicbor::encode::Error<<W as minicbor::encode::Write>::Error>>;
+type DecodeResult<T> = Result<T, minicbor::decode::Error>;
+
+/// Encodes a UUID as 16 bytes.
+pub mod uuid {
+    use super::{DecodeResult, Decoder, EncodeResult, Encoder};
+    use ::uuid::Uuid;
+    use minicbor::encode::Write;
+
+    /// Encodes a UUID.
+    ///
+    /// # Errors
+    /// The writer fails.
+    pub fn encode<C, W: Write>(id: &Uuid, to: &mut Encoder<W>, _: &mut C) -> EncodeResult<W> {
+        to.bytes(id.as_bytes())?;
+        Ok(())
+    }
+
+    /// Decodes a UUID.
+    ///
+    /// # Errors
+    /// The input is not a 16-byte string.
+    pub fn decode<C>(from: &mut Decoder<'_>, _: &mut C) -> DecodeResult<Uuid> {
+        Uuid::from_slice(from.bytes()?).map_err(minicbor::decode::Error::custom)
+    }
+}
+
+/// Encodes an optional UUID as 16 bytes or null.
+pub mod optional_uuid {
+    use super::{DecodeResult, Decoder, EncodeResult, Encoder};
+    use ::uuid::Uuid;
+    use minicbor::data::Type;
+    use minicbor::encode::Write;
+
+    /// Encodes an optional UUID.
+    ///
+    /// # Errors
+    /// The writer fails.
+    pub fn encode<C, W: Write>(
+        id: &Option<Uuid>,
+        to: &mut Encoder<W>,
+        ctx: &mut C,
+    ) -> EncodeResult<W> {
+        match id {
+            Some(id) => super::uuid::encode(id, to, ctx),
+            None => to.null().map(|_| ()),
+        }
+    }
+
+    /// Decodes an optional UUID.
+    ///
+    /// # Errors
+    /// The input is neither null nor a 16-byte string.
+    pub fn decode<C>(from: &mut Decoder<'_>, ctx: &mut C) -> DecodeResult<Option<Uuid>> {
+        if from.datatype()? == Type::Null {
+            return from.null().map(|()| None);
+        }
+        super::uuid::decode(from, ctx).map(Some)
+    }
+
+    /// The value to use when the field is absent.
+    pub fn nil() -> Option<Option<Uuid>> {
+        Some(None)
+    }
+}
+
+/// Encodes a key algorithm as its stable number.
+pub mod algorithm {
+    use super::{DecodeResult, Decoder, EncodeResult, Encoder};
+    use conclave_formats::Algorithm;
+    use minicbor::encode::Write;
+
+    /// Encodes an algorithm.
+    ///
+    /// # Errors
+    /// The writer fails.
+    pub fn encode<C, W: Write>(
+        algorithm: &Algorithm,
+        to: &mut Encoder<W>,
+        _: &mut C,
+    ) -> EncodeResult<W> {
+        to.u8(algorithm.number()).map(|_| ())
+    }
+
+    /// Decodes an algorithm.
+    ///
+    /// # Errors
+    /// The number is not that of a known algorithm.
+    pub fn decode<C>(from: &mut Decoder<'_>, _: &mut C) -> DecodeResult<Algorithm> {
+        let number = from.u8()?;
+        Algorithm::from_number(number)
+            .ok_or_else(|| minicbor::decode::Error::message(format!("no algorithm {number}")))
+    }
+}
+
+/// Encodes a list of 32-byte values.
+pub mod hashes {
+    use super::{DecodeResult, Decoder, EncodeResult, Encoder};
+    use minicbor::bytes::ByteArray;
+    use minicbor::encode::Write;
+
+    /// Encodes a list of hashes.
+    ///
+    /// # Errors
+    /// The writer fails.
+    pub fn encode<C, W: Write>(
+        hashes: &[[u8; 32]],
+        to: &mut Encoder<W>,
+        _: &mut C,
+    ) -> EncodeResult<W> {
+        to.array(hashes.len() as u64)?;
+        for hash in hashes {
+            to.bytes(hash)?;
+        }
+        Ok(())
+    }
+
+    /// Decodes a list of hashes.
+    ///
+    /// # Errors
+    /// The input is not an array of 32-byte strings.
+    pub fn decode<C>(from: &mut Decoder<'_>, _: &mut C) -> DecodeResult<Vec<[u8; 32]>> {
+        from.array_iter::<ByteArray<32>>()?.map(|hash| hash.map(Into::into)).collect()
+    }
+}

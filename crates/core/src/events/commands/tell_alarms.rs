@@ -1,0 +1,41 @@
+//! Turning alarms into notification events.
+
+use crate::access::Authenticated;
+use crate::access::grant::Scope;
+use crate::events::model::StandingAlarm;
+use crate::keys::history::EventKind;
+use crate::limits;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use minicbor::{Decode, Encode};
+
+/// Reports the active alarms. Each alarm that was raised or cleared since the last report becomes an event.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct TellAlarms {
+    /// All currently active alarms.
+    #[n(0)]
+    pub standing: Vec<StandingAlarm>,
+}
+
+impl CommandRules for TellAlarms {
+    fn about(&self) -> CommandSpec {
+        let acts_on = CommandTarget::Place(Scope::Cluster);
+        CommandSpec { name: "TellAlarms", given_by: RequiredCaller::Cluster, acts_on }
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let standing = &self.standing[..self.standing.len().min(limits::ALARMS_PER_ENTRY)];
+        let mut told = step.read().told_alarms();
+        let news = told.news(standing, step.now_ms);
+        told.tell(&news, step.now_ms);
+        step.state.put_notified_alarms(&told);
+        for alarm in news.raised {
+            step.announce(None, EventKind::AlarmRaised { alarm });
+        }
+        for alarm in news.over {
+            step.announce(None, EventKind::AlarmOver { alarm });
+        }
+        Ok(Effect::Ticked { keys: 0, lapsed: 0 })
+    }
+}

@@ -1,0 +1,86 @@
+//! Feature levels, which gate new behaviour during rolling upgrades.
+//!
+//! During an upgrade, members run different releases. Each addition to the log format has the feature level of the
+//! release that introduced it. The leader raises the cluster's level once every member supports it. Until then,
+//! commands above the cluster's level are refused before they enter the log.
+
+use crate::machine::command::Command;
+use crate::machine::outcome::Refusal;
+
+/// The highest feature level that this release supports. Level 2 added approvals, 3 clock jump detection, 4 command
+/// signatures, 5 key import and export, 6 backup schedules and quotas, 7 audit files, 8 usage counts and notifications,
+/// 9 sessions, 10 drills, and 11 renewals, recoveries and usage limits. The constants below describe level 12.
+pub const SUPPORTED: u32 = 12;
+
+/// From this level on, an entry's timestamp records how far the wall clocks are ahead of cluster time.
+pub const WALL_CLOCKS: u32 = 3;
+
+/// From this level on, a cluster can have a command-signing key.
+pub const PROOFS: u32 = 4;
+
+/// From this level on, keys can be imported, exported and rewrapped, and record their modification time.
+pub const IMPORTS: u32 = 5;
+
+/// From this level on, principals can be permitted to read the audit log.
+pub const AUDIT: u32 = 6;
+
+/// From this level on, members keep audit records in files, and old records are pruned from the state.
+pub const AUDIT_FILES: u32 = 7;
+
+/// From this level on, members count key usage, and recipients are notified of events.
+pub const NOTICES: u32 = 8;
+
+/// From this level on, an approval request that advances cluster time finishes at the new time, not the old one.
+pub const LATE_ENDS: u32 = 9;
+
+/// From this level on, shares can be proven in drills, and the seal records since when proofs are expected.
+pub const DRILLS: u32 = 10;
+
+/// From this level on shares and wrapping keys can be replaced, custodians can recover authority, and keys can have a usage
+/// limit.
+pub const CEREMONIES: u32 = 11;
+
+/// From this level on a policy of an instance or a key delays no command outside its instance, and counts only the
+/// approvers that it has accepted.
+pub const ACCEPTED_APPROVERS: u32 = 12;
+
+/// From this level on, the audit log records the source address of a command and its approvers.
+pub const AUDIT_SOURCES: u32 = 12;
+
+/// From this level on keys, tombstones and role bindings are bounded for each instance, and subscriptions for each
+/// principal, so that no tenant can exhaust a bound that others share.
+pub const TENANT_BOUNDS: u32 = 12;
+
+/// From this level on, a restore pauses deletion timers until it is confirmed, and skips lost version numbers.
+pub const RESTORE_HOLDS: u32 = 12;
+
+/// From this level on, a proposal can carry the requester's reason, which is stored in the approval request.
+pub const APPROVAL_REASONS: u32 = 12;
+
+/// From this level on, the state records the time of the last manual backup, and the audit record of a backup schedule
+/// includes its settings.
+pub const TRACKED_BACKUPS: u32 = 12;
+
+/// Checks that every member of a cluster at feature level `level` understands a command.
+///
+/// # Errors
+/// [`Refusal::FeatureLevel`].
+pub fn check(command: &Command, level: u32) -> Result<(), Refusal> {
+    match command.since() {
+        needed if needed > level => Err(Refusal::FeatureLevel { needed, level }),
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::machine::command::Tick;
+
+    #[test]
+    fn what_a_member_would_not_understand_is_refused() {
+        let tick = Command::Tick(Tick);
+        assert_eq!(check(&tick, 1), Ok(()));
+        assert_eq!(check(&tick, 0), Err(Refusal::FeatureLevel { needed: 1, level: 0 }));
+    }
+}

@@ -1,0 +1,3 @@
+//! What a node reports about its own condition.
+
+pub mod alarms;

@@ -1,0 +1,71 @@
+//! Deleting a key ring.
+
+use crate::access::grant::Scope;
+use crate::access::roles::Action;
+use crate::access::{Authenticated, bindings};
+use crate::approvals::PrivilegeImpact;
+use crate::audit::facts::AuditFacts;
+use crate::ids::{InstanceId, RingId};
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, LimitKind, ObjectKind, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::{instances, keys, limits};
+use minicbor::{Decode, Encode};
+
+/// Deletes a key ring without live keys.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct DeleteRing {
+    /// The instance that contains the key ring.
+    #[n(0)]
+    pub instance: InstanceId,
+    /// The key ring to delete.
+    #[n(1)]
+    pub ring: RingId,
+    /// Whether to move the ring's destroyed keys to the ring `default` instead of refusing.
+    #[n(2)]
+    pub force: bool,
+}
+
+impl CommandRules for DeleteRing {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place(
+            "DeleteRing",
+            Action::ManageRings,
+            Scope::Ring(self.instance, self.ring),
+        )
+    }
+
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
+        match self.force {
+            true => PrivilegeImpact::Keys(Scope::Ring(self.instance, self.ring)),
+            false => PrivilegeImpact::Nothing,
+        }
+    }
+
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("ring", self.ring)
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let (instance, id) = (self.instance, self.ring);
+        let mut record = instances::find_open(step, instance)?;
+        let ring =
+            step.read().ring(instance, id).ok_or(Refusal::NotFound { what: ObjectKind::Ring })?;
+        if id == instance.default_ring() {
+            return Err(Refusal::Permanent { what: ObjectKind::Ring });
+        }
+        let keys = step.read().keys_in(id, None, limits::KEYS_PER_BULK + 1);
+        let keys = instances::all_destroyed(step, keys);
+        let keys = keys.filter(|keys| self.force || keys.is_empty());
+        let keys = keys.ok_or(Refusal::NotEmpty { what: ObjectKind::Ring })?;
+        LimitKind::KeysAtOnce.check(keys.len(), limits::KEYS_PER_BULK)?;
+        for key in keys {
+            keys::move_to(step, &key, instance.default_ring());
+        }
+        step.state.delete_ring(&ring);
+        bindings::orphan(step, id.0);
+        record.rings = record.rings.saturating_sub(1);
+        step.state.put_instance(&record);
+        Ok(Effect::Ring { instance, ring: id })
+    }
+}

@@ -1,0 +1,45 @@
+//! Reopening a closed instance.
+
+use crate::access::Authenticated;
+use crate::access::grant::Scope;
+use crate::access::roles::Action;
+use crate::audit::facts::AuditFacts;
+use crate::ids::InstanceId;
+use crate::instances;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use minicbor::{Decode, Encode};
+
+/// Reopens a closed instance with its keys unchanged. Does nothing if the instance is open.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ReopenInstance {
+    /// The instance to reopen.
+    #[n(0)]
+    pub instance: InstanceId,
+}
+
+impl CommandRules for ReopenInstance {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place(
+            "ReopenInstance",
+            Action::CancelDeletion,
+            Scope::Instance(self.instance),
+        )
+    }
+
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("instance", self.instance)
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let instance = instances::find(step, self.instance)?;
+        if let Some(closing) = instance.closing.filter(|_| instance.is_over(step.now_ms)) {
+            return Err(Refusal::WindowOver { over_ms: closing.ends_at_ms });
+        }
+        if instance.closing.is_some() {
+            instances::set_closing(step, &instance, None);
+        }
+        Ok(Effect::Instance(self.instance))
+    }
+}

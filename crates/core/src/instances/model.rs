@@ -1,0 +1,191 @@
+//! Instances and key rings.
+
+use crate::approvals::policy::ApprovalPolicy;
+use crate::codec::Encodable;
+use crate::ids::{ImportId, InstanceId, KeyId, PrincipalId, RingId};
+use crate::keys::lifecycle::DeletionPolicy;
+use crate::keys::wrapped::WrappedMaterial;
+use minicbor::{Decode, Encode};
+
+/// An instance: the tenant boundary around a set of keys, with its own policies and names.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct InstanceRecord {
+    /// The instance's id.
+    #[n(0)]
+    pub id: InstanceId,
+    /// The instance's unique name.
+    #[n(1)]
+    pub name: String,
+    /// The deletion policy that new keys copy.
+    #[n(2)]
+    pub policy: DeletionPolicy,
+    /// The creation time, in milliseconds since the Unix epoch.
+    #[n(3)]
+    pub created_at_ms: u64,
+    /// The principal that created the instance.
+    #[n(4)]
+    pub created_by: PrincipalId,
+    /// The number of key rings in the instance, including `default`.
+    #[n(5)]
+    pub rings: u32,
+    /// The instance's approval policy, which new keys copy.
+    #[n(6)]
+    pub approvals: Option<ApprovalPolicy>,
+    /// All approval policies that the instance's keys ever had, merged by role. Superseded by the key policy index.
+    #[n(7)]
+    pub key_approvals: Option<Vec<ApprovalPolicy>>,
+    /// Set while the instance is closing: its keys cannot be used and will be purged.
+    #[n(8)]
+    pub closing: Option<InstanceClosure>,
+    /// The log index at which the instance was last closed or reopened.
+    #[n(9)]
+    pub turned_at: Option<u64>,
+    /// The instance's resource limits, or `None` for the defaults.
+    #[n(10)]
+    pub quota: Option<Quota>,
+    /// The progress of a running sweep over the approval policies of the instance's keys.
+    #[n(11)]
+    pub sweep: Option<PolicySweep>,
+}
+
+/// The progress of a sweep over the keys of an instance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct PolicySweep {
+    /// The last key that the sweep has processed.
+    #[n(0)]
+    pub after: Option<KeyId>,
+    /// Whether keys get the instance's policy. Otherwise their own policies are only indexed.
+    #[n(1)]
+    pub covers: bool,
+}
+
+impl Encodable for InstanceRecord {}
+
+impl InstanceRecord {
+    /// Whether the instance is closed and the period for reopening it has passed.
+    pub(crate) fn is_over(&self, now_ms: u64) -> bool {
+        self.closing.is_some_and(|closing| !closing.is_held() && now_ms > closing.ends_at_ms)
+    }
+}
+
+/// The resource limits of an instance. A value of 0 selects the default: [`crate::limits::KEYS_PER_INSTANCE`] keys and
+/// no rate limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Quota {
+    /// The maximum number of keys. Keys in any state count until they are purged.
+    #[n(0)]
+    pub keys: u64,
+    /// The maximum number of requests per second that each node serves for the instance.
+    #[n(1)]
+    pub calls_per_second: u32,
+}
+
+/// The state of a closed instance that awaits deletion. All times are in milliseconds since the Unix epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct InstanceClosure {
+    /// When the instance was closed.
+    #[n(0)]
+    pub closed_at_ms: u64,
+    /// The principal that closed the instance.
+    #[n(1)]
+    pub closed_by: PrincipalId,
+    /// The deadline for reopening the instance.
+    #[n(2)]
+    pub ends_at_ms: u64,
+    /// Set by a restore from backup. The instance can then be reopened after `ends_at_ms`, until confirmation.
+    #[n(3)]
+    pub held: Option<bool>,
+}
+
+impl InstanceClosure {
+    /// Whether the purge is paused until a restore from backup is confirmed.
+    pub fn is_held(self) -> bool {
+        self.held == Some(true)
+    }
+}
+
+/// How many keys and versions an instance has in each state, in the order of [`crate::keys::lifecycle::KeyState::ALL`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct KeyStateCounts {
+    /// The number of keys in each state.
+    #[n(0)]
+    pub keys: [u64; 5],
+    /// The number of key versions, by the state of their key.
+    #[n(1)]
+    pub versions: [u64; 5],
+    /// The number of keys that a registered resource protects from deletion. `None` if the record predates this field.
+    #[n(2)]
+    pub protected: Option<u64>,
+    /// The number of keys purged since [`crate::feature_levels::TENANT_BOUNDS`]. `None` means zero.
+    #[n(3)]
+    pub purged: Option<u64>,
+}
+
+impl Encodable for KeyStateCounts {}
+
+/// A key ring: a named group of keys in an instance.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RingRecord {
+    /// The key ring's id.
+    #[n(0)]
+    pub id: RingId,
+    /// The instance that contains the key ring.
+    #[n(1)]
+    pub instance: InstanceId,
+    /// The key ring's name, unique in the instance.
+    #[n(2)]
+    pub name: String,
+    /// The creation time, in milliseconds since the Unix epoch.
+    #[n(3)]
+    pub created_at_ms: u64,
+    /// The principal that created the key ring.
+    #[n(4)]
+    pub created_by: PrincipalId,
+    /// The number of keys in the key ring.
+    #[n(5)]
+    pub keys: u64,
+}
+
+impl Encodable for RingRecord {}
+
+/// A key pair and nonce with which a client wraps key material for import and proves that it has the material.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ImportParams {
+    /// The id of the parameters. Newer parameters have higher ids.
+    #[n(0)]
+    pub id: ImportId,
+    /// The public key, as the DER of its SubjectPublicKeyInfo.
+    #[cbor(n(1), with = "minicbor::bytes")]
+    pub public: Vec<u8>,
+    /// The wrapped private key.
+    #[n(2)]
+    pub private: WrappedMaterial,
+    /// The nonce that a client encrypts under the imported material to prove that it has the material.
+    #[cbor(n(3), with = "minicbor::bytes")]
+    pub nonce: [u8; 12],
+    /// The creation time, in milliseconds since the Unix epoch.
+    #[n(4)]
+    pub created_at_ms: u64,
+    /// The principal that created the parameters.
+    #[n(5)]
+    pub created_by: PrincipalId,
+    /// The expiry time, in milliseconds since the Unix epoch, on the clock that credentials expire by.
+    #[n(6)]
+    pub expires_at_ms: u64,
+    /// The limit on how often the parameters can be retrieved, or `None` for no limit.
+    #[n(7)]
+    pub retrievals: Option<RetrievalLimit>,
+}
+
+impl Encodable for ImportParams {}
+
+/// A limit on how many times key import parameters can be retrieved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RetrievalLimit {
+    /// The total number of retrievals allowed.
+    #[n(0)]
+    pub most: u32,
+    /// The number of retrievals remaining.
+    #[n(1)]
+    pub left: u32,
+}

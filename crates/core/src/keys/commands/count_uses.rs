@@ -1,0 +1,111 @@
+//! Adding a member's key usage counts to the replicated statistics.
+
+use crate::access::Authenticated;
+use crate::access::grant::Scope;
+use crate::audit::journal::Operation;
+use crate::ids::{KeyId, MemberId, PrincipalId};
+use crate::keys::usage_counts::{HOURS, OperationCount, UsageReportId, hour_of};
+use crate::limits;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::mutants::Mutant;
+use minicbor::{Decode, Encode};
+use std::collections::BTreeMap;
+
+/// Adds a member's key usage since its last report. A duplicate report is counted only once.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct CountUses {
+    /// The reporting member.
+    #[n(0)]
+    pub member: MemberId,
+    /// Identifies the report, for deduplication.
+    #[n(1)]
+    pub report: UsageReportId,
+    /// The usage counts in the report.
+    #[n(2)]
+    pub counts: Vec<KeyUseCount>,
+}
+
+/// How often a principal used one key version for one operation within one hour.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct KeyUseCount {
+    /// The key.
+    #[n(0)]
+    pub key: KeyId,
+    /// The key version.
+    #[n(1)]
+    pub version: u32,
+    /// The operation.
+    #[n(2)]
+    pub operation: Operation,
+    /// The principal that used the key.
+    #[n(3)]
+    pub principal: PrincipalId,
+    /// The number of uses.
+    #[n(4)]
+    pub count: u64,
+    /// The time of the last use, in milliseconds since the Unix epoch.
+    #[n(5)]
+    pub last_ms: u64,
+}
+
+impl CommandRules for CountUses {
+    fn about(&self) -> CommandSpec {
+        let acts_on = CommandTarget::Place(Scope::Cluster);
+        CommandSpec { name: "CountUses", given_by: RequiredCaller::Cluster, acts_on }
+    }
+
+    /// Writes no audit record, because each use is already in a data-plane audit log.
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let mut reports = step.read().reports();
+        let UsageReportId { process, number } = self.report;
+        let last = reports.0.get(&self.member.0);
+        let was_counted = last.is_some_and(|last| last.process == process && last.number >= number);
+        if was_counted && !Mutant::ReportsCountTwice.active() {
+            return Ok(Effect::Ticked { keys: 0, lapsed: 0 });
+        }
+        reports.0.insert(self.member.0, self.report);
+        while reports.0.len() > limits::REPORTING_MEMBERS {
+            // Evict an arbitrary other member: hardly any cluster ever has this many.
+            let other = reports.0.keys().copied().find(|member| *member != self.member.0);
+            other.map(|member| reports.0.remove(&member));
+        }
+        step.state.put_reports(&reports);
+        let mut by_key = BTreeMap::<KeyId, Vec<&KeyUseCount>>::new();
+        for count in self.counts.iter().take(limits::COUNTS_PER_ENTRY) {
+            by_key.entry(count.key).or_default().push(count);
+        }
+        by_key.into_iter().for_each(|(key, counts)| add(step, key, &counts));
+        Ok(Effect::Ticked { keys: 0, lapsed: 0 })
+    }
+}
+
+fn add(step: &mut ApplyContext, id: KeyId, counts: &[&KeyUseCount]) {
+    // Keep no statistics for a purged key.
+    let Some(key) = step.read().key(id) else { return };
+    let mut last = step.read().last_use(id).unwrap_or_default();
+    let day_before = hour_of(last.at_ms) / HOURS;
+    let mut records = BTreeMap::new();
+    for count in counts {
+        // Clamp the time, so that a wrong clock cannot date a use before the key's creation or in the future.
+        let last_ms = count.last_ms.min(step.now_ms).max(key.created_at_ms);
+        let (hour, version) = (hour_of(last_ms), count.version);
+        let day = hour / HOURS;
+        let record = records.entry((day, version));
+        let record = record.or_insert_with(|| step.read().usage_on(id, day, version));
+        let KeyUseCount { principal, operation, count, .. } = **count;
+        record.add(OperationCount { principal, operation, count, last_ms });
+        if operation == Operation::GenerateDataKey {
+            last.count_data_keys(hour, count);
+        }
+        last.at_ms = last.at_ms.max(last_ms);
+    }
+    records.values().for_each(|record| step.state.put_usage(id, record));
+    step.state.put_last_use(id, &last);
+    let today = hour_of(last.at_ms) / HOURS;
+    if today > day_before {
+        let kept = today.saturating_sub(limits::USAGE_DAYS - 1);
+        step.state.delete_usage_before(id, kept);
+    }
+}

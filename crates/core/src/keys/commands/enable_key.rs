@@ -1,0 +1,35 @@
+//! Enabling a disabled key.
+
+use crate::access::Authenticated;
+use crate::access::roles::Action;
+use crate::ids::KeyId;
+use crate::keys::lifecycle::KeyAction;
+use crate::keys::{decide, not_before, on_key};
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use minicbor::{Decode, Encode};
+
+/// Enables a disabled key.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct EnableKey {
+    /// The key to enable.
+    #[n(0)]
+    pub key: KeyId,
+}
+
+impl CommandRules for EnableKey {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key("EnableKey", Action::EnableKey, self.key)
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        on_key(step, self, |step, key| {
+            let now_ms = step.now_ms;
+            let next = decide(key, KeyAction::Enable, now_ms)?;
+            let cooldown_ms = key.policy.enable_cooldown_ms;
+            not_before(KeyAction::Enable, key.disabled_at_ms, cooldown_ms, now_ms)?;
+            Ok(next)
+        })
+    }
+}

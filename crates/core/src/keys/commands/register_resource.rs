@@ -1,0 +1,95 @@
+//! Registering a resource that a key protects.
+
+use crate::access::Authenticated;
+use crate::access::roles::Action;
+use crate::approvals::PrivilegeImpact;
+use crate::ids::KeyId;
+use crate::keys::lifecycle::KeyAction;
+use crate::keys::model::{KeyRecord, RegistrationRecord};
+use crate::keys::{decide, on_key};
+use crate::limits;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, LimitKind, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use minicbor::{Decode, Encode};
+
+/// Registers a resource that the key protects, or changes a registration.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RegisterResource {
+    /// The key that protects the resource.
+    #[n(0)]
+    pub key: KeyId,
+    /// Name of the resource.
+    #[n(1)]
+    pub resource: String,
+    /// A free-form description.
+    #[n(2)]
+    pub description: String,
+    /// Whether the registration is a retention, which prevents deleting the key even with `force`.
+    #[n(3)]
+    pub prevent_deletion: bool,
+}
+
+impl CommandRules for RegisterResource {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key("RegisterResource", Action::RegisterResource, self.key)
+    }
+
+    fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
+        lifts(step, self.key, &self.resource)
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        on_key(step, self, |step, key| {
+            let next = decide(key, KeyAction::Register, step.now_ms)?;
+            let present = step.read().registration(key.id, &self.resource);
+            may_lift(step, present.as_ref())?;
+            LimitKind::ResourceBytes.check(self.resource.len(), limits::RESOURCE_BYTES)?;
+            LimitKind::DescriptionBytes.check(self.description.len(), limits::DESCRIPTION_BYTES)?;
+            take_out(key, present.as_ref());
+            let count = key.registrations as usize + 1;
+            LimitKind::Registrations.check(count, limits::REGISTRATIONS_PER_KEY)?;
+            key.registrations += 1;
+            key.protecting += u32::from(self.prevent_deletion);
+            step.state.put_registration(
+                key.id,
+                &RegistrationRecord {
+                    resource: self.resource.clone(),
+                    description: self.description.clone(),
+                    prevent_deletion: self.prevent_deletion,
+                    version: key.primary_version,
+                    registered_at_ms: step.now_ms,
+                    registered_by: step.principal,
+                },
+            );
+            Ok(next)
+        })
+    }
+}
+
+/// Only the principal that registered a retention may lift it, unless a second principal approves.
+pub(super) fn may_lift(
+    step: &ApplyContext,
+    registration: Option<&RegistrationRecord>,
+) -> Result<(), Refusal> {
+    let is_anothers = |present: &RegistrationRecord| {
+        present.prevent_deletion && present.registered_by != step.principal
+    };
+    match step.approved_by.is_empty() && registration.is_some_and(is_anothers) {
+        true => Err(Refusal::Retention { registrations: 1 }),
+        false => Ok(()),
+    }
+}
+
+pub(super) fn lifts(step: &ApplyContext, key: KeyId, resource: &str) -> PrivilegeImpact {
+    match may_lift(step, step.read().registration(key, resource).as_ref()) {
+        Ok(()) => PrivilegeImpact::Nothing,
+        Err(_) => PrivilegeImpact::Promise,
+    }
+}
+
+pub(super) fn take_out(key: &mut KeyRecord, registration: Option<&RegistrationRecord>) {
+    let Some(registration) = registration else { return };
+    key.registrations = key.registrations.saturating_sub(1);
+    key.protecting = key.protecting.saturating_sub(u32::from(registration.prevent_deletion));
+}

@@ -1,0 +1,71 @@
+//! Usage reservations: a node reserves a block of uses before it encrypts with a key that has a usage limit.
+
+use crate::access::Authenticated;
+use crate::audit::facts::AuditFacts;
+use crate::ids::KeyId;
+use crate::keys::history::EventKind;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::mutants::Mutant;
+use minicbor::{Decode, Encode};
+
+/// A block is the limit divided by this, but at least this many uses: one command costs as much as ten encryptions.
+const BLOCK: u64 = 1_000;
+/// A block is at most the remaining uses divided by this, so a crashed or idle node strands few of them.
+const REMAINDER_DIVISOR: u64 = 16;
+
+/// Reserves a block of key uses in advance. Uses are never returned, so a crash can overcount but not undercount.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ReserveUses {
+    /// The key to reserve uses of.
+    #[n(0)]
+    pub key: KeyId,
+    /// The key's primary version.
+    #[n(1)]
+    pub version: u32,
+    /// Identifies the usage limit that the node saw, see [`crate::keys::model::UsageLimit::set_at`].
+    #[n(2)]
+    pub set_at: u64,
+    /// The remaining uses that the node saw. A duplicate command no longer matches, so it reserves nothing.
+    #[n(3)]
+    pub left: u64,
+}
+
+impl CommandRules for ReserveUses {
+    fn about(&self) -> CommandSpec {
+        CommandSpec {
+            name: "ReserveUses",
+            given_by: RequiredCaller::Cluster,
+            acts_on: CommandTarget::Key(self.key),
+        }
+    }
+
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("version", self.version)
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let key = step.key.take().filter(|key| key.primary_version == self.version);
+        let key = key.ok_or(Refusal::Superseded)?;
+        let limit = key.usage_limit.filter(|limit| limit.set_at == self.set_at);
+        let found = limit.zip(step.read().version(key.id, self.version));
+        let found = found
+            .filter(|(limit, version)| self.left > 0 && version.uses_left(*limit) == self.left);
+        let (limit, mut version) = found.ok_or(Refusal::Superseded)?;
+        let before = self.left;
+        let uses = (limit.uses / BLOCK).max(BLOCK).min(before.div_ceil(REMAINDER_DIVISOR));
+        let left = before - if Mutant::BlocksCountOnce.active() { 1 } else { uses };
+        (version.reserved, version.changed_at) = (Some(limit.uses - left), step.index);
+        step.state.put_version(key.id, &version);
+        if left == 0 || (left..before).contains(&(limit.uses / 10)) {
+            let (version, rotates) = (self.version, key.rotates_at_limit());
+            step.raise(
+                &key,
+                step.now_ms,
+                EventKind::UsageLimit { version, limit: limit.uses, left, rotates },
+            );
+        }
+        Ok(Effect::UsesReserved { uses })
+    }
+}

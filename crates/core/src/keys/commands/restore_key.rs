@@ -1,0 +1,50 @@
+//! Restoring a destroyed key.
+
+use crate::access::Authenticated;
+use crate::access::roles::Action;
+use crate::ids::KeyId;
+use crate::keys::lifecycle::{KeyAction, KeyState, TransitionTarget};
+use crate::keys::model::Deletion;
+use crate::keys::{decide, not_before, on_key};
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use minicbor::{Decode, Encode};
+
+/// Restores a destroyed key within its restore window.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RestoreKey {
+    /// The key to restore.
+    #[n(0)]
+    pub key: KeyId,
+}
+
+impl CommandRules for RestoreKey {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key("RestoreKey", Action::RestoreKey, self.key)
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        on_key(step, self, |step, key| {
+            let now_ms = step.now_ms;
+            let next = match decide(key, KeyAction::Restore, now_ms) {
+                // After a backup restore: the lost cluster may have restored the key before expiry and kept decrypting.
+                Err(Refusal::Expired) if key.is_held() => {
+                    TransitionTarget::State(KeyState::Deactivated)
+                }
+                next => next?,
+            };
+            let deletion = key.deletion.as_ref();
+            let destroyed_at_ms = deletion.and_then(|deletion| deletion.destroyed_at_ms);
+            if deletion.is_some_and(|deletion| deletion.erased) {
+                let from_ms = deletion.and_then(Deletion::windows_from_ms).or(destroyed_at_ms);
+                let over_ms =
+                    from_ms.map_or(0, |at| at.saturating_add(key.policy.restore_window_ms));
+                return Err(Refusal::WindowOver { over_ms });
+            }
+            let cooldown_ms = key.policy.restore_cooldown_ms;
+            not_before(KeyAction::Restore, destroyed_at_ms, cooldown_ms, now_ms)?;
+            Ok(next)
+        })
+    }
+}

@@ -1,0 +1,41 @@
+//! Automatic key rotation at a usage limit.
+
+use super::rotate_key::RotateKey;
+use crate::access::Authenticated;
+use crate::keys::lifecycle::KeyAction;
+use crate::keys::{decide, on_key};
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::seal;
+use minicbor::{Decode, Encode};
+
+/// Rotates a key whose primary version has reached its usage limit. The rotation schedule is unchanged.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(transparent)]
+pub struct RotateAtLimit(#[n(0)] pub RotateKey);
+
+impl CommandRules for RotateAtLimit {
+    fn about(&self) -> CommandSpec {
+        CommandSpec {
+            name: "RotateAtLimit",
+            given_by: RequiredCaller::Cluster,
+            acts_on: CommandTarget::Key(self.0.key),
+        }
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let seal = seal::confirmed(step.state)?;
+        on_key(step, self, |step, key| {
+            let primary = step.read().version(key.id, key.primary_version);
+            let left = primary.zip(key.usage_limit).map(|(it, limit)| it.uses_left(limit));
+            if left != Some(0) || !key.rotates_at_limit() {
+                return Err(Refusal::NotDue);
+            }
+            let next = decide(key, KeyAction::ScheduledRotation, step.now_ms)?;
+            self.0.accept(&seal, key)?;
+            self.0.add_version(step, key);
+            Ok(next)
+        })
+    }
+}

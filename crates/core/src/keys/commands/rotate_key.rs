@@ -1,0 +1,103 @@
+//! Manual key rotation.
+
+use crate::access::Authenticated;
+use crate::access::roles::Action;
+use crate::approvals::PrivilegeImpact;
+use crate::ids::KeyId;
+use crate::keys::history::EventKind;
+use crate::keys::lifecycle::KeyAction;
+use crate::keys::model::KeyRecord;
+use crate::keys::wrapped::WrappedMaterial;
+use crate::keys::{decide, not_before, on_key, rotation};
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, KeyKindProblem, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::seal::model::SealRecord;
+use crate::{feature_levels, limits, seal};
+use minicbor::{Decode, Encode};
+
+/// Rotates a key by adding a new primary version.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RotateKey {
+    /// The key to rotate.
+    #[n(0)]
+    pub key: KeyId,
+    /// The version number that the wrapped material is bound to. If another rotation came first, the command is refused
+    /// as superseded and the node wraps the material again.
+    #[n(1)]
+    pub version: u32,
+    /// Material of the new version.
+    #[n(2)]
+    pub material: WrappedMaterial,
+    /// Whether the material is imported; `None` means that the cluster generated it.
+    #[n(3)]
+    pub imported: Option<bool>,
+}
+
+impl CommandRules for RotateKey {
+    fn about(&self) -> CommandSpec {
+        let name = if self.is_imported() { "ImportVersion" } else { "RotateKey" };
+        CommandSpec::of_key(name, Action::RotateKey, self.key)
+    }
+
+    fn since(&self) -> u32 {
+        self.imported.map_or(1, |_| feature_levels::IMPORTS)
+    }
+
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
+        if self.is_imported() { PrivilegeImpact::Material } else { PrivilegeImpact::Nothing }
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let seal = seal::confirmed(step.state)?;
+        on_key(step, self, |step, key| {
+            let now_ms = step.now_ms;
+            let next = decide(key, KeyAction::Rotate, now_ms)?;
+            match (key.origin().imported, self.is_imported()) {
+                (true, false) => {
+                    return Err(Refusal::KeyKind { problem: KeyKindProblem::Imported });
+                }
+                (false, true) => {
+                    return Err(Refusal::KeyKind { problem: KeyKindProblem::Generated });
+                }
+                _ => {}
+            }
+            if key.version_count() >= limits::VERSIONS_PER_KEY {
+                return Err(Refusal::VersionLimit);
+            }
+            let cooldown_ms = key.policy.rotate_cooldown_ms;
+            not_before(KeyAction::Rotate, key.rotated_at_ms, cooldown_ms, now_ms)?;
+            self.accept(&seal, key)?;
+            if let Some(rotation) = key.rotation.as_mut().filter(|_| key.policy.rotation_restarts) {
+                rotation.next_at_ms = now_ms.saturating_add(rotation.every_ms);
+            }
+            self.add_version(step, key);
+            Ok(next)
+        })
+    }
+}
+
+impl RotateKey {
+    fn is_imported(&self) -> bool {
+        self.imported == Some(true)
+    }
+
+    /// Refuses a version that was prepared for a stale state. Its material is bound to a version number and a wrapping
+    /// key, so a rotation in between makes it unusable.
+    pub(super) fn accept(&self, seal: &SealRecord, key: &KeyRecord) -> Result<(), Refusal> {
+        if self.version != key.next_version() {
+            return Err(Refusal::Superseded);
+        }
+        rotation::accept_generation(seal, &self.material)
+    }
+
+    pub(super) fn add_version(&self, step: &mut ApplyContext, key: &mut KeyRecord) {
+        key.primary_version = self.version;
+        key.rotated_at_ms = Some(step.now_ms);
+        rotation::put_version(step, key.id, self.version, &self.material);
+        if key.version_count() >= limits::VERSIONS_WARNED {
+            let kind = EventKind::VersionsNearLimit { versions: key.version_count() };
+            step.raise(key, step.now_ms, kind);
+        }
+    }
+}

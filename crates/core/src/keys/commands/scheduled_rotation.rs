@@ -1,0 +1,67 @@
+//! Scheduled key rotation.
+
+use super::rotate_key::RotateKey;
+use crate::access::Authenticated;
+use crate::keys::history::EventKind;
+use crate::keys::lifecycle::KeyAction;
+use crate::keys::model::Rotation;
+use crate::keys::{decide, on_key, timers};
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::{limits, seal};
+use minicbor::{Decode, Encode};
+
+/// Rotates a key whose scheduled rotation is due. At the version limit, disables the schedule instead.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(transparent)]
+pub struct ScheduledRotation(#[n(0)] pub RotateKey);
+
+impl CommandRules for ScheduledRotation {
+    fn about(&self) -> CommandSpec {
+        CommandSpec {
+            name: "ScheduledRotation",
+            given_by: RequiredCaller::Cluster,
+            acts_on: CommandTarget::Key(self.0.key),
+        }
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let seal = seal::confirmed(step.state)?;
+        on_key(step, self, |step, key| {
+            let now_ms = step.now_ms;
+            if timers::rotation_due_ms(key).is_none_or(|due_ms| now_ms < due_ms) {
+                return Err(Refusal::NotDue);
+            }
+            let next = decide(key, KeyAction::ScheduledRotation, now_ms)?;
+            let full = key.version_count() >= limits::VERSIONS_PER_KEY;
+            if !full {
+                self.0.accept(&seal, key)?;
+            }
+            let restarts = key.policy.rotation_restarts;
+            if let Some(rotation) = &mut key.rotation {
+                if full {
+                    rotation.on = false;
+                } else {
+                    rotation.next_at_ms = following(rotation, restarts, now_ms);
+                }
+            }
+            if full {
+                step.raise(key, now_ms, EventKind::RotationStopped);
+            } else {
+                self.0.add_version(step, key);
+            }
+            Ok(next)
+        })
+    }
+}
+
+/// Returns the next due time after a rotation at `now_ms`. Periods that were missed entirely are skipped, not caught up.
+fn following(rotation: &Rotation, restarts: bool, now_ms: u64) -> u64 {
+    if restarts {
+        return now_ms.saturating_add(rotation.every_ms);
+    }
+    let missed = now_ms.saturating_sub(rotation.next_at_ms) / rotation.every_ms.max(1);
+    let periods = rotation.every_ms.saturating_mul(missed.saturating_add(1));
+    rotation.next_at_ms.saturating_add(periods)
+}

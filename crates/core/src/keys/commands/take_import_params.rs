@@ -1,0 +1,44 @@
+//! Retrieving import parameters that have a retrieval limit.
+
+use crate::access::Authenticated;
+use crate::access::grant::Scope;
+use crate::access::roles::Action;
+use crate::ids::{ImportId, InstanceId};
+use crate::instances;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, ObjectKind, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use minicbor::{Decode, Encode};
+
+/// Counts one retrieval of key import parameters against their limit.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct TakeImportParams {
+    /// The instance that owns the parameters.
+    #[n(0)]
+    pub instance: InstanceId,
+    /// The id of the parameters.
+    #[n(1)]
+    pub id: ImportId,
+}
+
+impl CommandRules for TakeImportParams {
+    fn about(&self) -> CommandSpec {
+        let place = Scope::Instance(self.instance);
+        CommandSpec::of_place("TakeImportParams", Action::CreateKey, place)
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let (instance, id) = (instances::find_open(step, self.instance)?.id, self.id);
+        let missing = Refusal::NotFound { what: ObjectKind::ImportParams };
+        let found = step.read().import_params(instance, id);
+        let mut params = found.ok_or_else(|| missing.clone())?;
+        if params.expires_at_ms <= step.time.rights_ms() {
+            return Err(missing);
+        }
+        if let Some(retrievals) = &mut params.retrievals {
+            retrievals.left = retrievals.left.checked_sub(1).ok_or(missing)?;
+            step.state.put_import_params(instance, &params);
+        }
+        Ok(Effect::ImportParams { instance, id })
+    }
+}

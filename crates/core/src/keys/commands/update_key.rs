@@ -1,0 +1,80 @@
+//! Updating a key's description, labels and key ring.
+
+use crate::access::grant::Scope;
+use crate::access::roles::Action;
+use crate::access::{Authenticated, HeldRoles, Resource};
+use crate::approvals::PrivilegeImpact;
+use crate::ids::{KeyId, RingId};
+use crate::keys::lifecycle::KeyAction;
+use crate::keys::{check_texts, decide, on_key};
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, ObjectKind, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use minicbor::{Decode, Encode};
+use std::collections::BTreeMap;
+
+/// Changes a key's description, labels and key ring.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct UpdateKey {
+    /// The key to update.
+    #[n(0)]
+    pub key: KeyId,
+    /// New description, if it changes.
+    #[n(1)]
+    pub description: Option<String>,
+    /// Labels to set.
+    #[n(2)]
+    pub set_labels: BTreeMap<String, String>,
+    /// Names of labels to remove.
+    #[n(3)]
+    pub remove_labels: Vec<String>,
+    /// The ring to move to.
+    #[n(4)]
+    pub ring: Option<RingId>,
+}
+
+impl CommandRules for UpdateKey {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key("UpdateKey", Action::UpdateKey, self.key)
+    }
+
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
+        match self.ring {
+            Some(_) => PrivilegeImpact::Keys(Scope::Key(self.key)),
+            None => PrivilegeImpact::Nothing,
+        }
+    }
+
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
+        self.may_move(step, who)?;
+        on_key(step, self, |step, key| {
+            let next = decide(key, KeyAction::Update, step.now_ms)?;
+            if let Some(ring) = self.ring {
+                decide(key, KeyAction::Move, step.now_ms)?;
+                if step.read().ring(key.instance, ring).is_none() {
+                    return Err(Refusal::NotFound { what: ObjectKind::Ring });
+                }
+                key.ring = ring;
+            }
+            if let Some(description) = &self.description {
+                key.description.clone_from(description);
+            }
+            for name in &self.remove_labels {
+                key.labels.remove(name);
+            }
+            key.labels.extend(self.set_labels.clone());
+            check_texts(None, &key.description, &key.labels)?;
+            Ok(next)
+        })
+    }
+}
+
+impl UpdateKey {
+    /// Checks that the caller may create keys in the destination key ring.
+    fn may_move(&self, step: &ApplyContext, who: &Authenticated) -> Result<(), Refusal> {
+        let Some(ring) = self.ring else { return Ok(()) };
+        let Some(key) = &step.key else { return Ok(()) };
+        let held = HeldRoles::of(&step.read(), who, step.time.rights_ms());
+        held.permit(Action::CreateKey, Resource::Ring(key.instance, ring)).map(|_| ())
+    }
+}

@@ -1,0 +1,345 @@
+//! The key lifecycle: the single table that decides state transitions and the actions that each state allows. Presets
+//! reproduce the lifecycles of NAVER Cloud KMS and IBM Key Protect; see `docs/lifecycle.md`.
+
+mod allowed_actions;
+mod deletion_policy;
+
+pub use allowed_actions::Allowed;
+pub use deletion_policy::{
+    DeletionPolicy, DeletionPolicyChange, DeletionPolicyError, DeletionPreset, RestoredKeyState,
+};
+
+#[cfg(debug_assertions)]
+use crate::mutants::{self, LifecycleTableCell};
+use minicbor::{Decode, Encode};
+use std::fmt;
+
+/// The lifecycle state of a key. A purged key has no state, only a tombstone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
+pub enum KeyState {
+    /// All operations are allowed.
+    #[n(0)]
+    Enabled = 0,
+    /// No cryptographic operations are allowed. The key can be enabled again.
+    #[n(1)]
+    Disabled = 1,
+    /// The key has expired. It can decrypt but not encrypt, and never becomes Enabled again.
+    #[n(2)]
+    Deactivated = 2,
+    /// Deletion was requested and can be cancelled until the grace period ends.
+    #[n(3)]
+    PendingDeletion = 3,
+    /// The key is deleted. Its metadata is readable, and it can be restored within the restore window.
+    #[n(4)]
+    Destroyed = 4,
+}
+
+impl KeyState {
+    /// All states, in the order of the lifecycle.
+    pub const ALL: [KeyState; 5] = [
+        KeyState::Enabled,
+        KeyState::Disabled,
+        KeyState::Deactivated,
+        KeyState::PendingDeletion,
+        KeyState::Destroyed,
+    ];
+
+    /// Whether a key in this state can decrypt. This applies to all of the key's versions.
+    pub fn is_usable(self) -> bool {
+        matches!(self, KeyState::Enabled | KeyState::Deactivated)
+    }
+}
+
+impl fmt::Display for KeyState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&format!("{self:?}"))
+    }
+}
+
+/// An action on a key, as the lifecycle table distinguishes them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
+#[repr(u8)]
+pub enum KeyAction {
+    /// Encrypt data or generate a data key.
+    #[n(0)]
+    Encrypt = 0,
+    /// Decrypt.
+    #[n(1)]
+    Decrypt = 1,
+    /// Create a new primary version manually.
+    #[n(2)]
+    Rotate = 2,
+    /// Create a new primary version automatically.
+    #[n(3)]
+    ScheduledRotation = 3,
+    /// Enable a disabled key.
+    #[n(4)]
+    Enable = 4,
+    /// Disable all cryptographic operations.
+    #[n(5)]
+    Disable = 5,
+    /// Change description and labels.
+    #[n(6)]
+    Update = 6,
+    /// Add or remove an alias.
+    #[n(7)]
+    Alias = 7,
+    /// Change the rotation schedule or lengthen the key's deletion windows.
+    #[n(8)]
+    SetPolicy = 8,
+    /// Move to another key ring.
+    #[n(9)]
+    Move = 9,
+    /// Enable or disable one version.
+    #[n(10)]
+    SwitchVersion = 10,
+    /// Register a resource that the key protects.
+    #[n(11)]
+    Register = 11,
+    /// Remove a registration.
+    #[n(12)]
+    Unregister = 12,
+    /// Request deletion.
+    #[n(13)]
+    Delete = 13,
+    /// Cancel a pending deletion.
+    #[n(14)]
+    CancelDeletion = 14,
+    /// Skip the rest of the grace period.
+    #[n(15)]
+    DeleteNow = 15,
+    /// Restore a destroyed key.
+    #[n(16)]
+    Restore = 16,
+    /// Remove everything but a tombstone.
+    #[n(17)]
+    Purge = 17,
+    /// Read metadata, history and registrations.
+    #[n(18)]
+    Read = 18,
+    /// Re-encrypt a ciphertext under the newest version.
+    #[n(19)]
+    Rewrap = 19,
+    /// Export the key material.
+    #[n(20)]
+    Export = 20,
+}
+
+impl KeyAction {
+    /// All actions.
+    pub const ALL: [KeyAction; 21] = [
+        KeyAction::Encrypt,
+        KeyAction::Decrypt,
+        KeyAction::Rotate,
+        KeyAction::ScheduledRotation,
+        KeyAction::Enable,
+        KeyAction::Disable,
+        KeyAction::Update,
+        KeyAction::Alias,
+        KeyAction::SetPolicy,
+        KeyAction::Move,
+        KeyAction::SwitchVersion,
+        KeyAction::Register,
+        KeyAction::Unregister,
+        KeyAction::Delete,
+        KeyAction::CancelDeletion,
+        KeyAction::DeleteNow,
+        KeyAction::Restore,
+        KeyAction::Purge,
+        KeyAction::Read,
+        KeyAction::Rewrap,
+        KeyAction::Export,
+    ];
+}
+
+impl fmt::Display for KeyAction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&format!("{self:?}"))
+    }
+}
+
+/// A time-triggered change to a key. Timers that are due at the same instant run in declaration order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
+pub enum KeyTimer {
+    /// The expiry date is reached.
+    #[n(0)]
+    ExpiryReached,
+    /// The grace period is over.
+    #[n(1)]
+    GraceOver,
+    /// The restore window is over.
+    #[n(2)]
+    RestoreWindowOver,
+    /// Automatic purge.
+    #[n(3)]
+    AutoPurge,
+}
+
+impl KeyTimer {
+    /// All timers.
+    pub const ALL: [KeyTimer; 4] = [
+        KeyTimer::ExpiryReached,
+        KeyTimer::GraceOver,
+        KeyTimer::RestoreWindowOver,
+        KeyTimer::AutoPurge,
+    ];
+
+    /// The timer's name in audit records and key histories.
+    pub const fn name(self) -> &'static str {
+        match self {
+            KeyTimer::ExpiryReached => "ExpiryReached",
+            KeyTimer::GraceOver => "GraceOver",
+            KeyTimer::RestoreWindowOver => "RestoreWindowOver",
+            KeyTimer::AutoPurge => "AutoPurge",
+        }
+    }
+}
+
+impl fmt::Display for KeyTimer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name())
+    }
+}
+
+/// The properties of a key, other than its policy, that determine a lifecycle transition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LifecycleStatus {
+    /// The state.
+    pub state: KeyState,
+    /// Whether the expiry date is reached.
+    pub expired: bool,
+    /// The key's state when deletion was requested. Ignored if there is no deletion.
+    pub asked_from: KeyState,
+}
+
+/// The result of an allowed lifecycle transition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TransitionTarget {
+    /// The key moves to this state, which may be its current one.
+    State(KeyState),
+    /// The key is purged, leaving only a tombstone.
+    Purged,
+}
+
+/// Why the lifecycle table refuses an action.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TransitionError {
+    /// The key's state, or its policy in this state, does not allow the action.
+    State,
+    /// The key has expired and therefore cannot be restored.
+    Expired,
+}
+
+/// The lifecycle table: returns the result of `action` for a key with this policy and status.
+///
+/// # Errors
+/// [`TransitionError`].
+pub fn transition(
+    policy: &DeletionPolicy,
+    at: LifecycleStatus,
+    action: KeyAction,
+) -> Result<TransitionTarget, TransitionError> {
+    let cell = table(policy, at, action);
+    #[cfg(debug_assertions)]
+    if mutants::is_flipped(LifecycleTableCell::Action(at.state, action)) {
+        return if cell.is_ok() {
+            Err(TransitionError::State)
+        } else {
+            Ok(TransitionTarget::State(at.state))
+        };
+    }
+    cell
+}
+
+fn table(
+    policy: &DeletionPolicy,
+    at: LifecycleStatus,
+    action: KeyAction,
+) -> Result<TransitionTarget, TransitionError> {
+    use KeyAction as A;
+    use KeyState::{Deactivated, Destroyed, Disabled, Enabled, PendingDeletion};
+    let next = match (at.state, action) {
+        (_, A::Read) => at.state,
+        (Enabled | Disabled | Deactivated, A::Update | A::Alias | A::SetPolicy | A::Move) => {
+            at.state
+        }
+        (Enabled | Disabled | Deactivated, A::Delete) => return Ok(after_request(policy)),
+        (Enabled, A::Encrypt | A::ScheduledRotation | A::Register) => Enabled,
+        (Enabled | Deactivated, A::Decrypt | A::Rewrap | A::Export) => at.state,
+        (Enabled | Deactivated, A::Rotate | A::SwitchVersion) => at.state,
+        (Enabled | Disabled | Deactivated | PendingDeletion, A::Unregister) => at.state,
+        (Enabled, A::Disable) => Disabled,
+        (Deactivated, A::Disable) if policy.disable_deactivated => Disabled,
+        (Disabled, A::Enable) if at.expired => Deactivated,
+        (Disabled, A::Enable) => Enabled,
+        (Disabled, A::ScheduledRotation) if policy.rotate_while_disabled => Disabled,
+        (PendingDeletion, A::ScheduledRotation) if policy.rotate_while_pending => PendingDeletion,
+        (PendingDeletion, A::CancelDeletion) => back_from_deletion(at),
+        (PendingDeletion, A::DeleteNow) if policy.delete_now => return Ok(destroyed(policy)),
+        (Destroyed, A::Restore) if policy.restore_window_ms == 0 => {
+            return Err(TransitionError::State);
+        }
+        (Destroyed, A::Restore) if at.expired => return Err(TransitionError::Expired),
+        (Destroyed, A::Restore) => match (policy.restore_to, at.asked_from) {
+            (RestoredKeyState::AskedFrom, Disabled) => Disabled,
+            _ => Enabled,
+        },
+        (Destroyed, A::Purge) => return Ok(TransitionTarget::Purged),
+        _ => return Err(TransitionError::State),
+    };
+    Ok(TransitionTarget::State(next))
+}
+
+/// Returns the transition that a timer causes, if any. At the end of the restore window the state is unchanged, but the
+/// material is erased.
+pub fn on_timer(
+    policy: &DeletionPolicy,
+    at: LifecycleStatus,
+    timer: KeyTimer,
+) -> Option<TransitionTarget> {
+    #[cfg(debug_assertions)]
+    if mutants::is_flipped(LifecycleTableCell::Timer(at.state, timer)) {
+        return None;
+    }
+    match (at.state, timer) {
+        (KeyState::Enabled, KeyTimer::ExpiryReached) => {
+            Some(TransitionTarget::State(KeyState::Deactivated))
+        }
+        (KeyState::PendingDeletion, KeyTimer::GraceOver) => Some(destroyed(policy)),
+        (KeyState::Destroyed, KeyTimer::RestoreWindowOver) => {
+            Some(TransitionTarget::State(KeyState::Destroyed))
+        }
+        (KeyState::Destroyed, KeyTimer::AutoPurge) => Some(TransitionTarget::Purged),
+        _ => None,
+    }
+}
+
+/// The state of a key whose deletion is cancelled, or blocked by a retention when the grace period ends.
+pub fn back_from_deletion(at: LifecycleStatus) -> KeyState {
+    if at.expired { KeyState::Deactivated } else { KeyState::Disabled }
+}
+
+/// The state after a deletion request. Stages with a duration of zero are skipped.
+fn after_request(policy: &DeletionPolicy) -> TransitionTarget {
+    match policy.grace_ms {
+        0 => destroyed(policy),
+        _ => TransitionTarget::State(KeyState::PendingDeletion),
+    }
+}
+
+fn destroyed(policy: &DeletionPolicy) -> TransitionTarget {
+    match policy.auto_purge_ms {
+        0 => TransitionTarget::Purged,
+        _ => TransitionTarget::State(KeyState::Destroyed),
+    }
+}
+
+/// The actions that are currently allowed. The result is stored in refusals and must be the same on all members, so it
+/// omits actions that older releases do not know.
+pub fn allowed(policy: &DeletionPolicy, at: LifecycleStatus) -> Allowed {
+    let known = KeyAction::ALL.into_iter().filter(|action| *action <= KeyAction::Read);
+    known.filter(|action| transition(policy, at, *action).is_ok()).collect()
+}

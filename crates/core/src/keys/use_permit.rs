@@ -1,0 +1,127 @@
+//! Decides from one view of the state whether a key may be used. A [`UsePermit`] represents a positive decision.
+
+use super::lifecycle::{self, KeyAction, KeyState, LifecycleStatus};
+use super::model::{KeyRecord, VersionRecord};
+use crate::access::roles::Action;
+use crate::access::{Authorized, Resource};
+use crate::approvals::policy::ApprovalPolicy;
+use crate::ids::KeyId;
+use crate::instances;
+use crate::instances::model::InstanceClosure;
+use crate::machine::outcome::{Effect, KeyKindProblem, Refusal};
+use crate::mutants::Mutant;
+
+/// Proof that a caller may use one key version for one operation, according to one view of the state. The store of
+/// unwrapped keys requires a permit for every access. Only [`permit_use`] creates one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UsePermit {
+    key: KeyId,
+    version: u32,
+    changed_at: u64,
+}
+
+impl UsePermit {
+    /// The key.
+    pub fn key(&self) -> KeyId {
+        self.key
+    }
+
+    /// The version.
+    pub fn version(&self) -> u32 {
+        self.version
+    }
+
+    /// Log index at which the version last changed.
+    pub fn changed_at(&self) -> u64 {
+        self.changed_at
+    }
+}
+
+/// Proof that a key operation needs no approvals, or has received all the approvals that it needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ApprovalClearance {
+    key: KeyId,
+    action: Action,
+}
+
+impl ApprovalClearance {
+    /// Returns the proof if neither the cluster's approval policy nor the key's covers `action`.
+    pub fn free(
+        of_cluster: Option<&ApprovalPolicy>,
+        key: &KeyRecord,
+        action: Action,
+    ) -> Option<ApprovalClearance> {
+        let mut policies = of_cluster.into_iter().chain(&key.approvals);
+        let is_guarded = policies.any(|policy| policy.covers(action));
+        let is_free = !is_guarded || Mutant::NobodyIsAsked.active();
+        is_free.then_some(ApprovalClearance { key: key.id, action })
+    }
+
+    /// Returns the proof if `effect` grants an approved use. The state machine grants each approved use only once.
+    pub fn given(effect: &Effect) -> Option<ApprovalClearance> {
+        match effect {
+            Effect::MayUse { key, action } => {
+                Some(ApprovalClearance { key: *key, action: *action })
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Decides whether `version` of `key` may be used at `now_ms`, in milliseconds since the Unix epoch. `key` must have
+/// all timers due by then applied; see [`crate::keys::timers::as_of`]. `authorized` proves the caller's permission and
+/// `consent` the required approvals; both must be for a use of this key. `closing` is the closing state of the key's
+/// instance.
+///
+/// # Errors
+/// [`Refusal::PermissionDenied`], [`Refusal::KeyState`], [`Refusal::KeyKind`], [`Refusal::InstanceClosing`] or
+/// [`Refusal::VersionDisabled`].
+pub fn permit_use(
+    authorized: Authorized,
+    consent: ApprovalClearance,
+    key: &KeyRecord,
+    version: &VersionRecord,
+    closing: Option<InstanceClosure>,
+    now_ms: u64,
+) -> Result<UsePermit, Refusal> {
+    let action = authorized.action();
+    if authorized.on() != Resource::of_key(key)
+        || consent != (ApprovalClearance { key: key.id, action })
+    {
+        return Err(Refusal::PermissionDenied { action });
+    }
+    check_key(key, closing, action, now_ms)?;
+    // A version does not store the key's state: it is usable if the key is usable and the version is enabled.
+    if !version.enabled {
+        return Err(Refusal::VersionDisabled { version: version.version });
+    }
+    Ok(UsePermit { key: key.id, version: version.version, changed_at: version.changed_at })
+}
+
+/// Checks that the key's state and kind allow `action`, and that its instance is not closing.
+pub(crate) fn check_key(
+    key: &KeyRecord,
+    closing: Option<InstanceClosure>,
+    action: Action,
+    now_ms: u64,
+) -> Result<(), Refusal> {
+    let action = match action {
+        Action::Encrypt => KeyAction::Encrypt,
+        Action::Decrypt => KeyAction::Decrypt,
+        Action::Rewrap => KeyAction::Rewrap,
+        Action::ExportKey => KeyAction::Export,
+        // Authorization for any other action does not permit using a key.
+        _ => return Err(Refusal::PermissionDenied { action: Action::Encrypt }),
+    };
+    let at = key.situation(now_ms);
+    let state = if Mutant::IgnoreDisabled.active() { KeyState::Enabled } else { at.state };
+    if lifecycle::transition(&key.policy, LifecycleStatus { state, ..at }, action).is_err() {
+        return Err(Refusal::KeyState { state, action, allowed: key.allowed(now_ms) });
+    }
+    let problem = match action {
+        KeyAction::Export => (!key.origin().exportable).then_some(KeyKindProblem::NotExportable),
+        _ => (!key.algorithm.is_cipher()).then_some(KeyKindProblem::Secret),
+    };
+    problem.map_or(Ok(()), |problem| Err(Refusal::KeyKind { problem }))?;
+    instances::is_open(closing)
+}

@@ -1,0 +1,347 @@
+//! The one function that mutates replicated state.
+
+use super::command::Command;
+use super::context::ApplyContext;
+use super::entry::{Caller, Entry};
+use super::model::UnconfirmedClockJump;
+use super::outcome::{Applied, Effect, ObjectKind, Outcome, Refusal};
+use super::rules::{CommandRules, CommandSpec, RequiredCaller};
+use super::{command_signature, idempotency};
+use crate::access::{self, Authenticated, Resource};
+use crate::approvals::{self, ApprovalRecord, ApprovalState, GuardedCommand};
+use crate::audit::facts::AuditFacts;
+use crate::audit::{self, AuditRecordDraft};
+use crate::ids::{ApprovalId, PrincipalId};
+use crate::seal::rewrap;
+use crate::state::digest::{DigestTrackingRecords, StateDigest, TouchedRecordKey};
+use crate::state::records::{Records, Table};
+use crate::state::{MEMBERSHIP, StateMut};
+use crate::{codec, feature_levels, keys, limits};
+use conclave_formats::Reason;
+
+/// The side effects of applying an entry, apart from its outcome.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TouchedRecords {
+    /// The records that were written or removed, in order. A record may appear more than once.
+    pub touched: Vec<TouchedRecordKey>,
+}
+
+/// Applies the log entry at `index`.
+///
+/// The same records and entry produce the same records, digest and outcome on every replica. A deterministic failure is
+/// returned as an outcome; nothing else can fail here.
+///
+/// Checks run in the order of [`Refusal`]: credential, idempotency table, permission, then the command itself. Due
+/// timers of the command's key run before the command is checked. A refused command changes only the history of its
+/// key, the audit log and the idempotency table.
+pub fn apply(
+    records: &mut dyn Records,
+    digest: &mut StateDigest,
+    index: u64,
+    entry: &Entry,
+) -> (Applied, TouchedRecords) {
+    let mut changes = TouchedRecords::default();
+    let mut tracked = DigestTrackingRecords::new(records, digest, &mut changes.touched);
+    let mut state = StateMut(&mut tracked);
+    let mut machine = state.read().machine();
+    let before = machine.time();
+    let time = entry.stamp.max(before);
+    machine.reach(time);
+    machine.held = time.ahead_ms.filter(|_| time.is_held()).map(|ahead_ms| {
+        let (since_ms, last_ms) = (time.unscaled_ms, before.unscaled_ms);
+        let noticed = UnconfirmedClockJump { since_ms, last_ms, ahead_ms, noted: false };
+        match machine.held.unwrap_or(noticed) {
+            held if ahead_ms.abs_diff(held.ahead_ms) <= limits::TIME_STEP_MS => held,
+            // The offset has changed, so restart the period for which the clocks must agree to be trusted.
+            held => UnconfirmedClockJump { ahead_ms, since_ms, ..held },
+        }
+    });
+    let mut step = ApplyContext {
+        state: &mut state,
+        machine: &mut machine,
+        index,
+        now_ms: time.at_ms,
+        time,
+        principal: entry.proposal.caller.principal(),
+        request: entry.proposal.request,
+        key: None,
+        approved_by: Vec::new(),
+    };
+    let applied = match (command_signature::check(&step, &entry.proposal), &entry.proposal.caller) {
+        (Err(refusal), _) => unproven(&mut step, entry, refusal),
+        (Ok(()), Caller::Cluster) => apply_cluster_command(&mut step, entry),
+        (Ok(()), _) => judge(&mut step, entry),
+    };
+    state.put_machine(&machine);
+    (applied, changes)
+}
+
+/// Stores the hash of the new Raft membership. The state digest then covers the membership, so a peer cannot present
+/// this state with a different one.
+pub fn note_membership(
+    records: &mut dyn Records,
+    digest: &mut StateDigest,
+    hash: [u8; 32],
+) -> TouchedRecords {
+    let mut changes = TouchedRecords::default();
+    DigestTrackingRecords::new(records, digest, &mut changes.touched).put(
+        Table::Meta,
+        MEMBERSHIP,
+        hash.to_vec(),
+    );
+    changes
+}
+
+/// Audits a command without a valid command signature. The claimed caller is untrusted and is not recorded.
+fn unproven(step: &mut ApplyContext, entry: &Entry, refusal: Refusal) -> Applied {
+    let outcome = Outcome::Refused(refusal);
+    let draft = AuditRecordDraft {
+        principal: PrincipalId::NOBODY,
+        key: None,
+        ..audited(entry, step.index, &outcome)
+    };
+    audit::append(step.state, step.machine, draft);
+    Applied { index: step.index, replayed: false, outcome }
+}
+
+/// Applies a command that the cluster issued itself, which needs no credential and no idempotency record. A tick is not
+/// audited, but the timers that it runs are.
+fn apply_cluster_command(step: &mut ApplyContext, entry: &Entry) -> Applied {
+    let outcome =
+        authenticate(step, entry).and_then(|who| execute(step, &who, &entry.proposal.command));
+    let outcome = outcome.map_or_else(Outcome::Refused, Outcome::Done);
+    let is_void = match &outcome {
+        Outcome::Done(effect) => matches!(effect, Effect::Ticked { .. }),
+        // Another node's command came first and did the work, so there is nothing to audit.
+        Outcome::Refused(refusal) => !refusal.is_remembered(),
+    };
+    if !is_void {
+        append_audit_record(step, entry, &outcome);
+    }
+    Applied { index: step.index, replayed: false, outcome }
+}
+
+fn judge(step: &mut ApplyContext, entry: &Entry) -> Applied {
+    let applied = answer(step, entry);
+    if !applied.replayed {
+        append_audit_record(step, entry, &applied.outcome);
+    }
+    applied
+}
+
+fn answer(step: &mut ApplyContext, entry: &Entry) -> Applied {
+    let (proposal, index) = (&entry.proposal, step.index);
+    let refused = |refusal| Applied { index, replayed: false, outcome: Outcome::Refused(refusal) };
+    let who = match authenticate(step, entry) {
+        Ok(who) => who,
+        Err(refusal) => return refused(refusal),
+    };
+    match idempotency::recall(step.state, proposal.asked()) {
+        Some(Ok(first)) => return first,
+        Some(Err(refusal)) => return refused(refusal),
+        None => {}
+    }
+    let outcome =
+        execute(step, &who, &entry.proposal.command).map_or_else(Outcome::Refused, Outcome::Done);
+    if let (Outcome::Done(Effect::Waits { approval }), Some(reason)) = (&outcome, &proposal.reason)
+    {
+        approvals::reason::record(step, *approval, reason);
+    }
+    if let Outcome::Refused(refusal) = &outcome
+        && !refusal.is_remembered()
+    {
+        return Applied { index, replayed: false, outcome };
+    }
+    idempotency::remember(step, proposal.asked(), &outcome);
+    Applied { index, replayed: false, outcome }
+}
+
+fn authenticate(step: &ApplyContext, entry: &Entry) -> Result<Authenticated, Refusal> {
+    access::authenticate(&step.read(), &entry.proposal.caller, step.time.rights_ms())
+}
+
+/// Executes a command if the caller is authorized and any required approvals are present. Every proposed command passes
+/// through here, so its key's due timers always run and its permission is always checked.
+fn execute(
+    step: &mut ApplyContext,
+    who: &Authenticated,
+    command: &Command,
+) -> Result<Effect, Refusal> {
+    let rules = command.rules();
+    // Timers that are due at the time of the entry take effect before the command.
+    step.key = rules.about().acts_on.existing_key().and_then(|id| step.settle(id));
+    let permitted = permit(step, who, rules);
+    if let Some(approval) = wait(step, who, command, &permitted)? {
+        return Ok(Effect::Waits { approval });
+    }
+    permitted?;
+    match rules.apply(step, who)? {
+        Effect::Approval { approval, complete: true } => execute_approved(step, approval),
+        effect => Ok(effect),
+    }
+}
+
+/// If the command needs approvals, creates an approval request for it and returns the request's id.
+fn wait(
+    step: &mut ApplyContext,
+    who: &Authenticated,
+    command: &Command,
+    permitted: &Result<(), Refusal>,
+) -> Result<Option<ApprovalId>, Refusal> {
+    let rules = command.rules();
+    let CommandSpec { name, given_by: RequiredCaller::Principal(action), acts_on } = rules.about()
+    else {
+        return Ok(None);
+    };
+    let may_ask = match permitted {
+        Ok(()) => true,
+        Err(_) => {
+            let on = Resource::in_scope(acts_on.scope(), step.key.as_ref());
+            approvals::may_request(&step.read(), who, action, on, step.time.rights_ms()).is_ok()
+        }
+    };
+    if !may_ask {
+        return Ok(None);
+    }
+    let stake = rules.stake(step);
+    let guarded = GuardedCommand { action, scope: acts_on.scope(), stake: &stake };
+    let needs = approvals::needed(step, guarded);
+    if needs.is_empty() {
+        return Ok(None);
+    }
+    let encoded = codec::encode(command);
+    let would_work = approvals::dry_run_command(step, who, rules);
+    if action.is_use() && would_work.is_ok() && approvals::consume_grant(step, &encoded) {
+        return Ok(None);
+    }
+    let asked = would_work.and_then(|()| approvals::ask(step, who, name, guarded, &needs, encoded));
+    let is_noted = asked.as_ref().map_or_else(Refusal::is_remembered, |_| true);
+    // Key history is bounded and requests to use a key can be frequent, so those are recorded only once approved.
+    if command.key().is_some()
+        && !action.is_use()
+        && is_noted
+        && let Some(key) = step.key.take()
+    {
+        let why = asked.as_ref().map_or_else(Refusal::reason, |_| Reason::ApprovalRequired);
+        keys::note_refusal(step, key, name, why);
+    }
+    asked.map(Some)
+}
+
+/// Executes a fully approved command on behalf of its requester, as if it were submitted now. The command gets its own
+/// audit record, before that of the final approval.
+fn execute_approved(step: &mut ApplyContext, id: ApprovalId) -> Result<Effect, Refusal> {
+    let record = step.read().approval(id);
+    let record = record.ok_or(Refusal::NotFound { what: ObjectKind::Approval })?;
+    let command = rewrap::command_of(&step.read(), &record);
+    let last = (step.principal, step.request);
+    (step.principal, step.request) = (record.requested_by, record.request);
+    let done = execute_as_requester(step, &record, command.rules());
+    let approved_by = std::mem::take(&mut step.approved_by);
+    let refused = done.as_ref().err().map(|refusal| refusal.reason().as_str());
+    let draft = AuditRecordDraft {
+        index: step.index,
+        principal: record.requested_by,
+        action: &record.name,
+        key: command.key(),
+        refused,
+        request: record.request,
+    };
+    (step.principal, step.request) = last;
+    let mut about = facts(step, &command);
+    if step.machine.feature_level() >= feature_levels::AUDIT_SOURCES {
+        about = about.and("approval", id).with_approvers(&approved_by);
+    }
+    audit::append_with(step.state, step.machine, draft, None, about);
+    let state = match done {
+        // The key use happens on a node, which must consume this grant first.
+        Ok(Effect::MayUse { .. }) => ApprovalState::Granted,
+        Ok(_) => ApprovalState::Executed { index: step.index },
+        Err(refusal) => ApprovalState::Failed { reason: refusal.reason().as_str().to_owned() },
+    };
+    approvals::end(step, record, state);
+    Ok(Effect::Approval { approval: id, complete: true })
+}
+
+fn execute_as_requester(
+    step: &mut ApplyContext,
+    record: &ApprovalRecord,
+    rules: &dyn CommandRules,
+) -> Result<Effect, Refusal> {
+    let (by, credential) = (record.requested_by, &record.credential);
+    if !access::is_unrevoked(&step.read(), by, credential) {
+        return Err(Refusal::CredentialInvalid);
+    }
+    let who = access::on_behalf(&step.read(), by, record.id, &credential.asserted())?;
+    step.key = rules.about().acts_on.existing_key().and_then(|id| step.settle(id));
+    let on = Resource::in_scope(record.scope, step.key.as_ref());
+    approvals::may_request(&step.read(), &who, record.action, on, step.time.rights_ms())?;
+    if rules.stake(step) != record.stake {
+        // The command's privilege impact has changed since the approvers saw it.
+        return Err(Refusal::ApprovalOver { state: ApprovalState::Void.name().to_owned() });
+    }
+    let agreed = record.approvals.iter().map(|approval| approval.principal);
+    // With signed approvals the requester signs too, but is not listed as an approver.
+    step.approved_by = agreed.filter(|who| *who != record.requested_by).collect();
+    // Custodians have no principal, so a recovery is recorded as an approval by `NOBODY`.
+    step.approved_by.extend(record.recovered_at_ms.map(|_| PrincipalId::NOBODY));
+    let effect = rules.apply(step, &who)?;
+    approvals::acceptance::accept_newcomer(step, record);
+    Ok(effect)
+}
+
+/// Checks that the caller is authorized to submit this command.
+fn permit(
+    step: &ApplyContext,
+    who: &Authenticated,
+    command: &dyn CommandRules,
+) -> Result<(), Refusal> {
+    let CommandSpec { given_by, acts_on, .. } = command.about();
+    if command.issues_credentials() && who.is_in_session() {
+        return Err(Refusal::InSession);
+    }
+    match (given_by, who.caller()) {
+        (RequiredCaller::Cluster, Caller::Cluster)
+        | (RequiredCaller::Custodian, Caller::Operator { .. } | Caller::Custodian)
+        | (RequiredCaller::AnyPrincipal, Caller::Principal { .. }) => Ok(()),
+        (RequiredCaller::Cluster | RequiredCaller::Custodian | RequiredCaller::AnyPrincipal, _)
+        | (_, Caller::Cluster) => Err(Refusal::WrongCaller),
+        (RequiredCaller::Principal(action), _) => {
+            let on = Resource::in_scope(acts_on.scope(), step.key.as_ref());
+            access::authorize(&step.read(), who, action, on, step.time.rights_ms()).map(|_| ())
+        }
+    }
+}
+
+fn append_audit_record(step: &mut ApplyContext, entry: &Entry, outcome: &Outcome) {
+    let draft = audited(entry, step.index, outcome);
+    let about = facts(step, &entry.proposal.command).with_source(entry.proposal.source);
+    audit::append_with(step.state, step.machine, draft, None, about);
+}
+
+/// The audit attributes of a command; empty until the feature level at which all members record them.
+fn facts(step: &ApplyContext, command: &Command) -> AuditFacts {
+    let rules = command.rules();
+    if step.machine.feature_level() >= rules.facts_since() {
+        rules.facts()
+    } else {
+        AuditFacts::default()
+    }
+}
+
+/// Builds the audit record for a command and its outcome.
+fn audited<'a>(entry: &'a Entry, index: u64, outcome: &Outcome) -> AuditRecordDraft<'a> {
+    let proposal = &entry.proposal;
+    AuditRecordDraft {
+        index,
+        principal: proposal.caller.principal(),
+        action: proposal.command.name(),
+        key: proposal.command.key(),
+        refused: match outcome {
+            Outcome::Done(Effect::Waits { .. }) => Some(Reason::ApprovalRequired.as_str()),
+            Outcome::Done(_) => None,
+            Outcome::Refused(refusal) => Some(refusal.reason().as_str()),
+        },
+        request: proposal.request,
+    }
+}

@@ -1,0 +1,44 @@
+//! Raising the cluster's feature level.
+
+use crate::access::{Authenticated, bindings};
+use crate::approvals::key_policy_sweep;
+use crate::feature_levels;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use minicbor::{Decode, Encode};
+
+/// Raises the feature level to one that every member supports. The level never decreases.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RaiseFeatureLevel {
+    /// The new feature level.
+    #[n(0)]
+    pub level: u32,
+}
+
+impl CommandRules for RaiseFeatureLevel {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_cluster("RaiseFeatureLevel")
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let level = raise_level(step, self.level);
+        Ok(Effect::FeatureLevel { level })
+    }
+}
+
+/// Raises the feature level to at least `level`, starts any migrations for it, and returns the resulting level.
+pub(crate) fn raise_level(step: &mut ApplyContext, level: u32) -> u32 {
+    let level = step.machine.feature_level().max(level);
+    if step.machine.feature_level() < feature_levels::TENANT_BOUNDS
+        && level >= feature_levels::TENANT_BOUNDS
+    {
+        bindings::build_index(step);
+    }
+    step.machine.feature_level = Some(level);
+    if level >= feature_levels::ACCEPTED_APPROVERS && step.machine.acceptances_since.is_none() {
+        step.machine.acceptances_since = Some(step.index);
+        key_policy_sweep::start_index(step);
+    }
+    level
+}

@@ -1,0 +1,48 @@
+//! Periodic, time-driven housekeeping.
+
+use crate::access::{Authenticated, bindings, principals};
+use crate::approvals::{self, key_policy_sweep};
+use crate::audit::{self, AuditRecordDraft};
+use crate::instances;
+use crate::keys::{self, due_timers};
+use crate::machine::context::ApplyContext;
+use crate::machine::idempotency;
+use crate::machine::outcome::{Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::restore::deletion_hold;
+use minicbor::{Decode, Encode};
+
+/// Runs due timers and removes expired records: a bounded number of each kind, the earliest first.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Tick;
+
+impl CommandRules for Tick {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_cluster("Tick")
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let keys = due_timers::tick(step)
+            + instances::purge_closed(step)
+            + deletion_hold::release_keys(step);
+        let lapsed = principals::end_tokens(step)
+            + bindings::remove_orphans(step)
+            + idempotency::forget_old(step)
+            + approvals::lapse(step)
+            + due_timers::warn(step);
+        key_policy_sweep::sweep_next(step);
+        audit_clock_jump(step);
+        Ok(Effect::Ticked { keys, lapsed })
+    }
+}
+
+/// Writes one audit record when cluster time stops following the wall clocks because they jumped ahead.
+fn audit_clock_jump(step: &mut ApplyContext) {
+    if let Some(held) = step.machine.held.as_mut().filter(|held| !held.noted) {
+        held.noted = true;
+        let (index, principal, request) = (step.index, step.principal, step.request);
+        let (action, key, refused) = ("HoldTime", None, None);
+        let draft = AuditRecordDraft { index, principal, action, key, refused, request };
+        audit::append(step.state, step.machine, draft);
+    }
+}

@@ -1,0 +1,113 @@
+//! The context in which one log entry is applied: the state, the counters, the log index and the time.
+
+use super::model::MachineRecord;
+use super::outcome::Refusal;
+use crate::ids::{PrincipalId, RequestId};
+use crate::keys::history::{EventKind, EventRecord, HistoryRecord};
+use crate::keys::model::KeyRecord;
+use crate::state::{State, StateMut};
+use crate::time::EntryTime;
+use crate::{approvals, feature_levels, limits};
+
+/// The context for applying one log entry: the state, the entry's index and time, and the caller.
+pub(crate) struct ApplyContext<'s, 'r> {
+    pub(crate) state: &'s mut StateMut<'r>,
+    pub(crate) machine: &'s mut MachineRecord,
+    pub(crate) index: u64,
+    /// Cluster time, which drives key lifecycles.
+    pub(crate) now_ms: u64,
+    /// The full timestamp. Credentials, role bindings and requests expire by clocks other than `now_ms`.
+    pub(crate) time: EntryTime,
+    pub(crate) principal: PrincipalId,
+    pub(crate) request: RequestId,
+    /// The command's target key, with all timers that are due by this entry's time applied.
+    pub(crate) key: Option<KeyRecord>,
+    /// The principals other than the requester who approved the command. Empty if no approval was needed.
+    pub(crate) approved_by: Vec<PrincipalId>,
+}
+
+impl ApplyContext<'_, '_> {
+    pub(crate) fn read(&self) -> State<'_> {
+        self.state.read()
+    }
+
+    /// Returns the log index to store in new records, or `None` at feature levels that predate approvals.
+    pub(crate) fn since(&self) -> Option<u64> {
+        (self.machine.feature_level() >= approvals::SINCE).then_some(self.index)
+    }
+
+    /// Returns the modification time to store in a changed key, or `None` at feature levels that predate the field.
+    pub(crate) fn modification_time_ms(&self) -> Option<u64> {
+        (self.machine.feature_level() >= feature_levels::IMPORTS).then_some(self.now_ms)
+    }
+
+    /// Returns the expiry time of a credential or role that starts now. Refuses while a clock jump is unconfirmed.
+    pub(crate) fn access_expiry_ms(&self, life_ms: u64) -> Result<u64, Refusal> {
+        self.check_clock_confirmed()?;
+        Ok(self.time.rights_ms().saturating_add(life_ms))
+    }
+
+    /// Refuses to start a time period during an unconfirmed clock jump, because confirming the jump would expire it.
+    pub(crate) fn check_clock_confirmed(&self) -> Result<(), Refusal> {
+        if self.time.is_held() { Err(Refusal::TimeHeld) } else { Ok(()) }
+    }
+
+    /// Queues an event about a key.
+    pub(crate) fn raise(&mut self, key: &KeyRecord, at_ms: u64, kind: EventKind) {
+        self.add_event(Some(key), at_ms, kind);
+    }
+
+    /// Queues an event only from the feature level that has notifications, because older releases would not write it.
+    pub(crate) fn announce(&mut self, about: Option<&KeyRecord>, kind: EventKind) {
+        if self.machine.feature_level() >= feature_levels::NOTICES {
+            self.add_event(about, self.now_ms, kind);
+        }
+    }
+
+    /// Appends an event to the queue, and drops the oldest event if the queue is full.
+    fn add_event(&mut self, about: Option<&KeyRecord>, at_ms: u64, kind: EventKind) {
+        let seq = self.machine.next_event;
+        let says_all = self.machine.feature_level() >= feature_levels::NOTICES;
+        let event = EventRecord {
+            seq,
+            at_ms,
+            key: about.map(|key| key.id),
+            instance: about.map(|key| key.instance),
+            kind,
+            ring: about.map(|key| key.ring).filter(|_| says_all),
+            by: Some(self.principal).filter(|by| says_all && *by != PrincipalId::NOBODY),
+            queued_at_ms: Some(self.now_ms).filter(|now_ms| says_all && *now_ms != at_ms),
+        };
+        self.state.add_event(&event);
+        self.machine.next_event += 1;
+        if let Some(fallen) = seq.checked_sub(limits::EVENTS) {
+            self.state.delete_event(fallen);
+        }
+    }
+
+    /// Appends an entry to a key's history, and drops the oldest entry if the history is full. The caller must still
+    /// write the key record.
+    pub(crate) fn note(&mut self, key: &mut KeyRecord, entry: &HistoryRecord) {
+        self.state.add_history(key.id, key.history, entry);
+        if let Some(fallen) = key.history.checked_sub(limits::HISTORY_PER_KEY) {
+            self.state.delete_history(key.id, fallen);
+        }
+        key.history += 1;
+    }
+
+    /// Builds a key history entry for `action`, attributed to this entry's caller.
+    pub(crate) fn history(&self, action: &str) -> HistoryRecord {
+        HistoryRecord {
+            at_ms: self.now_ms,
+            principal: self.principal,
+            action: action.to_owned(),
+            refused: None,
+            from: None,
+            to: None,
+            version: 0,
+            request: self.request,
+            index: self.index,
+            approved_by: Some(self.approved_by.clone()).filter(|others| !others.is_empty()),
+        }
+    }
+}

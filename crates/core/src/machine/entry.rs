@@ -1,0 +1,64 @@
+//! Raft log entries: a command, its caller and the leader's timestamp.
+
+use super::command::Command;
+use super::command_signature::CommandSignature;
+use super::idempotency::RequestFingerprint;
+pub use crate::access::caller::{Caller, CredentialRef};
+use crate::ids::RequestId;
+pub use crate::time::{EntryTime, reached_by_majority};
+use minicbor::{Decode, Encode};
+use std::net::IpAddr;
+
+/// A log entry: a proposal with the leader's timestamp.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Entry {
+    /// The timestamp that the leader assigned.
+    #[n(0)]
+    pub stamp: EntryTime,
+    /// The command and its caller.
+    #[n(1)]
+    pub proposal: Proposal,
+}
+
+/// A caller's request as a node forwards it to the leader: a log entry without the timestamp.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Proposal {
+    /// The identity on whose behalf the command runs.
+    #[n(0)]
+    pub caller: Caller,
+    /// The request id (idempotency key) under which the outcome is stored.
+    #[n(1)]
+    pub request: RequestId,
+    /// The digest of the caller's request in canonical form, which a retry must match. It excludes the fields that the
+    /// node added (ids, wrapped material).
+    #[cbor(n(2), with = "minicbor::bytes")]
+    pub request_digest: [u8; 32],
+    /// The applied index that the client had seen when it created the request id. If the idempotency table has evicted
+    /// later requests, this one is refused because it might otherwise run twice.
+    #[n(3)]
+    pub seen_index: Option<u64>,
+    /// The command to apply.
+    #[cbor(n(4), decode_with = "crate::machine::command::decode")]
+    pub command: Command,
+    /// An unsealed member's signature over the proposal. Absent below feature level 4.
+    #[n(5)]
+    pub proof: Option<CommandSignature>,
+    /// The caller's address, for the audit chain. Absent below [`crate::feature_levels::AUDIT_SOURCES`].
+    #[n(6)]
+    pub source: Option<IpAddr>,
+    /// The caller's reason, for approvers. Always `None` below [`crate::feature_levels::APPROVAL_REASONS`].
+    #[n(7)]
+    pub reason: Option<String>,
+}
+
+impl Proposal {
+    /// The fields that the idempotency table uses to recognize a retry.
+    pub(crate) fn asked(&self) -> RequestFingerprint {
+        RequestFingerprint {
+            principal: self.caller.principal(),
+            request: self.request,
+            digest: self.request_digest,
+            seen_index: self.seen_index,
+        }
+    }
+}

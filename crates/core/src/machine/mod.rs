@@ -1,0 +1,12 @@
+//! The state machine itself: log entries, the list of commands, the function that applies them, and its outcomes.
+
+pub mod apply;
+pub mod command;
+pub mod command_signature;
+mod commands;
+pub(crate) mod context;
+pub mod entry;
+pub mod idempotency;
+pub mod model;
+pub mod outcome;
+pub(crate) mod rules;

@@ -1,0 +1,599 @@
+//! The reasons for refusing a command, in order of precedence.
+
+use super::ceremony::CeremonyProblem;
+use super::refusal_details::{
+    KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, VersionProblem,
+};
+use crate::access::roles::{Action, Role};
+use crate::approvals::acceptance::EntitlementKind;
+use crate::ids::{CeremonyId, MemberId};
+use crate::keys::lifecycle::{Allowed, DeletionPolicyError, KeyAction, KeyState};
+use crate::limits;
+use conclave_formats::Reason;
+use minicbor::{Decode, Encode};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Why a command was refused. If several reasons apply, the first one listed here is returned. Objects that belong to a
+/// key (version, alias, registration, destination key ring) are looked up only if the key's state allows the action;
+/// otherwise the refusal reports the state.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
+pub enum Refusal {
+    /// A member would not understand the command. This is checked before the command enters the log.
+    #[error(
+        "not every node runs a release that knows this yet (feature level {needed}; the cluster is at {level})"
+    )]
+    #[n(35)]
+    FeatureLevel {
+        /// The feature level that the command needs.
+        #[n(0)]
+        needed: u32,
+        /// The level of the cluster.
+        #[n(1)]
+        level: u32,
+    },
+    /// The command signature is missing, invalid or expired. The caller's credential was not checked.
+    #[error("no unsealed member stands behind the command")]
+    #[n(50)]
+    NotProven,
+    /// The credential is unknown, revoked, of another principal, or its principal is disabled.
+    #[error("the credential is not valid (unknown, revoked, or its principal is disabled)")]
+    #[n(0)]
+    CredentialInvalid,
+    /// The credential has expired.
+    #[error("the credential has expired")]
+    #[n(1)]
+    CredentialExpired,
+    /// The request id was already used with a different request body.
+    #[error("this request id was used before for a different request")]
+    #[n(2)]
+    RequestIdReused,
+    /// The request id may have been evicted from the idempotency table.
+    #[error("the request is older than what the cluster remembers (floor: log index {floor})")]
+    #[n(3)]
+    RequestTooOld {
+        /// The log index up to which idempotency records were evicted.
+        #[n(0)]
+        floor: u64,
+    },
+    /// No role permits the action.
+    #[error("no role of the caller permits {action}; needed: {}", one_of(action.permitted_by()))]
+    #[n(4)]
+    PermissionDenied {
+        /// The action.
+        #[n(0)]
+        action: Action,
+    },
+    /// This kind of caller cannot submit the command.
+    #[error("this caller cannot do this; it takes an operator certificate of the cluster")]
+    #[n(5)]
+    WrongCaller,
+    /// A session cannot create credentials, or a stolen session could be turned into lasting access.
+    #[error("a session gives nobody a credential")]
+    #[n(52)]
+    InSession,
+    /// Principals cannot change their own role bindings or group memberships.
+    #[error("nobody changes their own roles or groups")]
+    #[n(6)]
+    SelfGrant,
+    /// The caller holds no role that may grant this role.
+    #[error("the caller may not grant the role {role}")]
+    #[n(7)]
+    GrantNotHeld {
+        /// The role.
+        #[n(0)]
+        role: Role,
+    },
+    /// The role can be bound only in the cluster scope.
+    #[error("the role {role} is bound in the cluster, not in a part of it")]
+    #[n(8)]
+    RoleScope {
+        /// The role.
+        #[n(0)]
+        role: Role,
+    },
+    /// The caller has already approved. Making the request counts as the requester's approval.
+    #[error("the caller has agreed already; each principal counts once, the requester included")]
+    #[n(36)]
+    AgreedBefore,
+    /// The caller is not an eligible approver of the request.
+    #[error(
+        "an approver needs the role {role} there; role and credential must be older than the request"
+    )]
+    #[n(37)]
+    NoApprover {
+        /// The role that approvers need.
+        #[n(0)]
+        role: Role,
+    },
+    /// A role or credential behind the caller's vote is newer than the policy and has not been accepted.
+    #[error("the policy's approvers have not accepted {what}, which is newer than the policy")]
+    #[n(54)]
+    NotAccepted {
+        /// The role or credential that needs acceptance.
+        #[n(0)]
+        what: EntitlementKind,
+    },
+    /// The policy requires signed approvals.
+    #[error("an approval policy in force here asks for signed approvals")]
+    #[n(43)]
+    Unsigned,
+    /// The approval's signature is invalid, or its signing key is not older than the request.
+    #[error(
+        "the signature does not match this request, or the caller did not have its signing key before the request"
+    )]
+    #[n(44)]
+    SignatureInvalid,
+    /// The approval request is no longer open.
+    #[error("the request for approvals is over: {state}")]
+    #[n(38)]
+    ApprovalOver {
+        /// The state of the request.
+        #[n(0)]
+        state: String,
+    },
+    /// The cluster has no root key, or no unseal has confirmed its shares yet.
+    #[error("the cluster is not initialized, or no unseal has confirmed its shares yet")]
+    #[n(9)]
+    NotInitialized,
+    /// The root key exists and was confirmed by a first unseal.
+    #[error("the cluster is already initialized and its shares are confirmed")]
+    #[n(10)]
+    AlreadyInitialized,
+    /// The share or material belongs to an older epoch.
+    #[error("the share is of epoch {given}; the cluster is at epoch {current}")]
+    #[n(11)]
+    OldEpoch {
+        /// Epoch of the share.
+        #[n(0)]
+        given: u32,
+        /// Epoch of the cluster.
+        #[n(1)]
+        current: u32,
+    },
+    /// Another node collects the shares.
+    #[error("another node collects the shares of the running ceremony")]
+    #[n(12)]
+    CeremonyElsewhere {
+        /// The member id of the collecting node.
+        #[n(0)]
+        collector: MemberId,
+        /// The running ceremony.
+        #[n(1)]
+        ceremony: CeremonyId,
+    },
+    /// The ceremony has expired or was replaced.
+    #[error("the ceremony has expired or was replaced")]
+    #[n(13)]
+    CeremonyOver,
+    /// A rekey, wrapping-key rotation or custodian recovery does not allow this step.
+    #[error("{0}")]
+    #[n(53)]
+    Ceremony(
+        #[n(0)]
+        #[from]
+        CeremonyProblem,
+    ),
+    /// Fewer distinct shares were combined than the threshold requires.
+    #[error("{given} different shares of this epoch were recombined; {needed} are needed")]
+    #[n(14)]
+    ThresholdNotMet {
+        /// How many different shares of the epoch were named.
+        #[n(0)]
+        given: u8,
+        /// The number of shares needed.
+        #[n(1)]
+        needed: u8,
+    },
+    /// The share was recorded before.
+    #[error("share {index} was already given")]
+    #[n(15)]
+    ShareRepeated {
+        /// The index of the share.
+        #[n(0)]
+        index: u8,
+        /// The indexes of the shares recorded so far.
+        #[n(1)]
+        accepted: BTreeSet<u8>,
+        /// The number of shares needed.
+        #[n(2)]
+        needed: u8,
+    },
+    /// An object that the command names does not exist.
+    #[error("there is no {what} with this name or id")]
+    #[n(16)]
+    NotFound {
+        /// The kind of the missing object.
+        #[n(0)]
+        what: ObjectKind,
+    },
+    /// An object with this name or id already exists.
+    #[error("this {what} exists already")]
+    #[n(17)]
+    AlreadyExists {
+        /// The kind of the object.
+        #[n(0)]
+        what: ObjectKind,
+    },
+    /// The state of the key, or its policy in this state, does not allow the action.
+    #[error(
+        "the key is {state}; {action} is not allowed in this state (allowed: {})",
+        allowed.list(", ")
+    )]
+    #[n(18)]
+    KeyState {
+        /// The key's state.
+        #[n(0)]
+        state: KeyState,
+        /// The refused action.
+        #[n(1)]
+        action: KeyAction,
+        /// The actions that the state allows.
+        #[n(2)]
+        allowed: Allowed,
+    },
+    /// The key's type or origin does not support the action.
+    #[error("the key {problem}")]
+    #[n(51)]
+    KeyKind {
+        /// The restriction that applies.
+        #[n(0)]
+        problem: KeyKindProblem,
+    },
+    /// The instance is closing and allows no operations.
+    #[error("the instance is closing: no key in it can be used or changed")]
+    #[n(46)]
+    InstanceClosing {
+        /// Until when the instance can be reopened, in milliseconds since the Unix epoch.
+        #[n(0)]
+        ends_at_ms: u64,
+    },
+    /// The key has expired and cannot be restored.
+    #[error("the key has expired; what has expired is not restored")]
+    #[n(19)]
+    Expired,
+    /// The window for restoring the key, or for reopening the instance, has passed.
+    #[error("the restore window is over; the material of the key is erased")]
+    #[n(20)]
+    WindowOver {
+        /// When the window ended, in milliseconds since the Unix epoch.
+        #[n(0)]
+        over_ms: u64,
+    },
+    /// A registered resource has a retention, which prevents deletion even with `force`.
+    #[error("a registered resource prevents the deletion of the key ({registrations} of them)")]
+    #[n(21)]
+    Retention {
+        /// The number of registrations with a retention.
+        #[n(0)]
+        registrations: u32,
+    },
+    /// Resources are registered for the key, so deleting it requires `force`.
+    #[error("resources are registered that the key protects ({registrations} of them)")]
+    #[n(22)]
+    Registered {
+        /// The number of registered resources.
+        #[n(0)]
+        registrations: u32,
+    },
+    /// The key version is disabled.
+    #[error("version {version} of the key is disabled")]
+    #[n(23)]
+    VersionDisabled {
+        /// The version number.
+        #[n(0)]
+        version: u32,
+    },
+    /// The key has reached the maximum number of versions.
+    #[error("the key has {limit} versions, the most a key can have", limit = limits::VERSIONS_PER_KEY)]
+    #[n(24)]
+    VersionLimit,
+    /// The key version cannot be enabled or disabled as requested.
+    #[error("version {version} {problem}")]
+    #[n(25)]
+    VersionSwitch {
+        /// The version number.
+        #[n(0)]
+        version: u32,
+        /// Why the version cannot be changed.
+        #[n(1)]
+        problem: VersionProblem,
+    },
+    /// A waiting period in the key's policy has not passed yet.
+    #[error("{action} is not allowed yet")]
+    #[n(26)]
+    TooEarly {
+        /// The refused action.
+        #[n(0)]
+        action: KeyAction,
+        /// The earliest time at which the action is allowed, in milliseconds since the Unix epoch.
+        #[n(1)]
+        from_ms: u64,
+    },
+    /// The automatic action, such as a scheduled rotation, is not due.
+    #[error("no scheduled rotation of the key is due")]
+    #[n(27)]
+    NotDue,
+    /// The default instance and default key rings cannot be deleted.
+    #[error("the {what} `default` cannot be deleted")]
+    #[n(28)]
+    Permanent {
+        /// An instance or a key ring.
+        #[n(0)]
+        what: ObjectKind,
+    },
+    /// The instance or key ring still contains keys.
+    #[error("there are keys in the {what}")]
+    #[n(29)]
+    NotEmpty {
+        /// An instance or a key ring.
+        #[n(0)]
+        what: ObjectKind,
+    },
+    /// The deletion policy is invalid.
+    #[error("{0}")]
+    #[n(30)]
+    PolicyInvalid(#[n(0)] DeletionPolicyError),
+    /// Too few principals could approve, so the policy could never be satisfied.
+    #[error(
+        "the policy needs {needed} principals with the role {role}; those who could approve: {}",
+        if approvers.is_empty() { "nobody".to_owned() } else { approvers.join(", ") }
+    )]
+    #[n(39)]
+    TooFewApprovers {
+        /// The number of approvers needed.
+        #[n(0)]
+        needed: u8,
+        /// The role that approvers need.
+        #[n(1)]
+        role: Role,
+        /// The names of the principals that could approve.
+        #[n(2)]
+        approvers: Vec<String>,
+    },
+    /// A key's approval policy cannot be removed or weakened.
+    #[error(
+        "the approval policy of a key cannot be removed; a new one must ask for as much, or more"
+    )]
+    #[n(40)]
+    PolicyStays,
+    /// The command names no entitlement, or one that its principal no longer has.
+    #[error("there is nothing to accept, or a named role or credential has changed")]
+    #[n(55)]
+    NothingToAccept,
+    /// Key rings cannot have an approval policy.
+    #[error("a key ring has no approval policy of its own")]
+    #[n(41)]
+    NoPolicyHere,
+    /// The policy's lifetime for approval requests is out of range.
+    #[error("a request for approvals waits 1 hour to 90 days")]
+    #[n(42)]
+    ApprovalLife,
+    /// The issuer name contains a colon, the separator in credential ids, or was used for another URL.
+    #[error("this name has a colon in it, or an issuer with another URL has it or had it")]
+    #[n(45)]
+    IssuerName,
+    /// The period of a rotation schedule is out of bounds.
+    #[error("a rotation period is 1 to 730 days")]
+    #[n(31)]
+    RotationPeriod,
+    /// The expiry date lies in the past.
+    #[error("the expiry date lies in the past")]
+    #[n(32)]
+    ExpiryInThePast,
+    /// The command would exceed a limit of the replicated state.
+    #[error("the limit is {limit} {what}")]
+    #[n(33)]
+    Limit {
+        /// The quantity that is limited.
+        #[n(0)]
+        what: LimitKind,
+        /// The maximum allowed.
+        #[n(1)]
+        limit: u64,
+    },
+    /// The node id belongs to a permanently removed node.
+    #[error("node {node_id} was removed; its certificates are refused for good")]
+    #[n(47)]
+    NodeRemoved {
+        /// The id of the removed node.
+        #[n(0)]
+        node_id: u32,
+    },
+    /// A restarted member may not receive the wrapping keys from a peer; custodians must unseal it.
+    #[error("the member stays sealed: {why}")]
+    #[n(48)]
+    NotReadmitted {
+        /// Why the readmission was refused.
+        #[n(0)]
+        why: ReadmissionRefusal,
+    },
+    /// A clock jump is unconfirmed, so the end of a period that starts now cannot be determined.
+    #[error(
+        "the clocks of most nodes are far ahead of cluster time: nobody can tell when it would end"
+    )]
+    #[n(49)]
+    TimeHeld,
+    /// The command was prepared for a stale state and must be prepared again. Not stored for retries.
+    #[error("the key was changed by another request at the same time")]
+    #[n(34)]
+    Superseded,
+}
+
+impl Refusal {
+    /// The stable reason code that clients see.
+    pub fn reason(&self) -> Reason {
+        match self {
+            Refusal::CredentialInvalid => Reason::Unauthenticated,
+            Refusal::CredentialExpired => Reason::TokenExpired,
+            Refusal::RequestIdReused => Reason::RequestIdReused,
+            Refusal::RequestTooOld { .. } => Reason::RequestTooOld,
+            Refusal::PermissionDenied { .. }
+            | Refusal::WrongCaller
+            | Refusal::InSession
+            | Refusal::GrantNotHeld { .. } => Reason::PermissionDenied,
+            Refusal::Expired => Reason::Expired,
+            Refusal::WindowOver { .. } => Reason::WindowOver,
+            Refusal::Retention { .. } => Reason::Retention,
+            Refusal::Registered { .. } => Reason::Registered,
+            Refusal::VersionSwitch { .. } => Reason::VersionState,
+            Refusal::TooEarly { .. } | Refusal::NotDue | Refusal::TimeHeld => Reason::TooEarly,
+            Refusal::NotEmpty { .. } => Reason::NotEmpty,
+            Refusal::PolicyInvalid(_)
+            | Refusal::TooFewApprovers { .. }
+            | Refusal::PolicyStays
+            | Refusal::ApprovalLife => Reason::PolicyInvalid,
+            Refusal::AgreedBefore => Reason::SamePrincipal,
+            Refusal::NoApprover { .. }
+            | Refusal::NotAccepted { .. }
+            | Refusal::ApprovalOver { .. }
+            | Refusal::Unsigned
+            | Refusal::SignatureInvalid => Reason::ApprovalDenied,
+            Refusal::RoleScope { .. }
+            | Refusal::Permanent { .. }
+            | Refusal::RotationPeriod
+            | Refusal::NoPolicyHere
+            | Refusal::NothingToAccept
+            | Refusal::IssuerName
+            | Refusal::ExpiryInThePast => Reason::InvalidArgument,
+            Refusal::SelfGrant => Reason::SamePrincipal,
+            Refusal::NotInitialized => Reason::NotInitialized,
+            Refusal::AlreadyInitialized => Reason::AlreadyInitialized,
+            Refusal::OldEpoch { .. } => Reason::ShareOldEpoch,
+            Refusal::CeremonyElsewhere { .. } | Refusal::CeremonyOver => Reason::CeremonyExpired,
+            Refusal::Ceremony(problem) => problem.reason(),
+            Refusal::ThresholdNotMet { .. } => Reason::InvalidArgument,
+            Refusal::ShareRepeated { .. } => Reason::ShareRepeated,
+            Refusal::NotFound { .. } => Reason::NotFound,
+            Refusal::AlreadyExists { .. } => Reason::AlreadyExists,
+            Refusal::KeyState { .. } | Refusal::InstanceClosing { .. } => Reason::KeyState,
+            Refusal::VersionDisabled { .. } => Reason::VersionState,
+            Refusal::VersionLimit => Reason::VersionLimit,
+            Refusal::KeyKind { .. } => Reason::KeyKind,
+            Refusal::Limit { .. } | Refusal::NodeRemoved { .. } => Reason::InvalidArgument,
+            Refusal::NotReadmitted { .. } | Refusal::NotProven => Reason::Sealed,
+            Refusal::Superseded => Reason::OutcomeUnknown,
+            Refusal::FeatureLevel { .. } => Reason::FeatureLevel,
+        }
+    }
+
+    /// Machine-readable details of the refusal.
+    pub fn metadata(&self) -> BTreeMap<&'static str, String> {
+        let mut facts = BTreeMap::new();
+        match self {
+            Refusal::KeyState { state, action, allowed } => {
+                facts.insert("state", state.to_string());
+                facts.insert("action", action.to_string());
+                facts.insert("allowed", allowed.list(","));
+            }
+            Refusal::KeyKind { problem } => {
+                facts.insert("problem", format!("{problem:?}"));
+            }
+            Refusal::InstanceClosing { ends_at_ms } => {
+                facts.insert("instance_state", "Closing".to_owned());
+                facts.insert("ends_at_ms", ends_at_ms.to_string());
+            }
+            Refusal::TooEarly { action, from_ms } => {
+                facts.insert("action", action.to_string());
+                facts.insert("not_before_ms", from_ms.to_string());
+            }
+            Refusal::WindowOver { over_ms } => {
+                facts.insert("over_ms", over_ms.to_string());
+            }
+            Refusal::Retention { registrations } | Refusal::Registered { registrations } => {
+                facts.insert("registrations", registrations.to_string());
+            }
+            Refusal::VersionSwitch { version, .. } => {
+                facts.insert("version", version.to_string());
+            }
+            Refusal::VersionDisabled { version } => {
+                facts.insert("version", version.to_string());
+            }
+            Refusal::RequestTooOld { floor } => {
+                facts.insert("floor", floor.to_string());
+            }
+            Refusal::PermissionDenied { action } => {
+                facts.insert("action", action.to_string());
+            }
+            Refusal::OldEpoch { given, current } => {
+                facts.insert("given", given.to_string());
+                facts.insert("current", current.to_string());
+            }
+            Refusal::ThresholdNotMet { given, needed } => {
+                facts.insert("have", given.to_string());
+                facts.insert("needed", needed.to_string());
+            }
+            Refusal::ShareRepeated { index, accepted, needed } => {
+                facts.insert("index", index.to_string());
+                facts.insert("have", accepted.len().to_string());
+                facts.insert("needed", needed.to_string());
+            }
+            Refusal::FeatureLevel { needed, level } => {
+                facts.insert("needed", needed.to_string());
+                facts.insert("level", level.to_string());
+            }
+            Refusal::ApprovalOver { state } => {
+                facts.insert("state", state.clone());
+            }
+            Refusal::NoApprover { role } | Refusal::TooFewApprovers { role, .. } => {
+                facts.insert("role", role.to_string());
+            }
+            Refusal::VersionLimit => {
+                facts.insert("limit", limits::VERSIONS_PER_KEY.to_string());
+            }
+            Refusal::Limit { limit, .. } => {
+                facts.insert("limit", limit.to_string());
+            }
+            _ => {}
+        }
+        facts
+    }
+
+    /// Whether the refusal is stored in the idempotency table and returned to retries. Refusals that depend on the
+    /// credential or on how the node prepared the command are evaluated again each time.
+    pub(crate) fn is_remembered(&self) -> bool {
+        let is_decided_anew =
+            matches!(self, Refusal::RequestIdReused | Refusal::Superseded | Refusal::NotDue);
+        self.covers_earlier_attempts() && !is_decided_anew
+    }
+
+    /// Whether the refusal guarantees that no attempt with the same request id took effect, rather than only this attempt.
+    ///
+    /// This is false for refusals made before the idempotency table is consulted, and when the table no longer reaches
+    /// back far enough: an earlier attempt may have succeeded. Any later refusal implies that the table had no such
+    /// attempt, and an attempt still in flight gets the stored response. The guarantee also holds for refusals that are
+    /// not stored: a reused id stays taken, and the state for which a superseded command was prepared never returns.
+    pub fn covers_earlier_attempts(&self) -> bool {
+        !matches!(
+            self,
+            Refusal::CredentialInvalid
+                | Refusal::CredentialExpired
+                | Refusal::RequestTooOld { .. }
+                | Refusal::FeatureLevel { .. }
+                | Refusal::NotProven
+        )
+    }
+}
+
+/// Formats roles as `the role A` or `one of the roles A, B or C`.
+fn one_of(roles: impl Iterator<Item = Role>) -> String {
+    let names: Vec<String> = roles.map(|role| role.to_string()).collect();
+    let word = if names.len() == 1 { "the role" } else { "one of the roles" };
+    format!("{word} {}", join_with_or(names.into_iter()))
+}
+
+/// Joins names as `A, B or C`.
+pub fn join_with_or(names: impl Iterator<Item = String>) -> String {
+    let mut names: Vec<String> = names.collect();
+    let last = names.pop().unwrap_or_default();
+    if names.is_empty() { last } else { format!("{} or {last}", names.join(", ")) }
+}
+
+impl LimitKind {
+    /// Refuses if `count` exceeds `limit`.
+    pub(crate) fn check(self, count: usize, limit: usize) -> Result<(), Refusal> {
+        if count > limit {
+            return Err(Refusal::Limit { what: self, limit: limit as u64 });
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,142 @@
+//! The trait that every command implements: its metadata and its effect on the state.
+
+use super::context::ApplyContext;
+use super::outcome::{Effect, Refusal};
+use crate::access::Authenticated;
+use crate::access::grant::Scope;
+use crate::access::roles::Action;
+use crate::approvals::PrivilegeImpact;
+use crate::audit::facts::AuditFacts;
+use crate::ids::{ApprovalId, KeyId};
+
+/// The interface through which the state machine authorizes, audits and applies a command.
+pub(crate) trait CommandRules {
+    /// Returns the command's name, its permitted callers and its target.
+    fn about(&self) -> CommandSpec;
+
+    /// Returns the command's privilege impact, which can require approvals even if no policy covers its action.
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
+        PrivilegeImpact::Nothing
+    }
+
+    /// Whether the command issues a credential. Sessions may not, or a stolen session would yield lasting access.
+    fn issues_credentials(&self) -> bool {
+        false
+    }
+
+    /// Returns the feature level that the command's field values need, in addition to that of the command type.
+    fn since(&self) -> u32 {
+        1
+    }
+
+    /// Returns the details for the command's audit record. They never include descriptions, labels or secrets.
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::default()
+    }
+
+    /// Returns the feature level from which audit records include `facts`. All members must write the same record.
+    fn facts_since(&self) -> u32 {
+        1
+    }
+
+    /// Applies the command for an authorized caller. Runs every check, in the precedence order of [`Refusal`], before
+    /// changing any state.
+    ///
+    /// # Errors
+    /// Returns a refusal, which is the same on every replica.
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal>;
+}
+
+/// The metadata of a command that is needed before applying it: name, permitted callers and target.
+pub(crate) struct CommandSpec {
+    /// The command's name in audit records and key histories.
+    pub(crate) name: &'static str,
+    pub(crate) given_by: RequiredCaller,
+    /// The resource on which the caller's permission is checked.
+    pub(crate) acts_on: CommandTarget,
+}
+
+impl CommandSpec {
+    /// Describes a command that a principal submits on a key.
+    pub(crate) fn of_key(name: &'static str, action: Action, key: KeyId) -> CommandSpec {
+        CommandSpec {
+            name,
+            given_by: RequiredCaller::Principal(action),
+            acts_on: CommandTarget::Key(key),
+        }
+    }
+
+    /// Describes a command that custodians authorize with their shares.
+    pub(crate) fn of_custodian(name: &'static str) -> CommandSpec {
+        CommandSpec {
+            name,
+            given_by: RequiredCaller::Custodian,
+            acts_on: CommandTarget::Place(Scope::Cluster),
+        }
+    }
+
+    /// Describes a command that the cluster proposes itself and that targets no key.
+    pub(crate) fn of_cluster(name: &'static str) -> CommandSpec {
+        CommandSpec {
+            name,
+            given_by: RequiredCaller::Cluster,
+            acts_on: CommandTarget::Place(Scope::Cluster),
+        }
+    }
+
+    /// Describes a command that a principal submits on the scope `place`.
+    pub(crate) fn of_place(name: &'static str, action: Action, place: Scope) -> CommandSpec {
+        CommandSpec {
+            name,
+            given_by: RequiredCaller::Principal(action),
+            acts_on: CommandTarget::Place(place),
+        }
+    }
+}
+
+/// The kind of caller that may submit a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RequiredCaller {
+    /// A principal with a role that permits this action.
+    Principal(Action),
+    /// Any principal. The command performs its own authorization.
+    AnyPrincipal,
+    /// A custodian, or the holder of an operator certificate.
+    Custodian,
+    /// The cluster itself. No external request can act as this caller.
+    Cluster,
+}
+
+/// The target of a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CommandTarget {
+    /// An existing key. Its due timers run before the command is checked.
+    Key(KeyId),
+    /// A key that the command creates in the given scope.
+    NewKey(KeyId, Scope),
+    /// A scope: the cluster, an instance, a key ring or a key.
+    Place(Scope),
+    /// An approval request.
+    Approval(ApprovalId),
+}
+
+impl CommandTarget {
+    /// Returns the existing key whose due timers must run before the command, if there is one.
+    pub(crate) fn existing_key(self) -> Option<KeyId> {
+        match self {
+            CommandTarget::Key(key) | CommandTarget::Place(Scope::Key(key)) => Some(key),
+            CommandTarget::NewKey(..) | CommandTarget::Place(_) | CommandTarget::Approval(_) => {
+                None
+            }
+        }
+    }
+
+    /// Returns the scope in which the command acts.
+    pub(crate) fn scope(self) -> Scope {
+        match self {
+            CommandTarget::Key(id) => Scope::Key(id),
+            CommandTarget::NewKey(_, place) | CommandTarget::Place(place) => place,
+            CommandTarget::Approval(_) => Scope::Cluster,
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! Admitting a node that presents a join token.
+
+use crate::access::Authenticated;
+use crate::audit::facts::AuditFacts;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, ObjectKind, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::membership::Member;
+use minicbor::{Decode, Encode};
+
+/// Adds a node that presented a valid join token to the desired membership, and consumes the token.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AdmitMember {
+    /// The member as it identified itself, including its node key.
+    #[n(0)]
+    pub member: Member,
+    /// The hash of the token secret that the node presented.
+    #[cbor(n(1), with = "minicbor::bytes")]
+    pub hash: [u8; 32],
+}
+
+impl CommandRules for AdmitMember {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_cluster("AdmitMember")
+    }
+
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("node", self.member.node_id)
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let (mut members, node_id) = (step.read().members(), self.member.node_id);
+        let its_own = members.invited.iter().position(|invited| {
+            invited.node_id == node_id
+                && invited.hash == self.hash
+                && invited.until_ms > step.time.rights_ms()
+        });
+        let its_own = its_own.ok_or(Refusal::NotFound { what: ObjectKind::JoinToken })?;
+        members.invited.remove(its_own);
+        members.awaits(Member { voter: false, ..self.member.clone() }, step.index)?;
+        step.state.put_members(&members);
+        Ok(Effect::Member { node_id })
+    }
+}

@@ -1,0 +1,55 @@
+//! Recording that the leader has completed a desired membership change.
+
+use super::change_member::MemberChange;
+use crate::access::Authenticated;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::membership::Member;
+use minicbor::{Decode, Encode};
+
+/// Records that the Raft membership reflects the desired change for a member. The node id of a removed member can never
+/// join again.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SettleMember {
+    /// The member id.
+    #[n(0)]
+    pub member: u64,
+    /// The completed change; `None` for a join. It may since have been replaced by another desired change.
+    #[n(1)]
+    pub was_to: Option<MemberChange>,
+}
+
+impl CommandRules for SettleMember {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_cluster("SettleMember")
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let mut members = step.read().members();
+        let is_it = |member: &&Member| member.member == self.member;
+        let settled = match self.was_to {
+            Some(MemberChange::Leader) => {
+                // Clear the request, whether the leadership transfer succeeded or failed.
+                members
+                    .successor
+                    .take_if(|wished| *wished == self.member)
+                    .ok_or(Refusal::NotDue)?;
+                step.state.put_members(&members);
+                return Ok(Effect::Leader { member: self.member });
+            }
+            Some(MemberChange::Removed) => members.leaving.iter().find(is_it),
+            None | Some(MemberChange::Voter) => {
+                let is_to_vote = self.was_to.is_some();
+                members.coming.iter().filter(|member| member.voter == is_to_vote).find(is_it)
+            }
+        };
+        let settled = settled.cloned().ok_or(Refusal::NotDue)?;
+        if self.was_to == Some(MemberChange::Removed) {
+            members.removed.insert(settled.node_id);
+        }
+        members.retire_pending_changes(&settled, step.index);
+        step.state.put_members(&members);
+        Ok(Effect::Member { node_id: settled.node_id })
+    }
+}

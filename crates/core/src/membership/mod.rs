@@ -1,0 +1,231 @@
+//! Cluster members, the desired membership, join tokens and revoked certificates.
+
+pub(crate) mod commands;
+
+use crate::codec::Encodable;
+use crate::codec::canonical_hash::CanonicalHasher;
+use crate::ids::MemberId;
+use crate::limits;
+use crate::machine::command::ReadmitMember;
+use crate::machine::outcome::{LimitKind, ReadmissionRefusal, Refusal};
+use minicbor::{Decode, Encode};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A member of the cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Member {
+    /// The Raft member id.
+    #[n(0)]
+    pub member: u64,
+    /// The node id from the member's configuration.
+    #[n(1)]
+    pub node_id: u32,
+    /// The address of the member's client API, `host:port`.
+    #[n(2)]
+    pub api: String,
+    /// The address for connections from peers, `host:port`.
+    #[n(3)]
+    pub peer: String,
+    /// Ed25519 public key of the node.
+    #[cbor(n(4), with = "minicbor::bytes")]
+    pub node_key: [u8; 32],
+    /// Whether the member is a voter rather than a learner.
+    #[n(5)]
+    pub voter: bool,
+}
+
+/// The desired membership, and the nodes and certificates that are banned. Raft holds the actual membership, which the
+/// leader changes one step at a time to match this record.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct MembersRecord {
+    /// Members to add. Those marked as voters are to be promoted, whatever their current role.
+    #[n(0)]
+    pub coming: Vec<Member>,
+    /// Members to remove.
+    #[n(1)]
+    pub leaving: Vec<Member>,
+    /// The member to transfer leadership to.
+    #[n(2)]
+    pub successor: Option<u64>,
+    /// The outstanding join tokens.
+    #[n(3)]
+    pub invited: Vec<JoinInvitation>,
+    /// The ids of removed nodes. They can never rejoin, because their certificates may be in anyone's hands.
+    #[n(4)]
+    pub removed: BTreeSet<u32>,
+    /// Revoked certificates.
+    #[n(5)]
+    pub revoked: Vec<RevokedCertificate>,
+    /// Peer-assisted unseals after restarts, by the id of the member that received the wrapping keys.
+    #[n(6)]
+    pub readmitted: BTreeMap<u64, ReadmissionHistory>,
+    /// Recently completed or withdrawn membership changes, newest last; `None` if there are none. A leader may have
+    /// started a change before it was withdrawn.
+    #[n(7)]
+    pub lately: Option<Vec<PastMembershipChange>>,
+}
+
+impl Encodable for MembersRecord {}
+
+/// A desired membership change that was completed or replaced by another.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct PastMembershipChange {
+    /// The member that the change concerned.
+    #[n(0)]
+    pub member: Member,
+    /// Whether the change was a removal; otherwise it was a join or a promotion.
+    #[n(1)]
+    pub leaves: bool,
+    /// The index of the log entry that completed or replaced the change.
+    #[n(2)]
+    pub until: u64,
+}
+
+/// An outstanding join token for a new node.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct JoinInvitation {
+    /// The id of the node that may join.
+    #[n(0)]
+    pub node_id: u32,
+    /// SHA-256 of the secret in the token.
+    #[cbor(n(1), with = "minicbor::bytes")]
+    pub hash: [u8; 32],
+    /// When the token expires, in milliseconds since the Unix epoch.
+    #[n(2)]
+    pub until_ms: u64,
+}
+
+/// Revokes all certificates with one public key. A hash of the certificate would not work, because its holder can
+/// re-encode the signature.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RevokedCertificate {
+    /// SHA-256 of the public key (SubjectPublicKeyInfo).
+    #[cbor(n(0), with = "minicbor::bytes")]
+    pub sha256: [u8; 32],
+    /// When the certificate expires and this entry is no longer needed, in milliseconds since the Unix epoch.
+    #[n(1)]
+    pub over_ms: u64,
+}
+
+/// A member's recent readmissions (peer-assisted unseals), for rate limiting and replay protection.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct ReadmissionHistory {
+    /// The member's start count at its latest readmission.
+    #[n(0)]
+    pub start: u64,
+    /// The public key to which the wrapping keys were encrypted in the latest readmission.
+    #[cbor(n(2), with = "minicbor::bytes")]
+    pub key: [u8; 32],
+    /// The times of the readmissions within the last day, in milliseconds since the Unix epoch.
+    #[n(1)]
+    pub at_ms: Vec<u64>,
+}
+
+impl PastMembershipChange {
+    /// Whether a leader that was still acting on this change could have written the entry at `index`.
+    fn is_recent(&self, index: u64) -> bool {
+        index <= self.until.saturating_add(limits::PAST_MEMBERSHIP_CHANGE_ENTRIES)
+    }
+}
+
+/// Hashes the secret of a join token. The cluster stores only this hash.
+pub fn token_hash(secret: &[u8; 32]) -> [u8; 32] {
+    CanonicalHasher::new("conclave join token v1").bytes(secret).finish()
+}
+
+impl MembersRecord {
+    /// Whether this node is waiting to be added or has a join token.
+    pub fn expects(&self, node_id: u32) -> bool {
+        self.coming.iter().any(|member| member.node_id == node_id)
+            || self.invited.iter().any(|invited| invited.node_id == node_id)
+    }
+
+    /// Whether certificates with this public key hash are revoked.
+    pub fn is_revoked(&self, sha256: &[u8; 32]) -> bool {
+        self.revoked.iter().any(|revoked| revoked.sha256 == *sha256)
+    }
+
+    /// Whether this node id was removed or this public key was revoked.
+    pub fn refuses(&self, node_id: u32, key_sha256: &[u8; 32]) -> bool {
+        self.removed.contains(&node_id) || self.is_revoked(key_sha256)
+    }
+
+    /// Refuses the id of a node that was removed.
+    pub(crate) fn check_number(&self, node_id: u32) -> Result<(), Refusal> {
+        match self.removed.contains(&node_id) {
+            true => Err(Refusal::NodeRemoved { node_id }),
+            false => Ok(()),
+        }
+    }
+
+    /// The members that a Raft membership change at log index `index` may add or promote: those currently desired, and
+    /// those desired until recently.
+    pub fn allowed_joins_at(&self, index: u64) -> impl Iterator<Item = &Member> {
+        let lately = self.recent_changes_at(index, false);
+        self.coming.iter().chain(lately).filter(|it| !self.removed.contains(&it.node_id))
+    }
+
+    /// Whether a Raft membership change at log index `index` may remove the members with this node id.
+    pub fn allows_removal_at(&self, index: u64, node_id: u32) -> bool {
+        let mut wished = self.leaving.iter().chain(self.recent_changes_at(index, true));
+        self.removed.contains(&node_id) || wished.any(|it| it.node_id == node_id)
+    }
+
+    fn recent_changes_at(&self, index: u64, leaves: bool) -> impl Iterator<Item = &Member> {
+        let lately = self.lately.iter().flatten();
+        lately.filter(move |it| it.leaves == leaves && it.is_recent(index)).map(|it| &it.member)
+    }
+
+    /// Moves all pending changes for this node to the recent changes, as of the entry at `index`.
+    pub(crate) fn retire_pending_changes(&mut self, member: &Member, index: u64) {
+        let is_it = |wished: &mut Member| wished.node_id == member.node_id;
+        let past = |leaves| move |member| PastMembershipChange { member, leaves, until: index };
+        let came = self.coming.extract_if(.., is_it).map(past(false));
+        let left = self.leaving.extract_if(.., is_it).map(past(true));
+        let ended: Vec<PastMembershipChange> = came.chain(left).collect();
+        self.successor.take_if(|wished| *wished == member.member);
+        let mut lately = self.lately.take().unwrap_or_default();
+        let is_repeated = |old: &PastMembershipChange| {
+            ended.iter().any(|new| (&new.member, new.leaves) == (&old.member, old.leaves))
+        };
+        lately.retain(|old| old.is_recent(index) && !is_repeated(old));
+        lately.extend(ended);
+        lately.drain(..lately.len().saturating_sub(limits::PAST_MEMBERSHIP_CHANGES));
+        self.lately = Some(lately).filter(|all| !all.is_empty());
+    }
+
+    /// Records a desired join or promotion as of the entry at `index`, replacing the node's pending changes.
+    pub(crate) fn awaits(&mut self, member: Member, index: u64) -> Result<(), Refusal> {
+        self.check_number(member.node_id)?;
+        self.retire_pending_changes(&member, index);
+        LimitKind::MembersComing.check(self.coming.len() + 1, limits::JOINING_MEMBERS)?;
+        self.coming.push(member);
+        Ok(())
+    }
+
+    /// Records a readmission (peer-assisted unseal): one per node start, and a limited number per day. A retry with the
+    /// same start count and key succeeds without being counted again.
+    ///
+    /// # Errors
+    /// [`Refusal::NotReadmitted`].
+    pub fn readmit(&mut self, asked: &ReadmitMember, now_ms: u64) -> Result<(), Refusal> {
+        let ReadmitMember { member: MemberId(member), start, key, per_day, .. } = *asked;
+        let is_recent = |at_ms: &u64| at_ms + limits::DAY_MS > now_ms;
+        // Drop members without a readmission in the last day, so that removed members do not accumulate.
+        self.readmitted.retain(|id, of| *id == member || of.at_ms.iter().any(is_recent));
+        let known = self.readmitted.entry(member).or_default();
+        if (known.start, known.key) == (start, key) {
+            return Ok(());
+        }
+        if known.start >= start {
+            return Err(Refusal::NotReadmitted { why: ReadmissionRefusal::OldStart });
+        }
+        known.at_ms.retain(is_recent);
+        if known.at_ms.len() >= per_day as usize {
+            return Err(Refusal::NotReadmitted { why: ReadmissionRefusal::TooOften });
+        }
+        known.at_ms.push(now_ms);
+        (known.start, known.key) = (start, key);
+        Ok(())
+    }
+}

@@ -1,0 +1,3 @@
+//! The command that confirms a restore.
+
+pub(crate) mod confirm_restore;

@@ -1,0 +1,120 @@
+//! The context that all passes of a restore share.
+
+use super::command_rules::ReappliedChange;
+use super::ledger::v1::V1KeyOutcome;
+use super::ledger::{Ledger, LedgerSet};
+use super::ledger_fact::LedgerFact;
+use super::report::RestoreReport;
+use crate::approvals::policy::ApprovalPolicy;
+use crate::ids::{KeyId, PrincipalId, RingId};
+use crate::machine::context::ApplyContext;
+use crate::state::State;
+use crate::state::records::Table;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The inputs and the running result of a restore.
+pub(super) struct RestoreContext<'a> {
+    /// Name of the restore in key histories.
+    pub(super) action: &'static str,
+    /// The newest ledger, unless the restored state is newer.
+    pub(super) ledger: Option<&'a Ledger>,
+    /// The key events from format 1 ledgers.
+    pub(super) fates: BTreeMap<KeyId, V1KeyOutcome>,
+    pub(super) disables_keys: bool,
+    /// Whether a ledger covers the key rotations after the restored state.
+    pub(super) knows_rotations: bool,
+    /// Rings that a role is bound to.
+    pub(super) bound_rings: BTreeSet<RingId>,
+    pub(super) administrators: BTreeSet<PrincipalId>,
+    pub(super) report: RestoreReport,
+}
+
+impl<'a> RestoreContext<'a> {
+    pub(super) fn new(
+        action: &'static str,
+        state: &State<'_>,
+        ledgers: &'a LedgerSet,
+        disables_keys: bool,
+    ) -> RestoreContext<'a> {
+        let ledger = ledgers.newest().filter(|ledger| !ledger.position.is_behind(state));
+        let report = RestoreReport {
+            missing_keys: ledger.map(Ledger::key_count),
+            ledger_index: ledger.map(|ledger| ledger.position.index),
+            ledger_until_ms: ledger.map(|ledger| ledger.position.at_ms),
+            keys_until_ms: ledgers.v1().until_ms(),
+            ..RestoreReport::default()
+        };
+        let machine = state.machine();
+        let mut fates = ledgers.v1().fates(machine.next_event);
+        if report.ledger_until_ms > report.keys_until_ms {
+            // The newer ledger knows whether those keys were enabled again.
+            fates.retain(|_, fate| *fate == V1KeyOutcome::Purged);
+        }
+        let is_current =
+            ledger.is_some() || ledgers.newest().is_some() && ledgers.reach(machine.unscaled_ms);
+        RestoreContext {
+            action,
+            ledger,
+            fates,
+            disables_keys,
+            knows_rotations: is_current && !disables_keys,
+            bound_rings: BTreeSet::new(),
+            administrators: BTreeSet::new(),
+            report,
+        }
+    }
+
+    /// Returns the ledger's fact for a record.
+    pub(super) fn fact(&self, table: Table, key: &[u8]) -> Option<LedgerFact> {
+        self.ledger?.fact(table, key)
+    }
+
+    /// Whether the ledger knows that a record was removed. Only for tables in which every record has a fact.
+    pub(super) fn is_removed(&self, table: Table, key: &[u8]) -> bool {
+        self.ledger.is_some() && self.fact(table, key).is_none()
+    }
+
+    pub(super) fn count(&mut self, what: ReappliedChange) {
+        *self.report.reapplied.entry(what).or_default() += 1;
+    }
+
+    /// Sets a field, and counts it if that changes the field.
+    pub(super) fn set<T: PartialEq>(&mut self, what: ReappliedChange, field: &mut T, value: T) {
+        if *field != value {
+            *field = value;
+            self.count(what);
+        }
+    }
+
+    /// Makes `policy` require everything that the ledger's `later` requires.
+    pub(super) fn tighten(
+        &mut self,
+        step: &ApplyContext,
+        policy: &mut Option<ApprovalPolicy>,
+        later: Option<ApprovalPolicy>,
+    ) {
+        let level = step.machine.feature_level();
+        let Some(later) = later else { return };
+        let merged = match policy {
+            Some(earlier) if earlier.includes(&later, level) => return,
+            Some(earlier) if !later.includes(earlier, level) => {
+                let role =
+                    if earlier.role.includes(later.role) { earlier.role } else { later.role };
+                ApprovalPolicy { role, ..later.with(earlier, level) }
+            }
+            _ => later,
+        };
+        // Changing a policy must not accept newer approvers. Cap the index, as the restored cluster reuses lost ones.
+        let set_at = match policy {
+            Some(earlier) => earlier.set_at,
+            None => merged.set_at.map(|index| index.min(step.index)),
+        };
+        *policy = Some(ApprovalPolicy { set_at, ..merged });
+        self.count(ReappliedChange::ApprovalPolicies);
+    }
+}
+
+/// The earlier of two expiry times, where `None` means never.
+pub(super) fn earlier(one: Option<u64>, other: Option<u64>) -> Option<u64> {
+    one.into_iter().chain(other).min()
+}

@@ -1,0 +1,72 @@
+//! Restore holds: destroyed keys and closed instances are not purged until an Administrator confirms the restore.
+//!
+//! A held key stays in the deadline table at [`crate::keys::timers::HELD`], where ticks find it. Its deletion windows restart
+//! on release, so a confirmation destroys nothing immediately, however old the backup is.
+
+use crate::ids::KeyId;
+use crate::instances::model::{InstanceClosure, InstanceRecord};
+use crate::keys::model::DeletionTimerHold;
+use crate::machine::context::ApplyContext;
+use crate::state::State;
+use crate::{instances, keys, limits};
+
+/// Counts of the keys and instances whose deletion is paused until a restore is confirmed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HeldDeletionCounts {
+    /// Destroyed keys, counted up to the limit given to [`HeldDeletionCounts::of`].
+    pub keys: usize,
+    /// Closed instances.
+    pub instances: usize,
+}
+
+impl HeldDeletionCounts {
+    /// Counts the held keys and instances; `None` if there are none.
+    pub fn of(state: &State<'_>, key_limit: usize) -> Option<HeldDeletionCounts> {
+        let machine = state.machine();
+        if machine.releases_holds.is_some() {
+            return None;
+        }
+        let keys = state.held_keys(key_limit).len();
+        let instances = if machine.closing > Some(0) { held_instances(state).len() } else { 0 };
+        (keys + instances > 0).then_some(HeldDeletionCounts { keys, instances })
+    }
+}
+
+fn held_instances(state: &State<'_>) -> Vec<InstanceRecord> {
+    let is_held =
+        |instance: &InstanceRecord| instance.closing.is_some_and(InstanceClosure::is_held);
+    state.instances().into_iter().filter(is_held).collect()
+}
+
+/// Releases the hold on all instances and on the first batch of keys. Ticks release the remaining keys.
+pub(crate) fn confirm(step: &mut ApplyContext) {
+    let ends_at_ms = instances::reopen_until_ms(step);
+    for instance in held_instances(&step.read()) {
+        let closing = instance.closing.map(|it| InstanceClosure { ends_at_ms, held: None, ..it });
+        instances::set_closing(step, &instance, closing);
+    }
+    step.machine.releases_holds = Some(true);
+    release_keys(step);
+}
+
+/// Releases a bounded number of keys if the restore is confirmed, and returns how many.
+pub(crate) fn release_keys(step: &mut ApplyContext) -> u32 {
+    if step.machine.releases_holds.is_none() {
+        return 0;
+    }
+    let held: Vec<KeyId> = step.read().held_keys(limits::KEYS_PER_BULK);
+    if held.len() < limits::KEYS_PER_BULK {
+        step.machine.releases_holds = None;
+    }
+    let mut released = 0;
+    for id in held {
+        let Some(before) = step.read().key(id) else { continue };
+        let mut key = before.clone();
+        if let Some(deletion) = &mut key.deletion {
+            deletion.hold = Some(DeletionTimerHold::ReleasedAt(step.now_ms));
+        }
+        keys::changed(step, &before, key, "ConfirmRestore");
+        released += 1;
+    }
+    released
+}

@@ -1,0 +1,80 @@
+//! Forces a new cluster from a possibly stale state: a backup, or the last surviving replica.
+//!
+//! This bypasses the Raft log. It modifies the files of one offline node, and the other nodes receive the result.
+
+use crate::audit::{self, AuditRecordDraft};
+use crate::ids::{PrincipalId, RequestId};
+use crate::machine::context::ApplyContext;
+use crate::machine::model::MachineRecord;
+use crate::membership::MembersRecord;
+use crate::state::StateMut;
+use crate::state::digest::{DigestTrackingRecords, StateDigest};
+use crate::state::records::Records;
+
+/// The parameters for forcing a new cluster from an existing state.
+#[derive(Clone, Copy, Debug)]
+pub struct ForcedNewCluster {
+    /// The action name to use in audit records and key histories.
+    pub action: &'static str,
+    /// The log index to record for the operation. No real log entry has this index.
+    pub index: u64,
+    /// A random id of the new cluster history. It invalidates command signatures from the old cluster.
+    pub lineage: [u8; 16],
+}
+
+impl ForcedNewCluster {
+    /// Clears the membership, aborts running ceremonies, seals the cluster and appends an audit record.
+    pub fn finish(self, records: &mut dyn Records, digest: &mut StateDigest) {
+        self.step(records, digest, |step| {
+            // Keep removed nodes and revoked certificates: the certificates may be in anyone's hands.
+            let MembersRecord { removed, revoked, .. } = step.read().members();
+            step.state.put_members(&MembersRecord { removed, revoked, ..MembersRecord::default() });
+            if let Some(mut seal) = step.read().seal() {
+                seal.ceremony = None;
+                // Pending renewals and recoveries may have been cancelled after this state was saved.
+                seal.renewal.take_if(|renewal| renewal.waits_for_custodians());
+                seal.recoveries = None;
+                seal.generation += 1;
+                seal.lineage = Some(self.lineage);
+                step.machine.lineage = seal.lineage;
+                step.state.put_seal(&seal);
+            }
+            let draft = AuditRecordDraft {
+                index: self.index,
+                principal: PrincipalId::NOBODY,
+                action: self.action,
+                key: None,
+                refused: None,
+                request: RequestId::NONE,
+            };
+            audit::append(step.state, step.machine, draft);
+        });
+    }
+
+    pub(crate) fn step<T>(
+        self,
+        records: &mut dyn Records,
+        digest: &mut StateDigest,
+        work: impl FnOnce(&mut ApplyContext) -> T,
+    ) -> T {
+        let mut touched = Vec::new();
+        let mut tracked = DigestTrackingRecords::new(records, digest, &mut touched);
+        let mut state = StateMut(&mut tracked);
+        let mut machine: MachineRecord = state.read().machine();
+        let time = machine.time();
+        let mut step = ApplyContext {
+            state: &mut state,
+            machine: &mut machine,
+            index: self.index,
+            now_ms: time.at_ms,
+            time,
+            principal: PrincipalId::NOBODY,
+            request: RequestId::NONE,
+            key: None,
+            approved_by: Vec::new(),
+        };
+        let done = work(&mut step);
+        state.put_machine(&machine);
+        done
+    }
+}

@@ -1,0 +1,146 @@
+//! The ledger (revocation log): a text file on each node with the revocations and protections that a restore reapplies.
+//!
+//! The file starts with all facts of one state, followed by batches of changed facts, each ending with a [`LedgerPosition`].
+//! Reading up to a position yields the facts of the state at that log index, so all nodes' ledgers agree, whether a
+//! node followed the log or installed a snapshot.
+
+mod line;
+pub(super) mod v1;
+mod writer;
+
+pub use line::LedgerPosition;
+pub use writer::{LedgerAction, LedgerBatch, LedgerWriter};
+
+use super::ledger_fact::LedgerFact;
+use crate::codec;
+use crate::state::records::Table;
+use line::LedgerLine;
+use std::collections::BTreeMap;
+use uuid::Uuid;
+
+/// Why a ledger (revocation log) cannot be used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LedgerError {
+    /// The ledger's first line does not name this cluster.
+    #[error("it is not a ledger of the cluster that the state is from")]
+    OtherCluster,
+    /// The line with this number is corrupt.
+    #[error("line {0} is damaged")]
+    Damaged(usize),
+    /// The ledger ends before its first complete batch.
+    #[error("it is incomplete: the copy was cut off")]
+    Incomplete,
+}
+
+/// The combined contents of the ledgers (revocation logs) supplied to a restore.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LedgerSet {
+    newest: Option<Ledger>,
+    v1: v1::V1LedgerEvents,
+}
+
+impl LedgerSet {
+    /// Reads one more ledger of `cluster`, and returns how many bytes at its end a crash has left incomplete.
+    ///
+    /// # Errors
+    /// See [`LedgerError`].
+    pub fn read(&mut self, file: &[u8], cluster: Uuid) -> Result<usize, LedgerError> {
+        // A crash cuts the last line off, and a power cut can leave zeros in place of any unsynced data.
+        let written = file.split(|byte| *byte == 0).next().unwrap_or_default();
+        let lines = written.split_inclusive(|byte| *byte == b'\n');
+        let lines = lines.filter_map(|line| line.strip_suffix(b"\n"));
+        let mut lines = (1..).zip(lines.map(|line| str::from_utf8(line).unwrap_or_default()));
+        let heading = lines.next().map_or("", |(_, line)| line);
+        let used = if heading == line::heading(cluster) {
+            let (ledger, used) = Ledger::read(lines)?;
+            let order = |ledger: &Ledger| (ledger.position.index, ledger.position.at_ms);
+            if self.newest.as_ref().is_none_or(|newest| order(newest) < order(&ledger)) {
+                self.newest = Some(ledger);
+            }
+            used
+        } else if heading == v1::heading(cluster) {
+            self.v1.read(lines)?
+        } else {
+            return Err(LedgerError::OtherCluster);
+        };
+        Ok(file.len() - heading.len() - 1 - used)
+    }
+
+    /// The latest time that any ledger reaches, in milliseconds since the Unix epoch; 0 if there is none.
+    pub fn until_ms(&self) -> u64 {
+        self.newest
+            .as_ref()
+            .map(|ledger| ledger.position.at_ms)
+            .max(self.v1.until_ms())
+            .unwrap_or(0)
+    }
+
+    /// Whether a ledger covers roughly up to `state_ms`. After a crash it may lag by the interval of its time marks.
+    pub fn reach(&self, state_ms: u64) -> bool {
+        const LAG_MS: u64 = 30_000;
+        self.until_ms() > 0 && self.until_ms().saturating_add(LAG_MS) >= state_ms
+    }
+
+    /// A ledger describes a whole state, so the newest one supersedes the others.
+    pub(super) fn newest(&self) -> Option<&Ledger> {
+        self.newest.as_ref()
+    }
+
+    pub(super) fn v1(&self) -> &v1::V1LedgerEvents {
+        &self.v1
+    }
+}
+
+/// A parsed ledger (revocation log): the facts of the state at one log index.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Ledger {
+    pub(super) position: LedgerPosition,
+    /// The facts, kept encoded because that needs a fraction of the memory.
+    facts: BTreeMap<(Table, Vec<u8>), Vec<u8>>,
+}
+
+impl Ledger {
+    /// Reads numbered lines up to the last complete batch. Also returns the size of those lines in bytes.
+    fn read<'a>(
+        lines: impl Iterator<Item = (usize, &'a str)>,
+    ) -> Result<(Ledger, usize), LedgerError> {
+        let (mut facts, mut batch) = (BTreeMap::new(), Vec::new());
+        let (mut end, mut bytes) = (None, 0);
+        for (number, text) in lines {
+            bytes += text.len() + 1;
+            match LedgerLine::parse(text).ok_or(LedgerError::Damaged(number))? {
+                LedgerLine::Fact { table, key, fact } => batch.push(((table, key), fact)),
+                LedgerLine::Position(position) => {
+                    for (place, fact) in batch.drain(..) {
+                        match fact {
+                            Some(fact) => facts.insert(place, fact),
+                            None => facts.remove(&place),
+                        };
+                    }
+                    end = Some((position, bytes));
+                }
+            }
+        }
+        let (position, used) = end.ok_or(LedgerError::Incomplete)?;
+        Ok((Ledger { position, facts }, used))
+    }
+
+    pub(super) fn fact(&self, table: Table, key: &[u8]) -> Option<LedgerFact> {
+        codec::decode(self.facts.get(&(table, key.to_vec()))?).ok()
+    }
+
+    /// The facts of a table whose keys start with `prefix`.
+    pub(super) fn facts(&self, table: Table, prefix: &[u8]) -> Vec<LedgerFact> {
+        let from = self.facts.range((table, prefix.to_vec())..);
+        let found = from.take_while(|((of, key), _)| *of == table && key.starts_with(prefix));
+        found.filter_map(|(_, fact)| codec::decode(fact).ok()).collect()
+    }
+
+    /// How many keys the cluster had.
+    pub(super) fn key_count(&self) -> u64 {
+        self.facts(Table::InstanceCounts, &[]).iter().fold(0, |sum, fact| match fact {
+            LedgerFact::KeyCount(keys) => sum.saturating_add(*keys),
+            _ => sum,
+        })
+    }
+}

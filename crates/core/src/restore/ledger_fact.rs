@@ -1,0 +1,318 @@
+//! Ledger facts: the parts of a record that revoke a right or add a protection, which a restore must not lose.
+//!
+//! A fact never contains key material, a secret or the hash of one.
+
+use crate::access::issuers::IssuerRecord;
+use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use crate::approvals::policy::ApprovalPolicy;
+use crate::codec::canonical_hash::CanonicalHasher;
+use crate::codec::{self, Encodable};
+use crate::events::model::SubscriptionRecord;
+use crate::ids::{RecipientId, RingId};
+use crate::instances::model::{
+    ImportParams, InstanceClosure, InstanceRecord, KeyStateCounts, Quota,
+};
+use crate::keys::lifecycle::{DeletionPolicy, KeyState};
+use crate::keys::model::{KeyRecord, RegistrationRecord, VersionRecord};
+use crate::machine::model::MachineRecord;
+use crate::membership::{MembersRecord, RevokedCertificate};
+use crate::seal::model::SealRecord;
+use crate::state::records::Table;
+use crate::state::{MACHINE, MEMBERS, SEAL, decode_record};
+use minicbor::{Decode, Encode};
+use std::collections::BTreeSet;
+
+/// The part of one record that the ledger (revocation log) stores.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(super) enum LedgerFact {
+    /// A tombstone or a key ring, for which only existence matters.
+    #[n(0)]
+    Exists,
+    #[n(1)]
+    Cluster {
+        #[n(0)]
+        deletion_floor_ms: u64,
+        #[n(1)]
+        approvals: Option<ApprovalPolicy>,
+    },
+    #[n(2)]
+    Members {
+        #[n(0)]
+        removed: BTreeSet<u32>,
+        #[n(1)]
+        revoked: Vec<RevokedCertificate>,
+    },
+    #[n(3)]
+    Seal {
+        #[n(0)]
+        epoch: u32,
+        #[n(1)]
+        dealt_epoch: Option<u32>,
+        #[n(2)]
+        wrapping_generation: u32,
+    },
+    #[n(4)]
+    Key(#[n(0)] LedgerKeyFact),
+    #[n(5)]
+    Version {
+        #[n(0)]
+        enabled: bool,
+        #[n(1)]
+        reserved: Option<u64>,
+    },
+    #[n(6)]
+    Registration(#[n(0)] RegistrationRecord),
+    #[n(7)]
+    Instance {
+        #[n(0)]
+        closing: Option<InstanceClosure>,
+        #[n(1)]
+        windows: DeletionWindows,
+        #[n(2)]
+        approvals: Option<ApprovalPolicy>,
+        #[n(3)]
+        quota: Option<Quota>,
+        /// Whether the instance's approval policy is still being extended to its existing keys.
+        #[n(4)]
+        covers_keys: bool,
+    },
+    /// The number of keys in an instance, used to report how many a backup lacks.
+    #[n(8)]
+    KeyCount(#[n(0)] u64),
+    #[n(9)]
+    ImportParams {
+        #[n(0)]
+        retrievals_left: Option<u32>,
+    },
+    #[n(10)]
+    Principal {
+        #[n(0)]
+        disabled: bool,
+        #[n(1)]
+        groups: BTreeSet<String>,
+        /// The ids of the principal's certificates, JWT subjects and signing keys.
+        #[n(2)]
+        credentials: BTreeSet<String>,
+        #[n(3)]
+        mail: Option<String>,
+    },
+    /// A token's status. A renewal, which replaces the secret, is detected by a change in the two times.
+    #[n(11)]
+    Token {
+        #[n(0)]
+        revoked: bool,
+        #[n(1)]
+        expires_at_ms: Option<u64>,
+        #[n(2)]
+        renewed_at_ms: Option<u64>,
+    },
+    #[n(12)]
+    Binding {
+        #[n(0)]
+        until_ms: Option<u64>,
+    },
+    /// A digest of the issuer's public settings.
+    #[n(13)]
+    Issuer(#[cbor(n(0), with = "minicbor::bytes")] [u8; 32]),
+    #[n(14)]
+    Subscription(#[n(0)] RecipientId),
+}
+
+impl Encodable for LedgerFact {}
+
+/// The ledger's data about a key that has changed since its creation.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(super) struct LedgerKeyFact {
+    #[n(0)]
+    pub(super) state: KeyState,
+    #[n(1)]
+    pub(super) erased: bool,
+    /// The highest version number that is taken.
+    #[n(2)]
+    pub(super) last_version: u32,
+    #[n(3)]
+    pub(super) ring: RingId,
+    #[n(4)]
+    pub(super) windows: DeletionWindows,
+    #[n(5)]
+    pub(super) approvals: Option<ApprovalPolicy>,
+    /// Uses per version, and whether the key rotates at the limit.
+    #[n(6)]
+    pub(super) usage_limit: Option<(u64, bool)>,
+    #[n(7)]
+    pub(super) rotate_every_ms: Option<u64>,
+}
+
+/// The part of a [`DeletionPolicy`] that delays destruction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(super) struct DeletionWindows {
+    #[n(0)]
+    grace_ms: u64,
+    #[n(1)]
+    restore_window_ms: u64,
+    #[n(2)]
+    purge_floor_ms: u64,
+    #[n(3)]
+    auto_purge_ms: u64,
+    #[n(4)]
+    delete_now: bool,
+}
+
+impl DeletionWindows {
+    fn of(policy: &DeletionPolicy) -> DeletionWindows {
+        let DeletionPolicy {
+            grace_ms,
+            restore_window_ms,
+            purge_floor_ms,
+            auto_purge_ms,
+            delete_now,
+            ..
+        } = *policy;
+        DeletionWindows { grace_ms, restore_window_ms, purge_floor_ms, auto_purge_ms, delete_now }
+    }
+
+    /// Returns `policy` with each window lengthened to at least the value in `self`.
+    pub(super) fn lengthen(self, policy: &DeletionPolicy) -> DeletionPolicy {
+        DeletionPolicy {
+            grace_ms: policy.grace_ms.max(self.grace_ms),
+            restore_window_ms: policy.restore_window_ms.max(self.restore_window_ms),
+            purge_floor_ms: policy.purge_floor_ms.max(self.purge_floor_ms),
+            auto_purge_ms: policy.auto_purge_ms.max(self.auto_purge_ms),
+            delete_now: policy.delete_now && self.delete_now,
+            ..policy.clone()
+        }
+    }
+}
+
+/// Derives a record's ledger fact from its key and value; `None` if the ledger need not store anything.
+pub(super) type DeriveFactFn = fn(&[u8], &[u8]) -> Option<LedgerFact>;
+
+/// How the facts of a table are derived; `None` if it has none.
+pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
+    let derive: DeriveFactFn = match table {
+        Table::Meta => meta,
+        Table::Keys => |_, value| key(&decode_record(value)),
+        Table::Versions => |_, value| {
+            let VersionRecord { enabled, reserved, .. } = decode_record(value);
+            (!enabled || reserved.is_some()).then_some(LedgerFact::Version { enabled, reserved })
+        },
+        Table::Registrations => |_, value| Some(LedgerFact::Registration(decode_record(value))),
+        Table::Tombstones | Table::Rings => |_, _| Some(LedgerFact::Exists),
+        Table::Instances => |_, value| {
+            let InstanceRecord { closing, policy, approvals, quota, sweep, .. } =
+                decode_record(value);
+            let covers_keys = sweep.is_some_and(|sweep| sweep.covers);
+            Some(LedgerFact::Instance {
+                closing,
+                windows: DeletionWindows::of(&policy),
+                approvals,
+                quota,
+                covers_keys,
+            })
+        },
+        Table::InstanceCounts => |_, value| {
+            Some(LedgerFact::KeyCount(decode_record::<KeyStateCounts>(value).keys.iter().sum()))
+        },
+        Table::ImportParams => |_, value| {
+            let ImportParams { retrievals, .. } = decode_record(value);
+            Some(LedgerFact::ImportParams { retrievals_left: retrievals.map(|it| it.left) })
+        },
+        Table::Principals => |_, value| {
+            let principal: PrincipalRecord = decode_record(value);
+            let credentials = principal.credentials().map(|it| it.id()).collect();
+            let PrincipalRecord { disabled, groups, mail, .. } = principal;
+            Some(LedgerFact::Principal { disabled, groups, credentials, mail })
+        },
+        Table::Tokens => |_, value| Some(token(&decode_record(value))),
+        Table::Bindings => |_, value| {
+            Some(LedgerFact::Binding { until_ms: decode_record::<BindingRecord>(value).until_ms })
+        },
+        Table::Issuers => |_, value| Some(issuer(&decode_record(value))),
+        Table::Subscriptions => {
+            |_, value| Some(LedgerFact::Subscription(decode_record::<SubscriptionRecord>(value).id))
+        }
+        // A restore voids all pending approval requests, regardless of their later outcome.
+        Table::Approvals | Table::ApprovalsOf | Table::ApprovalEnds => return None,
+        // Indexes of the tables above.
+        Table::Aliases
+        | Table::PrincipalNames
+        | Table::CertificateNames
+        | Table::InstanceNames
+        | Table::RingNames
+        | Table::InstanceKeys
+        | Table::RingKeys
+        | Table::Deadlines
+        | Table::Rotations
+        | Table::TokenEnds
+        | Table::KeyPolicies
+        | Table::ScopeBindings
+        | Table::BindingEnds
+        | Table::Warnings => return None,
+        // Acceptances only grant rights, and a restore takes no grants from a ledger.
+        Table::Accepted => return None,
+        // Historical records, which neither grant rights nor protect keys.
+        Table::Requests
+        | Table::RequestOrder
+        | Table::Memories
+        | Table::MemoryEnds
+        | Table::Audit
+        | Table::History
+        | Table::Events
+        | Table::Usage
+        | Table::LastUses
+        | Table::Deliveries => return None,
+    };
+    Some(derive)
+}
+
+fn meta(name: &[u8], value: &[u8]) -> Option<LedgerFact> {
+    match name {
+        MACHINE => {
+            let MachineRecord { deletion_floor_ms, approvals, .. } = decode_record(value);
+            Some(LedgerFact::Cluster { deletion_floor_ms, approvals })
+        }
+        MEMBERS => {
+            let MembersRecord { removed, revoked, .. } = decode_record(value);
+            Some(LedgerFact::Members { removed, revoked })
+        }
+        SEAL => {
+            let seal: SealRecord = decode_record(value);
+            let (epoch, dealt_epoch) = (seal.epoch, seal.dealt_epoch);
+            Some(LedgerFact::Seal {
+                epoch,
+                dealt_epoch,
+                wrapping_generation: seal.wrapping_generation(),
+            })
+        }
+        _ => None,
+    }
+}
+
+/// Returns a key's fact, or `None` if it never changed, so that any backup has it as is. Never reverts to `None`.
+fn key(key: &KeyRecord) -> Option<LedgerFact> {
+    if key.revision <= 1 && key.approvals.is_none() && key.skipped_versions.is_none() {
+        return None;
+    }
+    Some(LedgerFact::Key(LedgerKeyFact {
+        state: key.state,
+        erased: key.is_erased(),
+        last_version: key.next_version() - 1,
+        ring: key.ring,
+        windows: DeletionWindows::of(&key.policy),
+        approvals: key.approvals.clone(),
+        usage_limit: key.usage_limit.map(|limit| (limit.uses, limit.rotates)),
+        rotate_every_ms: key.rotation.map(|rotation| rotation.every_ms),
+    }))
+}
+
+pub(super) fn token(token: &TokenRecord) -> LedgerFact {
+    let renewed_at_ms = token.former.map(|former| former.replaced_ms);
+    LedgerFact::Token { revoked: token.revoked, expires_at_ms: token.expires_at_ms, renewed_at_ms }
+}
+
+pub(super) fn issuer(issuer: &IssuerRecord) -> LedgerFact {
+    let issuer = &IssuerRecord { changed_at: None, ..issuer.clone() };
+    LedgerFact::Issuer(
+        CanonicalHasher::new("conclave ledger issuer v1").bytes(&codec::encode(issuer)).finish(),
+    )
+}

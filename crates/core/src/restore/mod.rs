@@ -1,0 +1,138 @@
+//! Restores a possibly stale state: a backup, or the last replica after the quorum was lost.
+//!
+//! Both cases follow the same rules; [`rule`] lists their consequence for each command:
+//!
+//! * Revocations and protections recorded in a ledger (revocation log) are reapplied. Ledgers are not signed, so their
+//!   grants are ignored, except that a cancelled deletion stays cancelled and an enabled key stays enabled.
+//! * No timer destroys anything until an Administrator has confirmed the restore ([`hold`]).
+
+mod access;
+pub mod command_rules;
+pub(crate) mod commands;
+mod context;
+pub mod deletion_hold;
+pub mod force_new_cluster;
+mod instances;
+mod keys;
+pub mod ledger;
+mod ledger_fact;
+mod report;
+
+pub use report::RestoreReport;
+
+use crate::approvals::{self, ApprovalRecord, ApprovalState};
+use crate::feature_levels;
+use crate::machine::command::raise_level;
+use crate::machine::context::ApplyContext;
+use crate::state::digest::StateDigest;
+use crate::state::records::{Records, Table};
+use crate::state::{State, decode_record};
+use context::RestoreContext;
+use force_new_cluster::ForcedNewCluster;
+use ledger::LedgerSet;
+use std::ops::Bound;
+
+/// Records per transaction.
+const PAGE: usize = 1_000;
+
+/// Restores one record, given its key and value.
+type RestorePass = fn(&mut ApplyContext, &mut RestoreContext, &[u8], &[u8]);
+
+/// The order matters: roles decide who is an Administrator and which rings grant access, and a ring or an instance can
+/// be removed only after its keys.
+const PASSES: [(Table, RestorePass); 10] = [
+    (Table::Bindings, access::binding),
+    (Table::Issuers, access::issuer),
+    (Table::Principals, access::principal),
+    (Table::Tokens, access::token),
+    (Table::Subscriptions, access::subscription),
+    (Table::Approvals, void_request),
+    (Table::Keys, keys::key),
+    (Table::ImportParams, instances::import_params),
+    (Table::Rings, instances::ring),
+    (Table::Instances, instances::instance),
+];
+
+/// What a restore assumes about keys for the period that no ledger (revocation log) covers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LedgerGapPolicy {
+    /// No key changed.
+    Unchanged,
+    /// Any key may have been disabled or rotated.
+    DisableKeys,
+}
+
+/// A restore in progress. Call [`Restore::advance`] until it returns `false`, then [`ForcedNewCluster::finish`].
+pub struct Restore<'a> {
+    anew: ForcedNewCluster,
+    merge: RestoreContext<'a>,
+    /// Position in [`PASSES`]; `None` before the first step.
+    pass: Option<usize>,
+    after: Option<Vec<u8>>,
+}
+
+impl<'a> Restore<'a> {
+    /// Prepares the restore of `state`, using the later changes that `ledgers` recorded.
+    pub fn new(
+        anew: ForcedNewCluster,
+        state: &State<'_>,
+        ledgers: &'a LedgerSet,
+        unknown: LedgerGapPolicy,
+    ) -> Self {
+        let merge = RestoreContext::new(
+            anew.action,
+            state,
+            ledgers,
+            unknown == LedgerGapPolicy::DisableKeys,
+        );
+        Restore { anew, merge, pass: None, after: None }
+    }
+
+    /// Restores a bounded number of records, and returns whether more remain.
+    pub fn advance(&mut self, records: &mut dyn Records, digest: &mut StateDigest) -> bool {
+        self.anew.step(records, digest, |step| match self.pass {
+            None => self.begin(step),
+            Some(pass) => self.page(step, pass),
+        });
+        self.pass < Some(PASSES.len())
+    }
+
+    /// Returns a summary of the changes that the restore made.
+    pub fn report(self) -> RestoreReport {
+        self.merge.report
+    }
+
+    fn begin(&mut self, step: &mut ApplyContext) {
+        // Keep releases without restore holds from opening the result. No old members remain, so this is safe.
+        raise_level(step, feature_levels::RESTORE_HOLDS);
+        step.machine.releases_holds = None;
+        access::cluster(step, &mut self.merge);
+        self.pass = Some(0);
+    }
+
+    fn page(&mut self, step: &mut ApplyContext, pass: usize) {
+        let Some((table, restore)) = PASSES.get(pass) else { return };
+        let from = self.after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+        let mut page = step.state.0.range(*table, from, Bound::Unbounded, PAGE);
+        for (key, value) in &page {
+            restore(step, &mut self.merge, key, value);
+        }
+        self.after = page.pop().map(|(key, _)| key);
+        if self.after.is_none() {
+            self.pass = Some(pass + 1);
+        }
+        if self.pass == Some(PASSES.len()) {
+            self.merge.report.has_unsatisfiable_policy =
+                approvals::roster::has_unsatisfiable_policy(&step.read(), step.time.rights_ms());
+        }
+    }
+}
+
+/// Voids an open or granted approval request, which may since have been rejected, withdrawn or used.
+fn void_request(step: &mut ApplyContext, merge: &mut RestoreContext, _: &[u8], value: &[u8]) {
+    let request: ApprovalRecord = decode_record(value);
+    if !request.state.is_over() {
+        approvals::end(step, request, ApprovalState::Void);
+        merge.report.void_requests += 1;
+    }
+}

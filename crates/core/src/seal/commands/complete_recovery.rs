@@ -1,0 +1,130 @@
+//! Completing a custodian recovery whose public delay has passed without a veto.
+
+use crate::access::Authenticated;
+use crate::access::grant::{Grant, Scope, Subject};
+use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use crate::access::roles::Role;
+use crate::approvals::commands::approve::check_executable;
+use crate::audit::facts::AuditFacts;
+use crate::codec::canonical_hash::CanonicalHasher;
+use crate::ids::{ApprovalId, CeremonyId, PrincipalId, TokenId};
+use crate::keys::history::{EventKind, RecoveryProgress};
+use crate::limits;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::mutants::Mutant;
+use crate::seal::recovery_model::RecoveryGoal;
+use crate::seal::{self, recovery};
+use minicbor::{Decode, Encode};
+use std::collections::BTreeSet;
+
+/// Performs the recovery that the custodians signed. If that is no longer possible, the recovery ends without effect.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct CompleteRecovery {
+    /// The recovery to complete.
+    #[n(0)]
+    pub recovery: CeremonyId,
+}
+
+impl CommandRules for CompleteRecovery {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_cluster("CompleteRecovery")
+    }
+
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("ceremony", self.recovery)
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let mut seal = seal::confirmed(step.state)?;
+        let goal = match seal.delayed_recovery().filter(|(it, _)| it.goal.id() == self.recovery) {
+            Some((it, due_ms)) if step.now_ms > due_ms || Mutant::RecoversAtOnce.active() => {
+                it.goal
+            }
+            _ => return Err(Refusal::NotDue),
+        };
+        let done = match goal {
+            RecoveryGoal::Admin { token, hash } => add_admin(step, token, hash)?,
+            RecoveryGoal::Approval(request) => approve_by_recovery(step, request)?,
+        };
+        let news = if done.is_some() { RecoveryProgress::Done } else { RecoveryProgress::Stopped };
+        step.announce(None, EventKind::Recovery { goal, news });
+        seal.recoveries = None;
+        step.state.put_seal(&seal);
+        Ok(done.unwrap_or(Effect::Ceremony(self.recovery)))
+    }
+}
+
+/// Creates a new Administrator. An existing principal could have other roles, or credentials held by someone else.
+fn add_admin(
+    step: &mut ApplyContext,
+    token: TokenId,
+    hash: [u8; 32],
+) -> Result<Option<Effect>, Refusal> {
+    if step.read().token(token).is_some() {
+        return Ok(None);
+    }
+    let (now_ms, since) = (step.time.rights_ms(), step.since());
+    let mut form = CanonicalHasher::new("conclave recovered admin v1");
+    let principal = PrincipalId(form.number(step.index).number(now_ms).bytes(&hash).id());
+    let name = format!("recovery-{:08x}", principal.0.as_fields().0);
+    if step.read().principal_named(&name).is_some() {
+        return Err(Refusal::Superseded);
+    }
+    let until_ms = Some(now_ms.saturating_add(limits::RECOVERED_ADMIN_MS));
+    step.state.put_principal(&PrincipalRecord {
+        id: principal,
+        name,
+        disabled: false,
+        groups: BTreeSet::new(),
+        certificate: None,
+        tokens: 1,
+        since,
+        credentials: None,
+        mail: None,
+        until_ms,
+        joined: None,
+    });
+    step.state.put_token(&TokenRecord {
+        id: token,
+        principal,
+        hash,
+        created_at_ms: now_ms,
+        expires_at_ms: until_ms,
+        revoked: false,
+        over_ms: None,
+        bound_certificate: None,
+        session: None,
+        since,
+        former: None,
+        inherited: None,
+    });
+    // The binding does not expire, so requests made during the principal's one-hour life can be approved later.
+    let (role, subject) = (Role::Administrator, Subject::Principal(principal));
+    let grant = Grant { role, subject, scope: Scope::Cluster };
+    step.state.put_binding(&BindingRecord {
+        id: form.text("binding").id(),
+        grant,
+        until_ms: None,
+        since,
+    });
+    Ok(Some(Effect::Principal(principal)))
+}
+
+/// Marks a request as approved by custodians. It then executes as after a final approval, with all checks repeated.
+fn approve_by_recovery(
+    step: &mut ApplyContext,
+    approval: ApprovalId,
+) -> Result<Option<Effect>, Refusal> {
+    if let Some(Scope::Key(key)) = step.read().approval(approval).map(|request| request.scope) {
+        step.settle(key);
+    }
+    let Ok(mut request) = recovery::open_request(step, approval) else { return Ok(None) };
+    check_executable(step, &request).map_err(|_| Refusal::NotDue)?;
+    request.recovered_at_ms = Some(step.now_ms);
+    step.state.put_approval(&request);
+    // Keep the request alive so that the requester has time to perform a granted key use.
+    recovery::hold(step, request, limits::DAY_MS);
+    Ok(Some(Effect::Approval { approval, complete: true }))
+}

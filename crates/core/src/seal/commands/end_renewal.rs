@@ -1,0 +1,52 @@
+//! Cancelling or force-finishing a renewal (a rekey or wrapping-key rotation) that is waiting for custodians.
+
+use crate::access::Authenticated;
+use crate::access::grant::Scope;
+use crate::access::roles::Action;
+use crate::approvals::PrivilegeImpact;
+use crate::audit::facts::AuditFacts;
+use crate::ids::CeremonyId;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{CeremonyProblem, Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::seal::{self, renewal};
+use minicbor::{Decode, Encode};
+
+/// Cancels a renewal, or finishes a rekey before all new shares are proven. Always requires two principals.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct EndRenewal {
+    /// The id of the renewal.
+    #[n(0)]
+    pub renewal: CeremonyId,
+    /// The epoch of the new shares to activate, if a threshold of them is proven; `None` cancels the renewal.
+    #[n(1)]
+    pub accept_epoch: Option<u32>,
+}
+
+impl CommandRules for EndRenewal {
+    fn about(&self) -> CommandSpec {
+        let name = if self.accept_epoch.is_some() { "FinishRekey" } else { "CancelRenewal" };
+        CommandSpec::of_place(name, Action::Seal, Scope::Cluster)
+    }
+
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
+        PrivilegeImpact::Promise
+    }
+
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("ceremony", self.renewal)
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let mut seal = seal::confirmed(step.state)?;
+        let running = seal.open_renewal(self.renewal, step.time.rights_ms())?;
+        let dealt = running.next_epoch().map(|next| next.epoch);
+        match self.accept_epoch {
+            None => seal.end_renewal(),
+            epoch if epoch == dealt => renewal::switch(step, &mut seal)?,
+            Some(_) => return Err(CeremonyProblem::TooFewProofs.into()),
+        }
+        step.state.put_seal(&seal);
+        Ok(Effect::Ceremony(self.renewal))
+    }
+}

@@ -1,0 +1,183 @@
+//! Cluster initialization: the first root key shares and the first credential.
+
+use crate::access::Authenticated;
+use crate::access::caller::Caller;
+use crate::access::grant::{Grant, Scope, Subject};
+use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use crate::access::roles::Role;
+use crate::ids::{InstanceId, KeyspaceId, PrincipalId, TokenId};
+use crate::instances;
+use crate::keys::wrapped::WrappedWrappingKey;
+use crate::machine::command_signature::CommandKey;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::seal::model::SealRecord;
+use crate::seal::{self, ADMIN};
+use crate::state::StateMut;
+use minicbor::{Decode, Encode};
+use std::collections::BTreeSet;
+use uuid::Uuid;
+
+/// Initializes the seal with share commitments and wrapped keys; the command never contains shares. Until the first
+/// unseal confirms the shares, the cluster can be initialized again, for example after a crash or a lost response.
+/// After that, it cannot.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct InitializeSeal {
+    /// The keyspace id. A repeated initialization keeps the original id.
+    #[n(0)]
+    pub keyspace: KeyspaceId,
+    /// The epoch of the new shares: 1 at first, and one higher for each repeated initialization.
+    #[n(1)]
+    pub epoch: u32,
+    /// The number of shares needed to unseal.
+    #[n(2)]
+    pub threshold: u8,
+    /// Ed25519 public key per share, in order of the index (1 first).
+    #[cbor(n(3), with = "crate::codec::hashes")]
+    pub commitments: Vec<[u8; 32]>,
+    /// A check value for verifying a reconstructed root key.
+    #[cbor(n(4), with = "minicbor::bytes")]
+    pub check_value: Vec<u8>,
+    /// The first wrapping key, wrapped by the root key.
+    #[n(5)]
+    pub wrapping_key: WrappedWrappingKey,
+    /// The first administrator and its credentials.
+    #[n(6)]
+    pub admin: FirstAdmin,
+    /// The id of the instance `default`. A repeated initialization keeps the original id.
+    #[n(7)]
+    pub instance: InstanceId,
+    /// The key that signs commands after the first unseal; `None` below feature level 4.
+    #[n(8)]
+    pub command_key: Option<CommandKey>,
+}
+
+impl CommandRules for InitializeSeal {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_custodian("InitializeSeal")
+    }
+
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
+        if !matches!(who.caller(), Caller::Operator { .. }) {
+            return Err(Refusal::WrongCaller);
+        }
+        let before = step.read().seal();
+        if before.as_ref().is_some_and(|seal| seal.confirmed) {
+            return Err(Refusal::AlreadyInitialized);
+        }
+        let epoch = before.as_ref().map_or(1, |seal| seal.epoch + 1);
+        let keyspace = before.as_ref().map_or(self.keyspace, |seal| seal.keyspace);
+        seal::check_plan(self.commitments.len(), self.threshold)?;
+        // Another initialization was applied after the node prepared this command.
+        if self.epoch != epoch || self.keyspace != keyspace {
+            return Err(Refusal::Superseded);
+        }
+        if let Some(before) = &before {
+            remove_first_admin(step.state, before);
+        }
+        let admin_expires_at_ms = add_first_admin(step, &self.admin);
+        if before.is_none() {
+            instances::create_default(step, self.instance, self.admin.principal);
+        }
+        step.state.put_seal(&SealRecord {
+            keyspace,
+            epoch,
+            threshold: self.threshold,
+            commitments: self.commitments.clone(),
+            check_value: self.check_value.clone(),
+            wrapping_keys: vec![self.wrapping_key.clone()],
+            confirmed: false,
+            generation: before.map_or(1, |seal| seal.generation + 1),
+            last_proven_ms: vec![None; self.commitments.len()],
+            ceremony: None,
+            first_admin: (self.admin.principal, self.admin.token),
+            command_key: self.command_key.clone(),
+            lineage: None,
+            drills: None,
+            renewal: None,
+            dealt_epoch: None,
+            recoveries: None,
+        });
+        step.machine.command_key = self.command_key.as_ref().map(|key| key.public);
+        Ok(Effect::SealInitialized { admin_expires_at_ms })
+    }
+}
+
+/// The first principal and its token.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct FirstAdmin {
+    /// Id of principal `admin`.
+    #[n(0)]
+    pub principal: PrincipalId,
+    /// The SAN URI of the principal's client certificates (development only).
+    #[n(1)]
+    pub certificate: Option<String>,
+    /// The id of the principal's token.
+    #[n(2)]
+    pub token: TokenId,
+    /// SHA-256 of the token's secret.
+    #[cbor(n(3), with = "minicbor::bytes")]
+    pub token_hash: [u8; 32],
+    /// The token's lifetime in milliseconds; `None` means it never expires (development only).
+    #[n(4)]
+    pub ttl_ms: Option<u64>,
+}
+
+fn add_first_admin(step: &mut ApplyContext, admin: &FirstAdmin) -> Option<u64> {
+    let now_ms = step.time.rights_ms();
+    let expires_at_ms = admin.ttl_ms.map(|ttl| now_ms.saturating_add(ttl));
+    step.state.put_principal(&PrincipalRecord {
+        id: admin.principal,
+        name: ADMIN.to_owned(),
+        disabled: false,
+        groups: BTreeSet::new(),
+        certificate: admin.certificate.clone(),
+        tokens: 1,
+        since: None,
+        credentials: None,
+        mail: None,
+        until_ms: None,
+        joined: None,
+    });
+    step.state.put_token(&TokenRecord {
+        id: admin.token,
+        principal: admin.principal,
+        hash: admin.token_hash,
+        created_at_ms: now_ms,
+        expires_at_ms,
+        revoked: false,
+        over_ms: None,
+        bound_certificate: None,
+        session: None,
+        since: None,
+        former: None,
+        inherited: None,
+    });
+    for (role, mark) in FIRST_ROLES {
+        let grant = first_grant(admin.principal, role);
+        // Derive the id: `apply` has no randomness, and the command need not carry another id.
+        let id = Uuid::from_u128(admin.principal.0.as_u128() ^ mark);
+        step.state.put_binding(&BindingRecord { id, grant, until_ms: None, since: None });
+    }
+    expires_at_ms
+}
+
+/// The roles of the first principal, which is also a Manager until it is replaced. Each number is XORed with the
+/// principal's id to derive the binding's id.
+const FIRST_ROLES: [(Role, u128); 2] = [(Role::Administrator, 8), (Role::Manager, 4)];
+
+fn first_grant(principal: PrincipalId, role: Role) -> Grant {
+    Grant { role, subject: Subject::Principal(principal), scope: Scope::Cluster }
+}
+
+fn remove_first_admin(state: &mut StateMut<'_>, before: &SealRecord) {
+    let (principal, token) = before.first_admin;
+    state.delete_token(token);
+    for (role, _) in FIRST_ROLES {
+        state.delete_binding(&first_grant(principal, role));
+    }
+    if let Some(record) = state.read().principal(principal) {
+        state.delete_principal(&record);
+    }
+}

@@ -1,0 +1,234 @@
+//! Custodian actions that are signed with a share without revealing it: drills and decisions in ceremonies.
+
+use crate::access::Authenticated;
+use crate::audit::facts::AuditFacts;
+use crate::codec::canonical_hash::CanonicalHasher;
+use crate::ids::{CeremonyId, KeyspaceId};
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{CeremonyProblem, Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::mutants::Mutant;
+use crate::seal::model::{SealRecord, ShareDrillRecord};
+use crate::seal::recovery_model::RecoveryGoal;
+use crate::seal::renewal_model::{Renewal, RenewalPhase};
+use crate::seal::{self, recovery, renewal};
+use crate::{feature_levels, limits};
+use minicbor::{Decode, Encode};
+
+/// Proves possession of a share by a signature over a fresh challenge. The share never leaves its custodian.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ProveShare {
+    /// Epoch of the share.
+    #[n(0)]
+    pub epoch: u32,
+    /// Index of the share.
+    #[n(1)]
+    pub index: u8,
+    /// The challenge that the share signed.
+    #[n(2)]
+    pub challenge: ShareProofChallenge,
+    /// The share's signature over [`ProveShare::message`].
+    #[cbor(n(3), with = "minicbor::bytes")]
+    pub signature: [u8; 64],
+    /// The action that the custodian authorizes; `None` for a drill, which only proves possession.
+    #[n(4)]
+    pub intent: Option<CustodianIntent>,
+}
+
+/// The action that a custodian authorizes by signing with a share.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum CustodianIntent {
+    /// Cancel this unseal, rekey or wrapping-key rotation.
+    #[n(0)]
+    Cancel(#[n(0)] CeremonyId),
+    /// Confirm receipt of a new share from this rekey.
+    #[n(1)]
+    NewShare(#[n(0)] CeremonyId),
+    /// Start this recovery.
+    #[n(2)]
+    StartRecovery(#[n(0)] RecoveryGoal),
+    /// Vote for this recovery.
+    #[n(3)]
+    Recover(#[n(0)] CeremonyId),
+    /// Vote to stop this recovery.
+    #[n(4)]
+    StopRecovery(#[n(0)] CeremonyId),
+}
+
+impl CustodianIntent {
+    /// Returns the intent's name, which is signed and audited, and the id of its ceremony.
+    fn parts(self) -> (&'static str, CeremonyId) {
+        match self {
+            CustodianIntent::Cancel(id) => ("CancelCeremony", id),
+            CustodianIntent::NewShare(id) => ("ProveNewShare", id),
+            CustodianIntent::StartRecovery(goal) => ("StartRecovery", goal.id()),
+            CustodianIntent::Recover(id) => ("SignRecovery", id),
+            CustodianIntent::StopRecovery(id) => ("ObjectToRecovery", id),
+        }
+    }
+}
+
+/// An unpredictable value that a node issues for a share to sign, so that the signature is fresh.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ShareProofChallenge {
+    /// When the challenge was issued, in unscaled cluster time (unaffected by the development clock rate).
+    #[n(0)]
+    pub at_ms: u64,
+    /// The unpredictable part of the challenge.
+    #[cbor(n(1), with = "minicbor::bytes")]
+    pub secret: [u8; 32],
+}
+
+impl ShareProofChallenge {
+    /// Encodes the challenge for the wire.
+    pub fn to_bytes(&self) -> [u8; 40] {
+        let mut bytes = [0; 40];
+        bytes[..8].copy_from_slice(&self.at_ms.to_be_bytes());
+        bytes[8..].copy_from_slice(&self.secret);
+        bytes
+    }
+
+    /// Decodes the output of `to_bytes`; `None` if the length is wrong.
+    pub fn from_bytes(bytes: &[u8]) -> Option<ShareProofChallenge> {
+        let (at_ms, secret) = bytes.split_first_chunk()?;
+        let (at_ms, secret) = (u64::from_be_bytes(*at_ms), secret.try_into().ok()?);
+        Some(ShareProofChallenge { at_ms, secret })
+    }
+}
+
+impl ProveShare {
+    /// The message that the share signs.
+    pub fn message(&self, keyspace: KeyspaceId) -> Vec<u8> {
+        let mut form = CanonicalHasher::new("conclave drill v1");
+        form.bytes(keyspace.bytes()).number(self.epoch.into()).number(self.index.into());
+        form.number(self.challenge.at_ms).bytes(&self.challenge.secret);
+        if let Some((name, id)) =
+            self.intent.map(CustodianIntent::parts).filter(|_| !Mutant::IntentUnsigned.active())
+        {
+            form.text(name).bytes(id.bytes());
+        }
+        form.finish().to_vec()
+    }
+
+    /// Verifies the signature against the share's commitment. A pending rekey's new share may only confirm its receipt.
+    ///
+    /// # Errors
+    /// The share belongs to the wrong epoch, or [`Refusal::NotProven`].
+    pub fn check_signature(&self, seal: &SealRecord) -> Result<(), Refusal> {
+        let next = seal.renewal.as_ref().and_then(Renewal::next_epoch);
+        let commitments = match (self.intent, next.filter(|next| next.epoch == self.epoch)) {
+            (Some(CustodianIntent::NewShare(_)), Some(next)) => &next.commitments,
+            (Some(CustodianIntent::NewShare(_)), None) => {
+                return Err(CeremonyProblem::NoNewShare.into());
+            }
+            (_, Some(_)) => return Err(CeremonyProblem::NotValidYet.into()),
+            _ if self.epoch == seal.epoch => &seal.commitments,
+            _ => return Err(Refusal::OldEpoch { given: self.epoch, current: seal.epoch }),
+        };
+        seal::check_signature(
+            commitments,
+            self.index,
+            &self.message(seal.keyspace),
+            Some(&self.signature),
+        )
+    }
+
+    /// Whether the challenge is recent and newer than the share's last proof, which prevents replay.
+    pub fn is_fresh(&self, seal: &SealRecord, now_ms: u64) -> bool {
+        let asked_ms = self.challenge.at_ms;
+        let proven_ms = seal.proven_ms().nth(usize::from(self.index).wrapping_sub(1)).flatten();
+        let is_in_time =
+            (asked_ms..=asked_ms.saturating_add(limits::CHALLENGE_MS)).contains(&now_ms);
+        is_in_time && (self.epoch != seal.epoch || proven_ms < Some(asked_ms))
+    }
+}
+
+impl CommandRules for ProveShare {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_custodian(self.intent.map_or("ProveShare", |intent| intent.parts().0))
+    }
+
+    fn since(&self) -> u32 {
+        self.intent.map_or(1, |_| feature_levels::CEREMONIES)
+    }
+
+    fn facts(&self) -> AuditFacts {
+        let facts = |intent: CustodianIntent| {
+            AuditFacts::one("ceremony", intent.parts().1).and("share", self.index)
+        };
+        self.intent.map(facts).unwrap_or_default()
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let mut seal = seal::confirmed(step.state)?;
+        self.check_signature(&seal)?;
+        let (now_ms, index) = (step.time.unscaled_ms, self.index);
+        if !self.is_fresh(&seal, now_ms) {
+            return Err(Refusal::CeremonyOver);
+        }
+        if self.epoch == seal.epoch {
+            seal.drills
+                .get_or_insert(ShareDrillRecord::since(now_ms))
+                .last_ms
+                .insert(index, now_ms);
+        }
+        match self.intent {
+            None => {}
+            Some(CustodianIntent::Cancel(id)) => cancel(step, &mut seal, id, index)?,
+            Some(CustodianIntent::NewShare(id)) => count_new_share(step, &mut seal, id, index)?,
+            Some(CustodianIntent::StartRecovery(goal)) => {
+                recovery::start(step, &mut seal, goal, index)?
+            }
+            Some(CustodianIntent::Recover(id)) => recovery::sign(step, &mut seal, id, index)?,
+            Some(CustodianIntent::StopRecovery(id)) => {
+                recovery::object(step, &mut seal, id, index)?
+            }
+        }
+        step.state.put_seal(&seal);
+        Ok(Effect::ShareProven { at_ms: now_ms })
+    }
+}
+
+fn cancel(
+    step: &ApplyContext,
+    seal: &mut SealRecord,
+    id: CeremonyId,
+    index: u8,
+) -> Result<(), Refusal> {
+    if seal.ceremony.take_if(|ceremony| ceremony.id == id && ceremony.renewal.is_none()).is_none() {
+        seal.open_renewal(id, step.time.rights_ms())?;
+        seal.admit(index)?;
+        seal.end_renewal();
+    }
+    let now_ms = step.time.unscaled_ms;
+    let cancels =
+        seal.drills.get_or_insert(ShareDrillRecord::since(now_ms)).cancels.get_or_insert_default();
+    cancels.retain(|(_, at_ms)| now_ms < at_ms.saturating_add(limits::DAY_MS));
+    if cancels.iter().filter(|(by, _)| *by == index).count() >= limits::CANCELS_PER_DAY {
+        return Err(CeremonyProblem::CancelsTooOften.into());
+    }
+    cancels.push((index, now_ms));
+    // Share signatures cover these times, so changing one prevents a replay from reopening the ceremony.
+    if let Some(proven_ms) = seal.last_proven_ms.get_mut(usize::from(index).wrapping_sub(1)) {
+        *proven_ms = Some(now_ms);
+    }
+    Ok(())
+}
+
+fn count_new_share(
+    step: &mut ApplyContext,
+    seal: &mut SealRecord,
+    id: CeremonyId,
+    index: u8,
+) -> Result<(), Refusal> {
+    let Renewal {
+        shares: Some(plan), stage: RenewalPhase::Proving { epoch, key, mut proven }, ..
+    } = seal.open_renewal(id, step.time.rights_ms())?.clone()
+    else {
+        return Err(CeremonyProblem::NoNewShare.into());
+    };
+    let needed = if Mutant::SwitchesEarly.active() { plan.threshold } else { plan.shares };
+    let is_last = seal::count(&mut proven, index, needed)?;
+    seal.enter(RenewalPhase::Proving { epoch, key, proven }, step.time.unscaled_ms);
+    if is_last { renewal::switch(step, seal) } else { Ok(()) }
+}

@@ -1,0 +1,113 @@
+//! Recording a share that a custodian submitted to a ceremony.
+
+use crate::access::Authenticated;
+use crate::ids::{CeremonyId, MemberId};
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, ObjectKind, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::seal::model::{CeremonyRecord, SealRecord};
+use crate::{feature_levels, limits, seal};
+use minicbor::{Decode, Encode};
+use std::collections::BTreeSet;
+
+/// Records a valid share's index in its ceremony, and opens the ceremony if needed. The command contains a signature by
+/// the share, never the share itself, so no member can open or take over a ceremony without a share.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RecordShare {
+    /// The ceremony that the collector runs.
+    #[n(0)]
+    pub ceremony: CeremonyId,
+    /// The member that collects the shares.
+    #[n(1)]
+    pub collector: MemberId,
+    /// Epoch of the share.
+    #[n(2)]
+    pub epoch: u32,
+    /// Index of the share.
+    #[n(3)]
+    pub index: u8,
+    /// A ceremony that this one replaces because its collector is lost.
+    #[n(4)]
+    pub replaces: Option<CeremonyId>,
+    /// The share's signature over [`RecordShare::message`].
+    #[cbor(n(5), with = "minicbor::bytes")]
+    pub signature: Option<[u8; 64]>,
+    /// The rekey or wrapping-key rotation that the share is for; `None` for an unseal.
+    #[n(6)]
+    pub renewal: Option<CeremonyId>,
+}
+
+impl RecordShare {
+    /// The message that the share signs. The next seal or unseal invalidates the signature.
+    pub fn message(&self, seal: &SealRecord) -> Vec<u8> {
+        let mut form = seal::signed("conclave share v1", seal, self.ceremony);
+        form.bytes(&self.collector.0.to_be_bytes()).number(self.index.into());
+        form.optional(self.replaces.as_ref().map(|of| &of.bytes()[..]));
+        for proven_ms in &seal.last_proven_ms {
+            form.number(proven_ms.unwrap_or_default());
+        }
+        if let Some(renewal) = self.renewal {
+            form.bytes(renewal.bytes());
+        }
+        form.finish().to_vec()
+    }
+}
+
+impl CommandRules for RecordShare {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_custodian("RecordShare")
+    }
+
+    fn since(&self) -> u32 {
+        self.renewal.map_or(1, |_| feature_levels::CEREMONIES)
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let now_ms = step.time.rights_ms();
+        let mut seal = seal::current(step.state, self.epoch)?;
+        if seal::is_signed(step, &seal) {
+            let message = self.message(&seal);
+            seal::check_signature(
+                &seal.commitments,
+                self.index,
+                &message,
+                self.signature.as_ref(),
+            )?;
+        }
+        if let Some(id) = self.renewal {
+            seal.open_renewal(id, now_ms)?;
+        }
+        if self.renewal.is_some() || seal.ceremony_at(now_ms).is_some_and(|it| it.renewal.is_some())
+        {
+            seal.admit(self.index)?;
+        }
+        let mut ceremony = match seal.ceremony.take() {
+            Some(running) if running.id == self.ceremony => running,
+            Some(running)
+                if now_ms < running.expires_at_ms && self.replaces != Some(running.id) =>
+            {
+                let (collector, ceremony) = (running.collector, running.id);
+                return Err(Refusal::CeremonyElsewhere { collector, ceremony });
+            }
+            // No ceremony is running, or it has expired or lost its collector: this share opens a new one.
+            _ => CeremonyRecord {
+                id: self.ceremony,
+                collector: self.collector,
+                accepted: BTreeSet::new(),
+                expires_at_ms: now_ms.saturating_add(limits::CEREMONY_MS),
+                renewal: self.renewal,
+            },
+        };
+        if now_ms >= ceremony.expires_at_ms || ceremony.renewal != self.renewal {
+            return Err(Refusal::CeremonyOver);
+        }
+        if seal::shares_of(&seal, &[self.index]).is_empty() {
+            return Err(Refusal::NotFound { what: ObjectKind::Share });
+        }
+        seal::count(&mut ceremony.accepted, self.index, seal.threshold)?;
+        let (id, accepted, needed) = (ceremony.id, ceremony.accepted.clone(), seal.threshold);
+        seal.ceremony = Some(ceremony);
+        step.state.put_seal(&seal);
+        Ok(Effect::ShareRecorded { ceremony: id, accepted, needed })
+    }
+}

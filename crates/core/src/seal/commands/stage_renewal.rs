@@ -1,0 +1,85 @@
+//! Staging the new keys of a renewal (a rekey or wrapping-key rotation).
+
+use crate::access::Authenticated;
+use crate::audit::facts::AuditFacts;
+use crate::ids::CeremonyId;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::seal::model::SealRecord;
+use crate::seal::renewal_model::{NextEpoch, NextWrappingKey, RenewalPhase};
+use crate::{codec, seal};
+use minicbor::bytes::ByteArray;
+use minicbor::{Decode, Encode};
+use std::collections::BTreeSet;
+
+/// Stores the collector's newly generated keys next to the active ones. If the rekey has dealt shares before, they
+/// become invalid and the custodians must prove the new ones.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct StageRenewal {
+    /// The ceremony in which the shares were collected.
+    #[n(0)]
+    pub ceremony: CeremonyId,
+    /// The id of the rekey or wrapping-key rotation.
+    #[n(1)]
+    pub renewal: CeremonyId,
+    /// For a rekey: the public data of the new share set.
+    #[n(2)]
+    pub epoch: Option<NextEpoch>,
+    /// The new wrapping key.
+    #[n(3)]
+    pub key: NextWrappingKey,
+    /// Indexes of the shares that were recombined.
+    #[cbor(n(4), with = "minicbor::bytes")]
+    pub indexes: Vec<u8>,
+    /// One signature over [`StageRenewal::message`] per share, in the order of `indexes`.
+    #[n(5)]
+    pub signatures: Vec<ByteArray<64>>,
+}
+
+impl StageRenewal {
+    /// The message that each share signs.
+    pub fn message(&self, seal: &SealRecord) -> Vec<u8> {
+        let mut form = seal::signed("conclave renewal v1", seal, self.ceremony);
+        form.bytes(self.renewal.bytes()).bytes(&self.indexes).bytes(&codec::encode(&self.key));
+        form.optional(self.epoch.as_ref().map(codec::encode).as_deref());
+        form.finish().to_vec()
+    }
+}
+
+impl CommandRules for StageRenewal {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_custodian("StageRenewal")
+    }
+
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("ceremony", self.renewal)
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let mut seal = seal::confirmed(step.state)?;
+        let running = seal.ceremony.as_ref().map(|it| (it.id, it.renewal));
+        if running != Some((self.ceremony, Some(self.renewal))) {
+            return Err(Refusal::CeremonyOver);
+        }
+        seal::check_signatures(&seal, &self.indexes, &self.message(&seal), &self.signatures)?;
+        let plan = &seal.open_renewal(self.renewal, step.time.rights_ms())?.shares;
+        let planned = plan.as_ref().map(|plan| (seal.next_epoch(), usize::from(plan.shares)));
+        let dealt = self.epoch.as_ref().map(|next| (next.epoch, next.commitments.len()));
+        if dealt != planned || self.key.wrapped.generation != seal.wrapping_generation() + 1 {
+            return Err(Refusal::CeremonyOver);
+        }
+        seal::complete(&mut seal, &self.indexes, step.time.unscaled_ms)?;
+        let key = self.key.clone();
+        let stage = match self.epoch.clone() {
+            None => RenewalPhase::Distributing(key),
+            Some(epoch) => {
+                seal.dealt_epoch = Some(epoch.epoch);
+                RenewalPhase::Proving { epoch, key, proven: BTreeSet::new() }
+            }
+        };
+        seal.enter(stage, step.time.unscaled_ms);
+        step.state.put_seal(&seal);
+        Ok(Effect::Ceremony(self.renewal))
+    }
+}

@@ -1,0 +1,64 @@
+//! The start of a rekey, or of a rotation of the wrapping key.
+
+use crate::access::Authenticated;
+use crate::access::grant::Scope;
+use crate::access::roles::Action;
+use crate::audit::facts::AuditFacts;
+use crate::codec::canonical_hash::CanonicalHasher;
+use crate::ids::CeremonyId;
+use crate::keys::history::EventKind;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{CeremonyProblem, Effect, LimitKind, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::seal::renewal_model::{RekeyParams, Renewal, RenewalPhase};
+use crate::{codec, limits, seal};
+use minicbor::{Decode, Encode};
+
+/// Starts a rekey or wrapping-key rotation, for which custodians then submit shares. No key changes yet.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct StartRenewal {
+    /// The parameters of the new share set, for a rekey; `None` replaces only the wrapping key.
+    #[n(0)]
+    pub shares: Option<RekeyParams>,
+}
+
+impl CommandRules for StartRenewal {
+    fn about(&self) -> CommandSpec {
+        let name = if self.shares.is_some() { "Rekey" } else { "RotateWrappingKey" };
+        CommandSpec::of_place(name, Action::Seal, Scope::Cluster)
+    }
+
+    fn facts(&self) -> AuditFacts {
+        let facts = |plan: &RekeyParams| {
+            AuditFacts::one("shares", plan.shares).and("threshold", plan.threshold)
+        };
+        self.shares.as_ref().map(facts).unwrap_or_default()
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let mut seal = seal::confirmed(step.state)?;
+        if seal.command_key.is_none() {
+            return Err(CeremonyProblem::NoCommandKey.into());
+        }
+        if seal.renewal_at(step.time.rights_ms()).is_some() {
+            return Err(CeremonyProblem::RenewalRuns.into());
+        }
+        if let Some(plan) = &self.shares {
+            seal::check_plan(plan.shares.into(), plan.threshold)?;
+            LimitKind::Shares.check(plan.recipients.len(), plan.shares.into())?;
+        }
+        let (moved_ms, expires_at_ms) =
+            (step.time.unscaled_ms, step.access_expiry_ms(limits::RENEWAL_MS)?);
+        let mut form = CanonicalHasher::new("conclave renewal id v1");
+        form.bytes(seal.keyspace.bytes()).number(step.index).number(moved_ms);
+        let id = CeremonyId(form.optional(self.shares.as_ref().map(codec::encode).as_deref()).id());
+        let (by, shares, stage) = (step.principal, self.shares.clone(), RenewalPhase::Collecting);
+        seal.end_renewal();
+        seal.renewal = Some(Renewal { id, by, shares, expires_at_ms, moved_ms, stage });
+        step.state.put_seal(&seal);
+        if self.shares.is_some() {
+            step.announce(None, EventKind::Rekey { epoch: None });
+        }
+        Ok(Effect::Ceremony(id))
+    }
+}

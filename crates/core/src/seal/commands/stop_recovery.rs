@@ -1,0 +1,53 @@
+//! A Manager's veto of a custodian recovery.
+
+use crate::access::grant::Scope;
+use crate::access::roles::Role;
+use crate::access::{Authenticated, HeldRoles, Resource};
+use crate::audit::facts::AuditFacts;
+use crate::ids::CeremonyId;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{CeremonyProblem, Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::seal::recovery_model::RecoveryGoal;
+use crate::seal::{self, recovery};
+use minicbor::{Decode, Encode};
+
+/// Stops a custodian recovery. One Manager of an affected scope is enough, and no approval policy applies.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct StopRecovery {
+    /// The recovery to stop.
+    #[n(0)]
+    pub recovery: CeremonyId,
+}
+
+impl CommandRules for StopRecovery {
+    fn about(&self) -> CommandSpec {
+        let acts_on = CommandTarget::Place(Scope::Cluster);
+        CommandSpec { name: "StopRecovery", given_by: RequiredCaller::AnyPrincipal, acts_on }
+    }
+
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::one("ceremony", self.recovery)
+    }
+
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
+        let mut seal = seal::confirmed(step.state)?;
+        let (state, now_ms) = (step.read(), step.time.rights_ms());
+        let goal = recovery::find(&mut seal, self.recovery, now_ms)?.goal;
+        let mut places = vec![Scope::Cluster];
+        if let RecoveryGoal::Approval(id) = goal
+            && let Some(request) = state.approval(id)
+        {
+            places.push(request.scope);
+            places.extend(request.needs(&state).iter().map(|need| need.place));
+        }
+        let held = HeldRoles::of(&state, who, now_ms);
+        let mut roles = places.into_iter().flat_map(|it| held.on(Resource::of_scope(&state, it)));
+        if !roles.any(|role| role == Role::Manager) {
+            return Err(CeremonyProblem::NoManager.into());
+        }
+        recovery::stop(step, &mut seal, |it| it.goal == goal);
+        step.state.put_seal(&seal);
+        Ok(Effect::Ceremony(self.recovery))
+    }
+}

@@ -1,0 +1,169 @@
+//! Records of the seal and of the running ceremony.
+
+use super::recovery_model::Recovery;
+use super::renewal_model::{Renewal, RenewalPhase, RewrapState};
+use crate::codec::Encodable;
+use crate::ids::{CeremonyId, KeyspaceId, MemberId, PrincipalId, TokenId};
+use crate::keys::wrapped::WrappedWrappingKey;
+use crate::machine::command_signature::CommandKey;
+use minicbor::{Decode, Encode};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The seal state: all metadata about the root key and its shares, but never the root key itself.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SealRecord {
+    /// The id of the keyspace: the key hierarchy that was created at init.
+    #[n(0)]
+    pub keyspace: KeyspaceId,
+    /// Generation of the shares, from 1.
+    #[n(1)]
+    pub epoch: u32,
+    /// The number of shares needed to reconstruct the root key.
+    #[n(2)]
+    pub threshold: u8,
+    /// Ed25519 public key per share, in order of the index (1 first).
+    #[cbor(n(3), with = "crate::codec::hashes")]
+    pub commitments: Vec<[u8; 32]>,
+    /// The key check value that verifies a reconstructed root key.
+    #[cbor(n(4), with = "minicbor::bytes")]
+    pub check_value: Vec<u8>,
+    /// Wrapping keys under the root key, ascending by generation.
+    #[n(5)]
+    pub wrapping_keys: Vec<WrappedWrappingKey>,
+    /// Whether a first unseal has confirmed the shares.
+    #[n(6)]
+    pub confirmed: bool,
+    /// Incremented by every `Seal` command. Keys unwrapped under an older generation must not be used.
+    #[n(7)]
+    pub generation: u64,
+    /// When each share was last used in a completed ceremony, in share index order.
+    #[n(8)]
+    pub last_proven_ms: Vec<Option<u64>>,
+    /// The running ceremony.
+    #[n(9)]
+    pub ceremony: Option<CeremonyRecord>,
+    /// The `admin` principal and token that init created. Replaced if init runs again before the first unseal.
+    #[n(10)]
+    pub first_admin: (PrincipalId, TokenId),
+    /// The key that signs commands. `None` until the first ceremony at feature level 4 or higher.
+    #[n(11)]
+    pub command_key: Option<CommandKey>,
+    /// A random value set when the cluster is restored, which invalidates signatures made before the restore.
+    #[cbor(n(12), with = "minicbor::bytes")]
+    pub lineage: Option<[u8; 16]>,
+    /// Records of share drills. `None` until the first unseal or drill at feature level 10 or higher.
+    #[n(13)]
+    pub drills: Option<ShareDrillRecord>,
+    /// The rekey, or the rotation of the wrapping key, that is under way.
+    #[n(14)]
+    pub renewal: Option<Renewal>,
+    /// The last epoch for which a rekey generated shares, even if it was abandoned. Epochs are never reused.
+    #[n(15)]
+    pub dealt_epoch: Option<u32>,
+    /// Open break-glass recoveries: at most one per initiating share, and only one once the threshold has signed it.
+    #[n(16)]
+    pub recoveries: Option<Vec<Recovery>>,
+}
+
+impl Encodable for SealRecord {}
+
+impl SealRecord {
+    /// The newest wrapping key generation.
+    pub fn wrapping_generation(&self) -> u32 {
+        self.wrapping_keys.last().map_or(0, |key| key.generation)
+    }
+
+    /// Returns the epoch for the next set of shares that a rekey generates.
+    pub fn next_epoch(&self) -> u32 {
+        self.dealt_epoch.unwrap_or(self.epoch).saturating_add(1)
+    }
+
+    /// The ceremony that collects shares, unless it has expired.
+    pub fn ceremony_at(&self, now_ms: u64) -> Option<&CeremonyRecord> {
+        self.ceremony.as_ref().filter(|ceremony| now_ms < ceremony.expires_at_ms)
+    }
+
+    /// The renewal that is under way, unless it has expired.
+    pub fn renewal_at(&self, now_ms: u64) -> Option<&Renewal> {
+        self.renewal.as_ref().filter(|it| !it.waits_for_custodians() || now_ms < it.expires_at_ms)
+    }
+
+    /// The rewrap that is under way.
+    pub fn rewrap(&self) -> Option<&RewrapState> {
+        match &self.renewal.as_ref()?.stage {
+            RenewalPhase::Rewrapping(rewrap) => Some(rewrap),
+            _ => None,
+        }
+    }
+
+    /// The recoveries that have not expired.
+    pub fn recoveries_at(&self, now_ms: u64) -> impl Iterator<Item = &Recovery> {
+        let all = self.recoveries.iter().flatten();
+        all.filter(move |it| it.due_at_ms.is_some() || now_ms < it.expires_at_ms)
+    }
+
+    /// Returns the recovery whose announced delay has started, and the time at which the delay ends.
+    pub fn delayed_recovery(&self) -> Option<(&Recovery, u64)> {
+        self.recoveries.iter().flatten().find_map(|it| Some((it, it.due_at_ms?)))
+    }
+
+    /// Returns when possession of each share was last proven by an unseal or a drill, in share index order.
+    pub fn proven_ms(&self) -> impl Iterator<Item = Option<u64>> {
+        let drilled = |index| self.drills.as_ref()?.last_ms.get(&index).copied();
+        (1..=u8::MAX).zip(&self.last_proven_ms).map(move |(at, proven)| drilled(at).max(*proven))
+    }
+
+    /// Returns the indexes of the shares whose possession has not been proven since `since_ms`.
+    pub fn unproven_since(&self, since_ms: u64) -> Vec<u8> {
+        let from_ms = self.drills.as_ref().map(|drills| drills.from_ms);
+        let last = (1..=u8::MAX).zip(self.proven_ms().map(|proven| proven.or(from_ms)));
+        last.filter(|(_, last)| last.is_some_and(|ms| ms < since_ms)).map(|(at, _)| at).collect()
+    }
+
+    /// Returns the total number of shares.
+    pub fn shares(&self) -> u8 {
+        u8::try_from(self.commitments.len()).unwrap_or(u8::MAX)
+    }
+}
+
+/// The times at which custodians proved possession of shares in drills. Kept apart from `last_proven_ms`, which
+/// ceremony signatures cover, so that a drill does not invalidate a running ceremony.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ShareDrillRecord {
+    /// The time assumed for shares that were never proven, in milliseconds since the Unix epoch.
+    #[n(0)]
+    pub from_ms: u64,
+    /// The time of each share's last drill, by share index.
+    #[n(1)]
+    pub last_ms: BTreeMap<u8, u64>,
+    /// The share index and time of each recent cancellation of a ceremony.
+    #[n(2)]
+    pub cancels: Option<Vec<(u8, u64)>>,
+}
+
+impl ShareDrillRecord {
+    /// Creates an empty record in which unproven shares start to age at `from_ms`.
+    pub(crate) fn since(from_ms: u64) -> ShareDrillRecord {
+        ShareDrillRecord { from_ms, last_ms: BTreeMap::new(), cancels: None }
+    }
+}
+
+/// A ceremony that is collecting shares for an unseal or a renewal.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct CeremonyRecord {
+    /// The ceremony's id.
+    #[n(0)]
+    pub id: CeremonyId,
+    /// The member that holds the shares submitted so far.
+    #[n(1)]
+    pub collector: MemberId,
+    /// The indexes of the shares submitted so far.
+    #[n(2)]
+    pub accepted: BTreeSet<u8>,
+    /// When the ceremony expires, in milliseconds since the Unix epoch.
+    #[n(3)]
+    pub expires_at_ms: u64,
+    /// The renewal that the shares are for, or `None` for an unseal.
+    #[n(4)]
+    pub renewal: Option<CeremonyId>,
+}

@@ -1,0 +1,84 @@
+//! Helpers shared by the commands of a renewal (rekey or wrapping-key rotation). [`RenewalPhase`] lists the stages.
+
+use super::model::{SealRecord, ShareDrillRecord};
+use super::recovery;
+use super::renewal_model::{Renewal, RenewalPhase};
+use crate::audit::facts::AuditFacts;
+use crate::audit::{self, AuditRecordDraft};
+use crate::ids::CeremonyId;
+use crate::keys::history::EventKind;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{CeremonyProblem, Refusal};
+
+impl SealRecord {
+    /// Returns the renewal with this id if it is still waiting for custodians.
+    ///
+    /// # Errors
+    /// The renewal is not running, or the custodians have finished their part.
+    pub fn open_renewal(&self, id: CeremonyId, now_ms: u64) -> Result<&Renewal, Refusal> {
+        match self.renewal_at(now_ms).filter(|renewal| renewal.id == id) {
+            Some(renewal) if renewal.waits_for_custodians() => Ok(renewal),
+            Some(_) => Err(CeremonyProblem::CustodiansDone.into()),
+            None => Err(CeremonyProblem::NotRunning.into()),
+        }
+    }
+
+    /// Refuses a share that the renewal excludes.
+    pub(crate) fn admit(&self, index: u8) -> Result<(), Refusal> {
+        match self.renewal.as_ref().is_some_and(|renewal| renewal.excludes(index)) {
+            true => Err(CeremonyProblem::Excluded.into()),
+            false => Ok(()),
+        }
+    }
+
+    /// Clears the renewal and its ceremony, so that the collector discards the shares submitted for it.
+    pub(crate) fn end_renewal(&mut self) {
+        self.renewal = None;
+        self.ceremony.take_if(|ceremony| ceremony.renewal.is_some());
+    }
+
+    /// Moves the renewal to `stage` and records the time of this progress.
+    pub(crate) fn enter(&mut self, stage: RenewalPhase, now_ms: u64) {
+        if let Some(renewal) = &mut self.renewal {
+            (renewal.stage, renewal.moved_ms) = (stage, now_ms);
+        }
+    }
+}
+
+/// Replaces the old shares with the rekey's new ones. One record changes, so a crash leaves exactly one set valid.
+pub(crate) fn switch(step: &mut ApplyContext, seal: &mut SealRecord) -> Result<(), Refusal> {
+    let Some(Renewal {
+        shares: Some(plan),
+        stage: RenewalPhase::Proving { epoch, key, proven },
+        ..
+    }) = seal.renewal.clone()
+    else {
+        return Err(CeremonyProblem::TooFewProofs.into());
+    };
+    if proven.len() < plan.threshold.into() {
+        return Err(CeremonyProblem::TooFewProofs.into());
+    }
+    let now_ms = step.time.unscaled_ms;
+    (seal.epoch, seal.threshold) = (epoch.epoch, plan.threshold);
+    (seal.commitments, seal.check_value) = (epoch.commitments, epoch.check_value);
+    seal.wrapping_keys = epoch.wrapping_keys;
+    seal.last_proven_ms =
+        (1..=plan.shares).map(|at| proven.contains(&at).then_some(now_ms)).collect();
+    seal.drills = Some(ShareDrillRecord::since(now_ms));
+    // Abort the ceremonies and recoveries that the old shares started.
+    seal.ceremony = None;
+    recovery::stop(step, seal, |_| true);
+    seal.enter(RenewalPhase::Distributing(key), now_ms);
+    step.announce(None, EventKind::Rekey { epoch: Some(seal.epoch) });
+    let (index, principal, request) = (step.index, step.principal, step.request);
+    let draft = AuditRecordDraft {
+        index,
+        principal,
+        action: "SwitchShares",
+        key: None,
+        refused: None,
+        request,
+    };
+    audit::append_with(step.state, step.machine, draft, None, AuditFacts::one("epoch", seal.epoch));
+    Ok(())
+}

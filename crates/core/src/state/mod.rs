@@ -1,0 +1,684 @@
+//! Typed access to the records of the replicated state.
+
+mod approvals;
+mod bindings;
+pub mod digest;
+mod notifications;
+pub mod records;
+mod table_keys;
+pub mod view;
+
+pub use approvals::KeyPolicyEntry;
+pub(crate) use table_keys::subject_of;
+pub use table_keys::{alias_of, key_id_of, version_key};
+
+use crate::access::issuers::IssuerRecord;
+use crate::access::model::{PrincipalRecord, TokenRecord};
+use crate::approvals::policy::ApprovalPolicy;
+use crate::approvals::record::ApprovalRecord;
+use crate::audit::AuditRecord;
+use crate::codec::{self, Encodable};
+use crate::ids::{
+    ApprovalId, ImportId, InstanceId, KeyId, PrincipalId, RequestId, RingId, TokenId,
+};
+use crate::instances::model::{ImportParams, InstanceRecord, KeyStateCounts, RingRecord};
+use crate::keys::history::{EventRecord, HistoryRecord, Tombstone};
+use crate::keys::model::{KeyRecord, RegistrationRecord, VersionRecord};
+use crate::keys::timers::HELD;
+use crate::machine::model::{IdempotencySummary, MachineRecord};
+use crate::membership::MembersRecord;
+use crate::seal::model::SealRecord;
+use crate::time::EntryTime;
+use records::{Records, RecordsRead, Table};
+use std::ops::Bound;
+use table_keys::{instant_key, instant_of, name_key, numbered_key, pair_key, resource_key};
+use uuid::Uuid;
+
+/// Key of the [`SealRecord`] in [`Table::Meta`].
+pub const SEAL: &[u8] = b"seal";
+/// Key of the [`MachineRecord`] in [`Table::Meta`].
+pub const MACHINE: &[u8] = b"machine";
+
+/// Key of the [`MembersRecord`] in [`Table::Meta`].
+pub const MEMBERS: &[u8] = b"members";
+/// Key in [`Table::Meta`] of the hash of the current Raft membership; see [`crate::machine::apply::note_membership`].
+pub const MEMBERSHIP: &[u8] = b"membership";
+
+/// Typed read access to the replicated state.
+pub struct State<'a>(pub &'a dyn RecordsRead);
+
+/// An undecoded alias record. Decoding is lazy because a search needs only some of the entries.
+pub struct AliasEntry {
+    key: Vec<u8>,
+    value: Vec<u8>,
+}
+
+impl AliasEntry {
+    /// The alias.
+    pub fn name(&self) -> &str {
+        self.key.get(16..).and_then(|name| std::str::from_utf8(name).ok()).unwrap_or_default()
+    }
+
+    /// Returns the id of the key that the alias refers to.
+    pub fn key(&self) -> KeyId {
+        decode_record(&self.value)
+    }
+}
+
+impl State<'_> {
+    /// Returns the seal record, or `None` if the cluster is not initialized.
+    pub fn seal(&self) -> Option<SealRecord> {
+        self.read(Table::Meta, SEAL)
+    }
+
+    /// Returns the state machine's cluster-wide counters and settings.
+    pub fn machine(&self) -> MachineRecord {
+        self.read(Table::Meta, MACHINE).unwrap_or_default()
+    }
+
+    /// Returns the desired membership and the nodes that are barred from joining.
+    pub fn members(&self) -> MembersRecord {
+        self.read(Table::Meta, MEMBERS).unwrap_or_default()
+    }
+
+    /// Returns the key with this id.
+    pub fn key(&self, id: KeyId) -> Option<KeyRecord> {
+        self.read(Table::Keys, id.bytes())
+    }
+
+    /// At most `limit` keys with ids above `after`, ascending.
+    pub fn keys(&self, after: Option<KeyId>, limit: usize) -> Vec<KeyRecord> {
+        let from = after.as_ref().map_or(Bound::Unbounded, |id| Bound::Excluded(&id.bytes()[..]));
+        self.page(Table::Keys, from, Bound::Unbounded, limit)
+    }
+
+    /// Returns the id of the key that has this alias in the instance.
+    pub fn alias(&self, instance: InstanceId, alias: &str) -> Option<KeyId> {
+        self.read(Table::Aliases, &name_key(instance, alias))
+    }
+
+    /// At most `limit` aliases of an instance, after `after`, ascending.
+    pub fn aliases(
+        &self,
+        instance: InstanceId,
+        after: &str,
+        limit: usize,
+    ) -> impl ExactSizeIterator<Item = AliasEntry> + use<> {
+        let from = name_key(instance, after);
+        // No alias contains the byte 0xff, so this bound is above all aliases of the instance.
+        let to = [&instance.bytes()[..], &[0xff]].concat();
+        let found =
+            self.0.range(Table::Aliases, Bound::Excluded(&from), Bound::Excluded(&to), limit);
+        found.into_iter().map(|(key, value)| AliasEntry { key, value })
+    }
+
+    /// At most `limit` ids of the keys of an instance, above `after`, ascending.
+    pub fn keys_of(&self, instance: InstanceId, after: Option<KeyId>, limit: usize) -> Vec<KeyId> {
+        self.in_group(Table::InstanceKeys, instance.bytes(), after, limit)
+    }
+
+    /// At most `limit` ids of the keys in a ring, above `after`, ascending.
+    pub fn keys_in(&self, ring: RingId, after: Option<KeyId>, limit: usize) -> Vec<KeyId> {
+        self.in_group(Table::RingKeys, ring.bytes(), after, limit)
+    }
+
+    fn in_group(
+        &self,
+        table: Table,
+        group: &[u8; 16],
+        after: Option<KeyId>,
+        limit: usize,
+    ) -> Vec<KeyId> {
+        let from = pair_key(group, after.as_ref().map_or(&[0; 16], KeyId::bytes));
+        let from = match after {
+            Some(_) => Bound::Excluded(&from[..]),
+            None => Bound::Included(&from[..]),
+        };
+        let to = pair_key(group, &[0xff; 16]);
+        let found = self.0.range(table, from, Bound::Included(&to), limit);
+        found.iter().filter_map(|(key, _)| key_id_of(key.get(16..)?)).collect()
+    }
+
+    /// Returns the instance with this id.
+    pub fn instance(&self, id: InstanceId) -> Option<InstanceRecord> {
+        self.read(Table::Instances, id.bytes())
+    }
+
+    /// Returns the id of the instance with this name.
+    pub fn instance_named(&self, name: &str) -> Option<InstanceId> {
+        self.read(Table::InstanceNames, name.as_bytes())
+    }
+
+    /// All instances, ascending by id.
+    pub fn instances(&self) -> Vec<InstanceRecord> {
+        let limit = crate::limits::INSTANCES as usize;
+        self.page(Table::Instances, Bound::Unbounded, Bound::Unbounded, limit)
+    }
+
+    /// How many keys and versions an instance has in each state.
+    pub fn counts(&self, id: InstanceId) -> KeyStateCounts {
+        self.read(Table::InstanceCounts, id.bytes()).unwrap_or_default()
+    }
+
+    /// Returns the key ring with this id in the instance.
+    pub fn ring(&self, instance: InstanceId, id: RingId) -> Option<RingRecord> {
+        self.read(Table::Rings, &pair_key(instance.bytes(), id.bytes()))
+    }
+
+    /// Returns the id of the key ring with this name in the instance.
+    pub fn ring_named(&self, instance: InstanceId, name: &str) -> Option<RingId> {
+        self.read(Table::RingNames, &name_key(instance, name))
+    }
+
+    /// All key rings of an instance, ascending by id.
+    pub fn rings(&self, instance: InstanceId) -> Vec<RingRecord> {
+        let from = pair_key(instance.bytes(), &[0; 16]);
+        let to = pair_key(instance.bytes(), &[0xff; 16]);
+        let limit = crate::limits::RINGS_PER_INSTANCE as usize;
+        self.page(Table::Rings, Bound::Included(&from), Bound::Included(&to), limit)
+    }
+
+    /// Returns the key import parameters with this id in the instance.
+    pub fn import_params(&self, instance: InstanceId, id: ImportId) -> Option<ImportParams> {
+        self.read(Table::ImportParams, &pair_key(instance.bytes(), id.bytes()))
+    }
+
+    /// Returns all key import parameters of an instance, oldest first.
+    pub fn import_params_of(&self, instance: InstanceId) -> Vec<ImportParams> {
+        let from = pair_key(instance.bytes(), &[0; 16]);
+        let to = pair_key(instance.bytes(), &[0xff; 16]);
+        let limit = crate::limits::IMPORT_PARAMS_PER_INSTANCE;
+        self.page(Table::ImportParams, Bound::Included(&from), Bound::Included(&to), limit)
+    }
+
+    /// Returns the record that registers `resource` as protected by `key`.
+    pub fn registration(&self, key: KeyId, resource: &str) -> Option<RegistrationRecord> {
+        self.read(Table::Registrations, &resource_key(key, resource))
+    }
+
+    /// All registrations of a key, in order of their resources.
+    pub fn registrations(&self, key: KeyId) -> Vec<RegistrationRecord> {
+        let limit = crate::limits::REGISTRATIONS_PER_KEY;
+        // The byte 0xff never occurs in UTF-8, so this bound is above all resource names.
+        let to = [&key.bytes()[..], &[0xff]].concat();
+        let (from, to) = (Bound::Included(&key.bytes()[..]), Bound::Excluded(&to[..]));
+        self.page(Table::Registrations, from, to, limit)
+    }
+
+    /// The history of a key, oldest first.
+    pub fn history(&self, key: KeyId) -> Vec<HistoryRecord> {
+        let limit = usize::try_from(crate::limits::HISTORY_PER_KEY).unwrap_or(usize::MAX);
+        let (from, to) = (numbered_key(key.bytes(), 0), numbered_key(key.bytes(), u64::MAX));
+        self.page(Table::History, Bound::Included(&from), Bound::Included(&to), limit)
+    }
+
+    /// Returns the table keys of up to `limit` history and usage records of a key, oldest first in each table.
+    pub(crate) fn history_and_usage_keys(&self, key: KeyId, limit: usize) -> Vec<(Table, Vec<u8>)> {
+        let (from, to) = (numbered_key(key.bytes(), 0), numbered_key(key.bytes(), u64::MAX));
+        let (from, to) = (Bound::Included(&from[..]), Bound::Included(&to[..]));
+        let mut found = Vec::new();
+        for table in [Table::History, Table::Usage] {
+            let records = self.0.range(table, from, to, limit - found.len());
+            found.extend(records.into_iter().map(|(place, _)| (table, place)));
+        }
+        found
+    }
+
+    /// Returns the tombstone of a purged key or a deleted instance.
+    pub fn tombstone(&self, id: Uuid) -> Option<Tombstone> {
+        self.read(Table::Tombstones, id.as_bytes())
+    }
+
+    /// Returns up to `limit` events, starting at sequence number `from`.
+    pub fn events(&self, from: u64, limit: usize) -> Vec<EventRecord> {
+        let from = from.to_be_bytes();
+        self.page(Table::Events, Bound::Included(&from), Bound::Unbounded, limit)
+    }
+
+    /// Returns up to `limit` control-plane audit records, starting at sequence number `from`.
+    pub fn audit(&self, from: u64, limit: usize) -> Vec<AuditRecord> {
+        let from = from.to_be_bytes();
+        self.page(Table::Audit, Bound::Included(&from), Bound::Unbounded, limit)
+    }
+
+    /// Returns the earliest deadline of any key timer, in milliseconds since the Unix epoch.
+    pub fn next_deadline_ms(&self) -> Option<u64> {
+        self.due(Table::Deadlines, HELD - 1, 1).first().map(|(at_ms, _)| *at_ms)
+    }
+
+    /// Whether a `Tick` command at time `now` would have work to do.
+    pub fn has_due(&self, now: EntryTime) -> bool {
+        let is_due = |table, now_ms| !self.due(table, now_ms, 1).is_empty();
+        is_due(Table::Deadlines, now.at_ms)
+            || is_due(Table::TokenEnds, now.unscaled_ms)
+            || is_due(Table::MemoryEnds, now.unscaled_ms)
+            || is_due(Table::ApprovalEnds, now.at_ms)
+            || is_due(Table::Warnings, now.at_ms)
+            || is_due(Table::BindingEnds, now.unscaled_ms)
+            || self.machine().has_unplanned_warnings()
+            || self.machine().sweeps_policies.is_some()
+            || self.machine().releases_holds.is_some()
+            || self.has_closed(now.at_ms)
+            || self.machine().held.is_some_and(|held| held.noted) != now.is_held()
+    }
+
+    fn has_closed(&self, now_ms: u64) -> bool {
+        let any = self.machine().closing.unwrap_or_default() > 0;
+        any && self.instances().iter().any(|instance| instance.is_over(now_ms))
+    }
+
+    /// Returns up to `limit` keys with a timer due by `now_ms`, with their deadlines, earliest first.
+    pub fn due_timers(&self, now_ms: u64, limit: usize) -> Vec<(u64, KeyId)> {
+        keys(self.due(Table::Deadlines, now_ms, limit))
+    }
+
+    /// Returns up to `limit` keys whose timers are paused by a restore from backup.
+    pub(crate) fn held_keys(&self, limit: usize) -> Vec<KeyId> {
+        let from = instant_key(HELD, Uuid::nil());
+        let found = self.0.range(Table::Deadlines, Bound::Included(&from), Bound::Unbounded, limit);
+        found.iter().filter_map(|(key, _)| Some(KeyId(instant_of(key)?.1))).collect()
+    }
+
+    /// At most `limit` keys whose scheduled rotation is due by `now_ms`, the earliest first, with the
+    /// due dates.
+    pub fn due_rotations(&self, now_ms: u64, limit: usize) -> Vec<(u64, KeyId)> {
+        keys(self.due(Table::Rotations, now_ms, limit))
+    }
+
+    /// Returns up to `limit` entries of a deadline table that are due by `now_ms`, earliest first.
+    pub(crate) fn due(&self, table: Table, now_ms: u64, limit: usize) -> Vec<(u64, Uuid)> {
+        let to = instant_key(now_ms, Uuid::max());
+        let found = self.0.range(table, Bound::Unbounded, Bound::Included(&to), limit);
+        found.iter().filter_map(|(key, _)| instant_of(key)).collect()
+    }
+
+    /// A version of a key.
+    pub fn version(&self, key: KeyId, version: u32) -> Option<VersionRecord> {
+        self.read(Table::Versions, &version_key(key, version))
+    }
+
+    /// All versions of a key, ascending.
+    pub fn versions(&self, key: KeyId) -> Vec<VersionRecord> {
+        let (from, to) = (version_key(key, 0), version_key(key, u32::MAX));
+        let limit = crate::limits::VERSIONS_PER_KEY as usize;
+        self.page(Table::Versions, Bound::Included(&from), Bound::Included(&to), limit)
+    }
+
+    /// Returns the versions of a key up to `last`, ascending. For a few versions, point lookups beat a range scan.
+    pub fn versions_to(&self, key: KeyId, last: u32) -> Vec<VersionRecord> {
+        const FEW: u32 = 4;
+        if last <= FEW {
+            return (1..=last).filter_map(|version| self.version(key, version)).collect();
+        }
+        let mut versions = self.versions(key);
+        versions.retain(|version| version.version <= last);
+        versions
+    }
+
+    /// Returns the principal with this id.
+    pub fn principal(&self, id: PrincipalId) -> Option<PrincipalRecord> {
+        self.read(Table::Principals, id.bytes())
+    }
+
+    /// At most `limit` principals with ids above `after`, ascending.
+    pub fn principals(&self, after: Option<PrincipalId>, limit: usize) -> Vec<PrincipalRecord> {
+        let from = after.as_ref().map_or(Bound::Unbounded, |id| Bound::Excluded(&id.bytes()[..]));
+        self.page(Table::Principals, from, Bound::Unbounded, limit)
+    }
+
+    /// Returns the id of the principal with this name.
+    pub fn principal_named(&self, name: &str) -> Option<PrincipalId> {
+        self.read(Table::PrincipalNames, name.as_bytes())
+    }
+
+    /// Returns the principal that owns the credential with this id. For tokens, use [`State::token`].
+    pub fn owner_of(&self, credential: &str) -> Option<PrincipalId> {
+        self.read(Table::CertificateNames, credential.as_bytes())
+    }
+
+    /// Returns the JWT issuer with this name, unless it was removed.
+    pub fn issuer(&self, name: &str) -> Option<IssuerRecord> {
+        self.issuer_including_removed(name).filter(|issuer| !issuer.removed)
+    }
+
+    /// Returns the JWT issuer with this name, even if it was removed.
+    pub(crate) fn issuer_including_removed(&self, name: &str) -> Option<IssuerRecord> {
+        self.read(Table::Issuers, name.as_bytes())
+    }
+
+    /// All issuers, in order of their names.
+    pub fn issuers(&self) -> Vec<IssuerRecord> {
+        let ever = self.page(Table::Issuers, Bound::Unbounded, Bound::Unbounded, usize::MAX);
+        ever.into_iter().filter(|issuer: &IssuerRecord| !issuer.removed).collect()
+    }
+
+    /// Returns the token with this id.
+    pub fn token(&self, id: TokenId) -> Option<TokenRecord> {
+        self.read(Table::Tokens, id.bytes())
+    }
+
+    /// At most `limit` tokens with ids above `after`, ascending.
+    pub fn tokens(&self, after: Option<TokenId>, limit: usize) -> Vec<TokenRecord> {
+        let from = after.as_ref().map_or(Bound::Unbounded, |id| Bound::Excluded(&id.bytes()[..]));
+        self.page(Table::Tokens, from, Bound::Unbounded, limit)
+    }
+
+    /// Returns the summary of a principal's entries in the idempotency table.
+    pub fn memory(&self, principal: PrincipalId) -> IdempotencySummary {
+        self.read(Table::Memories, principal.bytes()).unwrap_or_default()
+    }
+
+    /// Returns the log index and request id of a principal's first idempotency record after log index `index`.
+    pub(crate) fn request_after(
+        &self,
+        principal: PrincipalId,
+        index: u64,
+    ) -> Option<(u64, RequestId)> {
+        let from = numbered_key(principal.bytes(), index);
+        let to = numbered_key(principal.bytes(), u64::MAX);
+        let (from, to) = (Bound::Excluded(&from[..]), Bound::Included(&to[..]));
+        let (key, request) = self.0.range(Table::RequestOrder, from, to, 1).pop()?;
+        let index = u64::from_be_bytes(key.get(16..)?.try_into().ok()?);
+        Some((index, RequestId(Uuid::from_slice(&request).ok()?)))
+    }
+
+    /// Returns the cluster-wide approval policy.
+    pub fn approval_policy(&self) -> Option<ApprovalPolicy> {
+        self.machine().approvals
+    }
+
+    /// Returns the approval request with this id.
+    pub fn approval(&self, id: ApprovalId) -> Option<ApprovalRecord> {
+        self.read(Table::Approvals, id.bytes())
+    }
+
+    /// Returns up to `limit` approval requests with ids above `after`, oldest first.
+    pub fn approvals(&self, after: Option<ApprovalId>, limit: usize) -> Vec<ApprovalRecord> {
+        let from = after.as_ref().map_or(Bound::Unbounded, |id| Bound::Excluded(&id.bytes()[..]));
+        self.page(Table::Approvals, from, Bound::Unbounded, limit)
+    }
+
+    /// Returns the approval requests that a principal has made, oldest first.
+    pub fn approvals_of(&self, principal: PrincipalId) -> Vec<ApprovalRecord> {
+        let (from, to) =
+            (pair_key(principal.bytes(), &[0; 16]), pair_key(principal.bytes(), &[0xff; 16]));
+        let limit = crate::limits::APPROVALS_PER_PRINCIPAL;
+        let (from, to) = (Bound::Included(&from[..]), Bound::Included(&to[..]));
+        let found = self.0.range(Table::ApprovalsOf, from, to, limit);
+        let id = |key: &[u8]| Some(ApprovalId(Uuid::from_slice(key.get(16..)?).ok()?));
+        found.iter().filter_map(|(key, _)| self.approval(id(key)?)).collect()
+    }
+
+    pub(crate) fn read<T: Encodable>(&self, table: Table, key: &[u8]) -> Option<T> {
+        self.0.get(table, key).map(|bytes| decode_record(&bytes))
+    }
+
+    fn page<T: Encodable>(
+        &self,
+        table: Table,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        limit: usize,
+    ) -> Vec<T> {
+        let page = self.0.range(table, from, to, limit);
+        page.into_iter().map(|(_, bytes)| decode_record(&bytes)).collect()
+    }
+}
+
+/// Typed write access to the replicated state.
+pub struct StateMut<'a>(pub &'a mut dyn Records);
+
+impl StateMut<'_> {
+    /// Returns read access to the same records.
+    pub fn read(&self) -> State<'_> {
+        State(&*self.0)
+    }
+
+    /// Writes the seal.
+    pub fn put_seal(&mut self, seal: &SealRecord) {
+        self.put(Table::Meta, SEAL, seal);
+    }
+
+    /// Writes the state machine's cluster-wide counters and settings.
+    pub fn put_machine(&mut self, machine: &MachineRecord) {
+        self.put(Table::Meta, MACHINE, machine);
+    }
+
+    /// Writes the desired membership.
+    pub fn put_members(&mut self, members: &MembersRecord) {
+        self.put(Table::Meta, MEMBERS, members);
+    }
+
+    /// Writes an alias.
+    pub fn put_alias(&mut self, instance: InstanceId, alias: &str, key: KeyId) {
+        self.put(Table::Aliases, &name_key(instance, alias), &key);
+    }
+
+    /// Frees an alias.
+    pub fn delete_alias(&mut self, instance: InstanceId, alias: &str) {
+        self.0.delete(Table::Aliases, &name_key(instance, alias));
+    }
+
+    /// Writes an instance with its name.
+    pub fn put_instance(&mut self, instance: &InstanceRecord) {
+        self.put(Table::Instances, instance.id.bytes(), instance);
+        self.put(Table::InstanceNames, instance.name.as_bytes(), &instance.id);
+    }
+
+    /// Removes an instance with its name and counts.
+    pub fn delete_instance(&mut self, instance: &InstanceRecord) {
+        self.0.delete(Table::Instances, instance.id.bytes());
+        self.0.delete(Table::InstanceNames, instance.name.as_bytes());
+        self.0.delete(Table::InstanceCounts, instance.id.bytes());
+    }
+
+    /// Writes how many keys and versions an instance has in each state.
+    pub fn put_counts(&mut self, instance: InstanceId, counts: &KeyStateCounts) {
+        self.put(Table::InstanceCounts, instance.bytes(), counts);
+    }
+
+    /// Writes a key ring with its name.
+    pub fn put_ring(&mut self, ring: &RingRecord) {
+        self.put(Table::Rings, &pair_key(ring.instance.bytes(), ring.id.bytes()), ring);
+        self.put(Table::RingNames, &name_key(ring.instance, &ring.name), &ring.id);
+    }
+
+    /// Removes a key ring with its name.
+    pub fn delete_ring(&mut self, ring: &RingRecord) {
+        self.0.delete(Table::Rings, &pair_key(ring.instance.bytes(), ring.id.bytes()));
+        self.0.delete(Table::RingNames, &name_key(ring.instance, &ring.name));
+    }
+
+    /// Writes key import parameters.
+    pub fn put_import_params(&mut self, instance: InstanceId, params: &ImportParams) {
+        let place = pair_key(instance.bytes(), params.id.bytes());
+        self.put(Table::ImportParams, &place, params);
+    }
+
+    /// Removes key import parameters.
+    pub fn delete_import_params(&mut self, instance: InstanceId, id: ImportId) {
+        self.0.delete(Table::ImportParams, &pair_key(instance.bytes(), id.bytes()));
+    }
+
+    /// Writes a registration.
+    pub fn put_registration(&mut self, key: KeyId, registration: &RegistrationRecord) {
+        let place = resource_key(key, &registration.resource);
+        self.put(Table::Registrations, &place, registration);
+    }
+
+    /// Removes a registration.
+    pub fn delete_registration(&mut self, key: KeyId, resource: &str) {
+        self.0.delete(Table::Registrations, &resource_key(key, resource));
+    }
+
+    /// Adds an entry to a key's history. `number` must not have been used for this key before.
+    pub fn add_history(&mut self, key: KeyId, number: u64, entry: &HistoryRecord) {
+        self.insert(Table::History, &numbered_key(key.bytes(), number), entry);
+    }
+
+    /// Removes an entry of a key's history.
+    pub fn delete_history(&mut self, key: KeyId, number: u64) {
+        self.0.delete(Table::History, &numbered_key(key.bytes(), number));
+    }
+
+    /// Writes the tombstone of a purged key or a deleted instance.
+    pub fn put_tombstone(&mut self, id: Uuid, tombstone: &Tombstone) {
+        self.put(Table::Tombstones, id.as_bytes(), tombstone);
+    }
+
+    /// Adds an event. Its sequence number must not have been used before.
+    pub fn add_event(&mut self, event: &EventRecord) {
+        self.insert(Table::Events, &event.seq.to_be_bytes(), event);
+    }
+
+    /// Removes an event.
+    pub fn delete_event(&mut self, seq: u64) {
+        self.0.delete(Table::Events, &seq.to_be_bytes());
+    }
+
+    /// Moves `id` from deadline `before` to deadline `after` in a deadline table. `None` means no entry.
+    pub(crate) fn move_instant(
+        &mut self,
+        table: Table,
+        id: Uuid,
+        before: Option<u64>,
+        after: Option<u64>,
+    ) {
+        if before == after {
+            return;
+        }
+        if let Some(at_ms) = before {
+            self.0.delete(table, &instant_key(at_ms, id));
+        }
+        if let Some(at_ms) = after {
+            self.0.put(table, &instant_key(at_ms, id), Vec::new());
+        }
+    }
+
+    /// Removes a version of a key.
+    pub(crate) fn delete_version(&mut self, key: KeyId, version: u32) {
+        self.0.delete(Table::Versions, &version_key(key, version));
+    }
+
+    /// Adds a key to, or removes it from, the key index of an instance or key ring (`group`).
+    pub(crate) fn set_member(&mut self, table: Table, group: &[u8; 16], key: KeyId, member: bool) {
+        let place = pair_key(group, key.bytes());
+        match member {
+            true => self.0.insert(table, &place, Vec::new()),
+            false => self.0.delete(table, &place),
+        }
+    }
+
+    /// Writes a version of a key.
+    pub fn put_version(&mut self, key: KeyId, version: &VersionRecord) {
+        self.put(Table::Versions, &version_key(key, version.version), version);
+    }
+
+    /// Writes a principal with its name and credentials.
+    pub fn put_principal(&mut self, principal: &PrincipalRecord) {
+        self.put(Table::Principals, principal.id.bytes(), principal);
+        self.put(Table::PrincipalNames, principal.name.as_bytes(), &principal.id);
+        for credential in principal.credentials() {
+            self.put(Table::CertificateNames, credential.id().as_bytes(), &principal.id);
+        }
+    }
+
+    /// Removes the mapping from a credential to its principal.
+    pub(crate) fn delete_credential(&mut self, id: &str) {
+        self.0.delete(Table::CertificateNames, id.as_bytes());
+    }
+
+    /// Writes an issuer.
+    pub fn put_issuer(&mut self, issuer: &IssuerRecord) {
+        self.put(Table::Issuers, issuer.name.as_bytes(), issuer);
+    }
+
+    /// Removes a principal with its name and credentials.
+    pub fn delete_principal(&mut self, principal: &PrincipalRecord) {
+        self.0.delete(Table::Principals, principal.id.bytes());
+        self.0.delete(Table::PrincipalNames, principal.name.as_bytes());
+        for credential in principal.credentials() {
+            self.delete_credential(&credential.id());
+        }
+    }
+
+    /// Writes a token and updates its entry in the expiry index.
+    pub fn put_token(&mut self, token: &TokenRecord) {
+        self.move_token(token.id, token.next_ms());
+        self.put(Table::Tokens, token.id.bytes(), token);
+    }
+
+    /// Removes a token.
+    pub fn delete_token(&mut self, token: TokenId) {
+        self.move_token(token, None);
+        self.0.delete(Table::Tokens, token.bytes());
+    }
+
+    fn move_token(&mut self, token: TokenId, after: Option<u64>) {
+        let before = self.read().token(token).and_then(|token| token.next_ms());
+        self.move_instant(Table::TokenEnds, token.0, before, after);
+    }
+
+    /// Replaces a principal's idempotency table summary, `before`, with `memory`, and updates the expiry index.
+    pub(crate) fn put_idempotency_summary(
+        &mut self,
+        principal: PrincipalId,
+        before: &IdempotencySummary,
+        memory: &IdempotencySummary,
+    ) {
+        self.move_instant(Table::MemoryEnds, principal.0, before.next_ms(), memory.next_ms());
+        self.put(Table::Memories, principal.bytes(), memory);
+    }
+
+    /// Adds a request to the principal's eviction queue for idempotency records.
+    pub(crate) fn add_to_order(&mut self, principal: PrincipalId, index: u64, request: RequestId) {
+        let place = numbered_key(principal.bytes(), index);
+        self.0.insert(Table::RequestOrder, &place, request.bytes().to_vec());
+    }
+
+    /// Removes a request from the principal's eviction queue for idempotency records.
+    pub(crate) fn delete_from_order(&mut self, principal: PrincipalId, index: u64) {
+        self.0.delete(Table::RequestOrder, &numbered_key(principal.bytes(), index));
+    }
+
+    /// Writes an approval request and updates the indexes by deadline and by requester.
+    pub fn put_approval(&mut self, record: &ApprovalRecord) {
+        self.move_approval(record, Some(record.next_ms()));
+        self.put(Table::Approvals, record.id.bytes(), record);
+        self.0.put(Table::ApprovalsOf, &requester_index_key(record), Vec::new());
+    }
+
+    /// Removes an approval request and its index entries.
+    pub fn delete_approval(&mut self, record: &ApprovalRecord) {
+        self.move_approval(record, None);
+        self.0.delete(Table::Approvals, record.id.bytes());
+        self.0.delete(Table::ApprovalsOf, &requester_index_key(record));
+    }
+
+    fn move_approval(&mut self, record: &ApprovalRecord, after: Option<u64>) {
+        let before = self.read().approval(record.id).map(|before| before.next_ms());
+        self.move_instant(Table::ApprovalEnds, record.id.0, before, after);
+    }
+
+    pub(crate) fn put<T: Encodable>(&mut self, table: Table, key: &[u8], value: &T) {
+        self.0.put(table, key, codec::encode(value));
+    }
+
+    /// Writes a new record. The caller guarantees that `key` is not in the table yet.
+    pub(crate) fn insert<T: Encodable>(&mut self, table: Table, key: &[u8], value: &T) {
+        self.0.insert(table, key, codec::encode(value));
+    }
+}
+
+fn requester_index_key(record: &ApprovalRecord) -> [u8; 32] {
+    pair_key(record.requested_by.bytes(), record.id.bytes())
+}
+
+/// Decodes a record that this code wrote.
+pub(crate) fn decode_record<T: Encodable>(bytes: &[u8]) -> T {
+    codec::decode(bytes).expect("storage checks every record, and only this code writes them")
+}
+
+fn keys(due: Vec<(u64, Uuid)>) -> Vec<(u64, KeyId)> {
+    due.into_iter().map(|(at_ms, id)| (at_ms, KeyId(id))).collect()
+}

@@ -1,0 +1,304 @@
+//! The state machine's storage interface: named tables of byte records.
+//!
+//! `core` does not know where records are stored. `storage` implements these traits over a redb write transaction,
+//! tests over a `BTreeMap`. The methods cannot fail: a backend that cannot read or write terminates the process
+//! (invariant 5), because a diverging replica is worse than a stopped one.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+/// A named table of the replicated state. The number is part of each record's digest contribution
+/// and of the snapshot format, so numbers are never reused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[repr(u8)]
+pub enum Table {
+    /// Single records: seal, cluster, audit head, counters. Keys are short ASCII names.
+    Meta = 0,
+    /// Key id (16 bytes) -> key record.
+    Keys = 1,
+    /// Key id (16 bytes), version (u32 big endian) -> version record with wrapped material.
+    Versions = 2,
+    /// Instance id (16 bytes), alias (UTF-8) -> key id.
+    Aliases = 3,
+    /// Principal id (16 bytes) -> principal record.
+    Principals = 4,
+    /// Principal name (UTF-8) -> principal id.
+    PrincipalNames = 5,
+    /// Id of a credential other than a token (UTF-8) -> principal id.
+    CertificateNames = 6,
+    /// Token id (16 bytes) -> token record (hash, expiry; never the token).
+    Tokens = 7,
+    /// Subject, scope and role -> role binding record.
+    Bindings = 8,
+    /// Principal id (16 bytes), request id (16 bytes) -> idempotency record.
+    Requests = 9,
+    /// Principal id (16 bytes), log index (u64 big endian) -> request id, to evict the oldest first.
+    RequestOrder = 10,
+    /// Audit sequence number (u64 big endian) -> audit record.
+    Audit = 11,
+    /// Instance id (16 bytes) -> instance record.
+    Instances = 12,
+    /// Instance name (UTF-8) -> instance id.
+    InstanceNames = 13,
+    /// Instance id (16 bytes) -> how many keys it has in each state.
+    InstanceCounts = 14,
+    /// Instance id (16 bytes), ring id (16 bytes) -> key ring record.
+    Rings = 15,
+    /// Instance id (16 bytes), ring name (UTF-8) -> ring id.
+    RingNames = 16,
+    /// Instance id (16 bytes), key id (16 bytes) -> nothing.
+    InstanceKeys = 17,
+    /// Ring id (16 bytes), key id (16 bytes) -> nothing.
+    RingKeys = 18,
+    /// Key id (16 bytes), resource (UTF-8) -> registration record.
+    Registrations = 19,
+    /// Key id (16 bytes), number (u64 big endian) -> history record.
+    History = 20,
+    /// Key or instance id (16 bytes) -> tombstone. Ids are never reused.
+    Tombstones = 21,
+    /// Instant in ms (u64 big endian), key id (16 bytes) -> nothing: when the next timer of a key runs.
+    Deadlines = 22,
+    /// Due date in ms (u64 big endian), key id (16 bytes) -> nothing: scheduled rotations.
+    Rotations = 23,
+    /// Event number (u64 big endian) -> event record.
+    Events = 24,
+    /// Principal id (16 bytes) -> the count and age of the principal's idempotency records.
+    Memories = 25,
+    /// Time in ms (u64 big endian), principal id (16 bytes) -> nothing: when idempotency records expire.
+    MemoryEnds = 26,
+    /// Time in ms (u64 big endian), token id (16 bytes) -> nothing: when a token expires or is deleted.
+    TokenEnds = 27,
+    /// Approval id (16 bytes) -> approval request.
+    Approvals = 28,
+    /// Principal id (16 bytes), approval id (16 bytes) -> nothing: approval requests by requester.
+    ApprovalsOf = 29,
+    /// Time in ms (u64 big endian), approval id (16 bytes) -> nothing: when a request expires or is deleted.
+    ApprovalEnds = 30,
+    /// Name of an issuer (UTF-8) -> issuer record.
+    Issuers = 31,
+    /// Instance id (16 bytes), import id (16 bytes) -> key import parameters.
+    ImportParams = 32,
+    /// Key id (16 bytes), day and version (u32 big endian each) -> how the version was used on that day.
+    Usage = 33,
+    /// Key id (16 bytes) -> the time of the key's last use, and counts of the data keys that it generated.
+    LastUses = 34,
+    /// Time in ms (u64 big endian), key id (16 bytes) -> nothing: when a key's expiry warning is due.
+    Warnings = 35,
+    /// Name of a subscription (UTF-8), and if that key was taken a zero byte and its id -> subscription record.
+    Subscriptions = 36,
+    /// Recipient id (16 bytes) -> the recipient's position in the event queue.
+    Deliveries = 37,
+    /// Instance id (16 bytes), class of the policy (4), log index at which it was set (u64 big endian), key id
+    /// (16 bytes) -> the key's approval policy.
+    KeyPolicies = 38,
+    /// Instance or key id (16 bytes), principal id (16 bytes) -> the principal's accepted entitlements.
+    Accepted = 39,
+    /// Id of an instance, key ring or key (16 bytes), then the key of a role binding on it -> the binding's instance and
+    /// grant. Instance id alone -> the number of role bindings in the instance.
+    ScopeBindings = 40,
+    /// Instant in ms (u64 big endian), id of a removed instance, key ring or key (16 bytes) -> nothing: when its role
+    /// bindings are removed.
+    BindingEnds = 41,
+}
+
+impl Table {
+    /// All tables, in ascending order of their number: the order of a snapshot.
+    pub const ALL: [Table; 42] = [
+        Table::Meta,
+        Table::Keys,
+        Table::Versions,
+        Table::Aliases,
+        Table::Principals,
+        Table::PrincipalNames,
+        Table::CertificateNames,
+        Table::Tokens,
+        Table::Bindings,
+        Table::Requests,
+        Table::RequestOrder,
+        Table::Audit,
+        Table::Instances,
+        Table::InstanceNames,
+        Table::InstanceCounts,
+        Table::Rings,
+        Table::RingNames,
+        Table::InstanceKeys,
+        Table::RingKeys,
+        Table::Registrations,
+        Table::History,
+        Table::Tombstones,
+        Table::Deadlines,
+        Table::Rotations,
+        Table::Events,
+        Table::Memories,
+        Table::MemoryEnds,
+        Table::TokenEnds,
+        Table::Approvals,
+        Table::ApprovalsOf,
+        Table::ApprovalEnds,
+        Table::Issuers,
+        Table::ImportParams,
+        Table::Usage,
+        Table::LastUses,
+        Table::Warnings,
+        Table::Subscriptions,
+        Table::Deliveries,
+        Table::KeyPolicies,
+        Table::Accepted,
+        Table::ScopeBindings,
+        Table::BindingEnds,
+    ];
+
+    /// The table with this number, if there is one.
+    pub fn from_number(number: u8) -> Option<Table> {
+        Table::ALL.get(usize::from(number)).copied()
+    }
+
+    /// The number that identifies the table in digests and snapshots.
+    pub const fn number(self) -> u8 {
+        self as u8
+    }
+
+    /// The name of the table in the state file.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Table::Meta => "meta",
+            Table::Keys => "keys",
+            Table::Versions => "versions",
+            Table::Aliases => "aliases",
+            Table::Principals => "principals",
+            Table::PrincipalNames => "principal_names",
+            Table::CertificateNames => "certificate_names",
+            Table::Tokens => "tokens",
+            Table::Bindings => "bindings",
+            Table::Requests => "requests",
+            Table::RequestOrder => "request_order",
+            Table::Audit => "audit",
+            Table::Instances => "instances",
+            Table::InstanceNames => "instance_names",
+            Table::InstanceCounts => "instance_counts",
+            Table::Rings => "rings",
+            Table::RingNames => "ring_names",
+            Table::InstanceKeys => "instance_keys",
+            Table::RingKeys => "ring_keys",
+            Table::Registrations => "registrations",
+            Table::History => "history",
+            Table::Tombstones => "tombstones",
+            Table::Deadlines => "deadlines",
+            Table::Rotations => "rotations",
+            Table::Events => "events",
+            Table::Memories => "memories",
+            Table::MemoryEnds => "memory_ends",
+            Table::TokenEnds => "token_ends",
+            Table::Approvals => "approvals",
+            Table::ApprovalsOf => "approvals_of",
+            Table::ApprovalEnds => "approval_ends",
+            Table::Issuers => "issuers",
+            Table::ImportParams => "import_params",
+            Table::Usage => "usage",
+            Table::LastUses => "last_uses",
+            Table::Warnings => "warnings",
+            Table::Subscriptions => "subscriptions",
+            Table::Deliveries => "deliveries",
+            Table::KeyPolicies => "key_policies",
+            Table::Accepted => "accepted",
+            Table::ScopeBindings => "scope_bindings",
+            Table::BindingEnds => "binding_ends",
+        }
+    }
+}
+
+/// A record as it is stored: key and value bytes.
+pub type Record = (Vec<u8>, Vec<u8>);
+
+/// Read access to the records of one consistent state.
+pub trait RecordsRead {
+    /// The value under `key`, or `None`.
+    fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>>;
+
+    /// At most `limit` records with keys inside the bounds, in ascending order of their keys.
+    fn range(
+        &self,
+        table: Table,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        limit: usize,
+    ) -> Vec<Record>;
+}
+
+/// Read and write access: what [`crate::machine::apply`] works on.
+pub trait Records: RecordsRead {
+    /// Stores `value` under `key`, replacing what was there.
+    fn put(&mut self, table: Table, key: &[u8], value: Vec<u8>);
+
+    /// Stores `value` under `key`, which the caller guarantees to be absent, so no lookup is needed.
+    fn insert(&mut self, table: Table, key: &[u8], value: Vec<u8>) {
+        self.put(table, key, value);
+    }
+
+    /// Removes the record under `key`; nothing happens if there is none.
+    fn delete(&mut self, table: Table, key: &[u8]);
+
+    /// Stores `new` under `key`, or removes the record if it is `None`. Returns the value that was there.
+    fn replace(&mut self, table: Table, key: &[u8], new: Option<Vec<u8>>) -> Option<Vec<u8>> {
+        let old = self.get(table, key);
+        match new {
+            Some(value) => self.put(table, key, value),
+            None => self.delete(table, key),
+        }
+        old
+    }
+}
+
+/// Records in memory, for tests and for replaying a log.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MemoryRecords {
+    tables: BTreeMap<(Table, Vec<u8>), Vec<u8>>,
+}
+
+impl MemoryRecords {
+    /// All records in the order of a snapshot.
+    pub fn iter(&self) -> impl Iterator<Item = (Table, &[u8], &[u8])> {
+        self.tables.iter().map(|((table, key), value)| (*table, key.as_slice(), value.as_slice()))
+    }
+}
+
+impl RecordsRead for MemoryRecords {
+    fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
+        self.tables.get(&(table, key.to_vec())).cloned()
+    }
+
+    fn range(
+        &self,
+        table: Table,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        limit: usize,
+    ) -> Vec<Record> {
+        let inside = |key: &[u8]| match to {
+            Bound::Included(end) => key <= end,
+            Bound::Excluded(end) => key < end,
+            Bound::Unbounded => true,
+        };
+        let start = match from {
+            Bound::Included(key) => Bound::Included((table, key.to_vec())),
+            Bound::Excluded(key) => Bound::Excluded((table, key.to_vec())),
+            Bound::Unbounded => Bound::Included((table, Vec::new())),
+        };
+        self.tables
+            .range((start, Bound::Unbounded))
+            .take_while(|((t, key), _)| *t == table && inside(key))
+            .take(limit)
+            .map(|((_, key), value)| (key.clone(), value.clone()))
+            .collect()
+    }
+}
+
+impl Records for MemoryRecords {
+    fn put(&mut self, table: Table, key: &[u8], value: Vec<u8>) {
+        self.tables.insert((table, key.to_vec()), value);
+    }
+
+    fn delete(&mut self, table: Table, key: &[u8]) {
+        self.tables.remove(&(table, key.to_vec()));
+    }
+}

@@ -1,0 +1,319 @@
+//! An immutable snapshot of the small global state: access control and the seal. The applier replaces it before
+//! publishing an applied index, so request handlers can read it without a lock.
+
+use super::digest::TouchedRecordKey;
+use super::records::{RecordsRead, Table};
+use crate::access::AccessLookup;
+use crate::access::grant::Subject;
+use crate::access::issuers::IssuerRecord;
+use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use crate::approvals::policy::ApprovalPolicy;
+use crate::ids::{InstanceId, PrincipalId, TokenId};
+use crate::instances::model::InstanceRecord;
+use crate::membership::MembersRecord;
+use crate::seal::model::SealRecord;
+use crate::state::{self, State};
+use crate::time::EntryTime;
+use rpds::RedBlackTreeMapSync;
+use std::ops::Bound;
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// A persistent map: cloning is cheap, and modifying a clone copies only one path of the tree.
+type PersistentMap<K, V> = RedBlackTreeMapSync<K, V>;
+
+/// Principals, tokens, bindings, instances and seal as of one applied index.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StateView {
+    index: u64,
+    time: EntryTime,
+    feature_level: u32,
+    seal: Option<Arc<SealRecord>>,
+    approvals: Option<Arc<ApprovalPolicy>>,
+    members: Arc<MembersRecord>,
+    access: Arc<AccessIndex>,
+    instances: Arc<InstanceIndex>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct InstanceIndex {
+    by_id: PersistentMap<InstanceId, Arc<InstanceRecord>>,
+    names: PersistentMap<String, InstanceId>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct AccessIndex {
+    principals: PersistentMap<PrincipalId, Arc<PrincipalRecord>>,
+    names: PersistentMap<String, PrincipalId>,
+    credentials: PersistentMap<String, PrincipalId>,
+    issuers: PersistentMap<String, Arc<IssuerRecord>>,
+    tokens: PersistentMap<TokenId, Arc<TokenRecord>>,
+    bindings: PersistentMap<Subject, Vec<BindingRecord>>,
+}
+
+impl StateView {
+    /// Builds the view from all records, as of log index `index`.
+    pub fn load(records: &dyn RecordsRead, index: u64) -> StateView {
+        let state = State(records);
+        let machine = state.machine();
+        StateView {
+            index,
+            time: machine.time(),
+            feature_level: machine.feature_level(),
+            approvals: machine.approvals.map(Arc::new),
+            seal: state.seal().map(Arc::new),
+            members: Arc::new(state.members()),
+            access: Arc::new(AccessIndex::load(&state)),
+            instances: Arc::new(InstanceIndex::load(&state)),
+        }
+    }
+
+    /// Returns the view after applying the entries up to `index`, which modified the `touched` records.
+    #[must_use]
+    pub fn advance(
+        &self,
+        records: &dyn RecordsRead,
+        index: u64,
+        touched: &[TouchedRecordKey],
+    ) -> StateView {
+        let state = State(records);
+        let mut next = self.clone();
+        next.index = index;
+        let machine = state.machine();
+        next.time = machine.time();
+        next.feature_level = machine.feature_level();
+        next.approvals = machine.approvals.map(Arc::new);
+        // Only modified records are read, so the cost does not depend on the size of the state.
+        for TouchedRecordKey { table, key } in touched {
+            match table {
+                Table::Meta if key == state::SEAL => next.seal = state.seal().map(Arc::new),
+                Table::Meta if key == state::MEMBERS => next.members = Arc::new(state.members()),
+                Table::Principals
+                | Table::PrincipalNames
+                | Table::CertificateNames
+                | Table::Tokens
+                | Table::Issuers
+                | Table::Bindings => Arc::make_mut(&mut next.access).follow(&state, *table, key),
+                Table::Instances | Table::InstanceNames => {
+                    Arc::make_mut(&mut next.instances).follow(&state, *table, key);
+                }
+                _ => {}
+            }
+        }
+        next
+    }
+
+    /// Returns the applied log index that this view reflects.
+    pub fn index(&self) -> u64 {
+        self.index
+    }
+
+    /// The time of the newest entry in the view.
+    pub fn time(&self) -> EntryTime {
+        self.time
+    }
+
+    /// The feature level of the cluster.
+    pub fn feature_level(&self) -> u32 {
+        self.feature_level
+    }
+
+    /// All role bindings, in order of their subjects.
+    pub fn bindings(&self) -> impl Iterator<Item = &BindingRecord> {
+        self.access.bindings.values().flatten()
+    }
+
+    /// All tokens, ascending by id.
+    pub fn tokens(&self) -> impl Iterator<Item = &TokenRecord> {
+        self.access.tokens.values().map(Arc::as_ref)
+    }
+
+    /// Returns the instance with this id.
+    pub fn instance(&self, id: InstanceId) -> Option<&Arc<InstanceRecord>> {
+        self.instances.by_id.get(&id)
+    }
+
+    /// Returns the id of the instance with this name.
+    pub fn instance_named(&self, name: &str) -> Option<InstanceId> {
+        self.instances.names.get(name).copied()
+    }
+
+    /// All instances, ascending by id.
+    pub fn instances(&self) -> impl Iterator<Item = &Arc<InstanceRecord>> {
+        self.instances.by_id.values()
+    }
+
+    /// Returns the seal record, or `None` if the cluster is not initialized.
+    pub fn seal(&self) -> Option<&Arc<SealRecord>> {
+        self.seal.as_ref()
+    }
+
+    /// Returns the desired membership and the nodes that are barred from joining.
+    pub fn members(&self) -> &MembersRecord {
+        &self.members
+    }
+
+    /// Returns the cluster-wide approval policy.
+    pub fn approval_policy(&self) -> Option<&ApprovalPolicy> {
+        self.approvals.as_deref()
+    }
+
+    /// The issuers of JWTs, in order of their names.
+    pub fn issuers(&self) -> impl Iterator<Item = &Arc<IssuerRecord>> {
+        self.access.issuers.values()
+    }
+
+    /// The principal with this name.
+    pub fn principal_named(&self, name: &str) -> Option<PrincipalId> {
+        self.access.names.get(name).copied()
+    }
+}
+
+impl AccessLookup for StateView {
+    fn principal(&self, id: PrincipalId) -> Option<PrincipalRecord> {
+        self.access.principals.get(&id).map(|record| record.as_ref().clone())
+    }
+
+    fn token(&self, id: TokenId) -> Option<TokenRecord> {
+        self.access.tokens.get(&id).map(|record| record.as_ref().clone())
+    }
+
+    fn owner_of(&self, credential: &str) -> Option<PrincipalId> {
+        self.access.credentials.get(credential).copied()
+    }
+
+    fn has_issuer(&self, name: &str) -> bool {
+        self.access.issuers.contains_key(name)
+    }
+
+    fn generation(&self) -> u64 {
+        self.seal.as_ref().map_or(0, |seal| seal.generation)
+    }
+
+    fn is_revoked(&self, certificate: &[u8; 32]) -> bool {
+        self.members.is_revoked(certificate)
+    }
+
+    fn each_binding(&self, subject: &Subject, see: &mut dyn FnMut(&BindingRecord)) {
+        self.access.bindings.get(subject).into_iter().flatten().for_each(see);
+    }
+}
+
+impl AccessIndex {
+    fn load(state: &State<'_>) -> AccessIndex {
+        let mut access = AccessIndex::default();
+        for record in state.principals(None, usize::MAX) {
+            access.names.insert_mut(record.name.clone(), record.id);
+            for credential in record.credentials() {
+                access.credentials.insert_mut(credential.id(), record.id);
+            }
+            access.principals.insert_mut(record.id, Arc::new(record));
+        }
+        for record in state.tokens(None, usize::MAX) {
+            access.tokens.insert_mut(record.id, Arc::new(record));
+        }
+        for record in state.issuers() {
+            access.issuers.insert_mut(record.name.clone(), Arc::new(record));
+        }
+        let bindings = state.bindings(usize::MAX);
+        for of_subject in bindings.chunk_by(|a, b| a.grant.subject == b.grant.subject) {
+            access.bindings.insert_mut(of_subject[0].grant.subject.clone(), of_subject.to_vec());
+        }
+        access
+    }
+
+    /// Reloads one modified or deleted record from `state`.
+    fn follow(&mut self, state: &State<'_>, table: Table, key: &[u8]) {
+        match table {
+            Table::Principals => {
+                let id = PrincipalId(id_of(key));
+                set(&mut self.principals, id, state.principal(id).map(Arc::new));
+            }
+            Table::PrincipalNames => {
+                let name = text_of(key);
+                set(&mut self.names, name.to_owned(), state.principal_named(name));
+            }
+            Table::CertificateNames => {
+                let id = text_of(key);
+                set(&mut self.credentials, id.to_owned(), state.owner_of(id));
+            }
+            Table::Issuers => {
+                let name = text_of(key);
+                set(&mut self.issuers, name.to_owned(), state.issuer(name).map(Arc::new));
+            }
+            Table::Tokens => {
+                let id = TokenId(id_of(key));
+                set(&mut self.tokens, id, state.token(id).map(Arc::new));
+            }
+            Table::Bindings => {
+                let subject = state::subject_of(key).expect(VALID_TABLE_KEY);
+                let bindings = state.bindings_of(&subject);
+                set(&mut self.bindings, subject, Some(bindings).filter(|found| !found.is_empty()));
+            }
+            _ => {}
+        }
+    }
+}
+
+impl InstanceIndex {
+    fn load(state: &State<'_>) -> InstanceIndex {
+        let mut instances = InstanceIndex::default();
+        for record in state.instances() {
+            instances.names.insert_mut(record.name.clone(), record.id);
+            instances.by_id.insert_mut(record.id, Arc::new(record));
+        }
+        instances
+    }
+
+    /// Reloads one modified or deleted record from `state`.
+    fn follow(&mut self, state: &State<'_>, table: Table, key: &[u8]) {
+        match table {
+            Table::Instances => {
+                let id = InstanceId(id_of(key));
+                set(&mut self.by_id, id, state.instance(id).map(Arc::new));
+            }
+            Table::InstanceNames => {
+                let name = text_of(key);
+                set(&mut self.names, name.to_owned(), state.instance_named(name));
+            }
+            _ => {}
+        }
+    }
+}
+
+const VALID_TABLE_KEY: &str = "only the typed state writes keys of records";
+
+fn id_of(key: &[u8]) -> Uuid {
+    Uuid::from_slice(key).expect(VALID_TABLE_KEY)
+}
+
+fn text_of(key: &[u8]) -> &str {
+    std::str::from_utf8(key).expect(VALID_TABLE_KEY)
+}
+
+fn set<K: Ord, V>(map: &mut PersistentMap<K, V>, key: K, value: Option<V>) {
+    match value {
+        Some(value) => map.insert_mut(key, value),
+        None => drop(map.remove_mut(&key)),
+    }
+}
+
+/// An empty record store: the state of a node before its first log entry.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct NoRecords;
+
+impl RecordsRead for NoRecords {
+    fn get(&self, _: Table, _: &[u8]) -> Option<Vec<u8>> {
+        None
+    }
+
+    fn range(
+        &self,
+        _: Table,
+        _: Bound<&[u8]>,
+        _: Bound<&[u8]>,
+        _: usize,
+    ) -> Vec<crate::state::records::Record> {
+        Vec::new()
+    }
+}

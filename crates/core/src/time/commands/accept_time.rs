@@ -1,0 +1,46 @@
+//! Accepting a forward jump of the wall clocks.
+
+use crate::access::Authenticated;
+use crate::access::grant::Scope;
+use crate::access::roles::Action;
+use crate::approvals::PrivilegeImpact;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{Effect, Refusal};
+use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::mutants::Mutant;
+use minicbor::{Decode, Encode};
+
+/// Confirms that the wall clocks are right, and advances cluster time to match them.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AcceptTime {
+    /// How far ahead the caller saw the wall clocks, in milliseconds. Any further jump since then is not accepted.
+    #[n(0)]
+    pub ahead_ms: u64,
+}
+
+impl CommandRules for AcceptTime {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("AcceptTime", Action::SetDeletionFloor, Scope::Cluster)
+    }
+
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
+        // The jump can destroy keys whose deletion was guaranteed to be reversible.
+        PrivilegeImpact::Promise
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        let ahead_ms = match Mutant::AcceptedTwice.active() {
+            true => self.ahead_ms,
+            false => step.time.ahead_ms.unwrap_or(0).min(self.ahead_ms),
+        };
+        Ok(follow(step, ahead_ms))
+    }
+}
+
+/// Advances cluster time by `ahead_ms` if a clock jump is unconfirmed. Otherwise it already follows the clocks.
+pub(super) fn follow(step: &mut ApplyContext, ahead_ms: u64) -> Effect {
+    if step.machine.held.take().is_some() || Mutant::AcceptedTwice.active() {
+        step.machine.reach(step.time.skip(ahead_ms));
+    }
+    Effect::Time { at_ms: step.machine.cluster_time_ms }
+}

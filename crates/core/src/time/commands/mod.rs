@@ -1,0 +1,4 @@
+//! Commands that resolve an unconfirmed clock jump.
+
+pub(crate) mod accept_time;
+pub(crate) mod settle_time;

@@ -1,9 +1,0 @@
-//! One example of every encoded type. Adding a variant without an example is a compile error here.
-
-mod commands;
-mod outcomes;
-mod records;
-
-pub use commands::*;
-pub use outcomes::*;
-pub use records::*;

@@ -1,0 +1,207 @@
+//! Key import: clients wrap their material under a public key of the cluster, so that only an unsealed node can read
+//! it, whatever the transport.
+
+use aws_lc_rs::aead::{AES_128_GCM, AES_192_GCM, AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
+use aws_lc_rs::encoding::AsDer;
+use aws_lc_rs::error::Unspecified;
+use aws_lc_rs::key_wrap::{AES_256, AesKek, KeyWrapPadded};
+use aws_lc_rs::rsa::{
+    KeySize, OAEP_SHA256_MGF1SHA256, OaepPrivateDecryptingKey, PrivateDecryptingKey,
+};
+use conclave_formats::limits::{MAX_SECRET, NONCE_LEN};
+use conclave_formats::wiping_stack;
+use subtle::ConstantTimeEq;
+use uuid::Uuid;
+
+use super::wrap::{WrapContext, WrapError};
+use crate::canonical::CanonicalFields;
+use crate::secret::SecretBytes;
+
+/// Length of an RSA-4096 ciphertext, in bytes.
+const RSA_BYTES: usize = 512;
+/// The maximum overhead of AES key wrap with padding, in bytes: the integrity check value and the padding.
+const KWP_OVERHEAD: usize = 15;
+
+/// The scheme with which a client wraps material for import.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ImportWrapScheme {
+    /// RSA-OAEP with SHA-256.
+    RsaOaep,
+    /// An AES-256 key encrypted with RSA-OAEP and SHA-256, followed by the material wrapped under it (RFC 5649).
+    AesKwp,
+}
+
+/// The associated data that binds a wrapped import private key to its record.
+#[derive(Clone, Copy, Debug)]
+pub struct ImportContext {
+    /// The keyspace (one per init).
+    pub keyspace_id: Uuid,
+    /// The instance.
+    pub instance: Uuid,
+    /// The id of the import parameters that contain the key.
+    pub id: Uuid,
+}
+
+/// Unwrapping failed: the material is corrupt, or was wrapped with another public key or scheme.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the wrapped key does not open")]
+pub struct ImportUnwrapError;
+
+/// An RSA private key that unwraps imported key material.
+pub struct ImportUnwrapper(OaepPrivateDecryptingKey);
+
+/// An RSA-4096 key pair for key imports, with both keys in DER.
+pub struct ImportKeyPair {
+    /// The public key as a SubjectPublicKeyInfo.
+    pub public: Vec<u8>,
+    /// The private key in PKCS #8 format.
+    pub private: SecretBytes,
+}
+
+impl ImportKeyPair {
+    /// Generates a key pair, which takes about a second.
+    pub fn generate() -> Result<ImportKeyPair, Unspecified> {
+        wiping_stack(|| {
+            let pair = PrivateDecryptingKey::generate(KeySize::Rsa4096)?;
+            let public = pair.public_key().as_der()?.as_ref().to_vec();
+            Ok(ImportKeyPair { public, private: SecretBytes::copy_from(pair.as_der()?.as_ref()) })
+        })
+    }
+}
+
+impl ImportUnwrapper {
+    /// Loads a private key in PKCS #8 format.
+    pub fn new(private: &SecretBytes) -> Result<ImportUnwrapper, WrapError> {
+        let key = wiping_stack(|| PrivateDecryptingKey::from_pkcs8(private.expose()));
+        let key = key.map_err(|_| WrapError::NotAuthentic)?;
+        OaepPrivateDecryptingKey::new(key).map(ImportUnwrapper).map_err(|_| WrapError::NotAuthentic)
+    }
+
+    /// Unwraps key material that a client wrapped with `scheme`.
+    pub fn unwrap(
+        &self,
+        scheme: ImportWrapScheme,
+        wrapped: &[u8],
+    ) -> Result<SecretBytes, ImportUnwrapError> {
+        wiping_stack(|| match scheme {
+            ImportWrapScheme::RsaOaep => self.decrypt(wrapped),
+            ImportWrapScheme::AesKwp => {
+                let (key, rest) = wrapped.split_at_checked(RSA_BYTES).ok_or(ImportUnwrapError)?;
+                if rest.len() > MAX_SECRET + KWP_OVERHEAD {
+                    return Err(ImportUnwrapError);
+                }
+                let key = self.decrypt(key)?;
+                let key = AesKek::new(&AES_256, key.expose()).map_err(|_| ImportUnwrapError)?;
+                let mut opened = SecretBytes::zeroed(rest.len());
+                let opened = key.unwrap_with_padding(rest, opened.expose_mut());
+                opened.map(|bytes| SecretBytes::copy_from(bytes)).map_err(|_| ImportUnwrapError)
+            }
+        })
+    }
+
+    fn decrypt(&self, wrapped: &[u8]) -> Result<SecretBytes, ImportUnwrapError> {
+        let mut opened = SecretBytes::zeroed(self.0.min_output_size());
+        let opened = self.0.decrypt(&OAEP_SHA256_MGF1SHA256, wrapped, opened.expose_mut(), None);
+        opened.map(|bytes| SecretBytes::copy_from(bytes)).map_err(|_| ImportUnwrapError)
+    }
+}
+
+impl WrapContext for ImportContext {
+    fn encode(&self, generation: u32) -> Vec<u8> {
+        CanonicalFields::new("conclave/wrapped-import-key/v1")
+            .uuid(self.keyspace_id)
+            .uuid(self.instance)
+            .uuid(self.id)
+            .u32(generation)
+            .finish()
+    }
+}
+
+/// Verifies proof of possession: whether `encrypted` is the AES-GCM encryption of `nonce` under `key`.
+pub fn is_confirmed(key: &SecretBytes, iv: &[u8], encrypted: &[u8], nonce: &[u8]) -> bool {
+    let cipher = match key.len() {
+        16 => &AES_128_GCM,
+        24 => &AES_192_GCM,
+        _ => &AES_256_GCM,
+    };
+    wiping_stack(|| {
+        let (Ok(key), Ok(iv)) =
+            (UnboundKey::new(cipher, key.expose()), <[u8; NONCE_LEN]>::try_from(iv))
+        else {
+            return false;
+        };
+        let mut opened = encrypted.to_vec();
+        let iv = Nonce::assume_unique_for_key(iv);
+        let opened = LessSafeKey::new(key).open_in_place(iv, Aad::empty(), &mut opened);
+        opened.is_ok_and(|opened| opened.ct_eq(nonce).into())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::hierarchy::WrappingKey;
+    use crate::testing::SeededEntropy;
+    use aws_lc_rs::rsa::{OaepPublicEncryptingKey, PublicEncryptingKey};
+
+    fn encrypt(public: &[u8], plain: &[u8]) -> Vec<u8> {
+        let key = PublicEncryptingKey::from_der(public).unwrap();
+        let key = OaepPublicEncryptingKey::new(key).unwrap();
+        let mut wrapped = vec![0; key.ciphertext_size()];
+        key.encrypt(&OAEP_SHA256_MGF1SHA256, plain, &mut wrapped, None).unwrap();
+        wrapped
+    }
+
+    #[test]
+    fn what_is_wrapped_opens_in_its_place_and_by_its_scheme() {
+        let wrapping = WrappingKey::generate(&SeededEntropy::new(1), 1);
+        let [keyspace_id, instance, id] = [1, 2, 3].map(Uuid::from_u128);
+        let context = ImportContext { keyspace_id, instance, id };
+        let ImportKeyPair { public, private } = ImportKeyPair::generate().unwrap();
+        let sealed = context.seal(&wrapping, &private);
+        let key = ImportUnwrapper::new(&context.open(&wrapping, &sealed).unwrap()).unwrap();
+
+        let material = [7; 32];
+        let wrapped = encrypt(&public, &material);
+        assert_eq!(key.unwrap(ImportWrapScheme::RsaOaep, &wrapped).unwrap().expose(), material);
+
+        for length in [1, 16, 7_500] {
+            let long = vec![9; length];
+            let kek = AesKek::new(&AES_256, &material).unwrap();
+            let mut inner = vec![0; long.len() + KWP_OVERHEAD];
+            let inner = kek.wrap_with_padding(&long, &mut inner).unwrap();
+            let both = [&wrapped[..], inner].concat();
+            assert_eq!(key.unwrap(ImportWrapScheme::AesKwp, &both).unwrap().expose(), long);
+            assert!(key.unwrap(ImportWrapScheme::RsaOaep, &both).is_err());
+            let damaged = [&both[..both.len() - 1], &[!both[both.len() - 1]]].concat();
+            assert!(key.unwrap(ImportWrapScheme::AesKwp, &damaged).is_err());
+        }
+        for nonsense in [&b""[..], &wrapped[1..], &[0; RSA_BYTES]] {
+            assert!(key.unwrap(ImportWrapScheme::RsaOaep, nonsense).is_err());
+            assert!(key.unwrap(ImportWrapScheme::AesKwp, nonsense).is_err());
+        }
+
+        let elsewhere = ImportContext { instance: Uuid::from_u128(9), ..context };
+        assert!(elsewhere.open(&wrapping, &sealed).is_err());
+    }
+
+    #[test]
+    fn who_has_the_key_can_show_it() {
+        let (nonce, iv) = ([5; NONCE_LEN], [6; NONCE_LEN]);
+        for (cipher, length) in [(&AES_128_GCM, 16), (&AES_192_GCM, 24), (&AES_256_GCM, 32)] {
+            let bytes = vec![7; length];
+            let key = LessSafeKey::new(UnboundKey::new(cipher, &bytes).unwrap());
+            let mut sealed = nonce.to_vec();
+            let number = Nonce::assume_unique_for_key(iv);
+            key.seal_in_place_append_tag(number, Aad::empty(), &mut sealed).unwrap();
+            let secret = SecretBytes::copy_from(&bytes);
+            assert!(is_confirmed(&secret, &iv, &sealed, &nonce));
+            assert!(!is_confirmed(&secret, &iv, &sealed, &iv));
+            assert!(!is_confirmed(&secret, &nonce, &sealed, &nonce));
+            assert!(!is_confirmed(&secret, b"", &sealed, &nonce));
+            let other = SecretBytes::copy_from(&vec![8; length]);
+            assert!(!is_confirmed(&other, &iv, &sealed, &nonce));
+        }
+        assert!(!is_confirmed(&SecretBytes::copy_from(b"short"), &iv, &[0; 28], &nonce));
+    }
+}

@@ -1,0 +1,147 @@
+//! Key action endpoints: wrap, unwrap, rewrap, rotate, disable, enable, and authorize deletion.
+
+use crate::error::RestError;
+use crate::key_json::{self, version_id};
+use crate::keys::imported;
+use crate::policies;
+use crate::request::{JsonObject, RestRequest};
+use crate::response::{ACTION, RestResponse};
+use conclave_proto::{rpc, v1};
+use data_encoding::BASE64;
+use http::StatusCode;
+use serde_json::{Value, json};
+use tonic_types::StatusExt;
+
+const DATA_KEY: u32 = 32;
+
+pub(crate) async fn act(
+    asked: &RestRequest,
+    key: &str,
+    action: &str,
+) -> Result<RestResponse, RestError> {
+    let request = || v1::KeyRequest { key: key.to_owned(), ..Default::default() };
+    match action {
+        "wrap" => return wrap(asked, key).await,
+        "unwrap" => return unwrap(asked, key).await,
+        "rewrap" => return rewrap(asked, key).await,
+        "rotate" => rotate(asked, key).await?,
+        "disable" => drop(asked.caller.change::<rpc::DisableKey>(request()).await?),
+        "enable" => drop(asked.caller.change::<rpc::EnableKey>(request()).await?),
+        "setKeyForDeletion" => policies::set_key_for_deletion(asked, key).await?,
+        "unsetKeyForDeletion" => policies::unset_key_for_deletion(asked, key).await?,
+        // In Key Protect, `sync` notifies dependent services of the key's state. Here it is a no-op.
+        "sync" => {
+            if key_json::state(&asked.key(key).await?) == 5 {
+                return Err(RestError::gone());
+            }
+        }
+        other => {
+            return Err(RestError::query("action", &format!("there is no action {other:?}")));
+        }
+    }
+    Ok(RestResponse::nothing(StatusCode::NO_CONTENT))
+}
+
+async fn rotate(asked: &RestRequest, key: &str) -> Result<(), RestError> {
+    match imported(&asked.object()?)? {
+        Some(material) => {
+            let (into, material) = (key.to_owned(), Some(material));
+            let request = v1::ImportKeyRequest { into, material, ..Default::default() };
+            asked.caller.change::<rpc::ImportKey>(request).await?;
+        }
+        None => {
+            let request = v1::KeyRequest { key: key.to_owned(), ..Default::default() };
+            asked.caller.change::<rpc::RotateKey>(request).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn wrap(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
+    let body = asked.object()?;
+    let (key, associated_data) = (key.to_owned(), associated_data(&body)?);
+    let shown = match body.bytes("plaintext")?.filter(|plaintext| !plaintext.is_empty()) {
+        Some(plaintext) => {
+            let request = v1::EncryptRequest { key, plaintext, associated_data };
+            let made = asked.caller.call::<rpc::Encrypt>(request).await?;
+            wrapped(&made.ciphertext, &made.key_id, made.version)
+        }
+        None => {
+            let request = v1::GenerateDataKeyRequest { key, bytes: DATA_KEY, associated_data };
+            let made = asked.caller.call::<rpc::GenerateDataKey>(request).await?;
+            let mut shown = wrapped(&made.wrapped, &made.key_id, made.version);
+            shown["plaintext"] = BASE64.encode(&made.plaintext).into();
+            shown
+        }
+    };
+    Ok(RestResponse::new(StatusCode::OK, ACTION, shown))
+}
+
+fn wrapped(ciphertext: &[u8], key: &str, version: u32) -> Value {
+    json!({ "ciphertext": BASE64.encode(ciphertext), "keyVersion": { "id": version_id(key, version) } })
+}
+
+async fn unwrap(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
+    let (ciphertext, associated_data) = given(asked)?;
+    let request = v1::DecryptRequest {
+        ciphertext: ciphertext.clone(),
+        associated_data: associated_data.clone(),
+        key: key.to_owned(),
+    };
+    let opened = asked.caller.call::<rpc::Decrypt>(request).await?;
+    let mut shown = json!({
+        "plaintext": BASE64.encode(&opened.plaintext),
+        "keyVersion": { "id": version_id(&opened.key_id, opened.version) },
+    });
+    if opened.version != opened.primary_version {
+        let request = v1::RewrapRequest { ciphertext, associated_data, key: key.to_owned() };
+        match asked.caller.call::<rpc::Rewrap>(request).await {
+            Ok(made) => {
+                shown["ciphertext"] = BASE64.encode(&made.ciphertext).into();
+                shown["rewrappedKeyVersion"] =
+                    json!({ "id": version_id(&made.key_id, made.version) });
+            }
+            // The unwrap succeeded and the rewrap is optional. Withdraw any approval request that the rewrap created.
+            Err(status) => {
+                let info = status.get_details_error_info();
+                if let Some(id) = info.as_ref().and_then(|info| info.metadata.get("approval")) {
+                    let request = v1::DecideRequest { id: id.clone(), ..Default::default() };
+                    asked.caller.change::<rpc::WithdrawApproval>(request).await?;
+                }
+            }
+        }
+    }
+    Ok(RestResponse::new(StatusCode::OK, ACTION, shown))
+}
+
+async fn rewrap(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
+    let (ciphertext, associated_data) = given(asked)?;
+    let request = v1::RewrapRequest { ciphertext, associated_data, key: key.to_owned() };
+    let made = asked.caller.call::<rpc::Rewrap>(request).await?;
+    let mut shown = wrapped(&made.ciphertext, &made.key_id, made.from_version);
+    shown["rewrappedKeyVersion"] = json!({ "id": version_id(&made.key_id, made.version) });
+    Ok(RestResponse::new(StatusCode::OK, ACTION, shown))
+}
+
+/// Returns the ciphertext and the associated data from the request body.
+fn given(asked: &RestRequest) -> Result<(Vec<u8>, Vec<u8>), RestError> {
+    if asked.body.is_empty() {
+        return Err(RestError::bad("NO_BODY_ERR", "a body with a ciphertext is needed"));
+    }
+    let body = asked.object()?;
+    let ciphertext = body.bytes("ciphertext")?;
+    let ciphertext = ciphertext.ok_or_else(|| RestError::field("ciphertext", "it is missing"))?;
+    Ok((ciphertext, associated_data(&body)?))
+}
+
+/// Encodes the `aad` strings with a length prefix each, so that their boundaries are unambiguous.
+fn associated_data(body: &JsonObject) -> Result<Vec<u8>, RestError> {
+    let mut bytes = Vec::new();
+    for text in body.texts("aad")? {
+        let length = u8::try_from(text.len());
+        let length = length.map_err(|_| RestError::field("aad", "each has at most 255 bytes"))?;
+        bytes.push(length);
+        bytes.extend_from_slice(text.as_bytes());
+    }
+    Ok(bytes)
+}

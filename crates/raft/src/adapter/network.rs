@@ -1,0 +1,393 @@
+//! Implements openraft's network traits on top of a [`PeerTransport`].
+
+use super::codec;
+use super::log_store::{is_plausible_term, noted_commit, stored_vote};
+use super::types::{AppendRequest, AppendResponse, AppendStreamResult, TypeConfig, Vote};
+use crate::apply::{SnapshotData, SnapshotTransfers};
+use crate::audit::sent_snapshots::SnapshotAudit;
+use crate::membership::rollback_detection::RollbackDetector;
+use crate::read::leader_state::LeaderStateCache;
+use crate::transport::messages::{PeerRequest, PeerResponse, SnapshotHead};
+use crate::transport::{PeerTarget, PeerTransport, TransportError};
+use crate::validate::membership_change::changes_members;
+use crate::write::catch_up_throttle::throttle_catch_up;
+use crate::write::commit_notification::CommitNotifier;
+use conclave_core::ports::replica::Member;
+use conclave_storage::LogFile;
+use futures::stream::BoxStream;
+use futures::{FutureExt, Stream, StreamExt, TryFutureExt};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{RPCOption, RaftNetworkFactory, v2::RaftNetworkV2};
+use openraft::raft::{
+    SnapshotResponse, StreamAppendError, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
+};
+use openraft::type_config::alias::SnapshotOf;
+use parking_lot::Mutex;
+use std::collections::VecDeque;
+use std::future::{Future, Ready};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Semaphore, oneshot};
+
+/// A snapshot transfer fails after this long without progress, regardless of its total duration.
+pub(crate) const SNAPSHOT_IDLE: Duration = Duration::from_secs(10);
+
+/// Delay after a failed snapshot transfer, so that a peer that cannot accept one is not flooded with retries.
+const SNAPSHOT_PAUSE: Duration = Duration::from_secs(1);
+
+/// Minimum timeout for an append request. openraft's own (three quarters of a heartbeat interval) is too short for a
+/// busy machine, and a retry costs more than waiting. This is still shorter than any sensible election timeout.
+const MIN_APPEND_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Maximum unacknowledged entries in flight to one peer: four full append requests.
+pub(crate) const MAX_ENTRIES_IN_FLIGHT: usize = 1_024;
+
+/// After a request with at least this many entries, which is slow to encode, the sender yields to other tasks.
+const MANY_ENTRIES: usize = 64;
+
+/// A replication stream is closed after this many consecutive requests for purged entries (one every 10 ms).
+const STALE_REQUESTS: u32 = 20;
+
+type RpcError = RPCError<TypeConfig>;
+
+/// openraft's network factory: creates a client for each peer.
+#[derive(Clone)]
+pub struct RaftClientFactory {
+    pub(crate) transport: Arc<dyn PeerTransport>,
+    pub(crate) witness: Arc<RollbackDetector>,
+    pub(crate) snapshots: SnapshotTransfers,
+    pub(crate) log: LogFile,
+    pub(crate) claim: LeaderStateCache,
+    pub(crate) commit_news: CommitNotifier,
+    pub(crate) audit: SnapshotAudit,
+}
+
+impl RaftNetworkFactory<TypeConfig> for RaftClientFactory {
+    type Network = RaftPeerClient;
+
+    async fn new_client(&mut self, target: u64, node: &Member) -> RaftPeerClient {
+        RaftPeerClient { target: target_of(target, node), network: self.clone() }
+    }
+}
+
+/// Builds the transport target (node id, member id and peer address) for a member.
+pub(crate) fn target_of(member: u64, node: &Member) -> PeerTarget {
+    PeerTarget { node_id: node.node_id, member: Some(member), address: node.peer.clone() }
+}
+
+/// The client through which openraft sends RPCs to one peer.
+pub struct RaftPeerClient {
+    target: PeerTarget,
+    network: RaftClientFactory,
+}
+
+impl RaftPeerClient {
+    async fn send_snapshot(
+        &self,
+        vote: Vote,
+        snapshot: SnapshotOf<TypeConfig, SnapshotData>,
+    ) -> Result<SnapshotResponse<TypeConfig>, TransportError> {
+        // Probe the peer first, to avoid writing a snapshot for one that is unreachable.
+        let asked = PeerRequest::Report(None, 0);
+        self.network.transport.call(self.target.clone(), asked, SNAPSHOT_IDLE).await?;
+        let head = SnapshotHead { vote, meta: snapshot.meta };
+        let prepared = self.network.snapshots.prepare(snapshot.snapshot).await;
+        let out = prepared.map_err(|error| TransportError::NotSent(error.to_string()))?;
+        let file = out.file.clone();
+        self.network.audit.record(self.target.node_id, &head.meta, &file);
+        let sending =
+            self.network.transport.snapshot(self.target.clone(), head, file, SNAPSHOT_IDLE);
+        let answer = sending.await?;
+        if !is_possible(&self.network.log, &answer.vote) {
+            return Err(TransportError::Lost("there was no such term".to_owned()));
+        }
+        out.taken();
+        Ok(answer)
+    }
+
+    /// Sets the highest known commit index on requests that carry a membership change, since followers accept one only
+    /// after applying the command that requested it. A restarted leader would otherwise send no commit index until a
+    /// majority had its first entry, which comes after the change.
+    fn with_commit(&self) -> impl Fn(AppendRequest) -> AppendRequest + Send + 'static {
+        let RaftClientFactory { log, snapshots, claim, .. } = self.network.clone();
+        move |mut request| {
+            if request.entries.iter().any(changes_members) {
+                // Ignore errors: an unreadable log or state stops the node elsewhere.
+                let noted = noted_commit(&log).ok().flatten();
+                let applied = snapshots.applied().ok().flatten();
+                request.leader_commit = request.leader_commit.max(noted).max(applied);
+            }
+            claim.committed(request.leader_commit);
+            request
+        }
+    }
+
+    async fn ask(
+        &self,
+        request: PeerRequest,
+        option: &RPCOption,
+    ) -> Result<PeerResponse, RpcError> {
+        match self.network.transport.call(self.target.clone(), request, option.soft_ttl()).await {
+            Ok(PeerResponse::NotNow(why)) => Err(unreachable(why)),
+            Ok(answer) => Ok(answer),
+            Err(error) => Err(unreachable(error)),
+        }
+    }
+}
+
+impl RaftNetworkV2<TypeConfig> for RaftPeerClient {
+    type SnapshotData = SnapshotData;
+
+    async fn append_entries(
+        &mut self,
+        rpc: AppendRequest,
+        option: RPCOption,
+    ) -> Result<AppendResponse, RpcError> {
+        let patience = RPCOption::new(option.hard_ttl().max(MIN_APPEND_TIMEOUT));
+        let rpc = self.with_commit()(rpc);
+        match self.ask(PeerRequest::Append(rpc), &patience).await? {
+            PeerResponse::Append(AppendResponse::HigherVote(vote))
+                if !is_possible(&self.network.log, &vote) =>
+            {
+                Err(unreachable("there was no such term"))
+            }
+            PeerResponse::Append(answer) => Ok(answer),
+            other => Err(unexpected_response(&other)),
+        }
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        mut input: S,
+        option: RPCOption,
+    ) -> openraft::base::BoxFuture<
+        's,
+        Result<openraft::base::BoxStream<'s, Result<AppendStreamResult, RpcError>>, RpcError>,
+    >
+    where
+        S: Stream<Item = AppendRequest> + Send + Unpin + 'static,
+    {
+        // openraft backs off inside its request stream, so take the first request before anything can fail. Otherwise a
+        // peer that is down would be retried in a tight loop.
+        let RaftClientFactory { transport, log, commit_news, .. } = self.network.clone();
+        let (target, own, with_commit) = (self.target.clone(), log.clone(), self.with_commit());
+        let opened = async move {
+            let Some(first) = input.next().await else {
+                return Ok(futures::stream::empty().boxed());
+            };
+            // End the request stream when the response stream is dropped. The transport might otherwise keep sending
+            // requests.
+            let (listening, given_up) = oneshot::channel::<()>();
+            let requests = futures::stream::once(std::future::ready(first)).chain(input);
+            let requests = requests.take_while(unless_stale(log)).map(with_commit);
+            let requests = commit_news.with_entries(throttle_catch_up(requests));
+            let answered = Arc::<ReplicationWindow>::default();
+            let encoded = encode_within_window(requests, answered.clone(), given_up);
+            let patience = option.soft_ttl().max(MIN_APPEND_TIMEOUT);
+            let answers = transport.append(target, encoded, patience).await;
+            let answers = answers.map_err(unreachable)?.map(move |answer| {
+                let _ = &listening;
+                answered.leave();
+                append_answer(answer, &own)
+            });
+            Ok(answers.boxed())
+        };
+        let answers: BoxStream<'s, _> = opened.try_flatten_stream().boxed();
+        std::future::ready(Ok(answers)).boxed()
+    }
+
+    async fn vote(
+        &mut self,
+        rpc: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
+        match self.ask(PeerRequest::Vote(rpc), &option).await? {
+            PeerResponse::Vote(answer) if is_possible(&self.network.log, &answer.vote) => {
+                if let Some(member) = self.target.member {
+                    self.network.witness.saw_vote(member, &answer.vote);
+                }
+                Ok(answer)
+            }
+            other => Err(unexpected_response(&other)),
+        }
+    }
+
+    async fn pre_vote(
+        &mut self,
+        rpc: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
+        match self.ask(PeerRequest::PreVote(rpc), &option).await? {
+            PeerResponse::Vote(answer) => Ok(answer),
+            other => Err(unexpected_response(&other)),
+        }
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: SnapshotOf<TypeConfig, SnapshotData>,
+        cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
+        _option: RPCOption,
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        let sending = async {
+            let sent = self.send_snapshot(vote, snapshot).await;
+            if sent.is_err() {
+                // Back off here, because openraft retries immediately.
+                tokio::time::sleep(SNAPSHOT_PAUSE).await;
+            }
+            sent
+        };
+        tokio::select! {
+            biased;
+            closed = cancel => {
+                self.network.snapshots.forget_written();
+                Err(StreamingError::Closed(closed))
+            }
+            sent = sending => sent.map_err(|error| {
+                StreamingError::Unreachable(Unreachable::from_string(error))
+            }),
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
+        match self.ask(PeerRequest::TransferLeader(request), &option).await? {
+            PeerResponse::TransferLeader(answer) => Ok(answer),
+            other => Err(unexpected_response(&other)),
+        }
+    }
+}
+
+/// Encodes append requests as the flow-control window allows, until `given_up` resolves.
+fn encode_within_window(
+    requests: impl Stream<Item = AppendRequest> + Send + 'static,
+    window: Arc<ReplicationWindow>,
+    given_up: oneshot::Receiver<()>,
+) -> BoxStream<'static, Vec<u8>> {
+    let encoded = requests.then(move |request| {
+        let window = window.clone();
+        async move {
+            window.enter(request.entries.len()).await;
+            codec::encode(&request)
+        }
+    });
+    // `take_until` comes last, so that it also cancels a wait for window capacity.
+    encoded.take_until(given_up).boxed()
+}
+
+/// Flow-control window that limits the entries in flight to a peer. Without it, a leader would spend all its time
+/// encoding entries for a lagging peer, and the others would miss its heartbeats.
+struct ReplicationWindow {
+    room: Semaphore,
+    /// Number of entries in each unacknowledged request, oldest first.
+    sent: Mutex<VecDeque<usize>>,
+}
+
+impl Default for ReplicationWindow {
+    fn default() -> ReplicationWindow {
+        ReplicationWindow { room: Semaphore::new(MAX_ENTRIES_IN_FLIGHT), sent: Mutex::default() }
+    }
+}
+
+impl ReplicationWindow {
+    async fn enter(&self, entries: usize) {
+        let entries = entries.min(MAX_ENTRIES_IN_FLIGHT);
+        // The semaphore is never closed, so acquiring cannot fail.
+        if let Ok(taken) = self.room.acquire_many(entries as u32).await {
+            taken.forget();
+        }
+        self.sent.lock().push_back(entries);
+        if entries >= MANY_ENTRIES {
+            // Let other tasks run before the next large request is built.
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Releases the window capacity of the oldest request, once its response has arrived.
+    fn leave(&self) {
+        let answered = self.sent.lock().pop_front();
+        self.room.add_permits(answered.unwrap_or(0));
+    }
+}
+
+/// Returns a predicate that ends a stale replication stream. openraft's stream can outlive the decision to send a
+/// snapshot instead; it then requests purged entries and sends empty appends forever. openraft resumes from the
+/// snapshot only after the stream ends.
+fn unless_stale(log: LogFile) -> impl FnMut(&AppendRequest) -> Ready<bool> {
+    let mut stale = 0;
+    move |request| {
+        let follows = request.prev_log_id.map(|id| id.index);
+        let is_stale = request.entries.is_empty() && follows < log.purged_index();
+        stale = if is_stale { stale + 1 } else { 0 };
+        std::future::ready(stale < STALE_REQUESTS)
+    }
+}
+
+fn append_answer(
+    answer: Result<Vec<u8>, TransportError>,
+    log: &LogFile,
+) -> Result<AppendStreamResult, RpcError> {
+    let answer = codec::decode(&answer.map_err(unreachable)?).map_err(unreachable)?;
+    match &answer {
+        Err(StreamAppendError::HigherVote(vote)) if !is_possible(log, vote) => {
+            Err(unreachable("there was no such term"))
+        }
+        _ => Ok(answer),
+    }
+}
+
+/// Returns whether the term of `vote` is plausible, compared with this member's stored term.
+fn is_possible(log: &LogFile, vote: &Vote) -> bool {
+    stored_vote(log)
+        .is_ok_and(|own| is_plausible_term(own.map_or(0, |own| own.leader_id.term), vote))
+}
+
+/// Wraps an error as `Unreachable`, which makes openraft back off before the next attempt.
+fn unreachable(error: impl ToString) -> RpcError {
+    RPCError::Unreachable(Unreachable::from_string(error))
+}
+
+fn unexpected_response(answer: &PeerResponse) -> RpcError {
+    let error = TransportError::Lost(format!("the answer does not fit the question: {answer:?}"));
+    unreachable(error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use openraft::testing::blank_ent;
+
+    #[tokio::test]
+    async fn no_more_is_sent_than_a_member_answers() {
+        let window = ReplicationWindow::default();
+        for _ in 0..4 {
+            window.enter(256).await;
+        }
+        assert!(window.enter(0).now_or_never().is_some(), "heartbeats go on");
+        assert!(window.enter(1).now_or_never().is_none());
+        window.leave();
+        window.enter(256).await;
+        assert!(window.enter(1).now_or_never().is_none());
+    }
+
+    #[tokio::test]
+    async fn who_has_given_up_waits_for_no_room() {
+        let vote = Vote::new_committed(1, 1);
+        let entries = (0..256).map(|index| blank_ent::<TypeConfig>(1, 1, index)).collect();
+        let request = AppendRequest { vote, prev_log_id: None, entries, leader_commit: None };
+        let (listening, given_up) = oneshot::channel();
+        let requests = futures::stream::repeat(request);
+        let mut sent = encode_within_window(requests, Arc::default(), given_up);
+        for _ in 0..4 {
+            assert!(sent.next().await.is_some());
+        }
+        assert!(sent.next().now_or_never().is_none(), "there is no room");
+        drop(listening);
+        assert!(matches!(sent.next().now_or_never(), Some(None)), "it still waits for room");
+    }
+}

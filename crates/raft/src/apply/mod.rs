@@ -1,0 +1,28 @@
+//! The Raft state machine on top of [`conclave_storage::StateFile`]: the applier task, which owns the state, and the
+//! adapter through which openraft reaches it.
+
+mod adapter;
+mod applied_meta;
+mod applier;
+mod backlog;
+mod digests;
+mod latest_state;
+mod pacing;
+pub(crate) mod scrub;
+mod snapshot;
+mod state_sync;
+
+pub use adapter::{SnapshotBuilder, StateMachineAdapter};
+pub(crate) use applied_meta::{APPLIED, AppliedMeta, membership_hash, read_applied};
+pub use applier::{Applier, ApplierHandle, ApplierParts};
+pub(crate) use backlog::ApplyBacklog;
+pub use digests::StateDigestHistory;
+pub(crate) use digests::mismatch;
+pub(crate) use latest_state::AppliedStateReader;
+pub(crate) use pacing::pause_after;
+pub(crate) use scrub::scrub;
+pub use snapshot::SnapshotData;
+pub(crate) use snapshot::{ReceivedSnapshot, SnapshotTransfers};
+
+/// openraft's `Raft` handle, instantiated with our types and state machine.
+pub type Raft = openraft::Raft<crate::adapter::types::TypeConfig, StateMachineAdapter>;

@@ -1,0 +1,45 @@
+//! Audit records of the snapshots that this member sends.
+
+use crate::adapter::types::SnapshotMeta;
+use crate::node::RaftNodeState;
+use conclave_core::audit::journal::{AuditJournal, JournalRecord, Operation};
+use conclave_core::ports::platform::Clock;
+use conclave_storage::SnapshotFile;
+use std::sync::Arc;
+
+/// Records outgoing snapshots in the node's audit journal of state copies.
+#[derive(Clone)]
+pub(crate) struct SnapshotAudit {
+    journal: Option<Arc<dyn AuditJournal>>,
+    clock: Arc<dyn Clock>,
+}
+
+impl RaftNodeState {
+    pub(crate) fn snapshot_audit(&self) -> SnapshotAudit {
+        let journal = self.seams.audit.uses.copies().map(|it| it.clone() as Arc<dyn AuditJournal>);
+        SnapshotAudit { journal, clock: self.seams.clock.clone() }
+    }
+}
+
+impl SnapshotAudit {
+    /// Records a snapshot before its first byte is sent. If the journal cannot be written, the snapshot is logged and
+    /// sent anyway: the quorum may depend on it.
+    pub(crate) fn record(&self, node: u32, meta: &SnapshotMeta, file: &SnapshotFile) {
+        let Some(journal) = &self.journal else { return };
+        let index = meta.last_log_id.map_or(0, |id| id.index);
+        let mut copy = JournalRecord::of_copy(
+            Operation::SendSnapshot,
+            self.clock.wall_ms(),
+            index,
+            file.len(),
+        );
+        copy.details.recipient = Some(node);
+        if journal.append(&[copy]).is_err() {
+            tracing::error!(
+                node,
+                index,
+                "a snapshot is sent, but its audit record cannot be written"
+            );
+        }
+    }
+}

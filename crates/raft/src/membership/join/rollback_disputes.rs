@@ -1,0 +1,149 @@
+//! Handles rollback disputes: a peer has seen a newer incarnation, vote or log from this member than it has itself.
+//! Either the data directory is an old copy or the peer is wrong, and the cluster cannot tell which. The member neither
+//! votes nor acknowledges until the peer agrees or leaves, or an Operator lets the node rejoin as a new member.
+
+use super::JoinError;
+use crate::adapter::types::io_error;
+use crate::node::RaftNodeState;
+use crate::transport::messages::{HelloResponse, PeerIntroduction};
+use conclave_core::codec::{self, Encodable};
+use conclave_core::health::alarms::{Alarm, AlarmKind};
+use conclave_core::mutants::Mutant;
+use conclave_storage::{DataLossKind, LogFile, MetaKey};
+use minicbor::{Decode, Encode};
+use parking_lot::{Mutex, MutexGuard};
+use std::collections::BTreeSet;
+use std::io;
+
+pub(crate) const DISPUTES: MetaKey = MetaKey::new("disputes");
+
+/// The peers that report this member as rolled back. Persisted, because they may be down at the next start.
+pub(crate) struct RollbackDisputes {
+    log: LogFile,
+    record: Mutex<RollbackDisputeRecord>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+struct RollbackDisputeRecord {
+    /// Node ids of the peers that report this member as rolled back.
+    #[n(0)]
+    by: BTreeSet<u32>,
+    /// The new member id that this node would use if an Operator lets it rejoin with empty data.
+    #[n(1)]
+    anew: u64,
+}
+
+impl Encodable for RollbackDisputeRecord {}
+
+impl RollbackDisputes {
+    pub(crate) fn open(log: LogFile) -> io::Result<RollbackDisputes> {
+        let record = log.meta(DISPUTES).map(|bytes| codec::decode(&bytes)).transpose();
+        let record = Mutex::new(record.map_err(io_error)?.unwrap_or_default());
+        Ok(RollbackDisputes { log, record })
+    }
+
+    /// While a rollback dispute is open, returns the new member id under which this node would rejoin.
+    pub(crate) fn anew(&self) -> Option<u64> {
+        let record = self.lock();
+        (!record.by.is_empty()).then_some(record.anew)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, RollbackDisputeRecord> {
+        self.record.lock()
+    }
+}
+
+impl RaftNodeState {
+    /// Updates the stored disputes from `answers`. Returns whether any peer still reports this member as rolled back.
+    pub(super) async fn is_disputed(
+        &self,
+        own: &PeerIntroduction,
+        answers: &[(u32, HelloResponse)],
+    ) -> Result<bool, JoinError> {
+        let before = self.disputes.lock().clone();
+        let mut now = before.clone();
+        for (peer, answer) in answers {
+            if self.reports_rollback(own, answer) {
+                now.by.insert(*peer);
+            } else if answer.knows_caller {
+                // Only a peer that knows this member can retract: one that lost its data would agree with anything.
+                now.by.remove(peer);
+            }
+        }
+        now.by.retain(|peer| !self.has_left(*peer, answers));
+        if now.anew == 0 && !now.by.is_empty() {
+            now.anew = self.next_seed().max(1);
+        }
+        let anew = now.anew;
+        let is_let_in = |answer: &HelloResponse| {
+            answer.members.iter().flatten().any(|member| member.member == anew)
+        };
+        if !now.by.is_empty() && self.majority_reports(answers, is_let_in) {
+            let why = "an Operator lets this node begin anew";
+            self.seams.fatal.raise_lost(DataLossKind::Place(anew), why);
+        }
+        if now != before {
+            let record = vec![(DISPUTES, Some(codec::encode(&now)))];
+            self.disputes.log.write_meta(record).await.map_err(io_error)?;
+            *self.disputes.lock() = now.clone();
+        }
+        // Raise the alarm only once the peers have received the new member id that it mentions.
+        if own.anew.is_some() || now.by.is_empty() {
+            self.tell(&now);
+        }
+        Ok(!now.by.is_empty())
+    }
+
+    pub(super) fn reports_rollback(&self, own: &PeerIntroduction, answer: &HelloResponse) -> bool {
+        let outdates = answer.seen.is_some_and(|seen| {
+            seen.outdates(self.incarnation, self.config.seed) || seen.knowledge > own.knowledge
+        });
+        outdates && !Mutant::ForgetsItsWord.active()
+    }
+
+    /// Returns whether `node` has been removed or blocked, so that its rollback report no longer counts.
+    fn has_left(&self, node: u32, answers: &[(u32, HelloResponse)]) -> bool {
+        let is_without = |answer: &HelloResponse| {
+            let members = answer.members.as_ref();
+            members.is_some_and(|members| members.iter().all(|member| member.node_id != node))
+        };
+        self.seams.seal.refuses(node, &[0; 32]) || self.majority_reports(answers, is_without)
+    }
+
+    /// Returns whether `says` holds for the responses of a majority of the voters known to this member.
+    pub(super) fn majority_reports(
+        &self,
+        answers: &[(u32, HelloResponse)],
+        says: impl Fn(&HelloResponse) -> bool,
+    ) -> bool {
+        let members = self.members();
+        let voters: BTreeSet<u32> =
+            members.iter().filter(|member| member.voter).map(|member| member.node_id).collect();
+        let agreeing = answers.iter().filter(|(node, it)| voters.contains(node) && says(it));
+        agreeing.count() * 2 > voters.len()
+    }
+
+    fn tell(&self, record: &RollbackDisputeRecord) {
+        if record.by.is_empty() {
+            return self.seams.alarms.clear(AlarmKind::OldData);
+        }
+        let ids: Vec<u32> = record.by.iter().copied().collect();
+        let by: Vec<String> = ids.iter().map(|node| format!("node {node}")).collect();
+        let (by, own) = (by.join(" and "), self.config.member.node_id);
+        let text = format!(
+            "according to {by}, the data directory of the node is an old copy. The node waits: it neither votes nor \
+             stores changes"
+        );
+        let next = format!(
+            "if you have the newest data directory, stop the node, put that in its place, and start the node; if it is \
+             lost, let the node begin anew: conclave operator members add {own} --member {:016x}; if this one is the \
+             newest, write refuse = {ids:?} under [peer] in the configuration of node {own}, and reload that node",
+            record.anew
+        );
+        let is_known = |alarm: &Alarm| alarm.kind == AlarmKind::OldData && alarm.text == text;
+        if !self.seams.alarms.list().iter().any(is_known) {
+            tracing::error!("OLD_DATA_DIRECTORY: {text}. Next: {next}");
+        }
+        self.seams.alarms.raise(AlarmKind::OldData, text, next, self.seams.clock.wall_ms());
+    }
+}

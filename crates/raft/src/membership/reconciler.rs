@@ -1,0 +1,453 @@
+//! Reconciles Raft's actual membership with the desired membership (members, voters, leader) in the state machine. The
+//! leader takes one step at a time, each derived from the current membership, so a new leader can resume.
+
+use crate::adapter::types::{Metrics, TypeConfig};
+use crate::apply::Raft;
+use crate::node::{RaftNode, RaftNodeState};
+use conclave_core::limits::JOINING_MEMBERS;
+use conclave_core::machine::command::{AdmitMember, Command, MemberChange, SettleMember};
+use conclave_core::membership::{JoinInvitation, MembersRecord};
+use conclave_core::ports::replica::Member;
+use conclave_core::state::State;
+use futures::future::join_all;
+use openraft::raft::Precondition;
+use openraft::{ChangeMembers, ServerState};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How often the leader checks for pending membership changes.
+const RECONCILE_INTERVAL: Duration = Duration::from_millis(250);
+/// Maximum lag in entries at which a member may be promoted to voter: it catches up within an election.
+const MAX_PROMOTION_LAG: u64 = 1_000;
+/// A node that wants to join introduces itself several times a second. After this long it is considered gone.
+const APPLICANT_TTL: Duration = Duration::from_secs(3);
+/// Timeout for a member's status report, and for applying the log before a membership change.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Maximum applicants remembered per node id. More than one already indicates a conflict.
+const MAX_APPLICANTS_PER_NODE: usize = 4;
+
+/// How long a successor has to take over.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The leader's next step towards a requested membership change.
+#[derive(Debug, PartialEq, Eq)]
+enum MembershipStep {
+    /// Wait for a member to catch up or to become reachable again.
+    Wait,
+    Change(ChangeMembers<u64, Member>),
+    /// This member must transfer leadership first, because it is the one being removed.
+    HandOn,
+    /// The change is complete or can never complete; clear it from the desired membership.
+    Settle,
+}
+
+/// The leader's current view of the membership, replication progress and reachable members.
+struct MembershipView {
+    metrics: Metrics,
+    /// Ids of the current and joining members that responded to a status request.
+    answering: BTreeSet<u64>,
+}
+
+/// While this member is the leader, reconciles the membership with the desired one. Runs until the member stops.
+pub(crate) async fn reconcile_membership(inner: Arc<RaftNodeState>, raft: Raft) {
+    while !inner.is_stopping() {
+        tokio::time::sleep(RECONCILE_INTERVAL).await;
+        if inner.server(|now| now.state == ServerState::Leader) != Some(true) {
+            continue;
+        }
+        let wishes = inner.wishes();
+        inner.admit_invited(&wishes).await;
+        if wishes.coming.is_empty() && wishes.leaving.is_empty() && wishes.successor.is_none() {
+            continue;
+        }
+        let answering = answering(&inner, &wishes).await;
+        let has_gone = inner.advance_removal(&raft, &wishes, &answering).await;
+        if let Some(successor) = wishes.successor.filter(|_| !has_gone)
+            && let Some(now) = inner.stands(&answering, |of| of.successor == Some(successor)).await
+        {
+            inner.transfer_to_successor(&raft, &now, successor).await;
+        }
+        for coming in &wishes.coming {
+            let is_wished = |of: &MembersRecord| of.coming.contains(coming);
+            let Some(now) = inner.stands(&answering, is_wished).await else { continue };
+            let step = now.next_join_step(coming);
+            let was_to = coming.voter.then_some(MemberChange::Voter);
+            inner.carry_out(&raft, &now, step, coming, was_to).await;
+        }
+    }
+}
+
+/// Probes current and joining members, and returns the ids of those that respond and are not rolled back. A last-seen
+/// time would not do, because a node can rejoin under a new member id within seconds.
+async fn answering(inner: &RaftNodeState, wishes: &MembersRecord) -> BTreeSet<u64> {
+    let mut all: BTreeMap<u64, Member> =
+        inner.members().into_iter().map(|member| (member.member, member)).collect();
+    all.extend(wishes.coming.iter().map(|member| (member.member, member.clone())));
+    let asked = all.into_values().map(|member| async move {
+        let report = inner.report_of(&member, None, PROBE_TIMEOUT).await.ok()?;
+        (!report.has_old_data()).then_some(member.member)
+    });
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+impl RaftNodeState {
+    /// Returns the desired membership from the latest applied state.
+    pub(crate) fn wishes(&self) -> MembersRecord {
+        State(self.applier.newest().records()).members()
+    }
+
+    /// Proposes the admission of each node that has presented a valid join token.
+    async fn admit_invited(&self, wishes: &MembersRecord) {
+        let Some(now) = self.now() else { return };
+        let is_good = |invited: &&JoinInvitation| {
+            // Skip admissions that the state machine would reject, to avoid proposing them repeatedly.
+            let has_room = wishes.coming.len() < JOINING_MEMBERS;
+            invited.until_ms > now.rights_ms()
+                && has_room
+                && !wishes.removed.contains(&invited.node_id)
+        };
+        for invited in wishes.invited.iter().filter(is_good) {
+            let hash = invited.hash;
+            if let Some(member) = self.applicants.with_token(invited.node_id, hash) {
+                self.propose_internal(Command::AdmitMember(AdmitMember { member, hash })).await;
+            }
+        }
+    }
+
+    /// Returns the current membership view if the change is still desired. Applies the whole log first, because
+    /// followers accept only changes that match the desired membership.
+    async fn stands(
+        &self,
+        answering: &BTreeSet<u64>,
+        is_wished: impl Fn(&MembersRecord) -> bool,
+    ) -> Option<MembershipView> {
+        let metrics = self.metrics()?;
+        let applied = self.wait_applied(metrics.last_log_index?);
+        let is_applied = tokio::time::timeout(PROBE_TIMEOUT, applied).await == Ok(true);
+        let stands = is_applied && is_wished(&self.wishes());
+        stands.then(|| MembershipView { metrics, answering: answering.clone() })
+    }
+
+    /// Takes the next removal step for the first leaving node that can proceed. Returns false if none can.
+    async fn advance_removal(
+        self: &Arc<Self>,
+        raft: &Raft,
+        wishes: &MembersRecord,
+        answering: &BTreeSet<u64>,
+    ) -> bool {
+        for leaving in &wishes.leaving {
+            let is_wished = |of: &MembersRecord| of.leaving.contains(leaving);
+            let Some(now) = self.stands(answering, is_wished).await else { continue };
+            let step = now.next_removal_step(leaving);
+            if step != MembershipStep::Wait {
+                self.carry_out(raft, &now, step, leaving, Some(MemberChange::Removed)).await;
+                return true;
+            }
+        }
+        false
+    }
+
+    async fn carry_out(
+        self: &Arc<Self>,
+        raft: &Raft,
+        now: &MembershipView,
+        step: MembershipStep,
+        wished: &Member,
+        was_to: Option<MemberChange>,
+    ) {
+        let (member, node) = (wished.member, wished.node_id);
+        match step {
+            MembershipStep::Wait => {}
+            MembershipStep::Change(change) => {
+                let changed =
+                    raft.change_membership_if(change, false, now.change_preconditions()).await;
+                if let Err(error) = changed {
+                    // Another change is in progress, or leadership was lost. The next check retries.
+                    tracing::info!(node, %error, "the membership could not be changed; the leader tries again");
+                }
+            }
+            MembershipStep::HandOn => {
+                let this = RaftNode { inner: self.clone() };
+                this.transfer_leadership_away(TRANSFER_TIMEOUT).await;
+            }
+            MembershipStep::Settle => {
+                let settle = SettleMember { member, was_to };
+                self.propose_internal(Command::SettleMember(settle)).await;
+                tracing::info!(node, "the change of the membership is finished, or was dropped");
+            }
+        }
+    }
+
+    /// Transfers leadership to `successor`. Drops the request if the successor is unreachable, lagging or not a voter,
+    /// because the cluster commits nothing while it has no leader.
+    async fn transfer_to_successor(&self, raft: &Raft, now: &MembershipView, successor: u64) {
+        let can = now.voters().contains(&successor)
+            && now.answering.contains(&successor)
+            && now.is_nearly_caught_up(successor);
+        if successor == self.member_id().0 || !can {
+            let was_to = Some(MemberChange::Leader);
+            let settle = SettleMember { member: successor, was_to };
+            self.propose_internal(Command::SettleMember(settle)).await;
+        } else if let Err(error) = raft.trigger().transfer_leader(successor).await {
+            tracing::info!(%error, "leadership could not be handed on; this node tries again");
+        }
+    }
+}
+
+impl MembershipView {
+    /// Returns the preconditions for a membership change: the leader's term and the membership are unchanged.
+    fn change_preconditions(&self) -> [Precondition<TypeConfig>; 2] {
+        let committed_leader_id = self.metrics.vote.leader_id.term.into();
+        let last_membership_log_id = *self.metrics.membership_config.log_id();
+        [
+            Precondition::CommittedLeaderId { committed_leader_id },
+            Precondition::LastMembershipLogId { last_membership_log_id },
+        ]
+    }
+
+    fn membership(&self) -> &openraft::Membership<u64, Member> {
+        self.metrics.membership_config.membership()
+    }
+
+    fn voters(&self) -> BTreeSet<u64> {
+        self.membership().get_joint_config().last().cloned().unwrap_or_default()
+    }
+
+    /// Returns the step that leaves joint consensus, if a previous leader failed halfway through a change.
+    fn unfinished(&self) -> Option<MembershipStep> {
+        let is_joint = self.membership().get_joint_config().len() > 1;
+        is_joint.then(|| MembershipStep::Change(ChangeMembers::ReplaceAllVoters(self.voters())))
+    }
+
+    /// Returns whether the reachable members form a majority of `voters`.
+    fn is_quorum_of(&self, voters: &BTreeSet<u64>) -> bool {
+        voters.intersection(&self.answering).count() * 2 > voters.len()
+    }
+
+    fn is_nearly_caught_up(&self, member: u64) -> bool {
+        let replicated = self.metrics.replication.as_ref().and_then(|all| *all.get(&member)?);
+        let has = replicated.map_or(0, |log_id| log_id.index);
+        self.metrics.last_log_index.is_some_and(|last| has + MAX_PROMOTION_LAG >= last && has > 0)
+    }
+
+    fn next_join_step(&self, coming: &Member) -> MembershipStep {
+        if let Some(unfinished) = self.unfinished() {
+            return unfinished;
+        }
+        let (membership, voters) = (self.membership(), self.voters());
+        let is_known = membership.get_node(&coming.member).is_some();
+        // Find the member ids that this node had before it lost its data.
+        let is_before =
+            |id: &u64, node: &Member| node.node_id == coming.node_id && *id != coming.member;
+        let before = membership.nodes().filter(|(id, node)| is_before(id, node)).map(|(id, _)| *id);
+        let before: BTreeSet<u64> = before.collect();
+        let is_here = self.answering.contains(&coming.member);
+        if !is_here && !before.is_disjoint(&self.answering) {
+            // The node is back under its old member id and the new id is unreachable, so cancel the replacement.
+            return match is_known {
+                true => MembershipStep::Change(ChangeMembers::RemoveNodes([coming.member].into())),
+                false => MembershipStep::Settle,
+            };
+        }
+        if !is_known {
+            let learner = Member { voter: false, ..coming.clone() };
+            return MembershipStep::Change(ChangeMembers::AddNodes(
+                [(coming.member, learner)].into(),
+            ));
+        }
+        let had_a_vote = !before.is_disjoint(&voters);
+        if voters.contains(&coming.member) || !had_a_vote && !coming.voter {
+            return match before.is_empty() {
+                true => MembershipStep::Settle,
+                false => MembershipStep::Change(ChangeMembers::RemoveNodes(before)),
+            };
+        }
+        // Promote the member, replacing the node's old id as voter, once it has nearly caught up. It must be reachable,
+        // or the promotion would weaken the quorum.
+        match is_here && self.is_nearly_caught_up(coming.member) {
+            true => {
+                let mut wanted: BTreeSet<u64> = voters.difference(&before).copied().collect();
+                wanted.insert(coming.member);
+                MembershipStep::Change(ChangeMembers::ReplaceAllVoters(wanted))
+            }
+            false => MembershipStep::Wait,
+        }
+    }
+
+    /// Returns the next step to remove a node. Covers all its member ids: it may have rejoined under a new one.
+    fn next_removal_step(&self, leaving: &Member) -> MembershipStep {
+        if let Some(unfinished) = self.unfinished() {
+            return unfinished;
+        }
+        let is_it = |(_, node): &(&u64, &Member)| node.node_id == leaving.node_id;
+        let gone: BTreeSet<u64> =
+            self.membership().nodes().filter(is_it).map(|(id, _)| *id).collect();
+        if gone.is_empty() {
+            return MembershipStep::Settle;
+        }
+        let voters = self.voters();
+        let left: BTreeSet<u64> = voters.difference(&gone).copied().collect();
+        if left.len() == voters.len() {
+            return MembershipStep::Change(ChangeMembers::RemoveNodes(gone));
+        }
+        if left.is_empty() || !self.is_quorum_of(&left) {
+            return MembershipStep::Wait;
+        }
+        match gone.contains(&self.metrics.id) {
+            true => MembershipStep::HandOn,
+            false => MembershipStep::Change(ChangeMembers::ReplaceAllVoters(left)),
+        }
+    }
+}
+
+/// The non-members that have asked to join the cluster, by node id.
+#[derive(Debug, Default)]
+pub(crate) struct JoinApplicants(parking_lot::Mutex<BTreeMap<u32, Vec<JoinApplicant>>>);
+
+#[derive(Debug)]
+struct JoinApplicant {
+    member: Member,
+    /// Hash of the join token that the applicant presented.
+    token_hash: Option<[u8; 32]>,
+    heard: Instant,
+}
+
+impl JoinApplicants {
+    /// Records a node's request to join. Applicants that share a member id but differ otherwise are kept apart.
+    pub(crate) fn heard(&self, member: &Member, token_hash: Option<[u8; 32]>) {
+        let mut all = self.0.lock();
+        let of_node = all.entry(member.node_id).or_default();
+        of_node.retain(|known| known.member != *member && known.heard.elapsed() < APPLICANT_TTL);
+        of_node.truncate(MAX_APPLICANTS_PER_NODE - 1);
+        let (member, heard) = (member.clone(), Instant::now());
+        of_node.push(JoinApplicant { member, token_hash, heard });
+    }
+
+    /// Returns the applicant for `node_id` that presented the join token with this hash.
+    fn with_token(&self, node_id: u32, hash: [u8; 32]) -> Option<Member> {
+        let all = self.0.lock();
+        let found = all.get(&node_id)?.iter().find(|it| it.token_hash == Some(hash))?;
+        Some(found.member.clone())
+    }
+
+    /// Returns the applicants that have recently introduced themselves as `node_id`.
+    pub(crate) fn of(&self, node_id: u32) -> Vec<Member> {
+        let all = self.0.lock();
+        let recent = all.get(&node_id).into_iter().flatten();
+        recent.filter(|it| it.heard.elapsed() < APPLICANT_TTL).map(|it| it.member.clone()).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::adapter::types::{LogId, Membership};
+    use openraft::RaftMetrics;
+    use openraft::vote::leader_id_std::CommittedLeaderId;
+
+    fn member(id: u64, node_id: u32) -> Member {
+        Member { member: id, node_id, ..Member::default() }
+    }
+
+    /// Builds leader metrics. Node 3 is member 30, or 31 after rejoining; 31 has replicated `has` of 5,000 entries.
+    fn metrics(voters: &[&[u64]], nodes: &[(u64, u32)], has: Option<u64>) -> Metrics {
+        let nodes: BTreeMap<_, _> =
+            nodes.iter().map(|(id, node)| (*id, member(*id, *node))).collect();
+        let config = voters.iter().map(|of| of.iter().copied().collect()).collect();
+        let membership = openraft::Membership::new(config, nodes).unwrap();
+        let mut metrics = RaftMetrics::<TypeConfig>::new_initial(1);
+        metrics.membership_config = Arc::new(Membership::new(None, membership));
+        metrics.last_log_index = Some(5_000);
+        let log_id = has.map(|index| LogId::new(CommittedLeaderId { term: 1 }, index));
+        metrics.replication = Some(BTreeMap::from([(31, log_id)]));
+        metrics
+    }
+
+    type Case<'a> = (&'a [&'a [u64]], &'a [(u64, u32)], Option<u64>, &'a [u64], MembershipStep);
+
+    fn check(cases: &[Case<'_>], step: impl Fn(&MembershipView) -> MembershipStep) {
+        for (number, (voters, nodes, has, heard, expected)) in cases.iter().enumerate() {
+            let metrics = metrics(voters, nodes, *has);
+            let now = MembershipView { metrics, answering: heard.iter().copied().collect() };
+            assert_eq!(step(&now), *expected, "case {number}");
+        }
+    }
+
+    fn votes(voters: &[u64]) -> MembershipStep {
+        MembershipStep::Change(ChangeMembers::ReplaceAllVoters(voters.iter().copied().collect()))
+    }
+
+    fn forgets(member: u64) -> MembershipStep {
+        MembershipStep::Change(ChangeMembers::RemoveNodes([member].into()))
+    }
+
+    #[test]
+    fn a_node_that_lost_its_data_gets_its_vote_back_step_by_step() {
+        let coming = member(31, 3);
+        let (before, both) = ([(1, 1), (2, 2), (30, 3)], [(1, 1), (2, 2), (30, 3), (31, 3)]);
+        let after = [(1, 1), (2, 2), (31, 3)];
+        let learns =
+            || MembershipStep::Change(ChangeMembers::AddNodes([(31, coming.clone())].into()));
+        let cases: [Case<'_>; 12] = [
+            (&[&[1, 2, 30]], &before, None, &[2], learns()),
+            (&[&[1, 2, 30]], &both, None, &[2, 31], MembershipStep::Wait),
+            (&[&[1, 2, 30]], &both, Some(3_999), &[2, 31], MembershipStep::Wait),
+            (&[&[1, 2, 30]], &both, Some(4_000), &[2, 31], votes(&[1, 2, 31])),
+            // The new member 31 disappears; then the node's old disk (member 30) is put back.
+            (&[&[1, 2, 30]], &both, Some(4_000), &[2], MembershipStep::Wait),
+            (&[&[1, 2, 30]], &both, Some(4_000), &[2, 30], forgets(31)),
+            (&[&[1, 2, 30]], &before, None, &[2, 30], MembershipStep::Settle),
+            // The previous leader died during joint consensus.
+            (&[&[1, 2, 30], &[1, 2, 31]], &both, Some(5_000), &[2], votes(&[1, 2, 31])),
+            (&[&[1, 2, 31]], &after, Some(5_000), &[2, 31], MembershipStep::Settle),
+            // The replaced member was a learner, so its replacement stays a learner.
+            (&[&[1, 2]], &both, Some(5_000), &[2, 31], forgets(30)),
+            (&[&[1, 2]], &after, None, &[2], MembershipStep::Settle),
+            (&[&[1, 2]], &[(1, 1), (2, 2)], None, &[2], learns()),
+        ];
+        check(&cases, |now| now.next_join_step(&coming));
+    }
+
+    #[test]
+    fn a_member_that_is_to_vote_catches_up_first() {
+        let promoted = Member { voter: true, ..member(31, 3) };
+        let nodes = [(1, 1), (2, 2), (31, 3)];
+        let cases: [Case<'_>; 4] = [
+            (&[&[1, 2]], &nodes, Some(3_999), &[2, 31], MembershipStep::Wait),
+            (&[&[1, 2]], &nodes, Some(4_000), &[2], MembershipStep::Wait),
+            (&[&[1, 2]], &nodes, Some(4_000), &[2, 31], votes(&[1, 2, 31])),
+            (&[&[1, 2, 31]], &nodes, Some(5_000), &[2], MembershipStep::Settle),
+        ];
+        check(&cases, |now| now.next_join_step(&promoted));
+    }
+
+    /// Member 1 is the leader in all cases.
+    #[test]
+    fn nobody_leaves_who_is_needed() {
+        let nodes = [(1, 1), (2, 2), (31, 3)];
+        let all: &[&[u64]] = &[&[1, 2, 31]];
+        let cases: [Case<'_>; 6] = [
+            (all, &nodes, None, &[1, 2, 31], votes(&[1, 2])),
+            (all, &nodes, None, &[1, 31], MembershipStep::Wait),
+            (all, &nodes, None, &[1, 2], votes(&[1, 2])),
+            (&[&[1, 2, 31], &[1, 2]], &nodes, None, &[1, 2], votes(&[1, 2])),
+            (&[&[1, 2]], &nodes, None, &[1, 2], forgets(31)),
+            (&[&[1, 2]], &[(1, 1), (2, 2)], None, &[1, 2], MembershipStep::Settle),
+        ];
+        check(&cases, |now| now.next_removal_step(&member(31, 3)));
+        // Removal was requested for member 30, and the node has since rejoined as member 31.
+        let again: [Case<'_>; 2] = [
+            (all, &nodes, None, &[1, 2, 31], votes(&[1, 2])),
+            (all, &nodes, None, &[1, 31], MembershipStep::Wait),
+        ];
+        check(&again, |now| now.next_removal_step(&member(30, 3)));
+        let leader: [Case<'_>; 3] = [
+            (all, &nodes, None, &[1, 2, 31], MembershipStep::HandOn),
+            (all, &nodes, None, &[1, 2], MembershipStep::Wait),
+            (&[&[1]], &[(1, 1)], None, &[1], MembershipStep::Wait),
+        ];
+        check(&leader, |now| now.next_removal_step(&member(1, 1)));
+    }
+}

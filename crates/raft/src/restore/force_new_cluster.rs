@@ -1,0 +1,256 @@
+//! Forces a new single-member cluster from a backup or from the last surviving data directory. The files are prepared
+//! offline; on startup the node finds no members in its state and becomes the first one.
+
+use super::bulk_load::BulkRecords;
+use crate::adapter::log_store;
+use crate::adapter::types::{LogId, Membership, io_error};
+use crate::apply::{APPLIED, AppliedMeta, Applier, ApplierParts, membership_hash, read_applied};
+use crate::config::{RaftConfig, RaftDependencies};
+use crate::node::open::StartError;
+use crate::time::newest_time;
+use conclave_core::machine::apply;
+use conclave_core::ports::replica::{ApplyObserver, EncodedLogEntry};
+use conclave_core::restore::force_new_cluster::ForcedNewCluster;
+use conclave_core::restore::ledger::LedgerSet;
+use conclave_core::restore::{LedgerGapPolicy, Restore, RestoreReport};
+use conclave_core::state::State;
+use conclave_core::state::digest::{StateDigest, TouchedRecordKey};
+use conclave_core::state::records::RecordsRead;
+use conclave_core::{codec, feature_levels};
+use conclave_storage::{
+    Disk, FatalHook, LogFile, LogOptions, ReadTxn, SnapshotError, SnapshotReader, Spawner,
+    StateFile, ThreadPriority,
+};
+use openraft::vote::leader_id_std::CommittedLeaderId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::Arc;
+
+/// Number of log entries replayed per batch.
+const REPLAY_BATCH_ENTRIES: usize = 1_000;
+/// Maximum number of changed records held in memory before the state file is synced.
+const MAX_UNSYNCED_RECORDS: usize = 50_000;
+
+/// The state file and Raft log of a stopped node, opened for a restore.
+pub struct OfflineNodeFiles {
+    state: StateFile,
+    log: LogFile,
+    spawner: Arc<dyn Spawner>,
+    fatal: FatalHook,
+}
+
+/// The result of a restore: the new cluster's starting index and the restore report.
+#[derive(Clone, Debug)]
+pub struct NewClusterStart {
+    /// Log index of the first entry that belongs to the new cluster.
+    pub index: u64,
+    /// Summary of the changes that the restore made.
+    pub report: RestoreReport,
+}
+
+/// An observer that does nothing: the state has no readers during a restore.
+struct NoopRestoreObserver;
+
+impl ApplyObserver for NoopRestoreObserver {
+    fn applied(&self, _: &dyn RecordsRead, _: u64, _: &[TouchedRecordKey]) {}
+    fn installed(&self, _: &dyn RecordsRead, _: u64) {}
+}
+
+impl OfflineNodeFiles {
+    /// Opens the state file and the Raft log, creating them if they do not exist.
+    ///
+    /// # Errors
+    /// A file is damaged or unreadable, or the state requires a higher feature level than this release supports.
+    pub fn open(
+        disk: Arc<dyn Disk>,
+        clock: Arc<dyn conclave_core::ports::platform::Clock>,
+        spawner: Arc<dyn Spawner>,
+        fatal: FatalHook,
+    ) -> Result<OfflineNodeFiles, StartError> {
+        let log = LogFile::open(disk.clone(), &*spawner, fatal.clone(), LogOptions::default())?;
+        let state = StateFile::open(disk, clock, fatal.clone())?;
+        let (needed, supported) =
+            (State(&state.read()).machine().feature_level(), feature_levels::SUPPORTED);
+        match needed > supported {
+            true => Err(StartError::NewerCluster { needed, supported }),
+            false => Ok(OfflineNodeFiles { state, log, spawner, fatal }),
+        }
+    }
+
+    /// Begins a read transaction on the state file.
+    pub fn read(&self) -> ReadTxn {
+        self.state.read()
+    }
+
+    /// Returns the term, index and time (milliseconds since the Unix epoch) of the newest entry.
+    ///
+    /// # Errors
+    /// A file is unreadable, there are no entries, or entries are missing between the state and the start of the log.
+    pub async fn newest(&self) -> io::Result<(u64, u64, u64)> {
+        let machine = State(&self.state.read()).machine();
+        let applied = read_applied(&self.state.read())?.last;
+        let index = applied.map(|id| id.index);
+        if index < self.log.purged_index() {
+            return Err(io_error("the state ends before the log begins: something is missing"));
+        }
+        let last = log_store::last_log_id(&self.log)?.max(applied);
+        let last = last.ok_or_else(|| io_error("there is nothing in it"))?;
+        let at_ms = newest_time(&self.log, index, machine.unscaled_ms).await;
+        Ok((last.leader_id.term, last.index, at_ms))
+    }
+
+    /// Replaces the state with the contents of a snapshot.
+    ///
+    /// # Errors
+    /// See [`SnapshotError`]. The state is unchanged on error.
+    pub fn take(&self, snapshot: &mut SnapshotReader) -> Result<(), SnapshotError> {
+        self.state.install(self.state.build_from(snapshot)?);
+        Ok(())
+    }
+
+    /// Appends entries from another node's log that follow the current state.
+    ///
+    /// # Errors
+    /// The state is empty or requires a higher feature level, or an entry cannot be read or written.
+    pub async fn go_on(&self, entries: Vec<EncodedLogEntry>) -> io::Result<()> {
+        let (needed, supported) =
+            (State(&self.state.read()).machine().feature_level(), feature_levels::SUPPORTED);
+        if needed > supported {
+            return Err(io_error(StartError::NewerCluster { needed, supported }));
+        }
+        if self.log.last_index().is_none() {
+            let last = read_applied(&self.state.read())?.last;
+            let last = last.ok_or_else(|| io_error("there is nothing that they could follow"))?;
+            log_store::begin_after(&self.log, last).await?;
+        }
+        self.log.append_synced(entries).await.map_err(io_error)
+    }
+
+    /// Applies every log entry, even if not known to be committed: the tail may hold acknowledged writes.
+    ///
+    /// # Errors
+    /// The log cannot be read.
+    pub async fn replay(&self) -> io::Result<()> {
+        let applied = read_applied(&self.state.read())?.index();
+        let parts = ApplierParts {
+            state: self.state.clone(),
+            log: self.log.clone(),
+            observer: Arc::new(NoopRestoreObserver),
+            spawner: self.spawner.clone(),
+            fatal: self.fatal.clone(),
+            feature_level: feature_levels::SUPPORTED,
+        };
+        let (applier, handle, ..) = Applier::open(parts)?;
+        self.spawner.spawn("state", ThreadPriority::Normal, Box::pin(applier.run()))?;
+        let mut next = applied.map_or(0, |index| index + 1);
+        loop {
+            let entries = self.log.read(next..next + REPLAY_BATCH_ENTRIES as u64, usize::MAX).await;
+            let Some((last, _)) = entries.last() else { break };
+            next = last + 1;
+            let decoded = entries.iter().map(|(_, bytes)| log_store::decode_entry(bytes));
+            let work: io::Result<Vec<_>> = decoded.map(|entry| Ok((entry?, None))).collect();
+            handle.replay(work?).await?;
+        }
+        handle.close().await
+    }
+
+    /// Applies the restore rules of [`conclave_core::restore`], removes all members, and restarts the log there.
+    ///
+    /// # Errors
+    /// Disk I/O fails.
+    pub async fn begin(
+        self,
+        action: &'static str,
+        lineage: [u8; 16],
+        ledgers: &LedgerSet,
+        unknown: LedgerGapPolicy,
+    ) -> io::Result<NewClusterStart> {
+        let mut meta = read_applied(&self.state.read())?;
+        let last = meta.last.max(log_store::last_log_id(&self.log)?);
+        let vote = log_store::stored_vote(&self.log)?;
+        let term =
+            vote.map_or(0, |vote| vote.leader_id.term).max(last.map_or(0, |id| id.leader_id.term));
+        let index = last.map_or(0, |id| id.index) + 1;
+        let anew = ForcedNewCluster { action, index, lineage };
+        let mut restore = Restore::new(anew, &State(&self.state.read()), ledgers, unknown);
+        let mut has_more = true;
+        while has_more {
+            let mut records = self.state.begin();
+            has_more = restore.advance(&mut records, &mut meta.digest);
+            records.commit(&[(APPLIED, codec::encode(&meta))]);
+            if self.state.unsynced_records() > MAX_UNSYNCED_RECORDS {
+                self.state.sync();
+            }
+        }
+        self.finish(anew, term, meta).await?;
+        Ok(NewClusterStart { index, report: restore.report() })
+    }
+
+    /// Returns a writer for bulk-loading an empty state. Finish the writer before calling any other method.
+    pub fn bulk_records(&self) -> BulkRecords {
+        BulkRecords::new(self.state.clone())
+    }
+
+    /// Like [`OfflineNodeFiles::begin`], but for a state loaded through [`OfflineNodeFiles::bulk_records`] that is complete up to entry
+    /// `last_index` of `term`. Keys are left unchanged.
+    ///
+    /// # Errors
+    /// Disk I/O fails.
+    pub async fn begin_converted(
+        self,
+        action: &'static str,
+        lineage: [u8; 16],
+        term: u64,
+        last_index: u64,
+    ) -> io::Result<()> {
+        let digest = StateDigest::of(&self.state.read());
+        let meta = AppliedMeta { digest, ..AppliedMeta::default() };
+        self.finish(ForcedNewCluster { action, index: last_index + 1, lineage }, term, meta).await
+    }
+
+    /// Removes all members, and restarts the log after the index of `anew`.
+    async fn finish(
+        self,
+        anew: ForcedNewCluster,
+        term: u64,
+        mut meta: AppliedMeta,
+    ) -> io::Result<()> {
+        let id = LogId::new(CommittedLeaderId { term }, anew.index);
+        let mut records = self.state.begin();
+        anew.finish(&mut records, &mut meta.digest);
+        (meta.last, meta.membership) = (Some(id), Membership::default());
+        records.commit(&[(APPLIED, codec::encode(&meta))]);
+        self.state.sync();
+        log_store::begin_after(&self.log, id).await?;
+        self.log.close().await.map_err(io_error)
+    }
+}
+
+/// After a restore, makes this node the only member of a state that has none. Returns the cluster id.
+pub(crate) fn become_first_member(
+    state: &StateFile,
+    config: &RaftConfig,
+    seams: &RaftDependencies,
+) -> io::Result<Option<uuid::Uuid>> {
+    let meta = read_applied(&state.read())?;
+    if !config.begins_anew {
+        return Ok(config.cluster_id);
+    }
+    if meta.last.is_some() && meta.membership.membership().nodes().next().is_none() {
+        let id = config.member.member;
+        let nodes = BTreeMap::from([(id, config.member.clone())]);
+        let members = openraft::Membership::new(vec![BTreeSet::from([id])], nodes);
+        let membership = Membership::new(meta.last, members.map_err(io_error)?);
+        let mut records = state.begin();
+        let mut meta = AppliedMeta { membership, ..meta };
+        let hash = membership_hash(&meta.membership);
+        apply::note_membership(&mut records, &mut meta.digest, hash);
+        records.commit(&[(APPLIED, codec::encode(&meta))]);
+        state.sync();
+    }
+    let cluster = config.cluster_id.unwrap_or(config.new_cluster_id);
+    if config.cluster_id.is_none() {
+        (seams.on_cluster_id)(cluster)?;
+    }
+    Ok(Some(cluster))
+}

@@ -1,0 +1,6 @@
+//! Replacing a member's state: from a backup, or from a peer.
+
+pub mod bulk_load;
+pub mod force_new_cluster;
+mod rebuild_state;
+pub(crate) mod snapshot_confirmation;

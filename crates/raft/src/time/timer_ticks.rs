@@ -1,0 +1,47 @@
+//! The leader proposes a `Tick` entry whenever a timer in the state machine is due.
+//!
+//! A timer's effect is dated at its deadline, and a command on a key fires that key's due timers first, so correctness
+//! does not depend on how promptly ticks come. Ticks ensure that keys are destroyed or purged even if no client touches
+//! them.
+
+use crate::node::RaftNodeState;
+use crate::transport::messages::ProposalOutcome;
+use conclave_core::machine::command::{Command, Tick};
+use conclave_core::machine::outcome::{Applied, Effect, Outcome};
+use conclave_core::state::State;
+use openraft::ServerState;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How often the leader checks for due timers.
+const TIMER_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// After a tick that did work, the leader pauses for this multiple of the tick's duration. However many timers are due,
+/// ticks then use at most a third of the cluster's capacity.
+const PAUSE: u32 = 2;
+/// While this member is the leader, proposes a tick whenever a timer is due. Runs until the member stops.
+pub(crate) async fn keep_ticking(inner: Arc<RaftNodeState>) {
+    while !inner.is_stopping() {
+        let begun = Instant::now();
+        let pause = match is_due(&inner) && tick(&inner).await {
+            true => (begun.elapsed() * PAUSE).min(TIMER_CHECK_INTERVAL),
+            false => TIMER_CHECK_INTERVAL,
+        };
+        tokio::time::sleep(pause).await;
+    }
+}
+
+fn is_due(inner: &RaftNodeState) -> bool {
+    let leads = inner.server(|now| now.state == ServerState::Leader) == Some(true);
+    let has_due = |now| State(inner.applier.newest().records()).has_due(now);
+    leads && inner.now().is_some_and(has_due)
+}
+
+/// Proposes a tick. Returns whether it fired any timers, in which case more may be due.
+async fn tick(inner: &Arc<RaftNodeState>) -> bool {
+    matches!(
+        inner.propose_internal(Command::Tick(Tick)).await,
+        ProposalOutcome::Applied(Applied { outcome: Outcome::Done(Effect::Ticked { keys, lapsed }), .. })
+            if keys + lapsed > 0
+    )
+}

@@ -1,0 +1,81 @@
+//! Rejects entries and snapshots that no correct leader would send. openraft trusts peers and would crash on some.
+
+use crate::adapter::types::{AppendRequest, LogId, Vote};
+use crate::node::RaftNodeState;
+use crate::transport::PeerRejection;
+use openraft::async_runtime::watch::WatchReceiver;
+
+/// The last log id that this member knows to be committed. No leader may overwrite entries up to it.
+pub(crate) struct CommittedLogId(Option<LogId>);
+
+impl RaftNodeState {
+    pub(crate) fn committed(&self) -> CommittedLogId {
+        CommittedLogId(
+            self.raft.get().and_then(|raft| raft.metrics().borrow_watched().local_committed),
+        )
+    }
+}
+
+impl CommittedLogId {
+    /// Checks that the request's entries are consecutive, and that each could have come from this leader.
+    pub(crate) fn check_entries(&self, append: &AppendRequest) -> Result<(), PeerRejection> {
+        let mut last = append.prev_log_id;
+        self.check_last(&append.vote, last)?;
+        for entry in &append.entries {
+            let (id, next) = (entry.log_id, last.map_or(0, |last| last.index.saturating_add(1)));
+            if id.index != next || Some(id) < last {
+                return Err(PeerRejection("the entries do not follow each other".to_owned()));
+            }
+            self.check_last(&append.vote, Some(id))?;
+            last = Some(id);
+        }
+        Ok(())
+    }
+
+    /// Checks that the leader with `vote` could have sent the entry or snapshot at `last`: its term must not exceed the
+    /// leader's, and it must not overwrite a committed entry.
+    pub(crate) fn check_last(&self, vote: &Vote, last: Option<LogId>) -> Result<(), PeerRejection> {
+        let Some(last) = last else { return Ok(()) };
+        let replaces = |own: LogId| last > own && last.index <= own.index;
+        if last.leader_id.term > vote.leader_id.term || self.0.is_some_and(replaces) {
+            return Err(PeerRejection("there can be no such entry".to_owned()));
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::adapter::types::TypeConfig;
+    use openraft::testing::blank_ent;
+
+    fn id(term: u64, index: u64) -> LogId {
+        LogId { leader_id: term.into(), index }
+    }
+
+    /// Returns whether a member that committed entry 5 of term 2 accepts this append from the leader of term 3.
+    fn is_taken(follows: (u64, u64), entries: &[(u64, u64)]) -> bool {
+        let append = AppendRequest {
+            vote: Vote::new_committed(3, 1),
+            prev_log_id: Some(id(follows.0, follows.1)),
+            entries: entries
+                .iter()
+                .map(|(term, index)| blank_ent::<TypeConfig>(*term, 1, *index))
+                .collect(),
+            leader_commit: None,
+        };
+        CommittedLogId(Some(id(2, 5))).check_entries(&append).is_ok()
+    }
+
+    #[test]
+    fn only_a_log_is_taken() {
+        assert!(is_taken((2, 5), &[(2, 6), (3, 7)]));
+        assert!(is_taken((1, 3), &[(2, 4), (2, 5)]), "once more");
+        assert!(!is_taken((2, 5), &[(3, 7)]), "with a gap");
+        assert!(!is_taken((2, 5), &[(3, 6), (2, 7)]), "of an earlier term");
+        assert!(!is_taken((2, 5), &[(4, 6)]), "of a later leader");
+        assert!(!is_taken((3, 5), &[]), "instead of what is committed");
+        assert!(!is_taken((2, 4), &[(3, 5)]), "instead of what is committed");
+    }
+}

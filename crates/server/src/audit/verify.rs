@@ -1,0 +1,274 @@
+//! `conclave audit verify`: checks a copy of a node's audit log files, or the output of `conclave audit export`.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use conclave_cli::offline::OfflineResult;
+use conclave_client::{Error, Reason};
+use conclave_core::audit::JournalHead;
+use conclave_core::audit::facts::AuditFacts;
+use conclave_core::audit::journal::AuditOutcome;
+use conclave_core::audit::journal::search::{AuditSearchRecord, JournalId};
+use conclave_core::ids::{KeyId, PrincipalId, RequestId};
+use conclave_storage::audit::journal::{
+    Anchor, Anchors, AuditVerifyError, AuditVerifySummary, contradiction, journal_anchors, verify,
+};
+use jiff::Timestamp;
+use serde::Deserialize;
+use serde_json::json;
+use uuid::Uuid;
+
+/// The name of the manifest file in an audit export.
+const EXPORT_MANIFEST_FILE: &str = "export.json";
+/// Allowed clock skew between nodes: a key use may be timestamped after an export's end, but its anchor before it.
+const MAX_CLOCK_SKEW_MS: u64 = 60_000;
+
+/// A record as `audit tail` and `audit export` print it.
+#[derive(Deserialize)]
+struct ExportedAuditRecord {
+    seq: u64,
+    prev: String,
+    hash: String,
+    at: String,
+    node: Option<u32>,
+    thread: Option<u32>,
+    index: u64,
+    principal_id: Option<Uuid>,
+    action: String,
+    key_id: Option<Uuid>,
+    version: Option<u32>,
+    verdict: String,
+    reason: Option<String>,
+    request_id: Option<Uuid>,
+    bytes: Option<u64>,
+    chains: Option<Vec<ExportedChainHead>>,
+    about: Option<BTreeMap<String, String>>,
+    /// Duplicates the `source` entry of `about`. Older clients omit this field.
+    source: Option<String>,
+}
+
+/// The manifest of an audit export.
+#[derive(Deserialize)]
+struct AuditExportManifest {
+    /// The exclusive end time of the export.
+    to: String,
+    missing_nodes: Vec<u32>,
+    damaged_nodes: Vec<u32>,
+    /// The number of records in each file, by file name.
+    files: BTreeMap<String, u64>,
+}
+
+/// The head of one data-plane audit chain (record count and last hash), as recorded in an anchor.
+#[derive(Deserialize)]
+struct ExportedChainHead {
+    /// The member id, as a string because the number is too large for many JSON parsers.
+    member: String,
+    node: u32,
+    thread: u32,
+    records: u64,
+    hash: String,
+}
+
+/// Verifies the audit files in `directory`. `anchors` is a file of externally stored records to compare with.
+pub fn check(directory: &Path, anchors: Option<&Path>) -> OfflineResult {
+    let anchors = anchors.map_or_else(|| Ok(Anchors::new()), kept)?;
+    let about = directory.join(EXPORT_MANIFEST_FILE);
+    let mut left_out = Vec::new();
+    let checked = match about.exists() {
+        false => verify(directory, &anchors),
+        true => {
+            let text = fs::read_to_string(&about).map_err(|e| unusable(&about, &e.to_string()))?;
+            let about: AuditExportManifest =
+                serde_json::from_str(&text).map_err(|e| unusable(&about, &e.to_string()))?;
+            left_out.extend(about.missing_nodes.iter().chain(&about.damaged_nodes).copied());
+            exported(directory, &about, &anchors)
+        }
+    };
+    match checked {
+        Ok(AuditVerifySummary { files, changes, uses, anchors }) => {
+            let json = json!({
+                "ok": true,
+                "first_break": null,
+                "files": files,
+                "changes": changes,
+                "uses": uses,
+                "anchors": anchors,
+                "incomplete_nodes": left_out,
+            });
+            let mut text = format!(
+                "whole: {changes} changes and {uses} uses in {files} files, with {anchors} anchors\n"
+            );
+            for node in left_out {
+                text.push_str(&format!("uses of node {node} are missing: it has not given all\n"));
+            }
+            Ok((json, text))
+        }
+        Err(AuditVerifyError::Chain { segment, record, reason }) => {
+            let text = format!("broken: {segment}, record {record}: {reason}\n");
+            let first_break = json!({"segment": segment, "record": record, "reason": reason});
+            Ok((json!({"ok": false, "first_break": first_break}), text))
+        }
+        Err(AuditVerifyError::Io(error)) => Err(unusable(directory, &error.to_string())),
+    }
+}
+
+/// Verifies an audit export. The control-plane log is read first, because it anchors the data-plane chains.
+fn exported(
+    directory: &Path,
+    about: &AuditExportManifest,
+    kept: &Anchors,
+) -> Result<AuditVerifySummary, AuditVerifyError> {
+    let to_ms = about.to.parse::<Timestamp>().map_or(0, |to| to.as_millisecond());
+    let to_ms = u64::try_from(to_ms).unwrap_or_default();
+    let (mut checked, mut anchors, mut newest_ms) =
+        (AuditVerifySummary::default(), kept.clone(), 0);
+    let mut ends = Vec::new();
+    let mut chains = BTreeMap::new();
+    for (name, count) in &about.files {
+        let broken = |record, reason: String| AuditVerifyError::Chain {
+            segment: name.clone(),
+            record,
+            reason,
+        };
+        let text = match fs::read_to_string(directory.join(name)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                return Err(broken(0, "the file is missing".to_owned()));
+            }
+            text => text?,
+        };
+        if text.lines().count() as u64 != *count {
+            return Err(broken(0, format!("there were {count} records in it")));
+        }
+        let mut last: Option<AuditSearchRecord> = None;
+        for line in text.lines() {
+            let next = last.as_ref().map_or(0, |last| last.seq + 1);
+            let record = read(line).map_err(|what| broken(next, what))?;
+            if record.recompute_hash() != Some(record.hash) {
+                return Err(broken(record.seq, "a record whose hash does not match".to_owned()));
+            }
+            let goes_on = |last: &AuditSearchRecord| {
+                (last.chain, last.seq + 1, last.hash) == (record.chain, record.seq, record.prev)
+            };
+            if !last.as_ref().is_none_or(goes_on) {
+                let what = "a record that does not go on where the one before it ends";
+                return Err(broken(next, what.to_owned()));
+            }
+            if let Some(anchor) = anchors.get(&(record.chain, record.seq)) {
+                anchor.check(&record.hash).map_err(|what| broken(record.seq, what))?;
+                checked.anchors += 1;
+            }
+            match record.chain {
+                Some(_) => checked.uses += 1,
+                None => {
+                    checked.changes += 1;
+                    newest_ms = record.at_ms;
+                    let journals = record.journals.iter().flatten();
+                    ends.extend(journals.map(|end| (record.at_ms, *end)));
+                }
+            }
+            last = Some(record);
+        }
+        checked.files += 1;
+        let Some(last) = last else { continue };
+        chains.insert(last.chain, ());
+        if last.chain.is_none() {
+            // The control-plane log has been read, so its anchors apply to the data-plane chains. Use only each node's
+            // latest member id: a node that rejoined as a new member started new chains.
+            let newest: BTreeMap<u32, u64> =
+                ends.iter().map(|(_, end)| (end.node, end.member)).collect();
+            anchors
+                .extend(journal_anchors(&ends, |end| newest.get(&end.node) == Some(&end.member)));
+        }
+        let after = (last.chain, last.seq + 1)..=(last.chain, u64::MAX);
+        let is_missing = |((_, seq), anchor): &(&(Option<JournalId>, u64), &Anchor)| {
+            let is_kept = kept.contains_key(&(last.chain, *seq));
+            anchor.at_ms + MAX_CLOCK_SKEW_MS < if is_kept { to_ms } else { newest_ms }
+        };
+        if let Some(((_, seq), _)) = anchors.range(after).find(is_missing) {
+            let reason = format!("the end was cut off: there was a record {seq}");
+            return Err(broken(last.seq + 1, reason));
+        }
+    }
+    if let Some(broken) = contradiction(&ends) {
+        return Err(broken);
+    }
+    // A data-plane chain that grew between two anchors must have a file in the export.
+    let mut first: BTreeMap<_, u64> = BTreeMap::new();
+    for (at_ms, end) in &ends {
+        let chain = JournalId { node: end.node, worker: end.worker };
+        let is_left_out =
+            chains.contains_key(&Some(chain)) || about.missing_nodes.contains(&end.node);
+        let before = *first.entry((end.member, chain)).or_insert(end.records);
+        if !is_left_out && before < end.records && at_ms + MAX_CLOCK_SKEW_MS < newest_ms {
+            let segment = format!("uses-node-{}-thread-{}.jsonl", end.node, end.worker);
+            let reason = format!("there was a record {before}, and the file is missing");
+            return Err(AuditVerifyError::Chain { segment, record: before, reason });
+        }
+    }
+    Ok(checked)
+}
+
+/// Reads externally stored audit records from `file`, for use as anchors.
+fn kept(file: &Path) -> Result<Anchors, Error> {
+    let text = fs::read_to_string(file).map_err(|error| unusable(file, &error.to_string()))?;
+    let mut anchors = Anchors::new();
+    for (number, line) in (1..).zip(text.lines()) {
+        let record =
+            read(line).map_err(|what| unusable(file, &format!("line {number}: {what}")))?;
+        let anchor = Anchor { hash: record.hash.to_vec(), at_ms: record.at_ms };
+        anchors.insert((record.chain, record.seq), anchor);
+    }
+    Ok(anchors)
+}
+
+fn read(line: &str) -> Result<AuditSearchRecord, String> {
+    let line: ExportedAuditRecord =
+        serde_json::from_str(line).map_err(|error| error.to_string())?;
+    let at: Timestamp = line.at.parse().map_err(|_| "`at` is no time")?;
+    let source = line.about.as_ref().and_then(|about| about.get(AuditFacts::SOURCE));
+    if line.source.is_some() && line.source.as_ref() != source {
+        return Err("`source` differs from `about.source`".to_owned());
+    }
+    let ends = line.chains.map(|ends| ends.into_iter().map(end).collect::<Result<_, _>>());
+    Ok(AuditSearchRecord {
+        chain: line.node.zip(line.thread).map(|(node, worker)| JournalId { node, worker }),
+        seq: line.seq,
+        prev: hex("prev", &line.prev)?,
+        hash: hex("hash", &line.hash)?,
+        at_ms: u64::try_from(at.as_millisecond()).unwrap_or_default(),
+        index: line.index,
+        principal: line.principal_id.map_or(PrincipalId::NOBODY, PrincipalId),
+        action: line.action,
+        key: line.key_id.map(KeyId),
+        version: line.version,
+        verdict: AuditOutcome::ALL
+            .into_iter()
+            .find(|verdict| verdict.as_str() == line.verdict)
+            .ok_or("`verdict` is none of ok, refused, failed")?,
+        reason: line.reason,
+        request: line.request_id.map(RequestId),
+        bytes: line.bytes,
+        journals: ends.transpose()?,
+        about: line.about.map(AuditFacts),
+    })
+}
+
+fn end(end: ExportedChainHead) -> Result<JournalHead, String> {
+    let ExportedChainHead { member, node, thread: worker, records, hash } = end;
+    let member = member.parse().map_err(|_| "`member` is no number")?;
+    Ok(JournalHead { member, node, worker, records, link: hex("hash", &hash)? })
+}
+
+fn hex<const N: usize>(field: &str, text: &str) -> Result<[u8; N], String> {
+    let bytes = data_encoding::HEXLOWER.decode(text.as_bytes()).ok();
+    let bytes = bytes.and_then(|bytes| bytes.try_into().ok());
+    bytes.ok_or_else(|| format!("`{field}` has no {} hex digits", 2 * N))
+}
+
+fn unusable(path: &Path, why: &str) -> Error {
+    let next = "give a copy of the folder `audit` of a node or what `conclave audit export` has written, and anchors as \
+                `conclave audit tail -o json` prints them";
+    Error::new(Reason::LocalFile, format!("{}: {why}", path.display()), next)
+}

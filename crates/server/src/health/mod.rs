@@ -1,0 +1,4 @@
+//! Checks of the host that a node runs on.
+
+pub(crate) mod diagnose;
+pub(crate) mod self_check;

@@ -1,0 +1,179 @@
+//! Checks the node's certificate and disk at intervals, and raises an alarm for each problem.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_core::health::alarms::{AlarmKind, Alarms};
+use conclave_core::ports::platform::Clock;
+use conclave_raft::RaftNode;
+use tokio::time::sleep;
+
+use crate::limits::{
+    CERTIFICATE_WARNING, DISK_SPACE_CHECK_INTERVAL, FREE_BYTES, FREE_PART, RESERVE_BYTES,
+    RESERVE_PART, SELF_CHECK_INTERVAL, SLOW_COMMIT,
+};
+use crate::process::system::SystemClock;
+use crate::tls::NodeTls;
+
+/// Periodic checks of the node's certificate and disk, which raise and clear alarms.
+pub struct SelfCheck<'a> {
+    /// The alarms of the node.
+    pub alarms: Arc<Alarms>,
+    /// The TLS certificate whose expiry is checked.
+    pub tls: &'a NodeTls,
+    /// The data directory, whose free disk space is checked.
+    pub data_dir: &'a Path,
+    /// The Raft node, which reports write latency and is notified when the disk is full.
+    pub member: RaftNode,
+}
+
+/// The result of a check: a problem description and a suggested fix, or `None` if the check passed.
+pub type SelfCheckFinding = Option<(String, String)>;
+
+impl SelfCheck<'_> {
+    /// Checks at intervals; runs until it is dropped.
+    pub async fn keep_checking(&self) {
+        loop {
+            self.certificate();
+            self.commits();
+            self.space().await;
+            sleep(SELF_CHECK_INTERVAL).await;
+        }
+    }
+
+    /// Raises or clears the alarms for an expired or soon-to-expire certificate.
+    pub fn certificate(&self) {
+        let Some((ends_s, ends)) = self.tls.expiry() else { return };
+        let next = "issue a new certificate (conclave pki issue), replace the old files, and make \
+                    the node read them: systemctl reload conclave, or SIGHUP";
+        let wrong = certificate(ends_s, SystemClock.wall_ms() / 1_000);
+        for kind in [AlarmKind::CertificateExpired, AlarmKind::CertificateExpires] {
+            let text = match kind {
+                AlarmKind::CertificateExpired => {
+                    format!("the certificate of the node expired at {ends}")
+                }
+                _ => format!("the certificate of the node expires at {ends}"),
+            };
+            self.found(kind, (wrong == Some(kind)).then(|| (text, next.to_owned())));
+        }
+    }
+
+    fn commits(&self) {
+        // If there was no write since the last check, leave the alarm unchanged.
+        if let Some(slowest) = self.member.slowest_commit() {
+            self.found(AlarmKind::DiskSlow, slow(slowest));
+        }
+    }
+
+    async fn space(&self) {
+        match self.free_and_size().await {
+            Ok((free, size)) => self.found(AlarmKind::DiskNearlyFull, nearly_full(free, size)),
+            Err(error) => {
+                tracing::warn!(%error, "the free space of the data directory cannot be read")
+            }
+        }
+    }
+
+    /// Monitors the disk headroom that the node needs for its writes as a follower. While free space is below it, the
+    /// node does not act as leader. Runs until the future is dropped.
+    pub async fn monitor_disk_headroom(&self) {
+        let mut is_full = false;
+        loop {
+            if let Ok((free, size)) = self.free_and_size().await {
+                let reserve = RESERVE_BYTES.min(size / RESERVE_PART);
+                // Hysteresis: the alarm clears only at twice the headroom, so that it does not flap with each write.
+                is_full = free < if is_full { 2 * reserve } else { reserve };
+                self.member.disk_is_full(is_full);
+                self.found(AlarmKind::DiskFull, is_full.then(full));
+            }
+            sleep(DISK_SPACE_CHECK_INTERVAL).await;
+        }
+    }
+
+    /// Returns the free and total bytes of the data directory's file system.
+    async fn free_and_size(&self) -> std::io::Result<(u64, u64)> {
+        let path = self.data_dir.to_owned();
+        // Use a blocking thread, so that a hung disk does not block the runtime.
+        let found = tokio::task::spawn_blocking(move || rustix::fs::statvfs(&path)).await??;
+        Ok((found.f_bavail * found.f_frsize, found.f_blocks * found.f_frsize))
+    }
+
+    fn found(&self, kind: AlarmKind, finding: SelfCheckFinding) {
+        match finding {
+            Some((text, next)) => self.alarms.raise(kind, text, next, SystemClock.wall_ms()),
+            None => self.alarms.clear(kind),
+        }
+    }
+}
+
+/// Returns the alarm, if any, for a certificate that expires at `ends_s` (Unix seconds).
+fn certificate(ends_s: u64, now_s: u64) -> Option<AlarmKind> {
+    if now_s > ends_s {
+        return Some(AlarmKind::CertificateExpired);
+    }
+    (ends_s - now_s <= CERTIFICATE_WARNING.as_secs()).then_some(AlarmKind::CertificateExpires)
+}
+
+fn slow(slowest: Duration) -> SelfCheckFinding {
+    (slowest >= SLOW_COMMIT).then(|| {
+        let text =
+            format!("the disk took up to {} ms to make a write durable", slowest.as_millis());
+        (text, "put the data directory on a faster disk, or on one with less other load".to_owned())
+    })
+}
+
+fn full() -> (String, String) {
+    let text = "too little disk space is left; the node cannot be leader until there is more";
+    (text.to_owned(), "free disk space; the node then recovers by itself".to_owned())
+}
+
+/// Returns a finding if `free` bytes on a disk of `size` bytes count as nearly full.
+pub fn nearly_full(free: u64, size: u64) -> SelfCheckFinding {
+    (free < FREE_BYTES.min(size / FREE_PART)).then(|| {
+        let mib = |bytes: u64| bytes / (1024 * 1024);
+        let text = format!(
+            "{} of {} MiB are free on the disk of the data directory; a node with a full disk \
+             cannot be leader",
+            mib(free),
+            mib(size)
+        );
+        (text, "free disk space, or lower audit.keep_mib and restart the node".to_owned())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_certificate_is_told_of_thirty_days_before_its_end() {
+        const DAY: u64 = 86_400;
+        let now = 1_000 * DAY;
+        for (ends, expected) in [
+            (now + 31 * DAY, None),
+            (now + 30 * DAY + 1, None),
+            (now + 30 * DAY, Some(AlarmKind::CertificateExpires)),
+            (now, Some(AlarmKind::CertificateExpires)),
+            (now - 1, Some(AlarmKind::CertificateExpired)),
+        ] {
+            assert_eq!(certificate(ends, now), expected, "{ends}");
+        }
+    }
+
+    #[test]
+    fn a_disk_is_slow_or_nearly_full_by_its_bounds() {
+        assert_eq!(slow(SLOW_COMMIT - Duration::from_millis(1)), None);
+        assert!(slow(SLOW_COMMIT).is_some());
+        const GIB: u64 = 1 << 30;
+        for (free, size, full) in [
+            (GIB, 4 * GIB, false),
+            (GIB / 8, 4 * GIB, true),
+            (FREE_BYTES, 1_000 * GIB, false),
+            (FREE_BYTES - 1, 1_000 * GIB, true),
+            (0, 0, false),
+        ] {
+            assert_eq!(nearly_full(free, size).is_some(), full, "{free} of {size}");
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! Plain HTTP endpoints on loopback: `/healthz` (liveness), `/readyz` (readiness) and `/metrics` (Prometheus). A
+//! development cluster also serves the web console here.
+
+use std::io;
+
+use axum::extract::State;
+use axum::response::IntoResponse;
+use axum::routing::get;
+use axum::{Json, Router};
+use conclave_service::health::readiness::NotReady;
+use conclave_service::node::Services;
+use http::StatusCode;
+use http::header::CONTENT_TYPE;
+use serde_json::json;
+use tokio::net::TcpListener;
+
+const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+/// Serves probes; runs until it is dropped or the listener fails.
+pub async fn serve(
+    listener: TcpListener,
+    services: Services,
+    console: Option<Router>,
+) -> io::Result<()> {
+    let router = Router::new()
+        .route("/healthz", get(async || "ok\n"))
+        .route("/readyz", get(ready))
+        .route("/metrics", get(metrics))
+        .with_state(services)
+        .merge(console.unwrap_or_default());
+    axum::serve(listener, router).await
+}
+
+async fn ready(State(services): State<Services>) -> impl IntoResponse {
+    answer(services.readiness().await)
+}
+
+async fn metrics(State(services): State<Services>) -> impl IntoResponse {
+    ([(CONTENT_TYPE, OPENMETRICS)], services.metrics().await)
+}
+
+fn answer(readiness: Result<(), NotReady>) -> (StatusCode, Json<serde_json::Value>) {
+    match readiness {
+        Ok(()) => (StatusCode::OK, Json(json!({"ready": true}))),
+        Err(why) => {
+            let body = json!({"ready": false, "why": why.to_string()});
+            (StatusCode::SERVICE_UNAVAILABLE, Json(body))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_reason_has_its_word() {
+        let (status, Json(body)) = answer(Ok(()));
+        assert_eq!((status.as_u16(), body), (200, json!({"ready": true})));
+        let table = [
+            (NotReady::CertificateExpired, "certificate_expired"),
+            (NotReady::NotInitialized, "not_initialized"),
+            (NotReady::Sealed, "sealed"),
+            (NotReady::NoQuorum, "no_quorum"),
+            (NotReady::Disk, "disk"),
+            (NotReady::CatchingUp, "catching_up"),
+            (NotReady::AuditBlocked, "audit_blocked"),
+        ];
+        for (why, word) in table {
+            let (status, Json(body)) = answer(Err(why));
+            assert_eq!((status.as_u16(), body), (503, json!({"ready": false, "why": word})));
+        }
+    }
+}

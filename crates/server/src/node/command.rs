@@ -1,0 +1,58 @@
+//! The `conclave server` command, which runs a node.
+
+use crate::config::Config;
+use crate::failure::ExitError;
+use crate::process::system::SystemClock;
+use crate::process::{hardening, logging};
+use crate::tls::NodeTls;
+use crate::{exit, node};
+use std::io::Write;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use clap::Args;
+
+/// Arguments of `server`.
+#[derive(Debug, Args)]
+pub struct ServerArgs {
+    /// Configuration file (TOML); deploy/conclave.example.toml describes every field
+    #[arg(long, value_name = "FILE")]
+    config: PathBuf,
+    /// Check the configuration and the certificates without starting the node
+    #[arg(long)]
+    check_config: bool,
+    /// End when the process with this id ends, so that `conclave dev` leaves no node behind
+    #[arg(long, value_name = "PID", hide = true)]
+    parent_pid: Option<i32>,
+    /// For tests only: run with this deliberate bug
+    #[cfg(debug_assertions)]
+    #[arg(long, value_name = "NAME", hide = true)]
+    test_mutant: Option<String>,
+}
+
+/// Runs a node until a stop signal arrives, and returns the exit code.
+///
+/// # Errors
+/// Fails if the configuration is invalid (exit 2), or a resource that the node needs is unavailable.
+pub fn run(args: &ServerArgs) -> Result<u8, ExitError> {
+    if let Some(parent) = args.parent_pid {
+        hardening::exit_with_parent(parent).map_err(|error| {
+            ExitError::refused(format!("--parent-pid {parent}: {error}"), "omit --parent-pid")
+        })?;
+    }
+    let config = Arc::new(Config::load(&args.config)?);
+    logging::start(&config.log);
+    #[cfg(debug_assertions)]
+    if let Some(name) = &args.test_mutant {
+        crate::process::mutants::choose(name)?;
+    }
+    if args.check_config {
+        NodeTls::load(&config, &SystemClock)?;
+        // A failed write does not matter: the exit code carries the result too.
+        let _ = writeln!(std::io::stdout(), "{}: valid", args.config.display());
+        return Ok(exit::DONE);
+    }
+    hardening::abort_on_panic();
+    hardening::harden();
+    node::run(&config)
+}

@@ -1,0 +1,77 @@
+//! Joining a running cluster: one of its nodes supplies the member addresses, and a join token authorises this node.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use conclave_client::{Client, Reason};
+use conclave_formats::token::Token;
+use conclave_raft::transport::messages::JoinSecret;
+
+use crate::config::{Config, InitialMember};
+use crate::failure::ExitError;
+
+/// The delay before retrying a request to the node in `cluster.join`.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Requests the member addresses from the node in `cluster.join`, retrying until it responds.
+///
+/// # Errors
+/// Fails if that node rejects this node as unauthenticated or unauthorised.
+pub async fn find_members(config: &Config, address: &str) -> Result<Vec<InitialMember>, ExitError> {
+    let client = Client::builder()
+        .addr(address)
+        .ca_cert(&config.tls.ca)
+        .client_cert(&config.tls.cert)
+        .client_key(&config.tls.key)
+        .build()?;
+    let mut has_told = false;
+    loop {
+        match client.find_members().await {
+            Ok(found) => {
+                let member = |it: conclave_client::v1::MemberAddress| InitialMember {
+                    id: it.id,
+                    peer: it.peer,
+                    api: it.api,
+                };
+                return Ok(found.members.into_iter().map(member).collect());
+            }
+            Err(error)
+                if matches!(error.reason, Reason::PermissionDenied | Reason::Unauthenticated) =>
+            {
+                return Err(error.into());
+            }
+            Err(error) => {
+                if !std::mem::replace(&mut has_told, true) {
+                    tracing::warn!(address, %error, "the node in cluster.join does not answer yet");
+                }
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+    }
+}
+
+/// Reads the secret from the join token file. A missing file gives `None`, as the token is single-use.
+///
+/// # Errors
+/// Fails if the file cannot be read or does not hold a valid token.
+pub fn secret(file: Option<&Path>) -> Result<Option<JoinSecret>, ExitError> {
+    let Some(path) = file else { return Ok(None) };
+    let refused = |why: &dyn std::fmt::Display| {
+        ExitError::refused(
+            format!("cluster.join_token_file = \"{}\": {why}", path.display()),
+            "make another token: conclave operator members add NODE --token-out FILE",
+        )
+    };
+    let text = match fs::read_to_string(path) {
+        Ok(text) => zeroize::Zeroizing::new(text),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => {
+            let problem = format!("cluster.join_token_file = \"{}\": {error}", path.display());
+            return Err(ExitError::refused(problem, "let the user that runs the node read it"));
+        }
+    };
+    let token = Token::parse(&text).map_err(|error| refused(&error))?;
+    Ok(Some(JoinSecret(*token.secret())))
+}

@@ -1,0 +1,58 @@
+//! Live reload of the node's certificate, trusted CAs and `peer.refuse` list. No other setting changes, and the node
+//! stays unsealed.
+
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use conclave_service::config::BlockedNodeIds;
+use tokio::signal::unix::Signal;
+
+use crate::config::{Config, ConfigErrors};
+use crate::health::self_check::SelfCheck;
+use crate::process::system::SystemClock;
+use crate::tls::NodeTls;
+
+/// The node's configuration, with the parts that can be reloaded at run time: TLS files and `peer.refuse`.
+#[derive(Clone)]
+pub struct ReloadableConfig {
+    pub config: Arc<Config>,
+    pub tls: Arc<NodeTls>,
+    pub refused: BlockedNodeIds,
+}
+
+impl ReloadableConfig {
+    /// Creates the reloadable state from the configuration and TLS files loaded at startup.
+    pub fn new(config: Arc<Config>, tls: Arc<NodeTls>) -> ReloadableConfig {
+        let refused = BlockedNodeIds::new(ArcSwap::from_pointee(config.peer.refuse.clone()));
+        ReloadableConfig { config, tls, refused }
+    }
+
+    /// Reloads the TLS files and `peer.refuse`.
+    ///
+    /// # Errors
+    /// Fails if a file is invalid, in which case nothing is changed.
+    pub fn reload(&self) -> Result<(), ConfigErrors> {
+        let now = self.config.read_again()?;
+        self.tls.reload(&self.config, &SystemClock)?;
+        self.refused.store(Arc::new(now.peer.refuse));
+        Ok(())
+    }
+
+    /// Reloads the TLS files and `peer.refuse` on every SIGHUP. Never returns.
+    pub async fn keep_reloading(&self, check: &SelfCheck<'_>, hangup: &mut Signal) {
+        while hangup.recv().await.is_some() {
+            match self.reload() {
+                Ok(()) => tracing::info!(
+                    peer.refuse = ?self.refused.load(),
+                    "SIGHUP: certificate, authorities and peer.refuse were read again; other fields count from the next start"
+                ),
+                Err(errors) => {
+                    tracing::error!(%errors, "SIGHUP: the new files have errors; the node goes on with the old certificate, authorities and peer.refuse");
+                }
+            }
+            check.certificate();
+        }
+        // No more signals can arrive. Stay pending, because returning would stop the node.
+        std::future::pending().await
+    }
+}

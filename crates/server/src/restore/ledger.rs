@@ -1,0 +1,314 @@
+//! Maintains the revocation log, the file `ledger` in the data directory; see [`conclave_core::restore::ledger`]. A
+//! node writes a change's lines before it responds to the request, and syncs them shortly afterwards.
+
+use parking_lot::{Mutex, MutexGuard};
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, Sender};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use conclave_core::ports::replica::{ApplyObserver, Replica};
+use conclave_core::restore::ledger::{LedgerAction, LedgerWriter};
+use conclave_core::state::State;
+use conclave_core::state::digest::TouchedRecordKey;
+use conclave_core::state::records::RecordsRead;
+use conclave_raft::RaftNode;
+use conclave_storage::{AppendOnlyFile, Disk};
+use uuid::Uuid;
+
+use crate::node::data_dir::IdentityFile;
+
+/// The file name of the revocation log in the data directory.
+pub const LEDGER_FILE: &str = "ledger";
+
+/// The file is rewritten when it has grown by this many bytes and has also doubled.
+const REWRITE_GROWTH_BYTES: u64 = 64 << 20;
+/// How often a timestamp line is appended to record that the revocation log is still current.
+const MARK_INTERVAL: Duration = Duration::from_secs(10);
+/// How long to batch lines before an fsync. Each fsync competes with the Raft log, for which clients wait. Unsynced
+/// lines are lost only in a power failure.
+const SYNC_DELAY: Duration = Duration::from_millis(200);
+/// The timeout of the read barrier that precedes a timestamp line.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
+/// How much of the file's end is searched for the last log position: more than is written between two syncs.
+const TAIL_BYTES: u64 = 4 << 20;
+
+/// An apply observer that forwards each event to an inner observer and then updates the revocation log.
+pub struct RevocationLogObserver {
+    inner: Arc<dyn ApplyObserver>,
+    disk: Arc<dyn Disk>,
+    identity: Arc<IdentityFile>,
+    ledger: Mutex<Option<RevocationLogFile>>,
+    /// The channel to the thread that syncs the file, and that thread.
+    syncs: Option<(Sender<LedgerSyncRequest>, JoinHandle<()>)>,
+}
+
+/// A file to sync, and the flag that is set while it has unsynced lines.
+type LedgerSyncRequest = (AppendOnlyFile, Arc<AtomicBool>);
+
+struct RevocationLogFile {
+    file: AppendOnlyFile,
+    writer: LedgerWriter,
+    /// The length at which the file is rewritten.
+    most_bytes: u64,
+    is_unsynced: Arc<AtomicBool>,
+}
+
+impl RevocationLogObserver {
+    /// Wraps `inner`.
+    ///
+    /// # Errors
+    /// The thread cannot be started.
+    pub fn new(
+        inner: Arc<dyn ApplyObserver>,
+        disk: Arc<dyn Disk>,
+        identity: Arc<IdentityFile>,
+    ) -> io::Result<RevocationLogObserver> {
+        let (written, files) = mpsc::channel::<LedgerSyncRequest>();
+        let sync = move || {
+            let mut next = files.recv().ok();
+            while let Some((file, is_unsynced)) = next {
+                // Wait so that more lines share this fsync. The wait ends early when the node stops.
+                next = files.recv_timeout(SYNC_DELAY).ok();
+                is_unsynced.store(false, Ordering::Release);
+                if let Err(error) = file.sync() {
+                    tracing::error!(%error, "the ledger cannot be made durable");
+                }
+                next = next.or_else(|| files.recv().ok());
+            }
+        };
+        let thread = std::thread::Builder::new().name("ledger-sync".to_owned()).spawn(sync)?;
+        let syncs = Some((written, thread));
+        Ok(RevocationLogObserver { inner, disk, identity, ledger: Mutex::new(None), syncs })
+    }
+
+    /// Periodically records that the revocation log is current, whenever a read barrier confirms that this node is.
+    pub async fn keep_marking(&self, member: &RaftNode) {
+        loop {
+            tokio::time::sleep(MARK_INTERVAL).await;
+            if let Ok(barrier) = member.read_barrier(BARRIER_TIMEOUT).await {
+                self.mark(barrier.time.unscaled_ms);
+            }
+        }
+    }
+
+    fn mark(&self, until_ms: u64) {
+        let mut ledger = self.lock();
+        // If the file was deleted, drop the handle so that the next applied entry recreates the file.
+        ledger.take_if(|_| self.disk.exists(LEDGER_FILE).is_ok_and(|exists| !exists));
+        let Some(open) = ledger.as_mut() else { return };
+        let line = open.writer.mark(until_ms);
+        if let Err(error) = self.append(open, &line, true) {
+            tracing::error!(%error, "the ledger cannot be written");
+            *ledger = None;
+        }
+    }
+
+    /// Updates the revocation log to the state at `index`. `touched` is `None` after a snapshot install. Errors are
+    /// only logged: a later restore would merely know less, and would report that.
+    fn update(&self, records: &dyn RecordsRead, index: u64, touched: Option<&[TouchedRecordKey]>) {
+        let Some(cluster) = self.identity.current().cluster_id else { return };
+        let mut ledger = self.lock();
+        let updated = match (ledger.take(), touched) {
+            (Some(open), _) if index <= open.writer.index() => Ok(Some(open)),
+            (Some(mut open), Some(touched)) if open.file.length() <= open.most_bytes => {
+                let batch = open.writer.applied(records, index, touched);
+                self.append(&mut open, &batch.text, batch.needs_sync).map(|()| Some(open))
+            }
+            (Some(_), _) => {
+                RevocationLogFile::rewrite(&*self.disk, cluster, records, index).map(Some)
+            }
+            (None, _) => RevocationLogFile::open(&*self.disk, cluster, records, index),
+        };
+        *ledger = updated.unwrap_or_else(|error| {
+            tracing::error!(%error, "the ledger cannot be written; the node tries again with the next change");
+            None
+        });
+    }
+
+    fn append(
+        &self,
+        ledger: &mut RevocationLogFile,
+        text: &str,
+        needs_sync: bool,
+    ) -> io::Result<()> {
+        ledger.file.append(text)?;
+        if let Some((written, _)) = self.syncs.as_ref().filter(|_| needs_sync)
+            && !ledger.is_unsynced.swap(true, Ordering::AcqRel)
+        {
+            // Sending cannot fail: the thread exits only after this sender is dropped.
+            let _ = written.send((ledger.file.clone(), ledger.is_unsynced.clone()));
+        }
+        Ok(())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<RevocationLogFile>> {
+        self.ledger.lock()
+    }
+}
+
+impl RevocationLogFile {
+    /// Resumes or rewrites the file. Returns `None` if it is ahead of the state: keep it until the node catches up.
+    fn open(
+        disk: &dyn Disk,
+        cluster: Uuid,
+        records: &dyn RecordsRead,
+        index: u64,
+    ) -> io::Result<Option<RevocationLogFile>> {
+        if let Some(file) = AppendOnlyFile::open(disk, LEDGER_FILE)? {
+            let (first, tail) = file.ends(TAIL_BYTES)?;
+            match LedgerAction::of(&first, &tail, cluster, &State(records), index) {
+                // Rewrite a large file instead of resuming it, so that repeated restarts cannot let it keep doubling.
+                LedgerAction::Resume(end)
+                    if end.index > index || file.length() <= REWRITE_GROWTH_BYTES =>
+                {
+                    let (writer, most_bytes) =
+                        (LedgerWriter::resume(end), 2 * REWRITE_GROWTH_BYTES);
+                    let is_unsynced = Arc::default();
+                    return Ok(Some(RevocationLogFile { file, writer, most_bytes, is_unsynced }));
+                }
+                LedgerAction::Keep => return Ok(None),
+                LedgerAction::Resume(_) | LedgerAction::Replace => {}
+            }
+        }
+        RevocationLogFile::rewrite(disk, cluster, records, index).map(Some)
+    }
+
+    fn rewrite(
+        disk: &dyn Disk,
+        cluster: Uuid,
+        records: &dyn RecordsRead,
+        index: u64,
+    ) -> io::Result<RevocationLogFile> {
+        let mut file = AppendOnlyFile::replace(disk, LEDGER_FILE, "")?;
+        let writer = LedgerWriter::start(records, index, cluster, |text| file.append(text))?;
+        file.put_in_place(disk)?;
+        let most_bytes = file.length() + file.length().max(REWRITE_GROWTH_BYTES);
+        Ok(RevocationLogFile { file, writer, most_bytes, is_unsynced: Arc::default() })
+    }
+}
+
+impl Drop for RevocationLogObserver {
+    fn drop(&mut self) {
+        // Record the last applied index, so that the next start does not have to rewrite the file.
+        self.mark(0);
+        if let Some((written, thread)) = self.syncs.take() {
+            drop(written);
+            // The sync thread logs its own errors.
+            let _ = thread.join();
+        }
+    }
+}
+
+impl ApplyObserver for RevocationLogObserver {
+    fn applied(&self, records: &dyn RecordsRead, index: u64, touched: &[TouchedRecordKey]) {
+        self.inner.applied(records, index, touched);
+        self.update(records, index, Some(touched));
+    }
+
+    fn installed(&self, records: &dyn RecordsRead, index: u64) {
+        self.inner.installed(records, index);
+        self.update(records, index, None);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use conclave_core::ids::InstanceId;
+    use conclave_core::keys::history::Tombstone;
+    use conclave_core::restore::ledger::LedgerSet;
+    use conclave_core::state::StateMut;
+    use conclave_core::state::records::{MemoryRecords, Table};
+    use conclave_storage::FsDisk;
+
+    use super::*;
+    use crate::node::data_dir::DataDir;
+
+    const CLUSTER: Uuid = Uuid::from_u128(7);
+
+    struct NoopApplyObserver;
+
+    impl ApplyObserver for NoopApplyObserver {
+        fn applied(&self, _: &dyn RecordsRead, _: u64, _: &[TouchedRecordKey]) {}
+        fn installed(&self, _: &dyn RecordsRead, _: u64) {}
+    }
+
+    /// The state at `index` of a log in which each entry purges one key.
+    fn state(index: u64) -> MemoryRecords {
+        let mut records = MemoryRecords::default();
+        for index in 1..=index {
+            let tombstone = Tombstone { instance: InstanceId(Uuid::nil()), index, purged_at_ms: 0 };
+            StateMut(&mut records).put_tombstone(Uuid::from_u128(index.into()), &tombstone);
+        }
+        records
+    }
+
+    fn apply(watch: &RevocationLogObserver, index: u64) {
+        let key = Uuid::from_u128(index.into()).as_bytes().to_vec();
+        watch.applied(&state(index), index, &[TouchedRecordKey { table: Table::Tombstones, key }]);
+    }
+
+    #[test]
+    fn the_ledger_follows_the_state_and_never_falls_behind_itself() {
+        let parent = tempfile::tempdir().unwrap();
+        let data = parent.path().join("data");
+        let (disk, file) = (Arc::new(FsDisk::open(&data).unwrap()), data.join(LEDGER_FILE));
+        let identity = Arc::new(DataDir::identity_for_tests(&data));
+        identity.learn(Some(CLUSTER), None).unwrap();
+        let start = |index| {
+            let watch = RevocationLogObserver::new(
+                Arc::new(NoopApplyObserver),
+                disk.clone(),
+                identity.clone(),
+            )
+            .unwrap();
+            watch.installed(&state(index), index);
+            watch
+        };
+        let read = |bytes: &[u8]| {
+            let mut ledgers = LedgerSet::default();
+            ledgers.read(bytes, CLUSTER).unwrap();
+            ledgers
+        };
+        let assert_at = |index| {
+            let mut text = String::new();
+            let write = |part: &str| std::fmt::Write::write_str(&mut text, part);
+            LedgerWriter::start(&state(index), index, CLUSTER, write).unwrap();
+            assert_eq!(read(&fs::read(&file).unwrap()), read(text.as_bytes()));
+        };
+
+        let watch = start(0);
+        (1..=3).for_each(|index| apply(&watch, index));
+        assert_at(3);
+        watch.installed(&state(6), 6);
+        assert_at(6);
+        drop(watch);
+
+        // After a crash the state is older than the revocation log, and the Raft log is replayed.
+        let watch = start(4);
+        apply(&watch, 5);
+        assert_at(6);
+        (6..=7).for_each(|index| apply(&watch, index));
+        assert_at(7);
+        drop(watch);
+
+        // Replay also works after a power failure has left a run of zeros in the file.
+        fs::write(&file, [fs::read(&file).unwrap(), vec![0; 600], b"rest\n".to_vec()].concat())
+            .unwrap();
+        let watch = start(5);
+        assert_at(7);
+        (6..=8).for_each(|index| apply(&watch, index));
+        assert_at(8);
+
+        fs::remove_file(&file).unwrap();
+        watch.mark(0);
+        apply(&watch, 9);
+        assert_at(9);
+        watch.mark(7_000);
+        assert_eq!(read(&fs::read(&file).unwrap()).until_ms(), 7_000);
+    }
+}

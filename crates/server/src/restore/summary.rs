@@ -1,0 +1,147 @@
+//! The report that `snapshot restore` and `recover-quorum` print: what was restored, up to what time revocations are
+//! known, and which later changes cannot be recovered.
+
+use conclave_core::restore::RestoreReport;
+use conclave_core::restore::command_rules::ReappliedChange;
+use serde_json::{Map, Value, json};
+
+use super::time;
+
+/// The maximum number of key ids in the text output. The JSON output lists all of them.
+const MAX_IDS_SHOWN: usize = 10;
+
+/// The result of a restore. Times are in milliseconds since the Unix epoch.
+pub(super) struct RestoreSummary<'a> {
+    pub(super) report: &'a RestoreReport,
+    /// The time of the restored state.
+    pub(super) state_ms: u64,
+    /// This host's current wall-clock time.
+    pub(super) now_ms: u64,
+    pub(super) disables_keys: bool,
+    /// Notes about the files that were read.
+    pub(super) notes: Vec<String>,
+}
+
+impl RestoreSummary<'_> {
+    /// Adds the summary's fields to the JSON object `output`.
+    pub(super) fn add_to(&self, output: &mut Value) {
+        let report = self.report;
+        let count = |what: &ReappliedChange| {
+            (what.name().to_owned(), report.reapplied.get(what).copied().unwrap_or(0).into())
+        };
+        let enabled: Vec<_> = report.enabled.iter().map(ToString::to_string).collect();
+        let fields = [
+            ("known_until", json!(time(self.keys_until_ms()))),
+            ("access_known_until", json!(time(self.all_until_ms()))),
+            ("ledger_log_index", json!(report.ledger_index)),
+            ("purged", json!(report.purged)),
+            ("disabled", json!(report.disabled)),
+            ("missing_keys", json!(report.missing_keys)),
+            ("enabled", json!(enabled)),
+            ("reapplied", ReappliedChange::ALL.iter().map(count).collect::<Map<_, _>>().into()),
+            ("held", json!({"keys": report.held_keys, "instances": report.held_instances})),
+            ("void_requests", json!(report.void_requests)),
+            ("warnings", json!(self.warnings())),
+        ];
+        for (name, value) in fields {
+            output[name] = value;
+        }
+    }
+
+    /// Formats the summary as human-readable text.
+    pub(super) fn text(&self) -> String {
+        let RestoreReport { purged, disabled, held_keys, held_instances, void_requests, .. } =
+            self.report;
+        let mut lines = vec![self.missing()];
+        if !self.report.reapplied.is_empty() {
+            lines.push("Later changes that still hold, according to the ledger:".to_owned());
+            let reapplied = self.report.reapplied.iter();
+            lines.extend(reapplied.map(|(what, count)| format!("  {}: {count}", what.text())));
+        }
+        lines.push(format!(
+            "Keys that stay purged: {purged}; keys that came back Disabled: {disabled}; approval requests that are \
+             void: {void_requests}."
+        ));
+        if held_keys + held_instances > 0 {
+            lines.push(format!(
+                "Destroyed keys: {held_keys}; closed instances: {held_instances}. No timer erases or purges them until \
+                 an Administrator runs `conclave operator confirm-restore`."
+            ));
+        }
+        lines.extend(self.knowledge());
+        lines.extend(self.warnings().iter().map(|warning| format!("Warning: {warning}.")));
+        lines.iter().fold(String::new(), |text, line| text + line + "\n")
+    }
+
+    fn all_until_ms(&self) -> u64 {
+        self.state_ms.max(self.report.ledger_until_ms.unwrap_or(0))
+    }
+
+    fn keys_until_ms(&self) -> u64 {
+        self.all_until_ms().max(self.report.keys_until_ms.unwrap_or(0))
+    }
+
+    fn missing(&self) -> String {
+        let count = match self.report.missing_keys {
+            Some(count) => format!(" The ledger knows of {count} such keys."),
+            None => String::new(),
+        };
+        format!(
+            "Keys made after {} are not in it, nor are later key versions, principals, tokens and roles.{count}",
+            time(self.state_ms)
+        )
+    }
+
+    fn knowledge(&self) -> Vec<String> {
+        let (all, keys) = (time(self.all_until_ms()), time(self.keys_until_ms()));
+        let mut lines = vec![format!(
+            "Revocations and protections are known until {all}. Any later ones cannot be known: if the old cluster ran \
+             longer, repeat them."
+        )];
+        if keys != all {
+            lines.push(format!(
+                "A ledger of an earlier release adds only which keys were disabled or purged, known until {keys}."
+            ));
+        }
+        if self.disables_keys {
+            let line = "All keys are Disabled, because any of them may have been disabled later. Enable those in use.";
+            lines.push(line.to_owned());
+        }
+        lines
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let (report, mut warnings) = (self.report, self.notes.clone());
+        if !report.enabled.is_empty() {
+            let ids = report.enabled.iter().take(MAX_IDS_SHOWN).map(ToString::to_string);
+            let more = if report.enabled.len() > MAX_IDS_SHOWN { ", …" } else { "" };
+            warnings.push(format!(
+                "{} keys are Enabled only because the ledger, which is not signed, says that they were enabled after \
+                 {}: {}{more}",
+                report.enabled.len(),
+                time(self.state_ms),
+                ids.collect::<Vec<_>>().join(", "),
+            ));
+        }
+        if report.was_rekeyed {
+            let warning = "the shares or the wrapping key were replaced later, and the old ones are valid again; repeat \
+                           `conclave operator rekey` or `conclave operator rotate-wrapping-key`";
+            warnings.push(warning.to_owned());
+        }
+        if report.has_unsatisfiable_policy {
+            let warning = "an approval policy has too few approvers in the restored cluster; after the unseal, see \
+                           `conclave policy list`; custodians can recover the requests that wait for it";
+            warnings.push(warning.to_owned());
+        }
+        let recover = "after the unseal, custodians appoint one with `conclave operator recover start --admin`";
+        if report.administrator_until_ms <= self.now_ms {
+            warnings.push(format!("no Administrator has a valid credential; {recover}"));
+        } else if report.reapplied.contains_key(&ReappliedChange::Tokens) {
+            warnings.push(format!(
+                "a token that was created or renewed after {} does not work; if no Administrator can sign in, {recover}",
+                time(self.state_ms)
+            ));
+        }
+        warnings
+    }
+}

@@ -1,0 +1,189 @@
+//! Parses the caller's credential and resolves it to a principal. Nothing here writes to the replicated log.
+
+use super::jwt_verifier::Jwt;
+use super::peer_identity::{PeerIdentity, network_of};
+use crate::config::ApiConfig;
+use crate::error::ApiError;
+use crate::request::call::CallContext;
+use conclave_core::access::AccessLookup;
+use conclave_core::ids::TokenId;
+use conclave_core::machine::entry::{Caller, CredentialRef};
+use conclave_core::machine::outcome::Refusal;
+use conclave_core::ports::platform::Clock;
+use conclave_core::state::view::StateView;
+use conclave_crypto::identity::token::PresentedTokenHash;
+use conclave_formats::Reason;
+use conclave_formats::names::CertName;
+use http::HeaderMap;
+use http::header::AUTHORIZATION;
+
+const SHOW_ONE: &str =
+    "show a token (`token_file`) or a client certificate (`client_cert`, `client_key`)";
+
+/// The credential that a caller presents: parsed, but not yet checked against the state.
+pub enum PresentedCredential {
+    /// No credential that identifies a caller.
+    Nothing,
+    /// An API token. It takes precedence over a client certificate.
+    Token(PresentedTokenHash),
+    /// A JWT from an external issuer. It takes precedence over a client certificate.
+    Jwt(Jwt),
+    /// A principal's client certificate, identified by its SAN URI.
+    Principal(String),
+    /// The name in an operator certificate of this cluster that the configuration accepts.
+    Operator(String),
+}
+
+impl PresentedCredential {
+    /// Parses the credential from the `authorization` header or, without one, from the client certificate.
+    pub(crate) fn of(
+        headers: &HeaderMap,
+        peer: &PeerIdentity,
+        config: &ApiConfig,
+        clock: &dyn Clock,
+    ) -> Result<PresentedCredential, ApiError> {
+        check_certificate_expiry(peer, clock)?;
+        if let Some(value) = headers.get(AUTHORIZATION) {
+            let text = value.to_str().ok().and_then(|text| text.strip_prefix("Bearer "));
+            let text =
+                text.ok_or_else(|| unauthenticated("the authorization is not `Bearer TOKEN`"))?;
+            return match text.split('.').count() {
+                3 => Jwt::parse(text).map(PresentedCredential::Jwt),
+                _ => {
+                    let shown = peer.standing.last_token.read(text);
+                    shown
+                        .map(PresentedCredential::Token)
+                        .map_err(|error| unauthenticated(error.to_string()))
+                }
+            };
+        }
+        of_certificate(peer, config)
+    }
+
+    /// Returns whether the caller presented no credential.
+    pub(crate) fn is_nothing(&self) -> bool {
+        matches!(self, PresentedCredential::Nothing)
+    }
+
+    /// Resolves the credential to a caller, using `view` at time `now_ms`. Whether the credential is still valid is
+    /// checked by [`conclave_core::access::authenticate`].
+    pub(crate) fn identify(
+        &self,
+        call: &CallContext,
+        view: &StateView,
+        now_ms: u64,
+    ) -> Result<Caller, ApiError> {
+        let shown = call.peer.certificate.as_ref().map(|certificate| certificate.key_sha256);
+        if shown.is_some_and(|key| view.is_revoked(&key)) {
+            return Err(unauthenticated("the client certificate was revoked"));
+        }
+        match self {
+            PresentedCredential::Nothing => Err(missing()),
+            PresentedCredential::Operator(name) => Ok(Caller::Operator { name: name.clone() }),
+            PresentedCredential::Principal(uri) => {
+                let principal = view.owner_of(uri).ok_or_else(|| {
+                    unauthenticated(format!("no principal has the certificate name {uri}"))
+                })?;
+                let credential = CredentialRef::Certificate(uri.clone(), shown);
+                Ok(Caller::Principal { principal, credential })
+            }
+            PresentedCredential::Token(shown) => holder(shown, view, call, now_ms),
+            PresentedCredential::Jwt(jwt) => call.issuers.caller(view, jwt, now_ms),
+        }
+    }
+}
+
+/// Returns the name in the caller's operator certificate, ignoring any token. `Init` needs only this credential.
+pub(crate) fn operator_of(
+    peer: &PeerIdentity,
+    config: &ApiConfig,
+    clock: &dyn Clock,
+) -> Result<Option<String>, ApiError> {
+    check_certificate_expiry(peer, clock)?;
+    match of_certificate(peer, config)? {
+        PresentedCredential::Operator(name) => Ok(Some(name)),
+        _ => Ok(None),
+    }
+}
+
+/// Fails if the client certificate has expired. A connection can outlive its certificate, so expiry is checked on every
+/// call, not only in the TLS handshake.
+fn check_certificate_expiry(peer: &PeerIdentity, clock: &dyn Clock) -> Result<(), ApiError> {
+    match &peer.certificate {
+        Some(certificate) if clock.wall_ms() >= certificate.over_ms => Err(ApiError::new(
+            Reason::TokenExpired,
+            "the client certificate of this connection has expired",
+            "connect again with a new certificate (`client_cert`, `client_key`)",
+        )),
+        _ => Ok(()),
+    }
+}
+
+fn of_certificate(
+    peer: &PeerIdentity,
+    config: &ApiConfig,
+) -> Result<PresentedCredential, ApiError> {
+    match peer.certificate.as_ref().and_then(|certificate| certificate.name.as_ref()) {
+        None => Ok(PresentedCredential::Nothing),
+        Some(name) if name.cluster() != config.cluster_name => Err(unauthenticated(format!(
+            "the client certificate is for the cluster {}, this is {}",
+            name.cluster(),
+            config.cluster_name
+        ))),
+        Some(CertName::Node { .. }) => Ok(PresentedCredential::Nothing),
+        Some(uri @ CertName::Principal { .. }) => {
+            Ok(PresentedCredential::Principal(uri.to_string()))
+        }
+        Some(CertName::Operator { name, .. }) => operator(name, config),
+    }
+}
+
+/// Resolves a token to its principal. An unknown id takes as long as a wrong secret, to avoid a timing leak.
+fn holder(
+    shown: &PresentedTokenHash,
+    view: &StateView,
+    call: &CallContext,
+    now_ms: u64,
+) -> Result<Caller, ApiError> {
+    let id = TokenId(shown.token_id);
+    let record = view.token(id);
+    // A renewed token has two valid secrets for a while.
+    let matches = match &record {
+        Some(record) => record.hashes(now_ms).fold(false, |any, hash| any | shown.matches(&hash)),
+        None => shown.matches(&[0; 32]),
+    };
+    let record = record.filter(|_| matches).ok_or(Refusal::CredentialInvalid)?;
+    if let Some(bound) = record.bound_certificate
+        && call.peer.certificate.as_ref().map(|certificate| certificate.sha256) != Some(bound)
+    {
+        return Err(unauthenticated("the token works only beside the certificate it is bound to"));
+    }
+    let begun_in = record.session.as_ref().and_then(|session| session.network.as_deref());
+    if begun_in.is_some_and(|network| !call.may_use_session_from(network)) {
+        return Err(unauthenticated("the session was begun in another network: sign in again"));
+    }
+    Ok(Caller::Principal { principal: record.principal, credential: CredentialRef::Token(id) })
+}
+
+/// Returns the caller's network (IPv4 address or IPv6 /64) in the form that a session stores.
+pub fn network(peer: &PeerIdentity) -> Option<String> {
+    peer.source.map(|source| network_of(source.ip()).to_string())
+}
+
+fn operator(name: &str, config: &ApiConfig) -> Result<PresentedCredential, ApiError> {
+    if config.operators.is_empty() || config.operators.iter().any(|known| known == name) {
+        return Ok(PresentedCredential::Operator(name.to_owned()));
+    }
+    Err(unauthenticated(format!(
+        "the operator certificate {name} is not one that this node's configuration names"
+    )))
+}
+
+/// Returns the error for a call that requires a credential but presents none.
+pub(crate) fn missing() -> ApiError {
+    unauthenticated("no credential was shown")
+}
+
+pub(crate) fn unauthenticated(message: impl Into<std::borrow::Cow<'static, str>>) -> ApiError {
+    ApiError::new(Reason::Unauthenticated, message, SHOW_ONE)
+}

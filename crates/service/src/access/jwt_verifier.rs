@@ -1,0 +1,382 @@
+//! JWT authentication: fetches and caches the issuers' public keys, and verifies tokens against them.
+//!
+//! The trusted issuers, the required audience and the allowed signature algorithms come from the replicated state,
+//! never from a token.
+
+use super::credential::unauthenticated;
+use crate::error::ApiError;
+use crate::limits::{
+    ISSUER_FETCH_MIN_INTERVAL, ISSUER_FETCH_TIMEOUT, ISSUER_KEYS_MAX_AGE,
+    ISSUER_KEYS_REFRESH_INTERVAL, MAX_CACHED_JWTS, MAX_JWT_KEYS_TRIED,
+};
+use crate::ports::FetchIssuerKeys;
+use conclave_core::access::AccessLookup;
+use conclave_core::access::issuers::{IssuerRecord, JwtAlgorithm};
+use conclave_core::machine::command::Subject;
+use conclave_core::machine::entry::{Caller, CredentialRef};
+use conclave_core::ports::platform::Clock;
+use conclave_core::state::view::StateView;
+use jsonwebtoken::jwk::{Jwk, JwkSet, PublicKeyUse};
+use jsonwebtoken::{Algorithm, DecodingKey, Validation};
+use parking_lot::Mutex;
+use serde::Deserialize;
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::OwnedMutexGuard;
+use zeroize::Zeroizing;
+
+/// A JWT as the caller presented it. Its signature and claims are not verified yet.
+pub struct Jwt {
+    text: Zeroizing<String>,
+    algorithm: Algorithm,
+    /// The id of the signing key (`kid`), if the header has one.
+    key: Option<String>,
+    /// The unverified issuer URL (`iss`).
+    url: String,
+}
+
+impl Jwt {
+    /// Parses a JWT's header and issuer without verifying the signature.
+    pub fn parse(text: &str) -> Result<Jwt, ApiError> {
+        #[derive(Deserialize)]
+        struct From {
+            iss: String,
+        }
+        let unread = |_| {
+            unauthenticated("the authorization is neither a token of Conclave nor a signed JWT")
+        };
+        let header = jsonwebtoken::decode_header(text).map_err(unread)?;
+        let From { iss } = jsonwebtoken::dangerous::insecure_decode_claims(text).map_err(unread)?;
+        let text = Zeroizing::new(text.to_owned());
+        Ok(Jwt { text, algorithm: header.alg, key: header.kid, url: iss })
+    }
+}
+
+/// The claims of a JWT whose signature has been verified.
+#[derive(Clone, Deserialize)]
+struct JwtClaims {
+    sub: String,
+    aud: StringOrList,
+    /// The expiry time in seconds since the Unix epoch, possibly fractional.
+    exp: f64,
+    nbf: Option<f64>,
+    #[serde(default)]
+    groups: StringOrList,
+}
+
+#[derive(Clone, Deserialize)]
+#[serde(untagged)]
+enum StringOrList {
+    One(String),
+    More(Vec<String>),
+}
+
+impl Default for StringOrList {
+    fn default() -> StringOrList {
+        StringOrList::More(Vec::new())
+    }
+}
+
+impl StringOrList {
+    fn all(&self) -> &[String] {
+        match self {
+            StringOrList::One(one) => std::slice::from_ref(one),
+            StringOrList::More(more) => more,
+        }
+    }
+}
+
+/// The cached public keys of one JWT issuer.
+#[derive(Clone)]
+struct CachedIssuerKeys {
+    /// The issuer's record at the time that the keys were cached.
+    issuer: Arc<IssuerRecord>,
+    keys: Arc<JwkSet>,
+    /// When the keys were fetched, on the monotonic clock.
+    at_ms: u64,
+}
+
+/// The most recent attempt to fetch an issuer's keys.
+struct KeyFetchAttempt {
+    /// The issuer's record at the time of the attempt.
+    issuer: Arc<IssuerRecord>,
+    /// When the attempt finished, on the monotonic clock.
+    at_ms: u64,
+    /// Whether the fetch failed. The cause is only logged, so that unauthenticated callers do not learn it.
+    has_failed: bool,
+}
+
+/// The claims of a verified JWT, and the key set that verified its signature.
+struct VerifiedJwt {
+    keys: Arc<JwkSet>,
+    claims: JwtClaims,
+}
+
+/// Verifies JWTs, and caches the public keys of the trusted issuers.
+pub struct JwtVerifier {
+    fetch: FetchIssuerKeys,
+    clock: Arc<dyn Clock>,
+    /// The cached key sets, by issuer name.
+    known: Mutex<BTreeMap<String, CachedIssuerKeys>>,
+    /// The time and outcome of the last key fetch, by issuer name.
+    asked: Mutex<BTreeMap<String, KeyFetchAttempt>>,
+    /// Verified JWTs by digest. Cached because checking a signature takes longer than serving most calls.
+    proven: Mutex<BTreeMap<[u8; 32], VerifiedJwt>>,
+    /// One lock per issuer, held while its keys are being fetched.
+    turns: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>,
+}
+
+impl JwtVerifier {
+    pub fn new(fetch: FetchIssuerKeys, clock: Arc<dyn Clock>) -> JwtVerifier {
+        JwtVerifier {
+            fetch,
+            clock,
+            known: Mutex::default(),
+            asked: Mutex::default(),
+            proven: Mutex::default(),
+            turns: Mutex::default(),
+        }
+    }
+
+    /// Fetches the keys needed to verify `jwt` if they are missing or stale. Fetches are rate limited per issuer, and
+    /// run in a task with its own timeout, so that a caller's short deadline cannot cancel them.
+    pub async fn prepare(self: &Arc<Self>, view: &StateView, jwt: &Jwt, timeout: Duration) {
+        let Some(issuer) = issuer_of(view, jwt) else { return };
+        if issuer.keys.is_some() || !self.is_due(issuer, jwt) {
+            return;
+        }
+        let turn = self.turns.lock().entry(issuer.name.clone()).or_default().clone();
+        if self.keys_for(issuer, jwt).is_some() {
+            // The cached keys are stale but still usable, so refresh them in the background.
+            if let Ok(turn) = turn.try_lock_owned() {
+                tokio::spawn(self.clone().renew(issuer.clone(), turn));
+            }
+            return;
+        }
+        let renewed = async {
+            let turn = turn.lock_owned().await;
+            if self.is_due(issuer, jwt) {
+                // Treat a fetch task that panicked as having found no keys.
+                let _ = tokio::spawn(self.clone().renew(issuer.clone(), turn)).await;
+            }
+        };
+        // If the caller's deadline passes first, authentication fails for lack of keys.
+        let _ = tokio::time::timeout(timeout, renewed).await;
+    }
+
+    async fn renew(self: Arc<Self>, issuer: Arc<IssuerRecord>, _turn: OwnedMutexGuard<()>) {
+        let found =
+            tokio::time::timeout(ISSUER_FETCH_TIMEOUT, (self.fetch)(issuer.url.clone())).await;
+        let found = found.unwrap_or_else(|_| Err("it does not answer in time".to_owned()));
+        let parsed = found.and_then(|text| {
+            serde_json::from_str(&text)
+                .map_err(|error| format!("its answer is no key set: {error}"))
+        });
+        let at_ms = self.clock.elapsed_ms();
+        let has_failed = parsed.is_err();
+        match parsed {
+            Ok(keys) => {
+                let known =
+                    CachedIssuerKeys { issuer: issuer.clone(), keys: Arc::new(keys), at_ms };
+                self.known.lock().insert(issuer.name.clone(), known);
+            }
+            Err(error) => tracing::warn!(
+                issuer = issuer.name,
+                url = issuer.url,
+                error,
+                "the keys of an issuer cannot be fetched"
+            ),
+        }
+        let name = issuer.name.clone();
+        self.asked.lock().insert(name, KeyFetchAttempt { issuer, at_ms, has_failed });
+    }
+
+    /// Returns whether to fetch an issuer's keys: they are missing or stale, and no fetch was tried recently.
+    fn is_due(&self, issuer: &Arc<IssuerRecord>, jwt: &Jwt) -> bool {
+        let now_ms = self.clock.elapsed_ms();
+        let is_over =
+            |at_ms: u64, time: Duration| u128::from(now_ms - at_ms.min(now_ms)) >= time.as_millis();
+        let is_fresh = match self.cached_keys(issuer) {
+            Some(known) => {
+                !is_over(known.at_ms, ISSUER_KEYS_REFRESH_INTERVAL)
+                    && self.keys_for(issuer, jwt).is_some()
+            }
+            None => false,
+        };
+        let asked = self
+            .asked
+            .lock()
+            .get(&issuer.name)
+            .filter(|asked| asked.issuer == *issuer)
+            .map(|asked| asked.at_ms);
+        !is_fresh && asked.is_none_or(|at_ms| is_over(at_ms, ISSUER_FETCH_MIN_INTERVAL))
+    }
+
+    /// Returns the issuer's keys: the fetched ones if they are still usable, or those pinned in its record.
+    fn cached_keys(&self, issuer: &Arc<IssuerRecord>) -> Option<CachedIssuerKeys> {
+        let mut all = self.known.lock();
+        let now_ms = self.clock.elapsed_ms();
+        let is_of = |known: &&CachedIssuerKeys| {
+            Arc::ptr_eq(&known.issuer, issuer) || known.issuer == *issuer
+        };
+        if let Some(known) = all.get(&issuer.name).filter(is_of) {
+            let age_ms = now_ms.saturating_sub(known.at_ms);
+            let is_kept =
+                issuer.keys.is_some() || u128::from(age_ms) < ISSUER_KEYS_MAX_AGE.as_millis();
+            return is_kept.then(|| known.clone());
+        }
+        let keys = serde_json::from_str(issuer.keys.as_ref()?).ok()?;
+        let known =
+            CachedIssuerKeys { issuer: issuer.clone(), keys: Arc::new(keys), at_ms: now_ms };
+        all.insert(issuer.name.clone(), known.clone());
+        Some(known)
+    }
+
+    /// Returns the issuer's key set if it contains a key that could have signed `jwt`.
+    fn keys_for(&self, issuer: &Arc<IssuerRecord>, jwt: &Jwt) -> Option<Arc<JwkSet>> {
+        let keys = self.cached_keys(issuer)?.keys;
+        let has_one = candidates(&keys, jwt).next().is_some();
+        has_one.then_some(keys)
+    }
+
+    /// Verifies a JWT and resolves it to a principal.
+    pub fn caller(&self, view: &StateView, jwt: &Jwt, now_ms: u64) -> Result<Caller, ApiError> {
+        let issuer = issuer_of(view, jwt).ok_or_else(|| {
+            unauthenticated(format!("no issuer has the URL {:?} of this JWT", shortened(&jwt.url)))
+        })?;
+        let name = &issuer.name;
+        let keys = self.keys_for(issuer, jwt).ok_or_else(|| self.without_keys(issuer))?;
+        let claims = self.proven(issuer, &keys, jwt)?;
+        if !claims.aud.all().contains(&issuer.audience) {
+            let audience = &issuer.audience;
+            return Err(unauthenticated(format!(
+                "the JWT is not made for the audience {audience}"
+            )));
+        }
+        if claims
+            .nbf
+            .is_some_and(|nbf| millis(nbf) > now_ms.saturating_add(crate::limits::JWT_EARLY_MS))
+        {
+            return Err(unauthenticated("the JWT is not valid yet"));
+        }
+        let id = format!("jwt:{name}:{}", claims.sub);
+        let principal = view.owner_of(&id).ok_or_else(|| {
+            unauthenticated(format!("no principal has the credential {}", shortened(&id)))
+                .with_next("an Administrator adds it to a principal: `AddCredential`")
+        })?;
+        let credential = CredentialRef::Subject {
+            issuer: name.clone(),
+            subject: claims.sub,
+            expires_at_ms: millis(claims.exp),
+            groups: asserted(view, name, claims.groups.all()),
+        };
+        Ok(Caller::Principal { principal, credential })
+    }
+
+    /// Verifies the algorithm and signature of a JWT against `keys`, and returns its claims. Caches the result.
+    fn proven(
+        &self,
+        issuer: &IssuerRecord,
+        keys: &Arc<JwkSet>,
+        jwt: &Jwt,
+    ) -> Result<JwtClaims, ApiError> {
+        if !issuer.algorithms.iter().any(|allowed| algorithm(*allowed) == jwt.algorithm) {
+            let (name, given) = (&issuer.name, jwt.algorithm);
+            let text = format!("JWTs of the issuer {name} may not be signed by {given:?}");
+            return Err(unauthenticated(text));
+        }
+        let id = *blake3::hash(jwt.text.as_bytes()).as_bytes();
+        if let Some(found) = self.proven.lock().get(&id)
+            && Arc::ptr_eq(&found.keys, keys)
+        {
+            return Ok(found.claims.clone());
+        }
+        let mut rules = Validation::new(jwt.algorithm);
+        // Validity times are checked separately against cluster time, and the audience against the issuer record.
+        (rules.validate_exp, rules.validate_nbf, rules.validate_aud) = (false, false, false);
+        rules.required_spec_claims.clear();
+        let signed = candidates(keys, jwt).take(MAX_JWT_KEYS_TRIED).find_map(|key| {
+            let key = DecodingKey::from_jwk(key).ok()?;
+            jsonwebtoken::decode::<JwtClaims>(jwt.text.as_bytes(), &key, &rules).ok()
+        });
+        let Some(signed) = signed else {
+            let name = &issuer.name;
+            return Err(unauthenticated(format!(
+                "the JWT is not signed by a key of the issuer {name}, or lacks one of the claims sub, aud and exp"
+            )));
+        };
+        let mut proven = self.proven.lock();
+        if proven.len() >= MAX_CACHED_JWTS {
+            proven.clear();
+        }
+        proven.insert(id, VerifiedJwt { keys: keys.clone(), claims: signed.claims.clone() });
+        Ok(signed.claims)
+    }
+
+    fn without_keys(&self, issuer: &IssuerRecord) -> ApiError {
+        let name = &issuer.name;
+        if self.asked.lock().get(name).is_some_and(|asked| asked.has_failed) {
+            return unauthenticated(format!("the node cannot fetch the keys of the issuer {name}"))
+                .with_next("try again; if it stays so, the log of the node says why")
+                .with_retry_after(ISSUER_FETCH_MIN_INTERVAL);
+        }
+        unauthenticated(format!("the issuer {name} has no such key"))
+    }
+}
+
+fn issuer_of<'a>(view: &'a StateView, jwt: &Jwt) -> Option<&'a Arc<IssuerRecord>> {
+    view.issuers().find(|issuer| issuer.url == jwt.url)
+}
+
+/// Returns the keys in the set that could have signed `jwt`.
+fn candidates<'a>(keys: &'a JwkSet, jwt: &Jwt) -> impl Iterator<Item = &'a Jwk> {
+    let wanted = jwt.key.clone();
+    keys.keys.iter().filter(move |key| {
+        let signs = matches!(key.common.public_key_use, None | Some(PublicKeyUse::Signature));
+        signs && (wanted.is_none() || key.common.key_id == wanted)
+    })
+}
+
+/// Returns the groups in a JWT that have role bindings here. Only the header size bounds their number: with a smaller
+/// limit, a tenant could crowd out a caller's groups by binding roles to the caller's other groups.
+fn asserted(view: &StateView, issuer: &str, groups: &[String]) -> BTreeSet<String> {
+    let has_roles = |group: &String| {
+        let mut any = false;
+        view.each_binding(&Subject::Group(group.clone()), &mut |_| any = true);
+        any
+    };
+    let named = groups.iter().map(|group| format!("{issuer}:{group}"));
+    named.filter(has_roles).collect()
+}
+
+/// Converts a time in seconds to milliseconds.
+#[allow(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "out of range saturates"
+)]
+fn millis(seconds: f64) -> u64 {
+    (seconds * 1_000.0) as u64
+}
+
+/// Truncates an untrusted string to 200 characters for use in an error message.
+fn shortened(text: &str) -> String {
+    text.chars().take(200).collect()
+}
+
+fn algorithm(allowed: JwtAlgorithm) -> Algorithm {
+    match allowed {
+        JwtAlgorithm::EdDSA => Algorithm::EdDSA,
+        JwtAlgorithm::ES256 => Algorithm::ES256,
+        JwtAlgorithm::ES384 => Algorithm::ES384,
+        JwtAlgorithm::RS256 => Algorithm::RS256,
+        JwtAlgorithm::RS384 => Algorithm::RS384,
+        JwtAlgorithm::RS512 => Algorithm::RS512,
+        JwtAlgorithm::PS256 => Algorithm::PS256,
+        JwtAlgorithm::PS384 => Algorithm::PS384,
+        JwtAlgorithm::PS512 => Algorithm::PS512,
+    }
+}

@@ -1,0 +1,111 @@
+//! Converts principals, tokens, issuers and role bindings to API messages.
+
+use crate::time::timestamp;
+use conclave_core::access::credentials::Credential;
+use conclave_core::access::issuers::IssuerRecord;
+use conclave_core::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use conclave_core::ids::{InstanceId, PrincipalId};
+use conclave_core::machine::command::{Grant, Scope, Subject};
+use conclave_core::state::State;
+use conclave_core::state::view::StateView;
+use conclave_proto::v1;
+use std::fmt::Write;
+
+/// Renders a principal with its credentials. Entries of `tokens` that belong to other principals are ignored.
+pub fn principal(record: PrincipalRecord, tokens: &[TokenRecord]) -> v1::Principal {
+    let credentials = record.credentials().map(|credential| v1::Credential {
+        kind: kind(&credential).to_owned(),
+        id: credential.id(),
+        expires_at: None,
+    });
+    let credentials: Vec<_> = credentials.collect();
+    let own = tokens.iter().filter(|token| token.principal == record.id && !token.revoked);
+    let own = own.map(|token| v1::Credential {
+        kind: "token".to_owned(),
+        id: token.id.to_string(),
+        expires_at: token.expires_at_ms.map(timestamp),
+    });
+    v1::Principal {
+        id: record.id.to_string(),
+        name: record.name,
+        disabled: record.disabled,
+        groups: record.groups.into_iter().collect(),
+        credentials: credentials.into_iter().chain(own).collect(),
+        email: record.mail.unwrap_or_default(),
+    }
+}
+
+fn kind(credential: &Credential) -> &'static str {
+    match credential {
+        Credential::Certificate(_) => "cert",
+        Credential::Subject { .. } => "jwt",
+        Credential::SigningKey(_) => "signing-key",
+    }
+}
+
+/// Renders a JWT issuer.
+pub fn issuer(record: &IssuerRecord) -> v1::Issuer {
+    v1::Issuer {
+        name: record.name.clone(),
+        url: record.url.clone(),
+        audience: record.audience.clone(),
+        algorithms: record.algorithms.iter().map(ToString::to_string).collect(),
+        has_keys: record.keys.is_some(),
+    }
+}
+
+/// Renders a token's metadata. The secret is never included: only the token's holder has it.
+pub fn token(state: &State<'_>, record: &TokenRecord) -> v1::Token {
+    v1::Token {
+        id: record.id.to_string(),
+        principal: name_of(state, record.principal),
+        created_at: Some(timestamp(record.created_at_ms)),
+        expires_at: record.expires_at_ms.map(timestamp),
+        revoked: record.revoked,
+        bound_certificate: record.bound_certificate.map_or_else(String::new, |hash| hex(&hash)),
+        session: record.session.is_some(),
+    }
+}
+
+/// Renders a role binding.
+pub fn binding(state: &State<'_>, view: &StateView, record: &BindingRecord) -> v1::Binding {
+    let Grant { role, subject, scope } = &record.grant;
+    v1::Binding {
+        id: record.id.to_string(),
+        role: role.to_string(),
+        subject: match subject {
+            Subject::Principal(id) => format!("principal:{}", name_of(state, *id)),
+            Subject::Group(group) => format!("group:{group}"),
+        },
+        scope: scope_text(state, view, *scope),
+        until: record.until_ms.map(timestamp),
+    }
+}
+
+/// Formats a scope. Instances and rings are shown by name, or by id if they no longer exist.
+pub(crate) fn scope_text(state: &State<'_>, view: &StateView, scope: Scope) -> String {
+    let instance_name = |id: InstanceId| {
+        view.instance(id).map_or_else(|| id.to_string(), |instance| instance.name.clone())
+    };
+    match scope {
+        Scope::Cluster => "cluster".to_owned(),
+        Scope::Instance(instance) => format!("instance:{}", instance_name(instance)),
+        Scope::Ring(instance, ring) => {
+            let name = state.ring(instance, ring).map_or_else(|| ring.to_string(), |r| r.name);
+            format!("ring:{}/{name}", instance_name(instance))
+        }
+        Scope::Key(key) => format!("key:{key}"),
+    }
+}
+
+/// Returns a principal's name, or its id if the principal no longer exists.
+fn name_of(state: &State<'_>, id: PrincipalId) -> String {
+    state.principal(id).map_or_else(|| id.to_string(), |record| record.name)
+}
+
+pub fn hex(bytes: &[u8]) -> String {
+    bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut text, byte| {
+        let _ = write!(text, "{byte:02x}");
+        text
+    })
+}

@@ -1,0 +1,75 @@
+//! Describes the command of an approval request in prose, using names and counts from the state.
+
+use crate::time::rfc3339;
+use conclave_core::approvals::ApprovalRecord;
+use conclave_core::approvals::description::{NameResolver, describe};
+use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RingId};
+use conclave_core::limits::REOPEN_MS;
+use conclave_core::machine::command::Command;
+use conclave_core::state::State;
+
+/// Describes the command of an approval request. `instance` is the instance in which the command acts.
+pub(super) fn description(
+    state: &State<'_>,
+    record: &ApprovalRecord,
+    instance: Option<InstanceId>,
+) -> String {
+    let (command, names) = (record.command(), StateNames { state, instance });
+    let words = describe(&command, &names);
+    let after = |ms: u64| names.time(record.requested_at_ms.saturating_add(ms));
+    let keys_of = |instance| counted(state.counts(instance).keys.iter().sum(), "key");
+    match command {
+        Command::DeleteKey(command) => match state.key(command.key) {
+            Some(key) => {
+                format!("{words}, destroyed {} at the earliest", after(key.policy.grace_ms))
+            }
+            None => words,
+        },
+        Command::CloseInstance(command) => {
+            let purged = after(REOPEN_MS.max(state.machine().deletion_floor_ms));
+            format!("{words}, {purged} at the earliest; it has {}", keys_of(command.instance))
+        }
+        Command::DeleteInstance(command) => {
+            format!("{words}; it has {}", keys_of(command.instance))
+        }
+        _ => words,
+    }
+}
+
+/// Resolves ids to display names from the state. A deleted object is shown by its id.
+struct StateNames<'a> {
+    state: &'a State<'a>,
+    instance: Option<InstanceId>,
+}
+
+impl NameResolver for StateNames<'_> {
+    fn time(&self, at_ms: u64) -> String {
+        rfc3339(at_ms).unwrap_or_else(|| "after the year 9999".to_owned())
+    }
+
+    fn key(&self, id: KeyId) -> String {
+        let Some(key) = self.state.key(id) else { return id.to_string() };
+        let name = key.aliases.first().cloned().unwrap_or_else(|| id.to_string());
+        let versions = counted(key.primary_version.into(), "version");
+        let resources = counted(key.registrations.into(), "resource");
+        let instance = self.instance(key.instance);
+        format!("{name} ({versions}, protects {resources}) of instance {instance}")
+    }
+
+    fn instance(&self, id: InstanceId) -> String {
+        self.state.instance(id).map_or_else(|| id.to_string(), |instance| instance.name)
+    }
+
+    fn ring(&self, id: RingId) -> String {
+        let ring = self.instance.and_then(|instance| self.state.ring(instance, id));
+        ring.map_or_else(|| id.to_string(), |ring| ring.name)
+    }
+
+    fn principal(&self, id: PrincipalId) -> String {
+        self.state.principal(id).map_or_else(|| id.to_string(), |principal| principal.name)
+    }
+}
+
+fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}

@@ -1,0 +1,155 @@
+//! Converts approval policies and approval requests to API messages.
+
+use super::command_description::description;
+use crate::access::render::{hex, scope_text};
+use crate::keys::impact::impact;
+use crate::keys::render::name_of;
+use crate::request::read_point::ReadPoint;
+use crate::time::timestamp;
+use conclave_core::access::roles::Action;
+use conclave_core::access::{Authenticated, Resource};
+use conclave_core::approvals::acceptance::Entitlement;
+use conclave_core::approvals::policy::{ApprovalPolicy, CoveredActions};
+use conclave_core::approvals::statement::ApproverSignature;
+use conclave_core::approvals::{self, Approval, ApprovalRecord, ApprovalState};
+use conclave_core::ids::{KeyId, PrincipalId};
+use conclave_core::keys::timers;
+use conclave_core::machine::command::Scope;
+use conclave_core::state::State;
+use conclave_core::state::view::StateView;
+use conclave_proto::v1;
+
+/// Renders a scope's approval policy: the actions that it covers and who must approve them.
+pub fn policy(
+    state: &State<'_>,
+    view: &StateView,
+    scope: Scope,
+    policy: &ApprovalPolicy,
+) -> v1::ApprovalPolicy {
+    let (preset, actions) = match &policy.covered {
+        CoveredActions::Preset(preset) => (preset.to_string(), Vec::new()),
+        CoveredActions::Actions(actions) => {
+            (String::new(), actions.iter().map(ToString::to_string).collect())
+        }
+    };
+    v1::ApprovalPolicy {
+        scope: scope_text(state, view, scope),
+        preset,
+        actions,
+        approvers: policy.quorum.get().into(),
+        role: policy.role.to_string(),
+        life_s: policy.life_ms / 1_000,
+        signed: policy.signed,
+        missing_approvers: 0,
+    }
+}
+
+/// Renders an approver's role or credential that has not been accepted yet.
+pub fn entitlement(view: &StateView, entitlement: &Entitlement) -> v1::Entitlement {
+    v1::Entitlement {
+        principal: name_of(view, entitlement.principal),
+        index: entitlement.index,
+        description: entitlement.kind.to_string(),
+    }
+}
+
+/// Renders an approval request as of `point`, including whether it awaits the vote of `caller`.
+pub fn approval(
+    state: &State<'_>,
+    point: &ReadPoint,
+    record: &ApprovalRecord,
+    caller: PrincipalId,
+) -> v1::Approval {
+    let view = &point.view;
+    let now = record.state_at(state, point.now.approvals_ms());
+    let (executed_index, failure) = match &now {
+        ApprovalState::Executed { index } => (Some(*index), String::new()),
+        ApprovalState::Failed { reason } => (None, reason.clone()),
+        _ => (None, String::new()),
+    };
+    let agreement = |approval: &Approval| v1::Agreement {
+        principal: name_of(view, approval.principal),
+        at: Some(timestamp(approval.at_ms)),
+        signature: approval.signature.map(|ApproverSignature { key, signature }| v1::Signature {
+            key: key.to_vec(),
+            signature: signature.to_vec(),
+        }),
+    };
+    let statement = view.seal().map(|seal| record.statement(seal.keyspace));
+    let needs = record.needs(state);
+    let key = key_id(record);
+    let instance = Resource::of_scope(state, record.scope).instance();
+    v1::Approval {
+        id: record.id.to_string(),
+        command: record.name.clone(),
+        target: scope_text(state, view, record.scope),
+        description: description(state, record, instance),
+        reason: record.reason.clone().unwrap_or_default(),
+        instance: instance.and_then(|id| state.instance(id)).map(|it| it.name).unwrap_or_default(),
+        key_id: key.map(|id| id.to_string()).unwrap_or_default(),
+        key_aliases: key.and_then(|id| state.key(id)).map(|key| key.aliases).unwrap_or_default(),
+        key_details: None,
+        requested_by: name_of(view, record.requested_by),
+        requested_at: Some(timestamp(record.requested_at_ms)),
+        agreements: record.approvals.iter().map(agreement).collect(),
+        needed: record.quorum.get().into(),
+        state: now.name().to_owned(),
+        expires_at: Some(timestamp(record.expires_at_ms)),
+        executed_index,
+        failure,
+        missing: (now == ApprovalState::Open)
+            .then(|| record.missing_votes(state, point.now).unwrap_or_default() as u32),
+        recovered_at: record.recovered_at_ms.map(timestamp),
+        digest: statement.as_ref().map_or_else(String::new, |it| hex(&it.digest())),
+        role: needs.first().map_or_else(String::new, |need| need.policy.role.to_string()),
+        statement: statement.map(|statement| v1::Statement {
+            keyspace: statement.keyspace.to_string(),
+            command: statement.command,
+            requested_by: statement.requested_by.to_string(),
+            approvers: statement.quorum.get().into(),
+            expires_at_ms: statement.expires_at_ms,
+            basis: statement.basis.to_vec(),
+        }),
+        signed: needs.iter().any(|need| need.policy.signed),
+        waits_for_caller: state
+            .principal(caller)
+            .is_some_and(|caller| approvals::awaits(state, &caller, record, point.now)),
+    }
+}
+
+/// Renders an approval request, with the details of its key if the caller may see them.
+///
+/// A principal who can approve the request sees them regardless of role, because the policy asks it to review the
+/// command. Any other caller needs a role that permits reading the key.
+pub fn detailed(
+    state: &State<'_>,
+    point: &ReadPoint,
+    record: &ApprovalRecord,
+    caller: &Authenticated,
+) -> v1::Approval {
+    let shown = approval(state, point, record, caller.caller().principal());
+    let on = Resource::of_scope(state, record.scope);
+    let may_see = shown.waits_for_caller || point.held(caller).permit(Action::GetKey, on).is_ok();
+    let key_details = if may_see { key_details(state, point, record) } else { None };
+    v1::Approval { key_details, ..shown }
+}
+
+/// Renders the key of an open request, with its recent uses and registrations. Does not check access.
+pub(crate) fn key_details(
+    state: &State<'_>,
+    point: &ReadPoint,
+    record: &ApprovalRecord,
+) -> Option<v1::KeyDetails> {
+    if record.state_at(state, point.now.approvals_ms()) != ApprovalState::Open {
+        return None;
+    }
+    let key = timers::as_of(&state.key(key_id(record)?)?, point.now.at_ms)?;
+    let impact = impact(state, point, &key);
+    let key =
+        v1::Key { registrations: Vec::new(), ..crate::keys::render::key(state, &point.view, key) };
+    Some(v1::KeyDetails { key: Some(key), impact: Some(impact) })
+}
+
+fn key_id(record: &ApprovalRecord) -> Option<KeyId> {
+    if let Scope::Key(id) = record.scope { Some(id) } else { None }
+}

@@ -1,0 +1,130 @@
+//! Incremental reading of all audit logs in order, each resumed from the position in the caller's cursor.
+
+use super::search::{ask_others, read_changes, read_uses};
+use crate::error::ApiError;
+use crate::peer::messages::{SealPeerReply, SealRequest_};
+use crate::request::call::CallContext;
+use crate::request::node_context::NodeContext;
+use conclave_core::audit::journal::search::{
+    AuditReadPage, AuditReadRequest, AuditSearchQuery, JournalCursors,
+};
+use conclave_core::codec::{self, Encodable};
+use conclave_core::ports::replica::{Member, Unavailable};
+use conclave_core::state::State;
+use minicbor::{Decode, Encode};
+use std::collections::BTreeMap;
+
+/// The read position in every audit log. Clients treat it as opaque and send it back unchanged.
+#[derive(Default, Encode, Decode)]
+struct AuditCursor {
+    /// Sequence number of the next control-plane audit record; `None` on the first request.
+    #[n(0)]
+    change: Option<u64>,
+    /// Data-plane log positions by member id. A node that rejoins under a new member id is read from the start.
+    #[n(1)]
+    uses: BTreeMap<u64, JournalCursors>,
+}
+
+impl Encodable for AuditCursor {}
+
+/// Returns the next records, the cursor to resume from, the unreachable nodes and the nodes with damaged records.
+pub async fn read(
+    gate: &NodeContext,
+    call: &CallContext,
+    search: AuditSearchQuery,
+    after: &[u8],
+    only_new: bool,
+) -> Result<(AuditReadPage, Vec<u8>, Vec<u32>, Vec<u32>), ApiError> {
+    let next = match after {
+        [] => AuditCursor::default(),
+        given => codec::decode::<AuditCursor>(given).map_err(|_| {
+            ApiError::field("after", "it must be `next` of an answer to this call, or nothing")
+        })?,
+    };
+    // Divide the limit evenly among the nodes' data-plane logs and the control-plane log.
+    let shares =
+        u32::try_from(gate.replica().members().len()).unwrap_or(u32::MAX).saturating_add(1);
+    let limit = (search.limit / shares).max(1);
+    let search = AuditSearchQuery { limit, ..search };
+    let reading = |member: u64| AuditReadRequest {
+        search: search.clone(),
+        places: next.uses.get(&member).cloned(),
+        only_new,
+    };
+    let own = gate.replica().member_id().0;
+    let (own_portion, changes, others) = tokio::join!(
+        read_uses(gate, reading(own)),
+        changes(gate, &search, next.change, only_new),
+        ask_others(
+            gate,
+            call,
+            |member| SealRequest_::ReadUses(reading(member.member)),
+            |node, reply| match reply {
+                SealPeerReply::ReadUses(portion) if portion.can_be_of(node, &search) =>
+                    Some(portion),
+                _ => None,
+            },
+        )
+    );
+    let (mut all, change) = changes?;
+    let (mut uses, mut missing, mut damaged) = (next.uses, Vec::new(), Vec::new());
+    let this = Member { member: own, node_id: gate.config.node_id, ..Member::default() };
+    for (member, portion) in others.into_iter().chain([(this, own_portion)]) {
+        match portion {
+            Ok(portion) => {
+                all.records.extend(portion.records);
+                all.is_end &= portion.is_end;
+                damaged.extend(portion.damaged.filter(|is| *is).map(|_| member.node_id));
+                uses.insert(member.member, portion.places);
+            }
+            Err(_) => missing.push(member.node_id),
+        }
+    }
+    let next = AuditCursor { change: Some(change), uses };
+    Ok((all, codec::encode(&next), missing, damaged))
+}
+
+/// Returns control-plane audit records, from the state or (if older) local files, and the next sequence number.
+async fn changes(
+    gate: &NodeContext,
+    search: &AuditSearchQuery,
+    next: Option<u64>,
+    only_new: bool,
+) -> Result<(AuditReadPage, u64), ApiError> {
+    let files = &gate.config.audit.files;
+    let (mut next, in_state) = {
+        let snapshot = gate.replica().state();
+        let state = State(&*snapshot);
+        let machine = state.machine();
+        let begins = machine.audit_begins();
+        let next = match next {
+            Some(next) => next,
+            None if only_new => machine.next_audit,
+            None => files.as_ref().map_or(begins, |files| files.first_change(search.from_ms)),
+        };
+        let in_state = (next >= begins).then(|| state.audit(next, search.limit as usize));
+        (next, in_state)
+    };
+    let records = match in_state {
+        Some(records) => records,
+        None => {
+            let records = read_changes(gate, next).await?;
+            if records.is_empty() {
+                // The records are no longer in the state but have not reached this node's files yet.
+                return Err(Unavailable::CatchingUp.into());
+            }
+            records
+        }
+    };
+    let mut portion = AuditReadPage { is_end: records.is_empty(), ..AuditReadPage::default() };
+    for record in records {
+        if portion.records.len() >= search.limit as usize {
+            break;
+        }
+        next = record.seq + 1;
+        if search.wants(record.at_ms, record.principal, record.key, &record.action) {
+            portion.records.push(record.into());
+        }
+    }
+    Ok((portion, next))
+}

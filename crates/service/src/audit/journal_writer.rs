@@ -1,0 +1,265 @@
+//! Ensures that no data-plane response is sent before its audit record is written. An operation's result stays inside
+//! an [`FinishedOperation`], which only the audit log writer unwraps, after the write.
+//!
+//! Each runtime that serves clients has its own audit log. The first call in a batch yields to the runtime's other
+//! ready tasks, then writes all collected records at once and wakes their calls. Calls that complete in the same
+//! scheduler pass therefore share one write.
+
+use crate::access::peer_identity::PeerIdentity;
+use crate::error::ApiError;
+use crate::keys::usage_counters::UsageCounters;
+use crate::metrics::Metrics;
+use crate::request::call::CallContext;
+use crate::request::node_context::NodeContext;
+use crate::request::shared_result::SharedResult;
+use Reason::{PermissionDenied, TokenExpired, Unauthenticated};
+use conclave_core::audit::journal::{
+    AuditJournal, AuditOutcome, JournalBlocked, JournalRecord, Operation, OptionalAuditFields,
+};
+use conclave_core::ids::{KeyId, PrincipalId, RequestId};
+use conclave_core::mutants::Mutant;
+use conclave_core::ports::platform::Clock;
+use conclave_formats::Reason;
+use http::HeaderMap;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use tokio::time::Instant;
+use tonic::Code;
+use tonic::{Request, Response, Status};
+use uuid::Uuid;
+
+/// Request header in which a caller can supply its own id for the audit record of a data-plane operation.
+pub const REQUEST_ID: &str = "x-conclave-request-id";
+
+/// The output of a key operation or random draw whose audit record is not written yet. Only [`JournalWriter`] can unwrap it.
+pub struct Unaudited<T>(T);
+
+impl<T> Unaudited<T> {
+    pub fn new(made: T) -> Unaudited<T> {
+        Unaudited(made)
+    }
+
+    pub fn map<U>(self, change: impl FnOnce(T) -> U) -> Unaudited<U> {
+        Unaudited(change(self.0))
+    }
+}
+
+impl<T, E> Unaudited<Result<T, E>> {
+    /// Chains another operation on the wrapped value. Errors are not secret, so they are returned unwrapped.
+    pub fn then<U>(
+        self,
+        next: impl FnOnce(T) -> Result<Unaudited<U>, E>,
+    ) -> Result<Unaudited<U>, E> {
+        next(self.0?)
+    }
+
+    /// Moves the error out of the wrapper. Errors are not secret, so they need no audit record first.
+    pub fn transpose(self) -> Result<Unaudited<T>, E> {
+        self.0.map(Unaudited)
+    }
+}
+
+/// The audit record of a data-plane operation in progress, filled in as its details become known.
+pub struct AuditDraft {
+    pub recorded: JournalRecord,
+    begun: Instant,
+}
+
+impl AuditDraft {
+    /// Starts a record that holds only the operation and its size in bytes.
+    pub fn new(operation: Operation, bytes: usize) -> AuditDraft {
+        let recorded = JournalRecord {
+            at_ms: 0,
+            index: 0,
+            principal: PrincipalId::NOBODY,
+            operation,
+            key: None,
+            version: None,
+            verdict: AuditOutcome::Ok,
+            reason: None,
+            request: None,
+            bytes: bytes as u64,
+            details: OptionalAuditFields::default(),
+        };
+        AuditDraft { recorded, begun: Instant::now() }
+    }
+
+    /// Records the caller's address, and the request id if the metadata has one.
+    pub fn requested<T>(&mut self, request: &Request<T>) -> Result<(), ApiError> {
+        self.recorded.details.source = request.extensions().get().and_then(PeerIdentity::address);
+        self.recorded.request = request_id(request.metadata().as_ref())?;
+        Ok(())
+    }
+
+    /// Sets the number of bytes generated, once it is known.
+    pub fn bytes(&mut self, bytes: u32) {
+        self.recorded.bytes = bytes.into();
+    }
+
+    /// Records the log index of the view against which the operation is authorized.
+    pub fn set_view_index(&mut self, index: u64) {
+        self.recorded.index = index;
+    }
+
+    /// Records the principal whose credential was presented. The credential's validity is checked afterwards.
+    pub fn by(&mut self, principal: PrincipalId) {
+        self.recorded.principal = principal;
+    }
+
+    /// Records the key, and its version if known.
+    pub(crate) fn with(&mut self, key: KeyId, version: Option<u32>) {
+        (self.recorded.key, self.recorded.version) = (Some(key), version);
+    }
+
+    /// Adds what `call` knows of the caller and the key, when the operation has not succeeded.
+    pub fn failed(&mut self, gate: &NodeContext, call: &CallContext, error: &ApiError) {
+        gate.attribute(call, error, &mut self.recorded);
+    }
+
+    /// Completes the record with the time and verdict, and pairs it with the operation's outcome.
+    pub fn ends<T>(
+        mut self,
+        clock: &dyn Clock,
+        outcome: Result<Unaudited<T>, ApiError>,
+    ) -> FinishedOperation<T> {
+        self.recorded.at_ms = clock.wall_ms();
+        if let Err(error) = &outcome {
+            self.recorded.verdict = verdict(error);
+            self.recorded.reason = Some(error.reason_text().into());
+        }
+        FinishedOperation { recorded: self.recorded, begun: self.begun, outcome }
+    }
+}
+
+/// An operation's outcome together with its unwritten audit record. Only [`JournalWriter::answer`] unwraps it.
+pub struct FinishedOperation<T> {
+    recorded: JournalRecord,
+    begun: Instant,
+    outcome: Result<Unaudited<T>, ApiError>,
+}
+
+/// Writes one runtime's data-plane audit records in batches, and releases each response after its write.
+pub struct JournalWriter {
+    file: Arc<dyn AuditJournal>,
+    /// A separate log for calls denied for lack of rights, so that they cannot displace records of real uses.
+    refusals: Option<Arc<dyn AuditJournal>>,
+    gathering: Mutex<PendingAuditBatch>,
+    tally: Arc<UsageCounters>,
+    metrics: Arc<Metrics>,
+}
+
+/// The audit records waiting for the next write, and the result on which their calls wait.
+#[derive(Default)]
+struct PendingAuditBatch {
+    uses: Vec<JournalRecord>,
+    batch: Arc<SharedResult<Result<(), JournalBlocked>>>,
+}
+
+impl JournalWriter {
+    pub fn new(
+        file: Arc<dyn AuditJournal>,
+        refusals: Option<Arc<dyn AuditJournal>>,
+        tally: Arc<UsageCounters>,
+        metrics: Arc<Metrics>,
+    ) -> JournalWriter {
+        JournalWriter { file, refusals, gathering: Mutex::default(), tally, metrics }
+    }
+
+    /// Writes the audit record and then returns the response. If the write fails, the outcome is discarded and the call
+    /// fails with `AUDIT_BLOCKED`.
+    pub async fn answer<T>(&self, entry: FinishedOperation<T>) -> Result<Response<T>, Status> {
+        Ok(Response::new(self.outcome(entry).await?))
+    }
+
+    /// Writes the audit record and then returns the unwrapped outcome. Also used for single items of a batch.
+    pub async fn outcome<T>(&self, entry: FinishedOperation<T>) -> Result<T, ApiError> {
+        let FinishedOperation { recorded, begun, outcome } = entry;
+        let (operation, verdict) = (recorded.operation, recorded.verdict);
+        let is_apart = outcome.as_ref().is_err_and(|error| is_unprivileged(&recorded, error));
+        let written = match &self.refusals {
+            Some(refusals) if is_apart => refusals.append(&[recorded]),
+            _ => self.record(recorded).await,
+        };
+        if let Some(durable) = self.file.durable().filter(|_| written.is_ok()) {
+            durable.await;
+        }
+        let verdict = if written.is_ok() { verdict } else { AuditOutcome::Failed };
+        self.metrics.operation(operation, verdict, begun.elapsed());
+        written.map_err(|JournalBlocked| ApiError::audit_blocked())?;
+        Ok(outcome?.0)
+    }
+
+    pub async fn record(&self, recorded: JournalRecord) -> Result<(), JournalBlocked> {
+        let (batch, is_first) = self.join(recorded);
+        if Mutant::AnswerBeforeJournal.active() {
+            if !is_first {
+                self.write();
+            }
+            return Ok(());
+        }
+        if is_first {
+            // The guard writes the batch on drop, so the write happens even if this call is cancelled.
+            let _writes = AuditFlushGuard(self);
+            tokio::task::yield_now().await;
+        }
+        batch.ended().await
+    }
+
+    fn join(
+        &self,
+        recorded: JournalRecord,
+    ) -> (Arc<SharedResult<Result<(), JournalBlocked>>>, bool) {
+        let mut gathering = self.gathering.lock();
+        gathering.uses.push(recorded);
+        (gathering.batch.clone(), gathering.uses.len() == 1)
+    }
+
+    fn write(&self) {
+        let PendingAuditBatch { mut uses, batch } = std::mem::take(&mut *self.gathering.lock());
+        let written = self.file.append(&uses);
+        if written.is_ok() {
+            self.metrics.uses_uncounted.inc_by(self.tally.add(&uses));
+        }
+        batch.end(written);
+        // Reuse the allocation for the next batch.
+        uses.clear();
+        let mut gathering = self.gathering.lock();
+        if gathering.uses.capacity() == 0 {
+            gathering.uses = uses;
+        }
+    }
+}
+
+/// A guard that writes the pending batch of audit records on drop. The call that started the batch holds it.
+struct AuditFlushGuard<'a>(&'a JournalWriter);
+
+impl Drop for AuditFlushGuard<'_> {
+    fn drop(&mut self) {
+        self.0.write();
+    }
+}
+
+fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, ApiError> {
+    let Some(value) = headers.get(REQUEST_ID) else { return Ok(None) };
+    let id = value.to_str().ok().and_then(|text| Uuid::try_parse(text).ok());
+    let id = id.filter(|id| !id.is_nil());
+    id.map(|id| Some(RequestId(id)))
+        .ok_or_else(|| ApiError::field(REQUEST_ID, "a UUID is needed, or nothing"))
+}
+
+/// Classifies an error for the audit log: `Failed` if the node could not serve the call, otherwise `Refused`.
+pub(crate) fn verdict(error: &ApiError) -> AuditOutcome {
+    match error.code() {
+        Code::Unavailable | Code::DeadlineExceeded | Code::Internal => AuditOutcome::Failed,
+        _ => AuditOutcome::Refused,
+    }
+}
+
+/// Returns whether a caller without any rights could cause this record. Such records must not displace real uses.
+pub(crate) fn is_unprivileged(record: &JournalRecord, error: &ApiError) -> bool {
+    use Reason::{PermissionDenied, TokenExpired, Unauthenticated};
+    // Index 0 means that the call failed before its credential was checked.
+    record.index == 0
+        || record.principal == PrincipalId::NOBODY
+        || matches!(error.reason(), Some(Unauthenticated | TokenExpired | PermissionDenied))
+}

@@ -1,0 +1,112 @@
+//! Converts audit records to API messages. Records store ids; names are looked up when a record is read.
+
+use crate::access::render::scope_text;
+use crate::keys::render::{approver, name_of};
+use crate::time::timestamp;
+use conclave_core::audit::JournalHead;
+use conclave_core::audit::facts::AuditFacts;
+use conclave_core::audit::journal::AuditOutcome;
+use conclave_core::audit::journal::search::AuditSearchRecord;
+use conclave_core::ids::{InstanceId, KeyId, PrincipalId};
+use conclave_core::machine::command::Scope;
+use conclave_core::state::State;
+use conclave_core::state::view::{NoRecords, StateView};
+use conclave_proto::v1;
+use std::collections::BTreeMap;
+
+/// Renders audit records with the current instance name and aliases of their keys.
+pub fn records(
+    state: &State<'_>,
+    view: &StateView,
+    records: &[AuditSearchRecord],
+) -> Vec<v1::AuditRecord> {
+    let mut names = BTreeMap::new();
+    let named = |one: &AuditSearchRecord| {
+        let of_key = |id| names.entry(id).or_insert_with(|| key_names(state, view, id)).clone();
+        let (key_instance, key_aliases) = one.key.map(of_key).unwrap_or_default();
+        v1::AuditRecord { key_instance, key_aliases, ..record(state, view, one) }
+    };
+    records.iter().map(named).collect()
+}
+
+/// Renders a record for an audit sink. Omits key names to avoid a state read, since a sink receives every key use.
+pub(crate) fn for_sink(view: &StateView, one: &AuditSearchRecord) -> v1::AuditRecord {
+    record(&State(&NoRecords), view, one)
+}
+
+fn record(state: &State<'_>, view: &StateView, record: &AuditSearchRecord) -> v1::AuditRecord {
+    let facts = record.about.clone().unwrap_or_default();
+    let (node, thread) = record.chain.map_or((0, 0), |chain| (chain.node, chain.worker));
+    let principal = Some(record.principal).filter(|id| *id != PrincipalId::NOBODY);
+    v1::AuditRecord {
+        seq: record.seq,
+        prev: record.prev.to_vec(),
+        hash: record.hash.to_vec(),
+        at: Some(timestamp(record.at_ms)),
+        node,
+        thread,
+        log_index: record.index,
+        principal: principal.map(|id| name_of(view, id)).unwrap_or_default(),
+        action: record.action.clone(),
+        key_id: record.key.map(|key| key.to_string()).unwrap_or_default(),
+        version: record.version.unwrap_or_default(),
+        verdict: match record.verdict {
+            AuditOutcome::Ok => v1::AuditVerdict::Ok,
+            AuditOutcome::Refused => v1::AuditVerdict::Refused,
+            AuditOutcome::Failed => v1::AuditVerdict::Failed,
+        }
+        .into(),
+        reason: record.reason.clone().unwrap_or_default(),
+        request_id: record.request.map(|request| request.0.to_string()).unwrap_or_default(),
+        bytes: record.bytes,
+        principal_id: principal.map(|id| id.to_string()).unwrap_or_default(),
+        chains: record.journals.iter().flatten().map(chain_end).collect(),
+        about_text: facts_text(state, view, &facts),
+        source: facts.0.get(AuditFacts::SOURCE).cloned().unwrap_or_default(),
+        approved_by: facts.approvers().map(|id| approver(view, id)).collect(),
+        about: facts.0,
+        key_aliases: Vec::new(),
+        key_instance: String::new(),
+    }
+}
+
+/// Returns a key's instance name and aliases; both are empty for a purged key.
+fn key_names(state: &State<'_>, view: &StateView, id: KeyId) -> (String, Vec<String>) {
+    let names = state
+        .key(id)
+        .and_then(|key| Some((view.instance(key.instance)?.name.clone(), key.aliases)));
+    names.unwrap_or_default()
+}
+
+/// Formats the record details that have no field of their own, with names instead of ids for existing objects.
+fn facts_text(state: &State<'_>, view: &StateView, facts: &AuditFacts) -> String {
+    let named = |name: &str, value: &str| match (name, value.split_once(':')) {
+        ("principal", _) => Some(name_of(view, PrincipalId(value.parse().ok()?))),
+        ("instance", _) => Some(view.instance(InstanceId(value.parse().ok()?))?.name.clone()),
+        ("scope", Some(("instance", id))) => {
+            Some(scope_text(state, view, Scope::Instance(InstanceId(id.parse().ok()?))))
+        }
+        ("scope", Some(("key", id))) => {
+            let (instance, aliases) = key_names(state, view, KeyId(id.parse().ok()?));
+            Some(format!("key:{instance}/{}", aliases.first()?))
+        }
+        _ => None,
+    };
+    let shown = facts
+        .0
+        .iter()
+        .filter(|(name, _)| *name != AuditFacts::SOURCE && *name != AuditFacts::APPROVED_BY);
+    let shown = shown
+        .map(|(name, value)| format!("{name}={}", named(name, value).as_ref().unwrap_or(value)));
+    shown.collect::<Vec<_>>().join(" ")
+}
+
+fn chain_end(end: &JournalHead) -> v1::AuditChainEnd {
+    v1::AuditChainEnd {
+        member: end.member,
+        node: end.node,
+        thread: end.worker,
+        records: end.records,
+        hash: end.link.to_vec(),
+    }
+}

@@ -1,0 +1,108 @@
+//! Searches and reads the audit files of this node, and queries those of the other members.
+
+use crate::error::ApiError;
+use crate::peer::messages::{SealPeerReply, SealRequest_, unexpected};
+use crate::request::call::CallContext;
+use crate::request::node_context::NodeContext;
+use conclave_core::audit::AuditRecord;
+use conclave_core::audit::journal::search::{
+    AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult, RecordCollector,
+};
+use conclave_core::ids::MemberId;
+use conclave_core::ports::replica::{Member, Unavailable};
+use futures::future::join_all;
+use std::time::Duration;
+
+/// Number of control-plane audit records read from the state per batch.
+pub const AUDIT_READ_BATCH: u64 = 1_000;
+
+/// Timeout for an audit search on a peer, which may have to read a gigabyte.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// How long before the caller's deadline to stop waiting for peers, so that the response arrives in time.
+const RESPONSE_MARGIN: Duration = Duration::from_secs(1);
+
+/// Searches this node's data-plane audit log, newest record first.
+pub async fn uses(
+    gate: &NodeContext,
+    search: AuditSearchQuery,
+) -> Result<AuditSearchResult, ApiError> {
+    let search = bounded(search);
+    match gate.config.audit.files.clone() {
+        Some(files) => blocking(gate, move || files.uses(&search)).await,
+        None => Ok(RecordCollector::of(&search).found()),
+    }
+}
+
+/// Reads this node's data-plane audit log in log order, starting at the positions in `reading`.
+pub async fn read_uses(
+    gate: &NodeContext,
+    reading: AuditReadRequest,
+) -> Result<AuditReadPage, ApiError> {
+    let reading = AuditReadRequest { search: bounded(reading.search), ..reading };
+    match gate.config.audit.files.clone() {
+        Some(files) => blocking(gate, move || files.read_uses(&reading)).await,
+        None => Ok(AuditReadPage { is_end: true, ..AuditReadPage::default() }),
+    }
+}
+
+/// Reads control-plane audit records from this node's files, starting at sequence number `from`.
+pub async fn read_changes(gate: &NodeContext, from: u64) -> Result<Vec<AuditRecord>, ApiError> {
+    match gate.config.audit.files.clone() {
+        Some(files) => blocking(gate, move || files.read_changes(from)).await,
+        None => Ok(Vec::new()),
+    }
+}
+
+/// Caps the result limit of a search, because a peer may request more than the maximum.
+fn bounded(search: AuditSearchQuery) -> AuditSearchQuery {
+    AuditSearchQuery { limit: search.limit.min(AuditSearchQuery::MOST), ..search }
+}
+
+/// Sends the request built by `ask` to each peer. A peer that misses the caller's deadline yields an error.
+pub async fn ask_others<T>(
+    gate: &NodeContext,
+    call: &CallContext,
+    ask: impl Fn(&Member) -> SealRequest_,
+    take: impl Fn(u32, SealPeerReply) -> Option<T>,
+) -> Vec<(Member, Result<T, ApiError>)> {
+    let time = call.deadline.remaining().saturating_sub(RESPONSE_MARGIN).min(SEARCH_TIMEOUT);
+    let replica = gate.replica();
+    let own = replica.member_id();
+    let others = replica.members().into_iter().filter(|member| member.member != own.0);
+    join_all(others.map(async |member| {
+        let asked = replica.send_seal_message(MemberId(member.member), ask(&member).encode(), time);
+        let answer = match asked.await {
+            Ok(answer) => {
+                let taken =
+                    SealPeerReply::decode(&answer).and_then(|reply| take(member.node_id, reply));
+                taken.ok_or_else(unexpected)
+            }
+            Err(error) => Err(error.into()),
+        };
+        (member, answer)
+    }))
+    .await
+}
+
+/// Runs a blocking audit read, one at a time. Queued reads hold no thread and are dropped if the caller cancels.
+pub async fn blocking<T: Send + 'static>(
+    gate: &NodeContext,
+    work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
+) -> Result<T, ApiError> {
+    let turn = gate.searches.clone().lock_owned().await;
+    // The blocking task continues if the caller cancels, so the task itself holds the lock.
+    let work = move || {
+        let _turn = turn;
+        work()
+    };
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(std::io::Error::other).flatten().map_err(|error| {
+        if error.kind() == std::io::ErrorKind::WouldBlock {
+            // The records are missing from this node's files for now; other members have them.
+            return Unavailable::CatchingUp.into();
+        }
+        tracing::error!(%error, "audit records cannot be read");
+        ApiError::alarm("the node cannot read its audit records")
+    })
+}

@@ -1,0 +1,49 @@
+//! The alarm for a cluster that has keys and no recent backup.
+
+use crate::health::member_reports::{MemberReports, answers, is_sealed};
+use conclave_core::feature_levels;
+use conclave_core::health::alarms::AlarmKind;
+use conclave_core::limits::HOUR_MS;
+use conclave_core::ports::replica::NodeReport;
+use conclave_core::state::State;
+
+/// How long a manually saved backup counts as recent: one day, plus two hours for a late daily job.
+const RECENT_HOURS: u64 = 26;
+
+/// Returns the missing-backup alarm with its message and next step, if it applies at cluster time `now_ms`.
+///
+/// A working schedule suppresses the alarm: an unsealed node either adds every change to its backup within seconds or
+/// reports [`AlarmKind::BackupFails`]. A sealed cluster writes no backups, but its keys do not change either.
+pub(crate) fn missing(
+    state: &State<'_>,
+    reports: &MemberReports,
+    now_ms: u64,
+) -> Option<(AlarmKind, String, String)> {
+    let machine = state.machine();
+    // Backup times are not recorded until all members are upgraded.
+    if machine.feature_level() < feature_levels::TRACKED_BACKUPS || state.keys(None, 1).is_empty() {
+        return None;
+    }
+    let age_hours = machine.backup_saved_ms.map(|at_ms| now_ms.saturating_sub(at_ms) / HOUR_MS);
+    let saved = match age_hours {
+        Some(hours) if hours < RECENT_HOURS => return None,
+        Some(hours) => format!("the last one was saved by hand {hours} h ago"),
+        None => "none was saved by hand".to_owned(),
+    };
+    let (scheduled, next) = match machine.backups {
+        None => (
+            "none is scheduled",
+            "a principal with the role Operator schedules backups: `ScheduleBackups`",
+        ),
+        Some(_) if is_sealed(reports) || answers(reports).any(|(_, it)| writes(it)) => return None,
+        Some(_) => {
+            ("no node can write the scheduled ones", "see the alarm backup_fails of each node")
+        }
+    };
+    let text = format!("the cluster has keys but no recent backup: {scheduled}, and {saved}");
+    Some((AlarmKind::BackupMissing, text, next.to_owned()))
+}
+
+fn writes(report: &NodeReport) -> bool {
+    !report.sealed && report.alarms.iter().all(|alarm| alarm.kind != AlarmKind::BackupFails)
+}

@@ -1,0 +1,263 @@
+//! Scheduled backups. The backup writer gets its data here: first a full copy of the state, then increments that hold
+//! the log entries applied since.
+
+use super::{BackupKeyIds, BackupManager, SignedBackup};
+use crate::error::ApiError;
+use crate::limits::READY_TIMEOUT;
+use crate::request::call::CallContext;
+use crate::request::mutation::{Mutation, MutationPipeline, PrepareContext, unexpected_effect};
+use crate::request::read_point::AccessTarget;
+use crate::time::timestamp;
+use conclave_core::access::roles::Action;
+use conclave_core::audit::journal::Operation;
+use conclave_core::backup::{BackupIncrement, BackupSignature};
+use conclave_core::keys::model::KeyRecord;
+use conclave_core::limits::{DAY_MS, FOLDER_BYTES};
+use conclave_core::machine::command::{Command, ScheduleBackups};
+use conclave_core::machine::model::BackupSchedule;
+use conclave_core::machine::outcome::Effect;
+use conclave_core::ports::replica::{BoxFuture, StateRead};
+use conclave_core::state::State;
+use conclave_proto::{rpc, v1};
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::sync::Arc;
+
+/// Allowed backup interval in seconds. Below a minute, copying the state would dominate the node's work; above a year,
+/// the unit is probably wrong.
+const BACKUP_INTERVAL_RANGE_S: RangeInclusive<u64> = 60..=365 * DAY_MS / 1_000;
+/// Allowed number of backup files to retain. The maximum is more than an operator would look through.
+const RETAINED_BACKUPS_RANGE: RangeInclusive<u32> = 1..=10_000;
+/// Maximum bytes of log entries in one backup increment, unless a single entry is larger.
+const MAX_INCREMENT_BYTES: usize = 16 << 20;
+
+/// Callback that lists the backup files that this node would delete under a schedule, at a given cluster time.
+pub type BackupPruningPreview = Box<
+    dyn Fn(BackupSchedule, u64) -> BoxFuture<'static, Result<Vec<String>, String>> + Send + Sync,
+>;
+
+/// A scheduled backup that this node has written.
+#[derive(Clone, Debug)]
+pub struct WrittenBackup {
+    /// Path of the backup file.
+    pub file: String,
+    /// The position up to which the file is current.
+    pub end: BackupPosition,
+}
+
+/// The position up to which a backup is current, with the data needed to append the next increment.
+#[derive(Clone, Debug)]
+pub struct BackupPosition {
+    index: u64,
+    at_ms: u64,
+    /// Number of control-plane audit records at this position. Every change increments it.
+    audited: u64,
+    opener: BackupKeyIds,
+    signature: BackupSignature,
+}
+
+/// A full backup of the state, to be read in chunks.
+pub struct FullBackup {
+    complete: SignedBackup,
+    /// The position up to which this backup is current.
+    pub end: BackupPosition,
+}
+
+impl FullBackup {
+    /// Returns the size of the backup in bytes.
+    pub fn length(&self) -> u64 {
+        self.complete.length()
+    }
+
+    /// Reads the chunk at `offset` from disk.
+    ///
+    /// # Errors
+    /// Returns any I/O error from the disk.
+    pub fn read(&self, offset: u64) -> std::io::Result<Vec<u8>> {
+        self.complete.part(offset)
+    }
+}
+
+/// The next step needed to bring a scheduled backup up to date.
+pub enum BackupStep {
+    /// The backup is up to date.
+    Nothing,
+    /// Append these bytes; the backup is then current up to the given position.
+    Point(Vec<u8>, BackupPosition),
+    /// The backup cannot be extended, for example because the log entries are gone. Take a new full backup.
+    Whole,
+}
+
+impl BackupManager {
+    /// Returns the cluster's backup schedule, or `None` if no backups are scheduled.
+    pub fn schedule(&self) -> Option<BackupSchedule> {
+        State(&*self.gate.replica().state()).machine().backups
+    }
+
+    /// Returns cluster time if this node can make a backup now: it is unsealed and has passed a read barrier.
+    pub async fn ready_at_ms(&self) -> Option<u64> {
+        if !self.key_use.seal.is_open() {
+            return None;
+        }
+        Some(self.gate.barrier(READY_TIMEOUT).await.ok()?.point.now.at_ms)
+    }
+
+    /// Makes a full backup and writes an audit record for it.
+    ///
+    /// # Errors
+    /// Fails if the node is sealed, or its disk has failed or is full.
+    pub async fn whole(&self) -> Result<FullBackup, ApiError> {
+        // Read the counter before the copy: a change in between is at worst backed up twice, never missed.
+        let audited = State(&*self.gate.replica().state()).machine().next_audit;
+        let complete = self.make().await?;
+        self.record(self.copy_record(Operation::WriteBackup, &complete))?;
+        let header = &complete.header;
+        let end = BackupPosition {
+            index: header.index,
+            at_ms: header.at_ms,
+            audited,
+            opener: BackupKeyIds(header.epoch, Some(header.command_key)),
+            signature: complete.signature,
+        };
+        Ok(FullBackup { complete, end })
+    }
+
+    /// Returns the increment that holds the changes after `end`, or reports that a full backup is needed.
+    ///
+    /// # Errors
+    /// Fails if the node is sealed.
+    pub async fn next(&self, end: &BackupPosition) -> Result<BackupStep, ApiError> {
+        let replica = self.gate.replica();
+        let audited = State(&*replica.state()).machine().next_audit;
+        if audited == end.audited {
+            return Ok(BackupStep::Nothing);
+        }
+        let entries = replica.entries_after(end.index, MAX_INCREMENT_BYTES).await;
+        let seal = &self.seal()?;
+        let Some(entries) = entries.filter(|_| BackupKeyIds::of(seal) == end.opener) else {
+            return Ok(BackupStep::Whole);
+        };
+        let Some((first, _)) = entries.first() else { return Ok(BackupStep::Nothing) };
+        let point = BackupIncrement {
+            at_ms: self.gate.clock.wall_ms(),
+            first: *first,
+            entries: entries.iter().map(|(_, entry)| entry.to_vec().into()).collect(),
+        };
+        let sealed = point.sealed(&end.signature, |message| self.key_use.seal.sign(seal, message));
+        let (bytes, signature) = sealed.ok_or_else(ApiError::sealed)?;
+        let index = point.last();
+        // If not all entries fitted, keep the old counter so that the next call returns the rest.
+        let is_all = replica.state().applied_index() <= index;
+        let audited = if is_all { audited } else { end.audited };
+        Ok(BackupStep::Point(
+            bytes,
+            BackupPosition { index, at_ms: point.at_ms, audited, signature, ..end.clone() },
+        ))
+    }
+
+    /// Records this node's newest scheduled backup; `None` if the node no longer writes any.
+    pub fn note(&self, written: Option<WrittenBackup>) {
+        self.written.store(written.map(Arc::new));
+    }
+
+    /// Sets the callback that previews which backup files a schedule would delete. Later calls are ignored.
+    pub fn set_pruning_preview(&self, preview: BackupPruningPreview) {
+        self.preview.get_or_init(|| preview);
+    }
+
+    /// Returns this node's newest scheduled backup, if it includes the latest change to `key`.
+    pub fn with_key(&self, key: &KeyRecord) -> Option<v1::Backup> {
+        let written = self.written.load_full()?;
+        (key.changed_at <= written.end.index).then(|| self.shown(&written))
+    }
+
+    fn shown(&self, WrittenBackup { file, end }: &WrittenBackup) -> v1::Backup {
+        let (node, file) = (self.gate.config.node_id, file.clone());
+        v1::Backup { node, file, until: Some(timestamp(end.at_ms)) }
+    }
+
+    pub async fn set_schedule(
+        &self,
+        call: &CallContext,
+        request: &v1::ScheduleBackupsRequest,
+        mutations: &MutationPipeline,
+    ) -> Result<v1::BackupScheduleAnswer, ApiError> {
+        let asked = call.asked::<rpc::ScheduleBackups>(request)?;
+        let schedule = request.schedule.as_ref().map(checked).transpose()?;
+        let (action, on) = (Action::ManageMembers, AccessTarget::Cluster);
+        let mutation = Mutation { call, asked, action, on };
+        let command = ScheduleBackups { schedule };
+        let prepare = &mut |_: &PrepareContext<'_>| Ok(Command::ScheduleBackups(command.clone()));
+        let done = mutations.run(mutation, prepare).await?;
+        let Effect::BackupsScheduled = done.effect else { return Err(unexpected_effect()) };
+        let (log_index, replayed) = (done.index, done.replayed);
+        let schedule = request.schedule.clone();
+        Ok(v1::BackupScheduleAnswer { schedule, newest: None, log_index, replayed })
+    }
+
+    pub async fn preview_schedule(
+        &self,
+        call: &CallContext,
+        request: &v1::PreviewBackupScheduleRequest,
+    ) -> Result<v1::PreviewBackupScheduleAnswer, ApiError> {
+        let point = self.gate.fresh(call).await?;
+        point.judge(call, Action::ManageMembers)?;
+        let schedule = checked(&request.schedule.clone().unwrap_or_default())?;
+        let unreadable = |why: &str| {
+            ApiError::field(
+                "folder",
+                format!("node {} cannot list it: {why}", self.gate.config.node_id),
+            )
+        };
+        let deleted_files = match self.preview.get() {
+            Some(preview) => {
+                let listed = preview(schedule, point.now.at_ms);
+                let listed = tokio::time::timeout(call.deadline.remaining() / 2, listed).await;
+                listed
+                    .map_err(|_| unreadable("it does not respond"))?
+                    .map_err(|why| unreadable(&why))?
+            }
+            // A node without a backup writer deletes no files.
+            None => Vec::new(),
+        };
+        Ok(v1::PreviewBackupScheduleAnswer {
+            node: self.gate.config.node_id,
+            deleted: deleted_files.len() as u64,
+            oldest: deleted_files.first().cloned().unwrap_or_default(),
+            newest: deleted_files.last().cloned().unwrap_or_default(),
+        })
+    }
+
+    pub async fn get_schedule(
+        &self,
+        call: &CallContext,
+    ) -> Result<v1::BackupScheduleAnswer, ApiError> {
+        self.gate.fresh(call).await?.judge(call, Action::ManageMembers)?;
+        let state = self.gate.replica().state();
+        let schedule = State(&*state).machine().backups;
+        Ok(v1::BackupScheduleAnswer {
+            schedule: schedule.map(|BackupSchedule { every_ms, keep, folder }| {
+                v1::BackupSchedule { every_s: every_ms / 1_000, keep, folder }
+            }),
+            newest: self.written.load_full().map(|written| self.shown(&written)),
+            log_index: StateRead::applied_index(&*state),
+            replayed: false,
+        })
+    }
+}
+
+fn checked(schedule: &v1::BackupSchedule) -> Result<BackupSchedule, ApiError> {
+    let v1::BackupSchedule { every_s, keep, folder } = schedule;
+    if !BACKUP_INTERVAL_RANGE_S.contains(every_s) {
+        return Err(ApiError::field("every_s", "a backup can be made every minute to every year"));
+    }
+    if !RETAINED_BACKUPS_RANGE.contains(keep) {
+        return Err(ApiError::field("keep", "a node can keep 1 to 10000 backups"));
+    }
+    if !Path::new(folder).is_absolute() || folder.len() > FOLDER_BYTES {
+        let why = "an absolute path is needed, such as /var/lib/conclave/backups";
+        return Err(ApiError::field("folder", why));
+    }
+    let (every_ms, keep, folder) = (every_s * 1_000, *keep, folder.clone());
+    Ok(BackupSchedule { every_ms, keep, folder })
+}

@@ -1,0 +1,80 @@
+//! The part of a node's configuration that the API services use.
+
+use crate::ports::{AuditStorage, FetchIssuerKeys, HostCheckHook, NotificationTransportHandle};
+use arc_swap::ArcSwap;
+use std::collections::BTreeSet;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+
+/// Configuration of the API services.
+#[derive(Clone, Debug)]
+pub struct ApiConfig {
+    /// Name of the cluster. Client certificates issued for another cluster name are rejected.
+    pub cluster_name: String,
+    /// Node id of this node.
+    pub node_id: u32,
+    /// Whether this is a development node. Such a node may create an initial credential that never expires, and serves
+    /// the baseline RPCs for `conclave-bench`.
+    pub development: bool,
+    /// Names of the operator certificates that may initialize the cluster. If empty, any operator certificate issued by
+    /// the cluster's CA may.
+    pub operators: Vec<String>,
+    /// Version of the software.
+    pub version: String,
+    /// Returns the number of disk syncs that this process has made, for `conclave-bench`.
+    pub syncs: fn() -> u64,
+    /// Fetches the public keys of a JWT issuer.
+    pub fetch_keys: FetchIssuerKeys,
+    /// Peer-assisted unseals that this node grants to a member per day. With 0 it neither grants nor requests any.
+    pub readmissions_per_day: u32,
+    /// Reloads the node's TLS certificate and trusted CAs, and reports any problem with them.
+    pub reload: TlsReloadHook,
+    /// Runs the host checks for the `HostCheckHook` RPC.
+    pub diagnose: HostCheckHook,
+    /// This node's audit log storage.
+    pub audit: AuditStorage,
+    /// The transport for mail and webhook notifications.
+    pub notices: NotificationTransportHandle,
+    /// Ids of nodes whose messages this node rejects, whatever their cluster membership.
+    pub refused: BlockedNodeIds,
+    /// Rate limit per source address, in calls per second; `None` is unlimited.
+    pub calls_per_source: Option<NonZeroU32>,
+    /// Rate limit per principal, in calls per second; `None` is unlimited.
+    pub calls_per_principal: Option<NonZeroU32>,
+}
+
+/// The ids of peers whose messages are rejected. The set can be replaced while the node runs.
+pub type BlockedNodeIds = Arc<ArcSwap<BTreeSet<u32>>>;
+
+/// An optional callback that makes the node reload its TLS files.
+#[derive(Clone, Default)]
+pub struct TlsReloadHook(pub Option<Arc<dyn Fn() -> Result<(), String> + Send + Sync>>);
+
+impl std::fmt::Debug for TlsReloadHook {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Reload")
+    }
+}
+
+impl ApiConfig {
+    /// Returns a minimal configuration: no rate limits, and no connections to external services.
+    pub fn new(cluster_name: impl Into<String>, node_id: u32) -> ApiConfig {
+        ApiConfig {
+            cluster_name: cluster_name.into(),
+            node_id,
+            development: false,
+            operators: Vec::new(),
+            version: String::new(),
+            syncs: || 0,
+            fetch_keys: |_| Box::pin(async { Err("this node asks no issuers".to_owned()) }),
+            readmissions_per_day: 0,
+            reload: TlsReloadHook::default(),
+            diagnose: HostCheckHook::default(),
+            audit: AuditStorage::default(),
+            notices: NotificationTransportHandle::default(),
+            refused: BlockedNodeIds::default(),
+            calls_per_source: None,
+            calls_per_principal: None,
+        }
+    }
+}

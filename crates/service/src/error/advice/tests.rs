@@ -1,0 +1,70 @@
+use super::after;
+use conclave_core::access::roles::Action;
+use conclave_core::keys::lifecycle::{
+    DeletionPolicyError, DeletionPreset, KeyAction, KeyState, LifecycleStatus, TransitionError,
+    allowed, transition,
+};
+use conclave_core::machine::outcome::{Refusal, VersionProblem};
+use std::collections::BTreeMap;
+
+/// Checks the advice for each refused key action. The preset `soft-delete` does not allow skipping the grace period,
+/// and `scheduled` does not allow restoring.
+#[test]
+fn every_refused_action_is_told_what_to_do_next() {
+    let mut table = String::new();
+    for preset in DeletionPreset::ALL {
+        let policy = preset.policy();
+        for (name, at) in situations() {
+            let refused = KeyAction::ALL
+                .into_iter()
+                .filter(|action| transition(&policy, at, *action) == Err(TransitionError::State));
+            let mut next = BTreeMap::<_, Vec<String>>::new();
+            let allowed = allowed(&policy, at);
+            for action in refused {
+                let refusal = Refusal::KeyState { state: at.state, action, allowed };
+                next.entry(after(&refusal)).or_default().push(action.to_string());
+            }
+            table.push_str(&format!("{preset}, {name} (allowed: {})\n", allowed.list(" ")));
+            for (text, actions) in next {
+                table.push_str(&format!("    {}: {text}\n", actions.join(" ")));
+            }
+        }
+    }
+    insta::assert_snapshot!("next", table);
+}
+
+/// Returns the test cases: key state, whether the key has expired, and its state when deletion was requested.
+fn situations() -> [(&'static str, LifecycleStatus); 6] {
+    use KeyState::{Deactivated, Destroyed, Disabled, Enabled, PendingDeletion};
+    let at = |state, expired, asked_from| LifecycleStatus { state, expired, asked_from };
+    [
+        ("Enabled", at(Enabled, false, Enabled)),
+        ("Disabled", at(Disabled, false, Disabled)),
+        ("Deactivated", at(Deactivated, true, Deactivated)),
+        ("PendingDeletion", at(PendingDeletion, false, Enabled)),
+        ("Destroyed", at(Destroyed, false, Enabled)),
+        ("Destroyed expired", at(Destroyed, true, Enabled)),
+    ]
+}
+
+/// Covers the refusals whose text depends on the specific problem that they carry.
+#[test]
+fn what_each_problem_of_a_policy_a_version_or_a_role_says() {
+    let policies = [
+        DeletionPolicyError::RestoreAfterPurge,
+        DeletionPolicyError::FloorAfterPurge,
+        DeletionPolicyError::TooLong,
+        DeletionPolicyError::UnderFloor { floor_ms: 86_400_000 },
+        DeletionPolicyError::Shortened,
+    ];
+    let versions =
+        [VersionProblem::Newest, VersionProblem::AlreadyEnabled, VersionProblem::AlreadyDisabled];
+    let switches = versions.map(|problem| Refusal::VersionSwitch { version: 2, problem });
+    let denied = [Action::Encrypt, Action::DeleteKey, Action::PurgeKey, Action::Seal]
+        .map(|action| Refusal::PermissionDenied { action });
+    let mut table = String::new();
+    for refusal in policies.map(Refusal::PolicyInvalid).into_iter().chain(switches).chain(denied) {
+        table.push_str(&format!("{refusal}\n   next: {}\n", after(&refusal)));
+    }
+    insta::assert_snapshot!("problems", table);
+}

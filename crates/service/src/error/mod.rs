@@ -1,0 +1,305 @@
+//! The error type of all services, and its wire format: a gRPC status with `google.rpc.ErrorInfo` (stable reason,
+//! domain, metadata), plus `RetryInfo` if a retry can succeed.
+
+mod advice;
+
+use crate::time;
+use conclave_core::ids::ApprovalId;
+use conclave_core::machine::outcome::{CeremonyProblem, ObjectKind, Refusal};
+use conclave_core::ports::replica::{ProposeError, Unavailable};
+use conclave_formats::Reason;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+use tonic::{Code, Status};
+use tonic_types::{ErrorDetails, StatusExt};
+use uuid::Uuid;
+
+/// The `domain` of every `ErrorInfo` that Conclave returns.
+pub const DOMAIN: &str = "conclave";
+/// The key of the `ErrorInfo` metadata entry that holds the suggested next step.
+pub const NEXT: &str = "next";
+/// The reason string for a broken invariant on the node, which the caller cannot fix.
+const INTERNAL: &str = "INTERNAL";
+/// The delay that clients are asked to wait before retrying a transient error.
+const RETRY_AFTER: Duration = Duration::from_millis(250);
+
+/// The error of a failed API call. Never contains a secret, a plaintext or a share.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct ApiError {
+    /// The stable reason, or `None` for an internal error; see [`ApiError::alarm`].
+    reason: Option<Reason>,
+    message: Cow<'static, str>,
+    next: Cow<'static, str>,
+    metadata: BTreeMap<String, String>,
+    retry_after: Option<Duration>,
+}
+
+impl ApiError {
+    /// Creates an error from a stable reason, a description of the problem and a suggested next step.
+    pub fn new(
+        reason: Reason,
+        message: impl Into<Cow<'static, str>>,
+        next: impl Into<Cow<'static, str>>,
+    ) -> ApiError {
+        let retry_after =
+            matches!(reason, Reason::NoQuorum | Reason::OutcomeUnknown).then_some(RETRY_AFTER);
+        ApiError {
+            reason: Some(reason),
+            message: message.into(),
+            next: next.into(),
+            metadata: BTreeMap::new(),
+            retry_after,
+        }
+    }
+
+    /// Creates an `INVALID_ARGUMENT` error for the request field `name`. `sentence` states the allowed values.
+    pub fn field(name: &str, sentence: impl std::fmt::Display) -> ApiError {
+        let message = format!("{name}: {sentence}");
+        let next = format!("correct the field {name} and send the request again");
+        ApiError::new(Reason::InvalidArgument, message, next).with("field", name)
+    }
+
+    /// Creates a `TOO_LARGE` error for a field of `given` bytes that exceeds `limit`.
+    pub fn too_large(name: &str, given: usize, limit: usize) -> ApiError {
+        let message = format!("{name} has {given} bytes, allowed are {limit}");
+        let next = "encrypt larger data as a stream under a data key, or send less at once";
+        ApiError::new(Reason::TooLarge, message, next)
+            .with("field", name)
+            .with("given", given.to_string())
+            .with("limit", limit.to_string())
+    }
+
+    /// Logs a broken invariant on this node and returns an `INTERNAL` error that reveals only `message`.
+    pub fn alarm(message: &'static str) -> ApiError {
+        tracing::error!(message, "alarm");
+        ApiError {
+            reason: None,
+            message: Cow::Borrowed(message),
+            next: Cow::Borrowed("look into this node's log; use another node meanwhile"),
+            metadata: BTreeMap::new(),
+            retry_after: None,
+        }
+    }
+
+    /// Returns the error for a node that cannot write its audit log.
+    pub(crate) fn audit_blocked() -> ApiError {
+        ApiError::new(
+            Reason::AuditBlocked,
+            "this node cannot write its audit records, so it serves nobody",
+            "use another node; see this node's log for why, and make room on its disk",
+        )
+    }
+
+    /// Returns the error for a node that is sealed and therefore cannot use keys.
+    pub(crate) fn sealed() -> ApiError {
+        ApiError::new(
+            Reason::Sealed,
+            "this node is sealed: it replicates, but cannot use keys",
+            "custodians unseal it: `SubmitShare`; or use another node",
+        )
+    }
+
+    /// Returns the error for a cluster that is not initialized and so has no root key yet.
+    pub(crate) fn not_initialized() -> ApiError {
+        Refusal::NotInitialized.into()
+    }
+
+    /// Returns the error for an operation that was not run because it awaits the given approval request.
+    pub(crate) fn waits(approval: ApprovalId) -> ApiError {
+        let message = "others must agree to this first; it was not done yet";
+        let next = format!("others run: `Approve` {approval}");
+        ApiError::new(Reason::ApprovalRequired, message, next)
+            .with("approval", approval.to_string())
+    }
+
+    /// Creates a `NO_QUORUM` error: the request could not be served in time and had no effect.
+    pub fn no_quorum(message: impl Into<Cow<'static, str>>) -> ApiError {
+        let next = "try again; if it stays so, see `Status` for which nodes answer";
+        ApiError::new(Reason::NoQuorum, message, next)
+    }
+
+    /// Creates an `OUTCOME_UNKNOWN` error: the request may or may not have taken effect.
+    pub(crate) fn outcome_unknown(message: impl Into<Cow<'static, str>>) -> ApiError {
+        let next = "send the request again with the same request id; it runs at most once";
+        ApiError::new(Reason::OutcomeUnknown, message, next)
+    }
+
+    /// Adds a metadata entry to the error.
+    pub fn with(mut self, name: &str, value: impl Into<String>) -> ApiError {
+        self.metadata.insert(name.to_owned(), value.into());
+        self
+    }
+
+    /// Adds the name or id that the caller supplied to the error's message and metadata.
+    pub fn naming(mut self, given: impl std::fmt::Display) -> ApiError {
+        self.message = Cow::Owned(format!("{}: {given}", self.message));
+        self.with("name", given.to_string())
+    }
+
+    /// Creates a `NOT_FOUND` error for the name or id that the caller supplied.
+    pub fn not_found(what: ObjectKind, given: impl std::fmt::Display) -> ApiError {
+        let given = given.to_string();
+        let error = ApiError::from(Refusal::NotFound { what }).naming(&given);
+        // Use the same advice for every key id, so that the error does not reveal whether the key exists.
+        match what {
+            ObjectKind::Key if Uuid::try_parse(&given).is_ok() => error.with_next(
+                "check the id; a key that was purged, or that none of your roles reaches, gets the same answer",
+            ),
+            _ => error,
+        }
+    }
+
+    /// Replaces the suggested next step.
+    pub fn with_next(mut self, next: impl Into<Cow<'static, str>>) -> ApiError {
+        self.next = next.into();
+        self
+    }
+
+    /// Sets the delay after which the client should retry.
+    pub fn with_retry_after(mut self, pause: Duration) -> ApiError {
+        self.retry_after = Some(pause);
+        self
+    }
+
+    /// Returns the stable reason, or `None` for an internal error (a broken invariant on the node).
+    pub fn reason(&self) -> Option<Reason> {
+        self.reason
+    }
+
+    /// Returns the reason string that is sent to clients; `INTERNAL` for an internal error.
+    pub fn reason_text(&self) -> &'static str {
+        self.reason.map_or(INTERNAL, Reason::as_str)
+    }
+
+    /// Returns the description of the problem.
+    pub fn message(&self) -> &str {
+        &self.message
+    }
+
+    /// Returns the suggested next step.
+    pub fn next(&self) -> &str {
+        &self.next
+    }
+
+    /// Returns the machine-readable details of the error.
+    pub fn metadata(&self) -> &BTreeMap<String, String> {
+        &self.metadata
+    }
+
+    /// The gRPC code.
+    pub fn code(&self) -> Code {
+        self.reason.map_or(Code::Internal, code_of)
+    }
+}
+
+/// Returns the `MAX_RATE_LIMIT_BUCKETS` status for a connection or source address with too many calls or bytes in flight.
+pub fn too_many_in_flight() -> Status {
+    let message =
+        "too many calls and unfinished messages are under way from this connection or address";
+    let next = "wait for the answers to the calls under way, then send this one again";
+    ApiError::new(Reason::RateLimited, message, next).with_retry_after(RETRY_AFTER).into()
+}
+
+/// Maps a reason to its gRPC code. `OUTCOME_UNKNOWN` maps to `DEADLINE_EXCEEDED`, which in gRPC means that the call may
+/// have taken effect; `UNAVAILABLE` would make generic clients retry without a request id.
+fn code_of(reason: Reason) -> Code {
+    match reason {
+        Reason::NotFound => Code::NotFound,
+        Reason::AlreadyExists | Reason::ShareRepeated => Code::AlreadyExists,
+        Reason::KeyState
+        | Reason::VersionState
+        | Reason::KeyKind
+        | Reason::VersionLimit
+        | Reason::UsageLimit
+        | Reason::TooEarly
+        | Reason::WindowOver
+        | Reason::Expired
+        | Reason::Retention
+        | Reason::Registered
+        | Reason::NotEmpty
+        | Reason::AlreadyInitialized
+        | Reason::RequestIdReused
+        | Reason::FeatureLevel
+        | Reason::ApprovalRequired
+        | Reason::ApprovalDenied
+        | Reason::RequestTooOld
+        | Reason::ShareOldEpoch
+        | Reason::CeremonyExpired => Code::FailedPrecondition,
+        Reason::PermissionDenied | Reason::SamePrincipal => Code::PermissionDenied,
+        Reason::Unauthenticated | Reason::TokenExpired => Code::Unauthenticated,
+        Reason::Sealed | Reason::NotInitialized | Reason::NoQuorum | Reason::AuditBlocked => {
+            Code::Unavailable
+        }
+        Reason::OutcomeUnknown => Code::DeadlineExceeded,
+        Reason::CiphertextInvalid
+        | Reason::CiphertextWrongKey
+        | Reason::ShareDamaged
+        | Reason::ShareWrong
+        | Reason::ShareOtherKeyspace
+        | Reason::TooLarge
+        | Reason::PolicyInvalid
+        | Reason::InvalidArgument => Code::InvalidArgument,
+        Reason::RateLimited => Code::ResourceExhausted,
+    }
+}
+
+impl From<ApiError> for Status {
+    fn from(error: ApiError) -> Status {
+        let code = error.code();
+        let reason = error.reason_text();
+        let mut metadata: HashMap<String, String> = error.metadata.into_iter().collect();
+        metadata.insert(NEXT.to_owned(), error.next.into_owned());
+        let mut details = ErrorDetails::with_error_info(reason, DOMAIN, metadata);
+        if let Some(pause) = error.retry_after {
+            details.set_retry_info(Some(pause));
+        }
+        Status::with_error_details(code, error.message, details)
+    }
+}
+
+impl From<Refusal> for ApiError {
+    fn from(refusal: Refusal) -> ApiError {
+        let mut error =
+            ApiError::new(refusal.reason(), refusal.to_string(), advice::after(&refusal));
+        for (name, value) in refusal.metadata() {
+            // The core crate reports times in Unix milliseconds; convert them to RFC 3339 and drop the `_ms` suffix.
+            match (name.strip_suffix("_ms"), value.parse().ok().and_then(time::rfc3339)) {
+                (Some(name), Some(time)) => error.metadata.insert(name.to_owned(), time),
+                _ => error.metadata.insert(name.to_owned(), value),
+            };
+        }
+        if let Some(time) = error.metadata.get("not_before") {
+            error.message = Cow::Owned(format!("{}, only from {time} on", error.message));
+        }
+        error
+    }
+}
+
+impl From<CeremonyProblem> for ApiError {
+    fn from(problem: CeremonyProblem) -> ApiError {
+        Refusal::from(problem).into()
+    }
+}
+
+impl From<Unavailable> for ApiError {
+    fn from(unavailable: Unavailable) -> ApiError {
+        match unavailable {
+            Unavailable::Sealed => ApiError::sealed(),
+            _ => ApiError::no_quorum(unavailable.to_string()),
+        }
+    }
+}
+
+impl From<ProposeError> for ApiError {
+    fn from(error: ProposeError) -> ApiError {
+        match error {
+            ProposeError::Unavailable(unavailable) => unavailable.into(),
+            ProposeError::Unknown => ApiError::outcome_unknown(ProposeError::Unknown.to_string()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,78 @@
+//! The `HostCheckHook` RPC: reports the results of this node's host checks and the cluster's alarms.
+
+use super::ClusterHealth;
+use crate::error::ApiError;
+use crate::limits::REPORT_TIMEOUT;
+use crate::ports::FindingSeverity;
+use crate::request::call::CallContext;
+use conclave_core::access::roles::Action;
+use conclave_core::health::alarms::AlarmKind;
+use conclave_proto::v1;
+use std::sync::Arc;
+
+impl ClusterHealth {
+    /// Returns the results of this node's host checks, and the cluster's alarms as this node sees them.
+    pub async fn diagnose(&self, call: &CallContext) -> Result<v1::DiagnoseAnswer, ApiError> {
+        // Authorize from local state without a read barrier: diagnosis is needed most when there is no quorum.
+        self.gate.local().judge(call, Action::ManageMembers)?;
+        let look = self.gate.config.diagnose.0.clone();
+        let looked = tokio::task::spawn_blocking(move || look.map_or_else(Vec::new, |look| look()));
+        let reports = self.reports(REPORT_TIMEOUT).await;
+        let looked =
+            looked.await.map_err(|_| ApiError::alarm("the look at the machine has ended"))?;
+        let alarms = self.look(&reports).into_iter().map(|(node, alarm)| v1::Finding {
+            what: alarm.kind.as_str().to_owned(),
+            level: level_of(alarm.kind).into(),
+            text: match node {
+                0 => alarm.text,
+                node => format!("node {node}: {}", alarm.text),
+            },
+            next: alarm.next,
+        });
+        let looked = looked.into_iter().map(|found| v1::Finding {
+            what: found.what.to_owned(),
+            level: match found.level {
+                FindingSeverity::Ok => v1::FindingLevel::Ok,
+                FindingSeverity::Warning => v1::FindingLevel::Warning,
+                FindingSeverity::Error => v1::FindingLevel::Error,
+            }
+            .into(),
+            text: found.text,
+            next: found.next.to_owned(),
+        });
+        Ok(v1::DiagnoseAnswer {
+            node: self.gate.config.node_id,
+            findings: looked.chain(alarms).collect(),
+        })
+    }
+}
+
+/// Returns an alarm's severity: `Error` if it reduces the service of the node or cluster, otherwise `Warning`.
+fn level_of(kind: AlarmKind) -> v1::FindingLevel {
+    match kind {
+        AlarmKind::AuditBlocked
+        | AlarmKind::AuditChanged
+        | AlarmKind::CertificateExpired
+        | AlarmKind::DiskFull
+        | AlarmKind::DiskHangs
+        | AlarmKind::NodeUnreachable
+        | AlarmKind::NodeSealed
+        | AlarmKind::OldData
+        | AlarmKind::TimeHeld => v1::FindingLevel::Error,
+        AlarmKind::BackupFails
+        | AlarmKind::BackupMissing
+        | AlarmKind::CertificateExpires
+        | AlarmKind::ClockDiffers
+        | AlarmKind::DiskNearlyFull
+        | AlarmKind::DiskSlow
+        | AlarmKind::NodeLags
+        | AlarmKind::NoticesStuck
+        | AlarmKind::PeerSuspect
+        | AlarmKind::PolicyUnsatisfiable
+        | AlarmKind::Recovery
+        | AlarmKind::RenewalStuck
+        | AlarmKind::RestoreUnconfirmed
+        | AlarmKind::ShareUnproven
+        | AlarmKind::SinkStuck => v1::FindingLevel::Warning,
+    }
+}

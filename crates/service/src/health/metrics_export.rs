@@ -1,0 +1,137 @@
+//! Renders a node's metrics for a Prometheus scrape: the counters, and gauges that are read at that moment.
+
+use super::ClusterHealth;
+use super::member_reports::{MemberReports, failures_survivable, majority_clock, skew};
+use super::readiness::NotReady;
+use super::status::is_quorum;
+use crate::limits::READY_TIMEOUT;
+use crate::metrics::{PAGE, PREFIX, labels};
+use conclave_core::keys::lifecycle::KeyState;
+use conclave_core::keys::model::KeyRecord;
+use conclave_core::limits::VERSIONS_WARNED;
+use conclave_core::ports::replica::{NodeReport, NodeRole};
+use conclave_core::state::State;
+use prometheus_client::encoding::text::{encode_eof, encode_registry};
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::info::Info;
+use prometheus_client::registry::{Metric, Registry};
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+/// A registry of the gauges that are computed for a single scrape.
+struct ScrapeGauges(Registry);
+
+impl ScrapeGauges {
+    fn show(&mut self, name: &str, help: &str, value: impl Into<f64>) {
+        let gauge = Gauge::<f64, AtomicU64>::default();
+        gauge.set(value.into());
+        self.add(name, help, gauge);
+    }
+
+    /// Registers a gauge with one value per label set.
+    fn labelled(&mut self, name: &str, help: &str, values: Vec<(Labels, u8)>) {
+        let family = Family::<Labels, Gauge>::default();
+        for (labels, value) in values {
+            family.get_or_create_owned(&labels).set(value.into());
+        }
+        self.add(name, help, family);
+    }
+
+    fn add(&mut self, name: &str, help: &str, metric: impl Metric) {
+        self.0.register(name, help, metric);
+    }
+
+    fn node(&mut self, me: &NodeReport, ready: Result<(), NotReady>) {
+        let version = vec![("version", me.version.clone())];
+        self.add("build", "The release that this node runs", Info::new(version));
+        let why = ready.err().map(|why| ("why", why.to_string()));
+        let help = "Whether this node can serve, or why not";
+        let is_ready = why.is_none();
+        self.labelled("ready", help, vec![(why.into_iter().collect(), is_ready.into())]);
+        self.show("sealed", "Whether this node cannot use keys", me.sealed);
+        self.show("leader", "Whether this node leads", me.role == NodeRole::Leader);
+        self.show("term", "The newest term that this node knows", me.term as f64);
+        self.show("log_index", "The last entry of this node's log", me.last_log_index as f64);
+        let help = "The last entry that this node knows a majority to have";
+        self.show("commit_index", help, me.commit_index as f64);
+        self.show("applied_index", "The last entry in this node's state", me.applied_index as f64);
+        if let Some(over_ms) = me.certificate_over_ms {
+            let help = "When this node's certificate expires, since the Unix epoch";
+            self.show("certificate_expires_timestamp_seconds", help, seconds(over_ms));
+        }
+    }
+}
+
+/// A label set whose values are computed at scrape time.
+type Labels = Vec<(&'static str, String)>;
+
+impl ClusterHealth {
+    /// Returns all metrics of this node in the OpenMetrics text format.
+    pub(crate) async fn metrics(&self) -> String {
+        // Allow members no extra time to report, because Prometheus scrapes time out quickly.
+        let (ready, barrier, reports) = tokio::join!(
+            self.readiness(),
+            self.gate.barrier(READY_TIMEOUT),
+            self.reports(Duration::ZERO)
+        );
+        let mut now = ScrapeGauges(Registry::with_prefix(PREFIX));
+        now.node(&self.gate.replica().report(None, Duration::ZERO).await, ready);
+        self.add_cluster(&mut now, &reports, is_quorum(&barrier));
+        self.add_state(&mut now);
+        let mut text = String::new();
+        let written = encode_registry(&mut text, &now.0)
+            .and_then(|()| encode_registry(&mut text, &self.gate.metrics.counted))
+            .and_then(|()| encode_eof(&mut text));
+        written.expect("a text takes all that is written to it");
+        text
+    }
+
+    fn add_cluster(&self, now: &mut ScrapeGauges, reports: &MemberReports, quorum: bool) {
+        let survivable = if quorum { failures_survivable(reports) } else { 0 };
+        let help = "How many more nodes may fail while the others go on serving";
+        now.show("failures_survivable", help, survivable);
+        let me = self.gate.replica().member_id().0;
+        let mine = reports.iter().find(|(member, _)| member.member == me);
+        if let (Some((_, Ok(mine))), Some(most_ms)) = (mine, majority_clock(reports)) {
+            let help = "How far this node's clock is from those of a majority";
+            let difference_ms = skew(mine.wall_ms, most_ms).unsigned_abs();
+            now.show("clock_difference_seconds", help, seconds(difference_ms));
+        }
+        let alarms = self.look(reports).into_iter().map(|(node, alarm)| {
+            let kind = alarm.kind.as_str().to_owned();
+            (vec![("kind", kind), ("node", node.to_string())], 1)
+        });
+        let help = "What a person should look after, anywhere in the cluster; node 0 is all of it";
+        now.labelled("alarm", help, alarms.collect());
+    }
+
+    fn add_state(&self, now: &mut ScrapeGauges) {
+        let (time, metrics) = (self.gate.local().now, &self.gate.metrics);
+        let state = self.gate.replica().state();
+        let state = State(&*state);
+        let oldest = state.due_rotations(time.at_ms, 1);
+        let late_ms = oldest.first().map_or(0, |(due_ms, _)| time.at_ms.saturating_sub(*due_ms));
+        let help = "For how long the oldest rotation by schedule has been due";
+        now.show("rotation_overdue_seconds", help, seconds(late_ms));
+        let near_limit = metrics.near_limit.lock().scan_next_page(|after| {
+            let keys = state.keys(after, PAGE).into_iter();
+            let is_near = |key: &KeyRecord| {
+                key.version_count() >= VERSIONS_WARNED && key.state != KeyState::Destroyed
+            };
+            keys.map(|key| (key.id, is_near(&key))).collect()
+        });
+        let help = "Keys with nearly as many versions as a key can have";
+        now.show("keys_near_version_limit", help, near_limit);
+        let open = metrics.approvals.lock().scan_next_page(|after| {
+            let requests = state.approvals(after, PAGE).into_iter();
+            let now_ms = time.approvals_ms();
+            requests.map(|it| (it.id, !it.state_at(&state, now_ms).is_over())).collect()
+        });
+        now.show("approvals_open", "Requests that wait for others to agree", open);
+    }
+}
+
+fn seconds(ms: u64) -> f64 {
+    Duration::from_millis(ms).as_secs_f64()
+}

@@ -1,0 +1,184 @@
+//! The `Status` RPC: reports the cluster's state as this node sees it, with or without a quorum.
+
+mod seal;
+
+use super::ClusterHealth;
+use super::member_reports::{
+    MemberReports, answers, failures_survivable, is_sealed, leader, majority, majority_clock, skew,
+    waits_for,
+};
+use crate::error::ApiError;
+use crate::limits::{REPORT_TIMEOUT, STATUS_BARRIER_TIMEOUT, STATUS_ELECTION_TIMEOUT};
+use crate::request::call::CallContext;
+use crate::request::read_point::ReadPoint;
+use crate::time::timestamp;
+use conclave_core::access::roles::Action;
+use conclave_core::health::alarms::Alarm;
+use conclave_core::ids::MemberId;
+use conclave_core::ports::replica::{Member, NodeReport, NodeRole, Unavailable};
+use conclave_core::state::State;
+use conclave_formats::Reason;
+use conclave_proto::v1;
+
+impl ClusterHealth {
+    /// Returns the full status to an authorized caller, and the short form to a caller without a credential or role. An
+    /// invalid credential is an error; it does not fall back to the short form.
+    pub async fn status(
+        &self,
+        call: &CallContext,
+        request: &v1::StatusRequest,
+    ) -> Result<v1::StatusAnswer, ApiError> {
+        let is_nobody = call.claim()?.is_nothing();
+        let timeout = call.deadline.at_most(STATUS_BARRIER_TIMEOUT);
+        let barrier = self.gate.barrier(timeout).await;
+        let proven = is_quorum(&barrier);
+        let point = barrier.map_or_else(|_| self.gate.local(), |covered| covered.point);
+        self.gate.prepare(call, &point).await;
+        let sees_all = !is_nobody && sees_all(&point, call)?;
+        let reports = match request.at_index.filter(|_| sees_all) {
+            None => self.reports(call.deadline.at_most(REPORT_TIMEOUT)).await,
+            at_index => self.gate.replica().report_all(at_index, call.deadline.remaining()).await,
+        };
+        let quorum = proven || self.wait_for_election(call, &reports).await;
+        // Reports for a given log index may be out of date, so do not evaluate alarms from them.
+        let alarms = match request.at_index {
+            None => self.look(&reports),
+            Some(_) => self.lookout.last(),
+        };
+        Ok(match sees_all {
+            true => self.full(&point, &reports, quorum, alarms),
+            false => short(&point, &reports, quorum),
+        })
+    }
+
+    /// Waits longer for a quorum if a majority of voters responds, because an election may be in progress.
+    async fn wait_for_election(&self, call: &CallContext, reports: &MemberReports) -> bool {
+        let answering = answers(reports).filter(|(member, _)| member.voter).count();
+        if answering < majority(reports) || !waits_for(reports).is_empty() {
+            return false;
+        }
+        is_quorum(
+            &self.gate.replica().read_barrier(call.deadline.at_most(STATUS_ELECTION_TIMEOUT)).await,
+        )
+    }
+
+    fn full(
+        &self,
+        point: &ReadPoint,
+        reports: &MemberReports,
+        quorum: bool,
+        alarms: Vec<(u32, Alarm)>,
+    ) -> v1::StatusAnswer {
+        // Without a majority of clocks to compare, use this node's clock as the reference.
+        let now_ms = majority_clock(reports).unwrap_or_else(|| self.gate.clock.wall_ms());
+        let nodes =
+            reports.iter().map(|(member, report)| node(member, report.as_ref().ok(), now_ms));
+        let seal = point.view.seal().map(|seal| seal::full(seal, point, reports));
+        v1::StatusAnswer {
+            cluster: Some(v1::ClusterStatus {
+                alarms: alarms.into_iter().map(alarm).collect(),
+                ..self.cluster(point, reports, quorum)
+            }),
+            seal: Some(seal.unwrap_or_default()),
+            nodes: nodes.collect(),
+            short_form: false,
+        }
+    }
+
+    fn cluster(
+        &self,
+        point: &ReadPoint,
+        reports: &MemberReports,
+        quorum: bool,
+    ) -> v1::ClusterStatus {
+        let view = &point.view;
+        let ids = |voter: bool| {
+            reports.iter().filter(move |(member, _)| member.voter == voter).map(|(m, _)| m.node_id)
+        };
+        let cluster_id = answers(reports).find_map(|(_, report)| report.cluster_id);
+        let keyspace = view.seal().map(|seal| seal.keyspace.to_string());
+        v1::ClusterStatus {
+            initialized: view.seal().is_some(),
+            sealed: is_sealed(reports),
+            id: cluster_id.map_or_else(String::new, |id| id.to_string()),
+            keyspace_id: keyspace.unwrap_or_default(),
+            name: self.gate.config.cluster_name.clone(),
+            failures_survivable: if quorum { failures_survivable(reports) } else { 0 },
+            leader: if quorum { leader(reports) } else { None },
+            term: answers(reports).map(|(_, report)| report.term).max().unwrap_or(0),
+            voters: ids(true).collect(),
+            learners: ids(false).collect(),
+            cluster_time: Some(timestamp(self.gate.local().now.at_ms)),
+            feature_level: State(&*self.gate.replica().state()).machine().feature_level(),
+            alarms: Vec::new(),
+            quorum,
+            waits_for: waits_for(reports),
+            time_jump: self.time_jump().map(|(since_ms, ahead_ms)| v1::TimeJump {
+                held_s: ahead_ms / 1_000,
+                since: Some(timestamp(since_ms)),
+            }),
+        }
+    }
+}
+
+/// Returns whether the caller has a role that permits the full status.
+fn sees_all(point: &ReadPoint, call: &CallContext) -> Result<bool, ApiError> {
+    match point.judge(call, Action::Status) {
+        Ok(_) => Ok(true),
+        Err(error) if error.reason() == Some(Reason::PermissionDenied) => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns whether a read barrier's result shows a leader with a quorum, even if this node is still catching up.
+pub(crate) fn is_quorum<T>(barrier: &Result<T, Unavailable>) -> bool {
+    matches!(barrier, Ok(_) | Err(Unavailable::CatchingUp))
+}
+
+fn short(point: &ReadPoint, reports: &MemberReports, quorum: bool) -> v1::StatusAnswer {
+    let seal = point.view.seal();
+    v1::StatusAnswer {
+        cluster: Some(v1::ClusterStatus {
+            initialized: seal.is_some(),
+            sealed: is_sealed(reports),
+            quorum,
+            waits_for: waits_for(reports),
+            ..Default::default()
+        }),
+        seal: Some(seal.map(|seal| seal::public(seal, point, reports)).unwrap_or_default()),
+        nodes: Vec::new(),
+        short_form: true,
+    }
+}
+
+fn node(member: &Member, report: Option<&NodeReport>, now_ms: u64) -> v1::NodeStatus {
+    let state = match report.map(|report| report.role) {
+        None => v1::NodeState::Unreachable,
+        Some(NodeRole::Leader) => v1::NodeState::Leader,
+        Some(NodeRole::Follower) => v1::NodeState::Follower,
+        Some(NodeRole::Candidate) => v1::NodeState::Candidate,
+        Some(NodeRole::Learner) => v1::NodeState::Learner,
+    };
+    v1::NodeStatus {
+        id: member.node_id,
+        api: member.api.clone(),
+        peer: member.peer.clone(),
+        voter: member.voter,
+        state: state.into(),
+        sealed: report.map(|report| report.sealed),
+        version: report.map(|report| report.version.clone()),
+        last_log_index: report.map(|report| report.last_log_index),
+        commit_index: report.map(|report| report.commit_index),
+        applied_index: report.map(|report| report.applied_index),
+        state_digest: report.and_then(|report| report.state_digest.clone()),
+        clock_skew_ms: report.map(|report| skew(report.wall_ms, now_ms)),
+        member_id: MemberId(member.member).to_string(),
+        certificate_expires_at: report.and_then(|report| report.certificate_over_ms).map(timestamp),
+    }
+}
+
+fn alarm((node, alarm): (u32, Alarm)) -> v1::Alarm {
+    let Alarm { kind, since_ms, text, next } = alarm;
+    let kind = kind.as_str().to_owned();
+    v1::Alarm { kind, node, since: Some(timestamp(since_ms)), text, next }
+}

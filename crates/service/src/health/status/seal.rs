@@ -1,0 +1,112 @@
+//! Renders the seal and its ceremonies for the `Status` response.
+
+use crate::health::member_reports::{MemberReports, answers};
+use crate::request::read_point::ReadPoint;
+use crate::time::timestamp;
+use conclave_core::seal::model::{CeremonyRecord, SealRecord};
+use conclave_core::seal::recovery_model::{Recovery, RecoveryGoal};
+use conclave_core::seal::renewal_model::{Renewal, RenewalPhase};
+use conclave_proto::v1;
+use std::collections::BTreeSet;
+
+/// Returns the public part of the seal status, which custodians need and can read without a login.
+pub(super) fn public(
+    seal: &SealRecord,
+    point: &ReadPoint,
+    reports: &MemberReports,
+) -> v1::SealStatus {
+    let now_ms = point.now.rights_ms();
+    v1::SealStatus {
+        epoch: seal.epoch,
+        threshold: seal.threshold.into(),
+        ceremony: seal.ceremony_at(now_ms).map(|running| ceremony(seal, running, reports)),
+        renewal: seal.renewal_at(now_ms).map(renewal),
+        recoveries: seal.recoveries_at(now_ms).map(recovery).collect(),
+        sealed_nodes: answers(reports).map(|(_, report)| u32::from(report.sealed)).sum(),
+        ..Default::default()
+    }
+}
+
+pub(super) fn full(
+    seal: &SealRecord,
+    point: &ReadPoint,
+    reports: &MemberReports,
+) -> v1::SealStatus {
+    let custodian = |(index, proven): (u32, Option<u64>)| v1::Custodian {
+        index,
+        last_proven_at: proven.map(timestamp),
+    };
+    v1::SealStatus {
+        shares: seal.shares().into(),
+        wrapping_generation: seal.wrapping_generation(),
+        custodians: (1..).zip(seal.proven_ms()).map(custodian).collect(),
+        // Keys created during the rewrap can push `done` above the initial total.
+        rewrap: seal
+            .rewrap()
+            .map(|it| v1::RewrapProgress { done: it.done, total: it.total.max(it.done) }),
+        ..public(seal, point, reports)
+    }
+}
+
+fn ceremony(seal: &SealRecord, running: &CeremonyRecord, reports: &MemberReports) -> v1::Ceremony {
+    let node = reports.iter().find(|(member, _)| member.member == running.collector.0);
+    let kind = match running.renewal.and(seal.renewal.as_ref()) {
+        Some(renewal) => kind(renewal),
+        None if seal.confirmed => "unseal",
+        None => "init",
+    };
+    v1::Ceremony {
+        id: running.id.to_string(),
+        kind: kind.to_owned(),
+        collector: node.map_or(0, |(member, _)| member.node_id),
+        accepted: indexes(&running.accepted),
+        needed: seal.threshold.into(),
+        expires_at: Some(timestamp(running.expires_at_ms)),
+        collector_lost: false,
+    }
+}
+
+fn renewal(renewal: &Renewal) -> v1::Renewal {
+    let (stage, proven) = match &renewal.stage {
+        RenewalPhase::Collecting => ("collecting", None),
+        RenewalPhase::Proving { proven, .. } => ("proving", Some(proven)),
+        RenewalPhase::Distributing(_) => ("distributing", None),
+        RenewalPhase::Rewrapping(_) => ("rewrapping", None),
+    };
+    let plan = renewal.shares.as_ref();
+    v1::Renewal {
+        id: renewal.id.to_string(),
+        kind: kind(renewal).to_owned(),
+        stage: stage.to_owned(),
+        expires_at: renewal.waits_for_custodians().then(|| timestamp(renewal.expires_at_ms)),
+        shares: plan.map_or(0, |plan| plan.shares.into()),
+        threshold: plan.map_or(0, |plan| plan.threshold.into()),
+        recipients: plan.map(|plan| plan.recipients.clone()).unwrap_or_default(),
+        excluded: plan.map(|plan| indexes(&plan.excluded)).unwrap_or_default(),
+        epoch: renewal.next_epoch().map_or(0, |next| next.epoch),
+        proven: proven.map(indexes).unwrap_or_default(),
+    }
+}
+
+fn kind(renewal: &Renewal) -> &'static str {
+    if renewal.shares.is_some() { "rekey" } else { "rotate" }
+}
+
+fn recovery(recovery: &Recovery) -> v1::Recovery {
+    v1::Recovery {
+        id: recovery.goal.id().to_string(),
+        approval: match recovery.goal {
+            RecoveryGoal::Approval(id) => id.to_string(),
+            RecoveryGoal::Admin { .. } => String::new(),
+        },
+        started_by: recovery.started_by.into(),
+        signed: indexes(&recovery.signed),
+        against: indexes(&recovery.against),
+        expires_at: recovery.due_at_ms.is_none().then(|| timestamp(recovery.expires_at_ms)),
+        due_at: recovery.due_at_ms.map(timestamp),
+    }
+}
+
+fn indexes(shares: &BTreeSet<u8>) -> Vec<u32> {
+    shares.iter().copied().map(u32::from).collect()
+}

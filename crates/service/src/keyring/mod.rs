@@ -1,0 +1,586 @@
+//! Authorizes data-plane key use against one consistent state, and provides the key material.
+
+mod record_cache;
+pub(crate) mod seal_state;
+mod unwrapped_keys;
+mod usage_reservation;
+
+use crate::audit::journal_writer::{AuditDraft, Unaudited};
+use crate::error::ApiError;
+use crate::request::call::CallContext;
+use crate::request::mutation::{MutationPipeline, unexpected_effect};
+use crate::request::node_context::NodeContext;
+use crate::request::read_point::{AccessTarget, KeyLookup, ReadPoint};
+use crate::request::validate::KeySelector;
+use conclave_core::access::roles::Action;
+use conclave_core::access::{Authenticated, Authorized, Resource};
+use conclave_core::ids::{InstanceId, KeyId, KeyspaceId};
+use conclave_core::keys::model::{KeyRecord, VersionRecord};
+use conclave_core::keys::timers;
+use conclave_core::keys::use_permit::{self, ApprovalClearance, UsePermit};
+use conclave_core::machine::command::{Algorithm, Command, KeyUsePurpose, UseKey, WrappedMaterial};
+use conclave_core::machine::entry::Caller;
+use conclave_core::machine::outcome::{Effect, ObjectKind, Outcome, Refusal};
+use conclave_core::mutants::Mutant;
+use conclave_core::ports::platform::Entropy;
+use conclave_core::ports::replica::{ProposeError, StateRead};
+use conclave_core::state::State;
+use conclave_crypto::algorithm::aes_gcm_siv::{AeadKey, DecryptError};
+use conclave_crypto::hierarchy::wrap::{self, MaterialContext};
+use conclave_crypto::{KeyMaterial, SecretBytes, WrappingKey};
+use conclave_formats::Reason;
+use record_cache::RecordCache;
+use seal_state::SealState;
+use std::sync::Arc;
+use tokio::sync::Mutex;
+use unwrapped_keys::UnwrappedKeys;
+use usage_reservation::UsageReservations;
+
+/// Caches of the key, version and alias records that data-plane calls use.
+#[derive(Default)]
+pub struct KeyRecordCaches {
+    pub(crate) keys: RecordCache<KeyId, KeyRecord>,
+    pub(crate) versions: RecordCache<(KeyId, u32), VersionRecord>,
+    pub(crate) aliases: RecordCache<(InstanceId, String), KeyId>,
+}
+
+impl KeyRecordCaches {
+    /// Empties all caches because a snapshot at `index` replaced the state.
+    pub fn clear(&self, index: u64) {
+        self.keys.clear(index);
+        self.versions.clear(index);
+        self.aliases.clear(index);
+    }
+}
+
+/// The key version that a caller wants to use.
+pub enum KeyVersionSelector<'a> {
+    /// The primary version of a key.
+    Primary(&'a KeySelector),
+    /// A specific version of a key.
+    Version(&'a KeySelector, u32),
+    /// The version that a ciphertext names. If `only` is set, a ciphertext of any other key is refused.
+    Named { key: KeyId, version: u32, only: Option<&'a KeySelector> },
+}
+
+/// The purpose of a key use. The full `KeyUsePurpose` is computed only if the use needs approval.
+pub trait LazyUsePurpose: Sync {
+    fn action(&self) -> Action;
+    fn full_purpose(&self) -> KeyUsePurpose;
+}
+
+impl LazyUsePurpose for KeyUsePurpose {
+    fn action(&self) -> Action {
+        KeyUsePurpose::action(self)
+    }
+
+    fn full_purpose(&self) -> KeyUsePurpose {
+        self.clone()
+    }
+}
+
+/// The purpose of decrypting the given ciphertext.
+pub struct DecryptPurpose<'a>(pub &'a [u8]);
+
+impl LazyUsePurpose for DecryptPurpose<'_> {
+    fn action(&self) -> Action {
+        Action::Decrypt
+    }
+
+    fn full_purpose(&self) -> KeyUsePurpose {
+        KeyUsePurpose::decrypt(self.0)
+    }
+}
+
+/// The purpose of re-encrypting the given ciphertext under the primary key version.
+pub struct RewrapPurpose<'a>(pub &'a [u8]);
+
+impl LazyUsePurpose for RewrapPurpose<'_> {
+    fn action(&self) -> Action {
+        Action::Rewrap
+    }
+
+    fn full_purpose(&self) -> KeyUsePurpose {
+        KeyUsePurpose::rewrap(self.0)
+    }
+}
+
+/// Proof that a caller may use a key version, with the state on which that decision was based.
+#[derive(Clone)]
+pub struct KeyUseAuthorization {
+    permit: UsePermit,
+    version: Arc<VersionRecord>,
+    /// For a rewrap: the permit and record of the primary version, which re-encrypts the data.
+    newest: Option<(UsePermit, Arc<VersionRecord>)>,
+    /// The number of the key's primary version.
+    primary: u32,
+    algorithm: Algorithm,
+    keyspace: KeyspaceId,
+    /// The log index of the view on which the decision was based.
+    pub as_of: u64,
+    seal_generation: u64,
+}
+
+impl KeyUseAuthorization {
+    pub fn key(&self) -> KeyId {
+        self.permit.key()
+    }
+
+    pub fn version(&self) -> u32 {
+        self.permit.version()
+    }
+
+    pub fn algorithm(&self) -> Algorithm {
+        self.algorithm
+    }
+
+    /// Returns the key's primary version, which encrypts new data.
+    pub fn primary_version(&self) -> u32 {
+        self.primary
+    }
+
+    /// Returns the authorization for the primary version if this is a rewrap, which uses two versions.
+    pub fn for_newest(&self) -> Option<KeyUseAuthorization> {
+        let (permit, version) = self.newest.clone()?;
+        Some(KeyUseAuthorization { permit, version, newest: None, ..self.clone() })
+    }
+}
+
+/// The reason why an attempt to authorize a key use produced no permit.
+pub enum KeyUseBlocker {
+    /// The records read do not match the view's log index. Retry with a newer view.
+    Behind,
+    /// An approval policy covers this use, so it must be approved first.
+    Guarded(Caller, KeyId),
+    /// The key has a usage limit, and this node has no reserved uses left.
+    Unreserved(KeyId),
+    Refused(ApiError),
+}
+
+impl<E: Into<ApiError>> From<E> for KeyUseBlocker {
+    fn from(error: E) -> KeyUseBlocker {
+        KeyUseBlocker::Refused(error.into())
+    }
+}
+
+/// Authorizes key use on this node, and caches key records and unwrapped key material.
+pub struct KeyUseManager {
+    gate: Arc<NodeContext>,
+    entropy: Arc<dyn Entropy>,
+    mutations: Arc<MutationPipeline>,
+    pub(crate) seal: Arc<SealState>,
+    pub unwrapped: UnwrappedKeys,
+    pub tables: KeyRecordCaches,
+    blocks: UsageReservations,
+    /// Serializes RSA operations, because generating an RSA key occupies a core for about a second.
+    pub rsa: Arc<Mutex<()>>,
+}
+
+/// Looks up key records through the record cache, as of a read point.
+pub struct CachedKeyLookup<'a>(pub &'a KeyUseManager, pub &'a ReadPoint);
+
+impl KeyLookup for CachedKeyLookup<'_> {
+    type Key = Arc<KeyRecord>;
+    type Error = KeyUseBlocker;
+
+    fn id_of(&self, within: InstanceId, alias: &str) -> Result<Option<KeyId>, KeyUseBlocker> {
+        let CachedKeyLookup(keys, point) = self;
+        let name = (within, alias.to_owned());
+        let found = keys.lookup(&keys.tables.aliases, &name, point.view.index(), |state| {
+            State(state).alias(within, alias)
+        })?;
+        Ok(found.map(|id| *id))
+    }
+
+    fn key_of(&self, id: KeyId) -> Result<Option<Arc<KeyRecord>>, KeyUseBlocker> {
+        let CachedKeyLookup(keys, point) = self;
+        let index = point.view.index();
+        let key = keys.lookup(&keys.tables.keys, &id, index, |state| State(state).key(id))?;
+        let Some(key) = key else { return Ok(None) };
+        if key.changed_at > index {
+            return Err(KeyUseBlocker::Behind);
+        }
+        // A lifecycle timer, such as expiry, may be due although no log entry reflects it yet.
+        match timers::is_behind(&key, point.now.at_ms) {
+            false => Ok(Some(key)),
+            true => Ok(timers::as_of(&key, point.now.at_ms).map(Arc::new)),
+        }
+    }
+}
+
+impl KeyUseManager {
+    pub(crate) fn new(
+        gate: Arc<NodeContext>,
+        entropy: Arc<dyn Entropy>,
+        mutations: Arc<MutationPipeline>,
+        seal: Arc<SealState>,
+    ) -> KeyUseManager {
+        let unwrapped = UnwrappedKeys::new(seal.generation());
+        KeyUseManager {
+            gate,
+            entropy,
+            mutations,
+            seal,
+            unwrapped,
+            tables: KeyRecordCaches::default(),
+            blocks: UsageReservations::default(),
+            rsa: Arc::default(),
+        }
+    }
+
+    /// Decides whether the caller may use the key for `purpose`. Waits for a read barrier, then checks credential,
+    /// role, seal, key and version against one view at or above the barrier.
+    pub async fn permit_use(
+        &self,
+        call: &CallContext,
+        purpose: &dyn LazyUsePurpose,
+        target: &KeyVersionSelector<'_>,
+        draft: &mut AuditDraft,
+    ) -> Result<KeyUseAuthorization, ApiError> {
+        if Mutant::AuthorizeBeforeBarrier.active() {
+            let decided = self.decide(call, purpose, target, self.gate.local(), draft).await;
+            self.gate.fresh(call).await?;
+            return decided;
+        }
+        let point = self.gate.fresh(call).await?;
+        self.decide(call, purpose, target, point, draft).await
+    }
+
+    pub async fn decide(
+        &self,
+        call: &CallContext,
+        purpose: &dyn LazyUsePurpose,
+        target: &KeyVersionSelector<'_>,
+        mut point: ReadPoint,
+        draft: &mut AuditDraft,
+    ) -> Result<KeyUseAuthorization, ApiError> {
+        let mut consent = None;
+        loop {
+            match self.try_decide(call, purpose.action(), consent, target, &point, draft) {
+                Ok(decision) => return Ok(decision),
+                Err(KeyUseBlocker::Guarded(caller, key)) => {
+                    let command = UseKey { key, purpose: purpose.full_purpose() };
+                    // Box the future: few calls take this path, and inlining it would enlarge the future of every call.
+                    consent = Some(Box::pin(self.consume_approval(call, caller, command)).await?);
+                    point = self.gate.fresh(call).await?;
+                }
+                Err(KeyUseBlocker::Unreserved(key)) => {
+                    Box::pin(self.reserve(call, key)).await?;
+                    point = self.gate.fresh(call).await?;
+                }
+                Err(KeyUseBlocker::Refused(error)) => return Err(error),
+                Err(KeyUseBlocker::Behind) if call.deadline.is_over() => {
+                    return Err(ApiError::no_quorum("the key changes faster than it can be read"));
+                }
+                Err(KeyUseBlocker::Behind) => {
+                    tokio::task::yield_now().await;
+                    point = self.gate.renewed(&point);
+                }
+            }
+        }
+    }
+
+    pub fn try_decide(
+        &self,
+        call: &CallContext,
+        action: Action,
+        consent: Option<ApprovalClearance>,
+        target: &KeyVersionSelector<'_>,
+        point: &ReadPoint,
+        draft: &mut AuditDraft,
+    ) -> Result<KeyUseAuthorization, KeyUseBlocker> {
+        let view = &point.view;
+        let who = point.identified(call, draft)?;
+        let seal = view.seal().ok_or_else(ApiError::not_initialized)?;
+        let (key, authorized) = match target {
+            KeyVersionSelector::Primary(selector) | KeyVersionSelector::Version(selector, _) => {
+                self.usable(call, &who, action, selector, point)?
+            }
+            KeyVersionSelector::Named { key, version, only } => {
+                draft.with(*key, Some(*version));
+                if let Some(only) = only {
+                    let (wanted, _) = self.usable(call, &who, action, only, point)?;
+                    check_expected_key(*key, wanted.id)?;
+                }
+                self.usable(call, &who, action, &KeySelector::Id(*key), point)?
+            }
+        };
+        if !self.seal.is_open() {
+            return Err(ApiError::sealed().into());
+        }
+        let version = match target {
+            KeyVersionSelector::Primary(_) => key.primary_version,
+            KeyVersionSelector::Named { version, .. } | KeyVersionSelector::Version(_, version) => {
+                *version
+            }
+        };
+        draft.with(key.id, Some(version));
+        let version = self.version(key.id, version, view.index(), || match target {
+            _ if key.has_skipped(version) => lost_version(key.id, version),
+            KeyVersionSelector::Version(..) => ApiError::not_found(ObjectKind::Version, version),
+            // A version number that the key never had can only come from a corrupted ciphertext.
+            KeyVersionSelector::Primary(_) | KeyVersionSelector::Named { .. } => not_authentic(),
+        })?;
+        let closing = view.instance(key.instance).and_then(|instance| instance.closing);
+        let consent =
+            consent.or_else(|| ApprovalClearance::free(view.approval_policy(), &key, action));
+        let encrypts = matches!(action, Action::Encrypt | Action::Rewrap);
+        let consent = match consent {
+            Some(consent) => consent,
+            // Do not request approval for a disabled version. The state machine checks the key itself.
+            None if !version.enabled => {
+                return Err(Refusal::VersionDisabled { version: version.version }.into());
+            }
+            // Reserve first, so that approvals are not consumed by a use that the usage limit would refuse.
+            None if encrypts && key.state.is_usable() && !self.blocks.has(&key) => {
+                return Err(KeyUseBlocker::Unreserved(key.id));
+            }
+            None => return Err(KeyUseBlocker::Guarded(who.caller().clone(), key.id)),
+        };
+        let permit = |version: &VersionRecord| {
+            use_permit::permit_use(authorized, consent, &key, version, closing, point.now.at_ms)
+        };
+        let newest = match action {
+            Action::Rewrap => {
+                let newest =
+                    self.version(key.id, key.primary_version, view.index(), not_authentic)?;
+                Some((permit(&newest)?, newest))
+            }
+            _ => None,
+        };
+        let permit = permit(&version)?;
+        // Take the reserved use last, so that a refused call does not consume one.
+        if encrypts && !self.blocks.take(&key) {
+            return Err(KeyUseBlocker::Unreserved(key.id));
+        }
+        Ok(KeyUseAuthorization {
+            permit,
+            version,
+            newest,
+            primary: key.primary_version,
+            algorithm: key.algorithm,
+            keyspace: seal.keyspace,
+            as_of: view.index(),
+            seal_generation: seal.generation,
+        })
+    }
+
+    /// Consumes the approval for this key use before the key is used. Without one, opens an approval request.
+    async fn consume_approval(
+        &self,
+        call: &CallContext,
+        caller: Caller,
+        command: UseKey,
+    ) -> Result<ApprovalClearance, ApiError> {
+        let command = Command::UseKey(command);
+        let answer = self.mutations.propose_for(call, caller, command).await;
+        let applied = answer.map_err(|error| match error {
+            ProposeError::Unknown => ApiError::no_quorum(
+                "it is not known whether the approvals for this were used up, so it was not done",
+            ),
+            ProposeError::Unavailable(_) => error.into(),
+        })?;
+        match applied.outcome {
+            Outcome::Done(Effect::Waits { approval }) => Err(ApiError::waits(approval)),
+            Outcome::Done(effect) => {
+                ApprovalClearance::given(&effect).ok_or_else(unexpected_effect)
+            }
+            Outcome::Refused(refusal) => Err(refusal.into()),
+        }
+    }
+
+    /// Returns the selected key, with due timers applied, and proof that the caller may perform `action` on it.
+    fn usable(
+        &self,
+        call: &CallContext,
+        who: &Authenticated,
+        action: Action,
+        selector: &KeySelector,
+        point: &ReadPoint,
+    ) -> Result<(Arc<KeyRecord>, Authorized), KeyUseBlocker> {
+        let key = point.key_in(call, &CachedKeyLookup(self, point), selector)?;
+        let place = key.as_deref().map(Resource::of_key);
+        let on = AccessTarget::Key(selector);
+        let authorized = point.permit(call, who, action, on, place)?;
+        let key = key.ok_or_else(|| on.missing(call))?;
+        Ok((key, authorized))
+    }
+
+    fn version(
+        &self,
+        key: KeyId,
+        version: u32,
+        index: u64,
+        missing: impl FnOnce() -> ApiError,
+    ) -> Result<Arc<VersionRecord>, KeyUseBlocker> {
+        let found = self.lookup(&self.tables.versions, &(key, version), index, |state| {
+            State(state).version(key, version)
+        })?;
+        let found = found.ok_or_else(missing)?;
+        if found.changed_at > index { Err(KeyUseBlocker::Behind) } else { Ok(found) }
+    }
+
+    /// Returns a record as it is in the state of the view at `index`. This is correct because:
+    ///
+    /// - Cache hit: applying an entry invalidates every record that it touches before the view of that index is stored,
+    ///   and the caller loaded the view before this call. A cached record is therefore as of some index >= `index`.
+    /// - Cache miss: only a state at or above `index` is read, so the same holds.
+    /// - Record newer than the view: callers reject a record whose `changed_at` is above `index`, and retry with a
+    ///   newer view. A record that is neither older than `index` nor changed above it is exactly the record at `index`.
+    ///
+    /// Aliases have no `changed_at`. Adding or removing an alias changes its key, and that key is checked, so an alias
+    /// created above `index` leads to a key that changed above `index`.
+    fn lookup<K: crate::keyring::record_cache::RecordCacheKey, V>(
+        &self,
+        table: &RecordCache<K, V>,
+        key: &K,
+        index: u64,
+        read: impl FnOnce(&dyn conclave_core::state::records::RecordsRead) -> Option<V>,
+    ) -> Result<Option<Arc<V>>, KeyUseBlocker> {
+        if let Some(found) = table.get(key) {
+            return Ok(Some(found));
+        }
+        let state = self.gate.replica().state();
+        let as_of = StateRead::applied_index(&*state);
+        if as_of < index {
+            return Err(KeyUseBlocker::Behind);
+        }
+        let Some(record) = read(&*state) else { return Ok(None) };
+        let record = Arc::new(record);
+        table.insert(key, record.clone(), as_of);
+        Ok(Some(record))
+    }
+
+    /// Runs `work` with the authorized key version, unwrapping it first if it is not cached. The result can be returned
+    /// to a client only after its audit record is written.
+    pub fn with_key<R>(
+        &self,
+        decision: &KeyUseAuthorization,
+        work: impl FnOnce(&AeadKey) -> R,
+    ) -> Result<Unaudited<R>, ApiError> {
+        let work = match self.unwrapped.with(&decision.permit, decision.seal_generation, work) {
+            Ok(result) => {
+                self.gate.metrics.keyring_hits.inc();
+                return Ok(Unaudited::new(result));
+            }
+            Err(work) => work,
+        };
+        self.gate.metrics.keyring_misses.inc();
+        let key = AeadKey::new(&self.unwrap(decision)?);
+        let key = key.ok_or_else(|| ApiError::alarm("a secret was to encrypt or decrypt"))?;
+        let result = work(&key);
+        self.unwrapped.insert(&decision.permit, decision.as_of, decision.seal_generation, key);
+        Ok(Unaudited::new(result))
+    }
+
+    /// Unwraps the material of the authorized key version for export.
+    pub fn export(
+        &self,
+        decision: &KeyUseAuthorization,
+    ) -> Result<Unaudited<SecretBytes>, ApiError> {
+        Ok(Unaudited::new(self.unwrap(decision)?.export()))
+    }
+
+    /// Generates material for a key version and wraps it with the newest wrapping key. Fails if the node is sealed.
+    pub fn fresh_material(
+        &self,
+        point: &ReadPoint,
+        key: KeyId,
+        version: u32,
+        algorithm: Algorithm,
+    ) -> Result<WrappedMaterial, ApiError> {
+        self.wrap(point, key, version, &KeyMaterial::generate(&*self.entropy, algorithm))
+    }
+
+    /// Wraps the material of a key version with the newest wrapping key. Fails if the node is sealed.
+    pub fn wrap(
+        &self,
+        point: &ReadPoint,
+        key: KeyId,
+        version: u32,
+        material: &KeyMaterial,
+    ) -> Result<WrappedMaterial, ApiError> {
+        let (generation, wrapped) = self.with_wrapping(point, None, |keyspace, wrapping| {
+            let context = MaterialContext {
+                keyspace_id: keyspace.0,
+                key_id: key.0,
+                version,
+                algorithm: material.algorithm(),
+                generation: wrapping.generation(),
+            };
+            (wrapping.generation(), wrap::wrap_material(wrapping, &context, material))
+        })?;
+        let wrapped = wrapped.map_err(|_| ApiError::alarm("key material could not be wrapped"))?;
+        Ok(WrappedMaterial { generation, wrapped })
+    }
+
+    /// Runs `work` with the wrapping key of `generation`, or the newest one for `None`. Fails if the node is sealed.
+    pub fn with_wrapping<R>(
+        &self,
+        point: &ReadPoint,
+        generation: Option<u32>,
+        work: impl FnOnce(KeyspaceId, &WrappingKey) -> R,
+    ) -> Result<R, ApiError> {
+        let seal = point.view.seal().ok_or_else(ApiError::not_initialized)?;
+        let generation = generation.unwrap_or_else(|| seal.wrapping_generation());
+        let work = |wrapping: &WrappingKey| work(seal.keyspace, wrapping);
+        let done = self.seal.with(seal.generation, seal.keyspace, generation, work);
+        done.ok_or_else(ApiError::sealed)
+    }
+
+    fn unwrap(&self, decision: &KeyUseAuthorization) -> Result<KeyMaterial, ApiError> {
+        // A usable version always has material, because material is erased only from destroyed keys.
+        let material = decision.version.material.as_ref();
+        let material =
+            material.ok_or_else(|| ApiError::alarm("a usable version has no material"))?;
+        let context = MaterialContext {
+            keyspace_id: decision.keyspace.0,
+            key_id: decision.key().0,
+            version: decision.version(),
+            algorithm: decision.algorithm,
+            generation: material.generation,
+        };
+        let unwrapped = self.seal.with(
+            decision.seal_generation,
+            decision.keyspace,
+            material.generation,
+            |wrapping| wrap::unwrap_material(wrapping, &context, &material.wrapped),
+        );
+        let unwrapped = unwrapped.ok_or_else(ApiError::sealed)?;
+        unwrapped.map_err(|_| ApiError::alarm("wrapped key material does not open in its place"))
+    }
+}
+
+/// Refuses a ciphertext of a different key than the caller specified, before the ciphertext's key is looked up.
+fn check_expected_key(named: KeyId, wanted: KeyId) -> Result<(), KeyUseBlocker> {
+    if wanted == named {
+        return Ok(());
+    }
+    let message = "the ciphertext was made under another key than the one that was asked for";
+    let next = "ask for the key of the ciphertext, or for none";
+    Err(ApiError::new(Reason::CiphertextWrongKey, message, next)
+        .with("key", wanted.to_string())
+        .into())
+}
+
+/// Returns the error for a key version that was created after the backup from which the cluster was restored.
+fn lost_version(key: KeyId, version: u32) -> ApiError {
+    ApiError::new(
+        Reason::NotFound,
+        format!(
+            "this cluster was restored from a backup, and version {version} of key {key} was made after this backup"
+        ),
+        "restore a newer backup on another host and decrypt there; without one, the version is lost",
+    )
+    .with("version", version.to_string())
+}
+
+/// Returns the single error for a tampered ciphertext, wrong associated data or a wrong key, so that an attacker cannot
+/// tell these cases apart.
+pub fn not_authentic() -> ApiError {
+    ApiError::new(
+        Reason::CiphertextInvalid,
+        DecryptError.to_string(),
+        "give the ciphertext and the associated data exactly as they were when it was made",
+    )
+}

@@ -1,0 +1,116 @@
+//! The keyring: a cache of unwrapped key versions on an unsealed node. It makes no access decisions; every lookup
+//! requires a [`UsePermit`].
+
+use super::record_cache::RecordCacheKey;
+use super::seal_state::SealGeneration;
+use crate::limits::{KEYS_PER_SHARD, SHARDS};
+use conclave_core::ids::KeyId;
+use conclave_core::keys::use_permit::UsePermit;
+use conclave_core::mutants::Mutant;
+use conclave_crypto::algorithm::aes_gcm_siv::AeadKey;
+use parking_lot::RwLock;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// A cache of unwrapped key versions. Each entry carries the log index at which its version last changed and the seal
+/// generation under which it was unwrapped.
+pub struct UnwrappedKeys {
+    generation: Arc<SealGeneration>,
+    shards: Vec<RwLock<UnwrappedKeyShard>>,
+}
+
+#[derive(Default)]
+struct UnwrappedKeyShard {
+    keys: BTreeMap<KeyId, BTreeMap<u32, UnwrappedKeyVersion>>,
+    /// The highest log index at which an entry was evicted from this shard.
+    evicted_at: u64,
+}
+
+struct UnwrappedKeyVersion {
+    changed_at: u64,
+    seal_generation: u64,
+    key: AeadKey,
+}
+
+impl UnwrappedKeys {
+    pub(crate) fn new(generation: Arc<SealGeneration>) -> UnwrappedKeys {
+        UnwrappedKeys { generation, shards: (0..SHARDS).map(|_| RwLock::default()).collect() }
+    }
+
+    /// Runs `work` with the permitted key version, or returns `work` as the error on a cache miss. Keys are used only
+    /// under the shard lock, so no thread is still using a key once its eviction returns.
+    pub(crate) fn with<R, W: FnOnce(&AeadKey) -> R>(
+        &self,
+        permit: &UsePermit,
+        seal_generation: u64,
+        work: W,
+    ) -> Result<R, W> {
+        let shard = self.shard(permit.key()).read();
+        match shard.keys.get(&permit.key()).and_then(|versions| versions.get(&permit.version())) {
+            Some(found)
+                if found.changed_at == permit.changed_at()
+                    && found.seal_generation == seal_generation =>
+            {
+                Ok(work(&found.key))
+            }
+            _ => Err(work),
+        }
+    }
+
+    /// Caches a key version that was unwrapped under a permit from the view at `as_of`. Returns false and wipes the key
+    /// if the shard has had an eviction since that index, or if the seal generation has changed.
+    pub(crate) fn insert(
+        &self,
+        permit: &UsePermit,
+        as_of: u64,
+        seal_generation: u64,
+        key: AeadKey,
+    ) -> bool {
+        let mut shard = self.shard(permit.key()).write();
+        // Check both under the lock, so that a concurrent eviction or seal is either seen here or removes the key.
+        let evicted = shard.evicted_at > as_of && !Mutant::InsertAfterEvict.active();
+        if evicted || self.generation.now() != seal_generation {
+            return false;
+        }
+        if shard.keys.len() >= KEYS_PER_SHARD && !shard.keys.contains_key(&permit.key()) {
+            shard.keys.clear();
+        }
+        let unwrapped =
+            UnwrappedKeyVersion { changed_at: permit.changed_at(), seal_generation, key };
+        shard.keys.entry(permit.key()).or_default().insert(permit.version(), unwrapped);
+        true
+    }
+
+    /// Evicts all versions of `key`, because the log entry at `index` changed the key or one of its versions.
+    pub(crate) fn evict(&self, key: KeyId, index: u64) {
+        let mut shard = self.shard(key).write();
+        shard.keys.remove(&key);
+        shard.evicted_at = shard.evicted_at.max(index);
+    }
+
+    /// Wipes all cached keys, because a snapshot was installed or the node was sealed at `index`. When sealing, raise
+    /// the seal generation before calling this.
+    pub(crate) fn clear(&self, index: u64) {
+        for shard in &self.shards {
+            let mut shard = shard.write();
+            shard.keys.clear();
+            shard.evicted_at = shard.evicted_at.max(index);
+        }
+    }
+
+    /// Returns the number of cached key versions.
+    #[cfg(any(test, feature = "testing"))]
+    pub fn len(&self) -> usize {
+        let count = |shard: &RwLock<UnwrappedKeyShard>| {
+            shard.read().keys.values().map(BTreeMap::len).sum::<usize>()
+        };
+        self.shards.iter().map(count).sum()
+    }
+
+    fn shard(&self, key: KeyId) -> &RwLock<UnwrappedKeyShard> {
+        &self.shards[key.spread() % SHARDS]
+    }
+}
+
+#[cfg(test)]
+mod tests;

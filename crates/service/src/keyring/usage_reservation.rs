@@ -1,0 +1,141 @@
+//! Enforces key usage limits. A node encrypts only within a block of uses that it has reserved through the log.
+
+use super::KeyUseManager;
+use super::record_cache::RecordCacheKey;
+use crate::error::ApiError;
+use crate::limits::{RECORDS_PER_SHARD, SHARDS};
+use crate::request::call::CallContext;
+use conclave_core::ids::KeyId;
+use conclave_core::keys::model::{KeyRecord, UsageLimit};
+use conclave_core::machine::command::{Command, ReserveUses, RotateAtLimit, RotateKey};
+use conclave_core::machine::entry::Caller;
+use conclave_core::machine::outcome::{Effect, Outcome, Refusal};
+use conclave_core::ports::replica::ProposeError;
+use conclave_core::state::State;
+use conclave_formats::Reason;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+
+/// The key uses that this node has reserved but not made yet. Held only in memory; lost ones still count as used.
+pub(super) struct UsageReservations(Vec<ReservationShard>);
+
+/// The primary version and usage limit for which a reservation is valid.
+type ReservationScope = (u32, Option<UsageLimit>);
+
+#[derive(Default)]
+struct ReservationShard {
+    /// For each key: the version and limit of its reservation, and the number of uses left.
+    left: Mutex<BTreeMap<KeyId, (ReservationScope, u64)>>,
+    /// Held while a block of uses is requested, so that one reservation serves all waiting calls.
+    turn: tokio::sync::Mutex<()>,
+}
+
+impl Default for UsageReservations {
+    fn default() -> UsageReservations {
+        UsageReservations((0..SHARDS).map(|_| ReservationShard::default()).collect())
+    }
+}
+
+impl UsageReservations {
+    /// Consumes one reserved use if the key has a usage limit. Returns false if no reserved use is left.
+    pub(super) fn take(&self, key: &KeyRecord) -> bool {
+        self.take_some(key, 1)
+    }
+
+    /// Returns whether `take` would succeed, without consuming a use.
+    pub(super) fn has(&self, key: &KeyRecord) -> bool {
+        self.take_some(key, 0)
+    }
+
+    fn take_some(&self, key: &KeyRecord, uses: u64) -> bool {
+        if key.usage_limit.is_none() {
+            return true;
+        }
+        let mut all = self.shard(key.id).left.lock();
+        let found = all.get_mut(&key.id).filter(|(of, left)| *of == term(key) && *left > 0);
+        found.map(|(_, left)| *left -= uses).is_some()
+    }
+
+    fn put(&self, key: &KeyRecord, uses: u64) {
+        let mut all = self.shard(key.id).left.lock();
+        if all.len() >= RECORDS_PER_SHARD && !all.contains_key(&key.id) {
+            all.pop_first();
+        }
+        all.insert(key.id, (term(key), uses));
+    }
+
+    fn shard(&self, key: KeyId) -> &ReservationShard {
+        &self.0[key.spread() % SHARDS]
+    }
+}
+
+impl KeyUseManager {
+    /// Reserves the next block of uses, or rotates the key if it rotates at its limit. The caller then reauthorizes.
+    pub(super) async fn reserve(&self, call: &CallContext, id: KeyId) -> Result<(), ApiError> {
+        let late = || ApiError::no_quorum("the node could not reserve a use of the key in time");
+        let turn =
+            tokio::time::timeout(call.deadline.remaining(), self.blocks.shard(id).turn.lock())
+                .await;
+        let _turn = turn.ok().filter(|_| !call.deadline.is_over()).ok_or_else(late)?;
+        let Some((key, limit, left)) = self.limited(id) else { return Ok(()) };
+        let (version, set_at) = (key.primary_version, limit.set_at);
+        let command = match left {
+            _ if self.blocks.has(&key) => return Ok(()),
+            1.. => Command::ReserveUses(ReserveUses { key: id, version, set_at, left }),
+            0 if key.rotates_at_limit() => {
+                let version = key.next_version();
+                let material =
+                    self.fresh_material(&self.gate.local(), id, version, key.algorithm)?;
+                Command::RotateAtLimit(RotateAtLimit(RotateKey {
+                    key: id,
+                    version,
+                    material,
+                    imported: None,
+                }))
+            }
+            0 => return Err(usage_limit_error(&key, limit)),
+        };
+        let applied =
+            self.mutations.propose_own(Caller::Cluster, command, call.deadline.remaining()).await;
+        let applied = applied.map_err(|error| match error {
+            // Whether or not the reservation committed, nothing was encrypted, so a retry is safe.
+            ProposeError::Unknown => late(),
+            ProposeError::Unavailable(_) => error.into(),
+        })?;
+        match applied.outcome {
+            Outcome::Done(Effect::UsesReserved { uses }) => self.blocks.put(&key, uses),
+            // Either the key was rotated, or another node's proposal committed first.
+            Outcome::Done(_) | Outcome::Refused(Refusal::Superseded | Refusal::NotDue) => {}
+            Outcome::Refused(refusal) => return Err(refusal.into()),
+        }
+        // Wait until the entry is applied locally, so that the next lock holder does not repeat the proposal.
+        self.gate.state_at(applied.index, &call.deadline).await.map(drop).map_err(|_| late())
+    }
+
+    /// Returns the current key record, its usage limit and the number of uses that nodes can still reserve.
+    fn limited(&self, id: KeyId) -> Option<(KeyRecord, UsageLimit, u64)> {
+        let state = self.gate.replica().state();
+        let key = State(&*state).key(id)?;
+        let limit = key.usage_limit?;
+        let left = State(&*state).version(id, key.primary_version)?.uses_left(limit);
+        Some((key, limit, left))
+    }
+}
+
+fn term(key: &KeyRecord) -> ReservationScope {
+    (key.primary_version, key.usage_limit)
+}
+
+fn usage_limit_error(key: &KeyRecord, limit: UsageLimit) -> ApiError {
+    let (version, uses) = (key.primary_version, limit.uses);
+    let message = format!(
+        "version {version} of the key has reached its limit of {uses} encryptions; it still decrypts"
+    );
+    let next = match key.origin().imported {
+        true => "import a new version: `ImportKey` with `into`; or raise the limit: `usage_limit`",
+        false => "rotate the key: `RotateKey`; or raise the limit: `usage_limit`",
+    };
+    ApiError::new(Reason::UsageLimit, message, next)
+        .with("version", version.to_string())
+        .with("limit", uses.to_string())
+}

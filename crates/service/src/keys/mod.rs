@@ -1,0 +1,7 @@
+//! Background jobs on keys, and keys as API messages.
+
+pub mod impact;
+pub mod render;
+pub mod scheduled_rotation;
+pub mod usage_counters;
+pub(crate) mod usage_reporter;

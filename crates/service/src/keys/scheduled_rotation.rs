@@ -1,0 +1,92 @@
+//! Scheduled key rotation. Only an unsealed node can create the material of a new version, so each unsealed node polls
+//! for due rotations and proposes them. The state machine accepts one proposal per version and refuses the others.
+//!
+//! To avoid duplicate work, the leader acts first and the other nodes wait for staggered delays. Nothing is rotated
+//! while all nodes are sealed; a key that became due in the meantime is rotated once, after the unseal.
+
+use crate::error::ApiError;
+use crate::keyring::KeyUseManager;
+use crate::request::mutation::MutationPipeline;
+use crate::request::node_context::NodeContext;
+use crate::request::read_point::ReadPoint;
+use conclave_core::ids::KeyId;
+use conclave_core::machine::command::{Command, RotateKey, ScheduledRotation};
+use conclave_core::machine::entry::Caller;
+use conclave_core::machine::outcome::{Applied, Outcome};
+use conclave_core::state::State;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Interval between checks for due rotations.
+pub const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Maximum number of rotations proposed per check.
+const MAX_ROTATIONS_PER_POLL: usize = 64;
+/// Timeout for committing one rotation.
+const ROTATION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The background task that rotates keys on their schedule.
+pub struct KeyRotationScheduler {
+    pub gate: Arc<NodeContext>,
+    pub(crate) mutations: Arc<MutationPipeline>,
+    pub(crate) key_use: Arc<KeyUseManager>,
+}
+
+impl KeyRotationScheduler {
+    /// Runs the loop that rotates due keys. Never returns.
+    pub async fn keep_rotating(&self) {
+        let mut due_since_ms = None;
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let point = self.gate.local();
+            let due = self.due(&point);
+            if due.is_empty() || !self.key_use.seal.is_open() {
+                due_since_ms = None;
+                continue;
+            }
+            let now_ms = self.gate.clock.elapsed_ms();
+            let waited_ms = now_ms.saturating_sub(*due_since_ms.get_or_insert(now_ms));
+            if waited_ms >= self.gate.stagger_delay_ms().await {
+                self.rotate_all(&point, &due).await;
+            }
+        }
+    }
+
+    pub fn due(&self, point: &ReadPoint) -> Vec<KeyId> {
+        if self.gate.attached().is_none() {
+            return Vec::new();
+        }
+        let state = self.gate.replica().state();
+        let due = State(&*state).due_rotations(point.now.at_ms, MAX_ROTATIONS_PER_POLL);
+        due.into_iter().map(|(_, key)| key).collect()
+    }
+
+    async fn rotate_all(&self, point: &ReadPoint, due: &[KeyId]) {
+        for key in due {
+            match self.rotate_by_schedule(point, *key).await {
+                // A refusal is harmless: another node was faster, or the rotation is no longer due.
+                Ok(_) => {}
+                Err(error) => {
+                    self.gate.metrics.rotations_failed.inc();
+                    tracing::debug!(%key, %error, "a scheduled rotation has to wait");
+                    return;
+                }
+            }
+        }
+    }
+
+    pub async fn rotate_by_schedule(
+        &self,
+        point: &ReadPoint,
+        key: KeyId,
+    ) -> Result<bool, ApiError> {
+        let record = State(&*self.gate.replica().state()).key(key);
+        let Some(record) = record else { return Ok(false) };
+        let version = record.next_version();
+        let material = self.key_use.fresh_material(point, key, version, record.algorithm)?;
+        let rotation = RotateKey { key, version, material, imported: None };
+        let command = Command::ScheduledRotation(ScheduledRotation(rotation));
+        let Applied { outcome, .. } =
+            self.mutations.propose_own(Caller::Cluster, command, ROTATION_TIMEOUT).await?;
+        Ok(matches!(outcome, Outcome::Done(_)))
+    }
+}

@@ -1,0 +1,121 @@
+//! Limits and timeouts of the API services, each with its reason. Format limits are in `conclave-formats`, and limits
+//! of the replicated state in `conclave-core`.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+/// Deadline for a call that sets none: longer than an election, but short enough for interactive use.
+pub(crate) const DEFAULT_DEADLINE: Duration = Duration::from_secs(10);
+/// Maximum deadline of a call. A call that waits longer only holds memory.
+pub(crate) const MAX_DEADLINE: Duration = Duration::from_secs(60);
+/// Maximum margin subtracted from the caller's timeout, so that the response arrives before the caller gives up. The
+/// margin is a tenth of the timeout, capped at this value.
+pub(crate) const DEADLINE_MARGIN: Duration = Duration::from_millis(100);
+
+/// Maximum attempts to prepare a mutation that conflicts with concurrent ones. Each retry follows a new read barrier,
+/// so five conflicts in a row indicate heavy contention on one key.
+pub(crate) const PREPARE_ATTEMPTS: usize = 5;
+
+/// Default page size of list responses; `LIST_MAX` is the maximum.
+pub(crate) const LIST_DEFAULT: u32 = 100;
+pub const LIST_MAX: u32 = 1_000;
+/// Maximum number of keys scanned for one page of a filtered list. Bounds the work of one call.
+pub const LIST_SCANNED: usize = 5_000;
+/// A page of keys is cut short once its keys have this many registrations, because the response includes them.
+pub const LIST_REGISTRATIONS: u32 = 2_000;
+/// Maximum number of aliases that one search scans. Checking an alias costs a tenth of reading its key.
+pub const ALIASES_SEARCHED: usize = 60_000;
+
+/// Allowed length of a generated data key, in bytes (`GenerateDataKeyRequest.bytes`).
+pub const DATA_KEY_BYTES: RangeInclusive<u32> = 16..=64;
+pub const DATA_KEY_DEFAULT: u32 = 32;
+/// Default number of bytes that the `Random` RPC returns.
+pub const RANDOM_DEFAULT: u32 = 32;
+
+/// Allowed token lifetime in seconds: from a minute to a year.
+pub const TOKEN_TTL_S: RangeInclusive<u64> = 60..=31_536_000;
+pub const TOKEN_TTL_DEFAULT_S: u64 = 30 * 86_400;
+/// Lifetime of a web console session: one working day.
+pub const SESSION_MS: u64 = 8 * 3_600_000;
+/// Default lifetime of the initial admin token, which is meant to be replaced on the same day.
+pub(crate) const ADMIN_TTL_DEFAULT_S: u64 = 86_400;
+
+/// Default number of shares for `Init`; `THRESHOLD_DEFAULT` is the default threshold.
+pub(crate) const SHARES_DEFAULT: u32 = 5;
+pub(crate) const THRESHOLD_DEFAULT: u32 = 3;
+
+/// How long the node that collects shares may take to offer its ceremony key before it is considered lost. Kept short
+/// so that submitting a share to a dead collector does not look like a hung command.
+pub(crate) const COLLECTOR_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long `Status` caches the collector's reply on whether it still holds the submitted shares.
+pub(crate) const COLLECTOR_STATUS_TTL_MS: u64 = 250;
+/// Timeout for handing the wrapping keys to one member, so that a slow member does not delay the unseal further.
+pub(crate) const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a sealed member may take to catch up with the ceremony before it refuses a hand-over.
+/// Shorter than [`HANDOVER_TIMEOUT`], so that the refusal still arrives.
+pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long `Seal` waits for members to confirm. A member that does not reply is reported as unreachable.
+pub(crate) const SEAL_REPORT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for a member's status report, which includes whether it is sealed.
+pub const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long `Init` waits for a new cluster to reach the highest feature level that its nodes support.
+pub(crate) const FEATURE_LEVEL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Polling interval while `Init` waits for the feature level to rise.
+pub(crate) const FEATURE_LEVEL_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Interval between alarm checks. Operators take minutes to react, so checking more often gains nothing.
+pub(crate) const ALARM_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// A node counts as lagging if it has not applied an entry that was committed this long ago. A loaded node is normally
+/// milliseconds behind, and a restarted one seconds.
+pub(crate) const LAG: Duration = Duration::from_secs(10);
+/// How long `Status` waits for a read barrier before it falls back to local state.
+pub(crate) const STATUS_BARRIER_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long `Status` waits for a leader while a majority of voters responds. An election starts at most two election
+/// timeouts (3 s by default) after the last contact with the leader.
+pub(crate) const STATUS_ELECTION_TIMEOUT: Duration = Duration::from_secs(4);
+/// Delay between attempts to commit the record of a completed unseal while there is no quorum.
+pub(crate) const UNSEAL_RECORD_RETRY_DELAY: Duration = Duration::from_millis(500);
+/// Timeout for one attempt to commit the record of an unseal, or a step of a renewal or recovery.
+pub(crate) const RECORD_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Invalid shares per second and source address that get a detailed error; `BAD_SHARES_BURST` is the burst size. The
+/// limit guards against flooding, since guessing a 256-bit share is infeasible anyway.
+pub(crate) const BAD_SHARES_PER_SECOND: u64 = 2;
+pub const BAD_SHARES_BURST: u64 = 10;
+/// Maximum number of sources or principals that a rate limiter tracks. Idle ones are evicted first.
+pub(crate) const MAX_RATE_LIMIT_BUCKETS: usize = 10_000;
+
+/// Age at which a JWT issuer's cached keys are fetched again. Bounds how long a key that the issuer has withdrawn keeps
+/// working.
+pub(crate) const ISSUER_KEYS_REFRESH_INTERVAL: Duration = Duration::from_secs(600);
+/// How long a JWT issuer's cached keys stay in use while it is unreachable: a night and a working day.
+pub(crate) const ISSUER_KEYS_MAX_AGE: Duration = Duration::from_secs(86_400);
+/// Timeout for fetching a JWT issuer's keys.
+pub(crate) const ISSUER_FETCH_TIMEOUT: Duration = Duration::from_secs(5);
+/// Minimum interval between key fetches from one issuer, so that forged tokens cannot be used to flood it.
+pub(crate) const ISSUER_FETCH_MIN_INTERVAL: Duration = Duration::from_secs(10);
+/// Maximum number of an issuer's keys that are tried for a JWT without a key id.
+pub(crate) const MAX_JWT_KEYS_TRIED: usize = 8;
+/// Capacity of the cache of verified JWTs. The cache is cleared when it is full.
+pub(crate) const MAX_CACHED_JWTS: usize = 4_096;
+/// How long before its `nbf` time a JWT is accepted, to allow for the issuer's clock skew.
+pub(crate) const JWT_EARLY_MS: u64 = 60_000;
+
+/// Number of shards in the data-path caches. Far more than there are runtimes, so that lock contention is rare.
+pub(crate) const SHARDS: usize = 64;
+/// Maximum number of key, version or alias records in one cache shard. A full shard is cleared.
+pub(crate) const RECORDS_PER_SHARD: usize = 4_096;
+/// Maximum number of keys with unwrapped material in one cache shard. A full shard is cleared.
+pub(crate) const KEYS_PER_SHARD: usize = 1_024;
+
+/// Interval at which a streaming health check polls for a change of status.
+pub const HEALTH_POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Timeout for the read barrier of a readiness check: a few round trips, and below the one second that probes usually
+/// allow.
+pub(crate) const READY_TIMEOUT: Duration = Duration::from_millis(750);
+
+/// Maximum message size in bytes for services that accept unauthenticated clients, which may have many calls in flight.
+/// Large enough for the share recipients in an `Init` request.
+pub const MAX_UNAUTHENTICATED_MESSAGE: usize = 64 * 1024;
+
+/// Stagger for background work that any unsealed node can do: each node waits this much longer than the previous one.
+pub const NODE_STAGGER_MS: u64 = 3_000;

@@ -1,0 +1,185 @@
+//! Constructs the API services and background tasks of a node.
+
+mod apply_observer;
+
+use crate::audit::journal_writer::JournalWriter;
+use crate::audit::render;
+use crate::backup::BackupManager;
+use crate::config::ApiConfig;
+use crate::events::Notifier;
+use crate::events::test_limiter::SubscriptionTestLimiter;
+use crate::health::ClusterHealth;
+use crate::health::readiness::NotReady;
+use crate::keyring::KeyUseManager;
+use crate::keyring::seal_state::SealState;
+use crate::keys::scheduled_rotation::KeyRotationScheduler;
+use crate::keys::usage_reporter::UsageReporter;
+use crate::request::mutation::MutationPipeline;
+use crate::request::node_context::NodeContext;
+use crate::request::proposal_signer::ProposalSigner;
+use crate::seal::{CeremonyCoordinator, SealPeerHandler};
+use apply_observer::NodeApplyObserver;
+use conclave_core::audit::journal::AuditJournal;
+use conclave_core::audit::journal::search::AuditSearchRecord;
+use conclave_core::ports::platform::{Clock, Entropy};
+use conclave_core::ports::replica::{ApplyObserver, PeerSealHandler, Replica};
+use conclave_crypto::identity::node_key::NodeKey;
+use conclave_proto::v1;
+use futures::future::BoxFuture;
+use std::sync::Arc;
+
+/// The components that a node's services share. Created before replication, which needs them to start.
+#[derive(Clone)]
+pub struct NodeComponents {
+    pub gate: Arc<NodeContext>,
+    pub entropy: Arc<dyn Entropy>,
+    pub mutations: Arc<MutationPipeline>,
+    pub key_use: Arc<KeyUseManager>,
+    pub ceremonies: Arc<CeremonyCoordinator>,
+    pub watch: Arc<ClusterHealth>,
+    pub backups: Arc<BackupManager>,
+    pub reporter: Arc<UsageReporter>,
+    pub tests: Arc<SubscriptionTestLimiter>,
+}
+
+impl NodeComponents {
+    /// Creates the components for a sealed node that has no state and no replica yet.
+    pub fn new(
+        config: ApiConfig,
+        clock: Arc<dyn Clock>,
+        entropy: Arc<dyn Entropy>,
+        node_key: NodeKey,
+    ) -> NodeComponents {
+        let gate = Arc::new(NodeContext::new(config, clock));
+        let seal = Arc::<SealState>::default();
+        let prover = ProposalSigner::new(gate.clone(), seal.clone());
+        let mutations = Arc::new(MutationPipeline::new(gate.clone(), entropy.clone(), prover));
+        let key_use = KeyUseManager::new(gate.clone(), entropy.clone(), mutations.clone(), seal);
+        let key_use = Arc::new(key_use);
+        let (changes, keys) = (mutations.clone(), key_use.clone());
+        let ceremonies =
+            CeremonyCoordinator::new(gate.clone(), entropy.clone(), changes, keys, node_key);
+        let watch = Arc::new(ClusterHealth::new(gate.clone(), key_use.clone()));
+        let (of, random, keys) = (gate.clone(), entropy.clone(), key_use.clone());
+        let backups = Arc::new(BackupManager::new(of, random, keys));
+        let ceremonies = Arc::new(ceremonies);
+        let (of, random, changes) = (gate.clone(), entropy.clone(), mutations.clone());
+        let reporter = Arc::new(UsageReporter::new(of, random, changes));
+        NodeComponents {
+            gate,
+            entropy,
+            mutations,
+            key_use,
+            ceremonies,
+            watch,
+            backups,
+            reporter,
+            tests: Arc::default(),
+        }
+    }
+
+    /// Returns the observer that replication must notify of every applied entry.
+    pub fn observer(&self) -> Arc<dyn ApplyObserver> {
+        let NodeComponents { gate, key_use, ceremonies, .. } = self.clone();
+        Arc::new(NodeApplyObserver { gate, key_use, ceremonies })
+    }
+
+    /// Returns the handler for the seal messages of other members.
+    pub fn peer_seal(&self) -> Arc<dyn PeerSealHandler> {
+        Arc::new(SealPeerHandler(self.ceremonies.clone()))
+    }
+
+    pub fn teller(&self) -> Notifier {
+        let NodeComponents { gate, mutations, key_use, watch, .. } = self.clone();
+        Notifier { gate, key_use, mutations, watch }
+    }
+
+    pub fn rotations(&self) -> KeyRotationScheduler {
+        let NodeComponents { gate, mutations, key_use, .. } = self.clone();
+        KeyRotationScheduler { gate, mutations, key_use }
+    }
+}
+
+/// The gRPC services and background tasks of a node.
+///
+/// The methods return boxed futures, because the body of an `async fn` is compiled again in each crate that awaits it.
+#[derive(Clone)]
+pub struct Services(pub NodeComponents);
+
+impl Services {
+    /// Creates the services. `replica` must have been started with the observer and seal handler of `shared`.
+    pub fn new(shared: NodeComponents, replica: Arc<dyn Replica>) -> Services {
+        shared.gate.attach(replica);
+        Services(shared)
+    }
+
+    /// Renders an audit record for an audit sink, with principal ids resolved to names.
+    pub fn audit_record(&self, record: &AuditSearchRecord) -> v1::AuditRecord {
+        render::for_sink(&self.0.gate.view.load(), record)
+    }
+
+    /// Runs scheduled key rotations while this node is unsealed. The future never completes.
+    pub fn keep_rotating(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { self.0.rotations().keep_rotating().await })
+    }
+
+    /// Reports this node's key usage counts to the cluster every few seconds. The future never completes.
+    pub fn keep_reporting_uses(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { self.0.reporter.keep_reporting().await })
+    }
+
+    /// Reports all pending key usage counts, for use at shutdown. Returns whether all were committed.
+    pub fn report_uses(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async { self.0.reporter.report_all().await })
+    }
+
+    /// Delivers event notifications whenever this node is responsible for them. The future never completes.
+    pub fn run_notifier(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { self.0.teller().run_notifier().await })
+    }
+
+    /// Requests the wrapping keys from another member whenever this node is sealed, if the configuration allows
+    /// peer-assisted unseal. The future never completes.
+    pub fn run_peer_assisted_unseal(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { self.0.ceremonies.run_peer_assisted_unseal().await })
+    }
+
+    /// Advances renewals and recoveries after custodians have acted. The future never completes.
+    pub fn keep_advancing_ceremonies(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { self.0.ceremonies.keep_advancing().await })
+    }
+
+    /// Returns the source of the data for this node's scheduled backups.
+    pub fn backups(&self) -> &BackupManager {
+        &self.0.backups
+    }
+
+    /// Checks for alarms periodically, and logs those that are raised or cleared. The future never completes.
+    pub fn run_alarm_monitor(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { self.0.watch.run_alarm_monitor().await })
+    }
+
+    /// Fault injection: sets whether this node hands forged wrapping keys to sealed members.
+    #[cfg(debug_assertions)]
+    pub fn hand_over_foreign_keys(&self, lies: bool) {
+        self.0.ceremonies.lies.store(lies, std::sync::atomic::Ordering::Relaxed);
+    }
+
+    /// Returns whether this node is sealed and therefore cannot use keys.
+    pub fn is_sealed(&self) -> bool {
+        !self.0.key_use.seal.is_open()
+    }
+
+    /// Returns this node's metrics in the OpenMetrics text format.
+    pub fn metrics(&self) -> BoxFuture<'_, String> {
+        Box::pin(async { self.0.watch.metrics().await })
+    }
+
+    /// Checks whether this node is ready to serve requests.
+    ///
+    /// # Errors
+    /// See [`NotReady`].
+    pub fn readiness(&self) -> BoxFuture<'_, Result<(), NotReady>> {
+        Box::pin(async { self.0.watch.readiness().await })
+    }
+}

@@ -1,0 +1,265 @@
+//! Messages between nodes for seal ceremonies and audit queries. The channel is mutually authenticated, and secrets are
+//! additionally encrypted to an ephemeral key.
+
+use crate::error::ApiError;
+use conclave_core::audit::journal::search::{
+    AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult,
+};
+use conclave_core::codec::{self, Encodable};
+use conclave_core::ids::CeremonyId;
+use conclave_crypto::seal::handover::HandoverOffer;
+use conclave_formats::Reason;
+use minicbor::{Decode, Encode};
+use std::collections::BTreeMap;
+
+/// A seal ceremony or audit request that one member sends to another.
+#[derive(Debug, Encode, Decode)]
+pub enum SealRequest_ {
+    /// Requests the collector's public key, to which forwarded shares are encrypted.
+    #[n(0)]
+    CeremonyKey {
+        #[n(0)]
+        ceremony: CeremonyId,
+        #[n(1)]
+        seal_generation: u64,
+    },
+    /// Forwards an encrypted share to the collector, with the time that the sender will wait for the reply.
+    #[n(1)]
+    Share {
+        #[n(0)]
+        ceremony: CeremonyId,
+        #[n(1)]
+        seal_generation: u64,
+        #[cbor(n(2), with = "minicbor::bytes")]
+        sealed: Vec<u8>,
+        #[n(3)]
+        timeout_ms: u64,
+        /// In a renewal: the key to which the collector encrypts the new shares in its reply.
+        #[cbor(n(4), with = "minicbor::bytes")]
+        reply_key: Option<[u8; 32]>,
+        /// The custodian's address, for the audit log.
+        #[n(5)]
+        source: Option<std::net::IpAddr>,
+    },
+    /// Requests an ephemeral key from a sealed member, to which the wrapping keys can be encrypted.
+    #[n(2)]
+    HandoverKey {
+        #[n(0)]
+        ceremony: CeremonyId,
+        #[n(1)]
+        seal_generation: u64,
+    },
+    /// Delivers the encrypted wrapping keys to a sealed member.
+    #[n(3)]
+    WrappingKeys {
+        #[n(0)]
+        ceremony: CeremonyId,
+        #[n(1)]
+        seal_generation: u64,
+        #[cbor(n(2), with = "minicbor::bytes")]
+        sealed: Vec<u8>,
+    },
+    /// Sent by a restarted member to an unsealed one: requests the wrapping keys, encrypted to this ephemeral key.
+    #[n(4)]
+    Readmit {
+        #[n(0)]
+        seal_generation: u64,
+        #[cbor(n(1), with = "minicbor::bytes")]
+        public_key: [u8; 32],
+        #[cbor(n(2), with = "minicbor::bytes")]
+        signature: Vec<u8>,
+    },
+    /// Searches the receiver's data-plane audit log, newest record first.
+    #[n(5)]
+    Uses(#[n(0)] AuditSearchQuery),
+    /// Reads the receiver's data-plane audit log in log order.
+    #[n(6)]
+    ReadUses(#[n(0)] AuditReadRequest),
+    /// Queries whether the collector still holds the shares of this ceremony.
+    #[n(7)]
+    Collects(#[n(0)] CeremonyId),
+    /// Sent between unsealed members: requests the next wrapping key, encrypted to this ephemeral key.
+    #[n(8)]
+    NextKey {
+        #[cbor(n(0), with = "minicbor::bytes")]
+        public_key: [u8; 32],
+        #[cbor(n(1), with = "minicbor::bytes")]
+        signature: [u8; 64],
+        /// A signature by the command key, which proves that the requester is unsealed.
+        #[cbor(n(2), with = "minicbor::bytes")]
+        proof: [u8; 64],
+    },
+    /// Queries whether the receiver is unsealed but lacks the next wrapping key.
+    #[n(9)]
+    LacksNextKey,
+}
+
+/// A member's response to a seal ceremony or audit request.
+#[derive(Debug, Encode, Decode)]
+pub enum SealPeerReply {
+    /// A public key, signed by the node for this ceremony, member and seal generation.
+    #[n(0)]
+    Key {
+        #[cbor(n(0), with = "minicbor::bytes")]
+        public_key: [u8; 32],
+        #[cbor(n(1), with = "minicbor::bytes")]
+        signature: Vec<u8>,
+    },
+    /// The collector accepted the share.
+    #[n(1)]
+    Taken {
+        #[n(0)]
+        have: u8,
+        #[n(1)]
+        needed: u8,
+        #[n(2)]
+        left_sealed: Option<BTreeMap<u32, String>>,
+        #[cbor(n(3), with = "minicbor::bytes")]
+        dealt: Option<Vec<u8>>,
+    },
+    /// This node does not hold, or no longer holds, the shares of the requested ceremony.
+    #[n(2)]
+    NotCollecting,
+    /// The member verified the wrapping keys and is now unsealed.
+    #[n(3)]
+    Opened,
+    /// The encrypted wrapping keys.
+    #[n(5)]
+    WrappingKeys(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
+    /// The result of an audit log search.
+    #[n(6)]
+    Uses(#[n(0)] AuditSearchResult),
+    /// The records from a sequential read of the audit log.
+    #[n(7)]
+    ReadUses(#[n(0)] AuditReadPage),
+    /// The result of a yes/no query.
+    #[n(8)]
+    Whether(#[n(0)] bool),
+    /// The request failed with this error.
+    #[n(4)]
+    Refused(#[n(0)] WireError),
+}
+
+/// The serialized form in which an [`ApiError`] is sent between nodes.
+#[derive(Debug, Encode, Decode)]
+pub struct WireError {
+    #[n(0)]
+    reason: Option<String>,
+    #[n(1)]
+    message: String,
+    #[n(2)]
+    next: String,
+    #[n(3)]
+    metadata: BTreeMap<String, String>,
+}
+
+impl Encodable for SealRequest_ {}
+
+impl Encodable for SealPeerReply {}
+
+impl SealRequest_ {
+    pub fn encode(&self) -> Vec<u8> {
+        codec::encode(self)
+    }
+
+    /// Decodes a request. Returns `None` if the bytes are corrupt or from an incompatible release.
+    pub fn decode(bytes: &[u8]) -> Option<SealRequest_> {
+        codec::decode(bytes).ok()
+    }
+}
+
+impl SealPeerReply {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        codec::encode(self)
+    }
+
+    /// Decodes a response. Returns `None` if the bytes are corrupt or from an incompatible release.
+    pub fn decode(bytes: &[u8]) -> Option<SealPeerReply> {
+        codec::decode(bytes).ok()
+    }
+
+    pub(crate) fn refused(error: &ApiError) -> SealPeerReply {
+        SealPeerReply::Refused(error.into())
+    }
+
+    pub(crate) fn key(offer: &HandoverOffer) -> SealPeerReply {
+        SealPeerReply::Key { public_key: offer.public_key, signature: offer.signature.to_vec() }
+    }
+
+    /// Extracts the key offer from a [`SealPeerReply::Key`]. Any other response becomes an error.
+    pub fn into_offer(self) -> Result<HandoverOffer, ApiError> {
+        match self {
+            SealPeerReply::Key { public_key, signature } => {
+                let signature = signature.try_into().map_err(|_| unexpected())?;
+                Ok(HandoverOffer { public_key, signature })
+            }
+            SealPeerReply::Refused(error) => Err(error.into()),
+            _ => Err(unexpected()),
+        }
+    }
+}
+
+/// Returns the error for a peer message that cannot be decoded or does not match the request.
+pub fn unexpected() -> ApiError {
+    ApiError::no_quorum("a member answered in another way than this release understands")
+        .with_next("run the same release on all nodes")
+}
+
+impl From<&ApiError> for WireError {
+    fn from(error: &ApiError) -> WireError {
+        WireError {
+            reason: error.reason().map(|reason| reason.as_str().to_owned()),
+            message: error.message().to_owned(),
+            next: error.next().to_owned(),
+            metadata: error.metadata().clone(),
+        }
+    }
+}
+
+impl From<WireError> for ApiError {
+    fn from(wire: WireError) -> ApiError {
+        let reason = wire
+            .reason
+            .and_then(|text| Reason::ALL.iter().copied().find(|reason| reason.as_str() == text));
+        let Some(reason) = reason else {
+            return ApiError::alarm("the collector of the ceremony has found a broken invariant");
+        };
+        let error = ApiError::new(reason, wire.message, wire.next);
+        wire.metadata.into_iter().fold(error, |error, (name, value)| error.with(&name, value))
+    }
+}
+
+/// Logs and converts a failure to verify, encrypt or decrypt a hand-over of shares.
+pub(crate) fn share_handover_error(
+    error: conclave_crypto::seal::handover::HandoverError,
+) -> ApiError {
+    tracing::error!(%error, "a hand-over between members failed");
+    ApiError::no_quorum(format!("the collector cannot be given the share: {error}"))
+        .with_next("check that all nodes run the same release, then submit the share again")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_comes_back_as_it_was() {
+        for reason in Reason::ALL {
+            let error = ApiError::new(*reason, "message", "next").with("index", "2");
+            assert_eq!(ApiError::from(WireError::from(&error)), error, "{reason}");
+        }
+    }
+
+    #[test]
+    fn damaged_messages_are_no_messages() {
+        let ask = SealRequest_::HandoverKey {
+            ceremony: CeremonyId(uuid::Uuid::nil()),
+            seal_generation: 1,
+        };
+        let bytes = ask.encode();
+        assert!(SealRequest_::decode(&bytes).is_some());
+        assert!(SealRequest_::decode(&bytes[..bytes.len() - 1]).is_none());
+        assert!(SealRequest_::decode(&[]).is_none());
+        assert!(SealPeerReply::decode(&[9, 9, 9]).is_none());
+    }
+}

@@ -1,0 +1,116 @@
+//! The transport interface for notifications. Its implementation knows the mail server and the allowed destinations.
+
+use conclave_core::audit::journal::AuditJournal;
+use conclave_core::audit::journal::files::AuditStore;
+use conclave_core::ports::replica::BoxFuture;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+
+/// A mail to one recipient.
+#[derive(Clone, Debug)]
+pub struct MailNotification {
+    /// The recipient's address.
+    pub to: String,
+    /// The subject.
+    pub subject: String,
+    /// The message body, wrapped to fewer than 80 characters per line.
+    pub text: String,
+    /// The message id. It is stable across retries, so that mail clients can hide duplicates.
+    pub id: String,
+}
+
+/// A signed webhook request in the Standard Webhooks format.
+#[derive(Clone, Debug)]
+pub struct WebhookRequest {
+    /// The destination URL. It may contain a secret.
+    pub url: String,
+    /// The message id. It is stable across retries, so that receivers can drop duplicates.
+    pub id: String,
+    /// The send time, in seconds since the Unix epoch.
+    pub sent_s: u64,
+    /// The signature of the message, in base64.
+    pub signature: String,
+    /// The JSON request body.
+    pub body: String,
+}
+
+/// Delivers notifications by mail and webhook.
+pub trait NotificationTransport: Send + Sync {
+    /// Submits a mail to the mail server.
+    fn mail(&self, mail: MailNotification) -> BoxFuture<'_, Result<(), String>>;
+
+    /// Sends a request to a webhook.
+    fn post(&self, post: WebhookRequest) -> BoxFuture<'_, Result<(), String>>;
+
+    /// Checks that the configuration allows subscriptions to send mail to this address.
+    fn permits_mail(&self, address: &str) -> Result<(), String>;
+
+    /// Checks that the configuration allows webhook requests to this URL.
+    fn permits(&self, url: String) -> BoxFuture<'_, Result<(), String>>;
+}
+
+/// The node's notification transport; `None` if the node sends no notifications.
+#[derive(Clone, Default)]
+pub struct NotificationTransportHandle(pub Option<Arc<dyn NotificationTransport>>);
+
+impl std::fmt::Debug for NotificationTransportHandle {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Notices")
+    }
+}
+
+/// This node's audit storage, apart from the per-thread data-plane logs of the threads that serve clients.
+#[derive(Clone, Default)]
+pub struct AuditStorage {
+    /// Read access to this node's audit log files.
+    pub files: Option<Arc<dyn AuditStore>>,
+    /// The audit log for refused calls.
+    pub refusals: Option<Arc<dyn AuditJournal>>,
+    /// The audit log for copies of the state, such as backups written or downloaded.
+    pub copies: Option<Arc<dyn AuditJournal>>,
+}
+
+impl std::fmt::Debug for AuditStorage {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("AuditRecords")
+    }
+}
+
+/// The severity of a diagnostic finding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FindingSeverity {
+    /// The check passed.
+    Ok,
+    /// The node works, but the condition may lead to a failure.
+    Warning,
+    /// The check found a fault.
+    Error,
+}
+
+/// The result of one diagnostic check.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DiagnosticFinding {
+    /// The name of the check.
+    pub what: &'static str,
+    /// The severity of the result.
+    pub level: FindingSeverity,
+    /// A description of the result, as a sentence without a full stop.
+    pub text: String,
+    /// The suggested next step; empty if no action is needed.
+    pub next: &'static str,
+}
+
+/// An optional callback that runs the node's host checks. It may block for a while.
+#[derive(Clone, Default)]
+pub struct HostCheckHook(pub Option<Arc<dyn Fn() -> Vec<DiagnosticFinding> + Send + Sync>>);
+
+impl std::fmt::Debug for HostCheckHook {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Diagnose")
+    }
+}
+
+/// Fetches an issuer's public keys, a JSON Web Key Set, given the issuer's URL. Returns a message on failure.
+pub type FetchIssuerKeys =
+    fn(String) -> Pin<Box<dyn Future<Output = Result<String, String>> + Send>>;

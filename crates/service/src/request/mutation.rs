@@ -1,0 +1,372 @@
+//! The mutation pipeline: authorize, prepare a command, propose it and read back the outcome.
+
+use super::call::{CallContext, IdempotencyKey};
+use super::node_context::NodeContext;
+use super::proposal_signer::ProposalSigner;
+use super::read_point::{AccessTarget, ReadPoint};
+use super::selector::{InstanceSelector, RingSelector, ScopeSelector};
+use super::validate::KeySelector;
+use crate::error::ApiError;
+use crate::limits::PREPARE_ATTEMPTS;
+use conclave_core::access::roles::Action;
+use conclave_core::audit::journal::AuditOutcome;
+use conclave_core::feature_levels;
+use conclave_core::ids::{InstanceId, RequestId, RingId};
+use conclave_core::keys::model::KeyRecord;
+use conclave_core::machine::command::{Command, Scope};
+use conclave_core::machine::entry::{Caller, Proposal};
+use conclave_core::machine::idempotency;
+use conclave_core::machine::outcome::{Applied, Effect, ObjectKind, Outcome, Refusal};
+use conclave_core::ports::platform::{Entropy, random_uuid};
+use conclave_core::ports::replica::{ProposeError, Unavailable};
+use conclave_core::state::State;
+use conclave_formats::Reason;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Builds a mutation's command. A trait object rather than a type parameter, so all mutations share one pipeline.
+pub type PrepareCommand<'a> =
+    dyn FnMut(&PrepareContext<'_>) -> Result<Command, ApiError> + Send + 'a;
+
+/// A mutating request whose command has not been built yet.
+pub struct Mutation<'a> {
+    pub call: &'a CallContext,
+    pub asked: IdempotencyKey,
+    /// The action that the caller must be permitted to perform.
+    pub action: Action,
+    /// The object on which the action is performed.
+    pub on: AccessTarget<'a>,
+}
+
+/// The local state from which a command is prepared. It may be stale: the state machine checks the command again.
+pub struct PrepareContext<'a> {
+    pub(crate) call: &'a CallContext,
+    pub point: &'a ReadPoint,
+    pub state: State<'a>,
+}
+
+impl PrepareContext<'_> {
+    /// Resolves a key selector, or fails with `NOT_FOUND`.
+    pub fn key(&self, selector: &KeySelector) -> Result<KeyRecord, ApiError> {
+        let found = self.point.key(self.call, &self.state, selector);
+        found.ok_or_else(|| AccessTarget::Key(selector).missing(self.call))
+    }
+
+    /// Resolves an instance selector, or fails with `NOT_FOUND`.
+    pub fn instance(&self, selector: &InstanceSelector) -> Result<InstanceId, ApiError> {
+        let found = self.point.instance(Some(selector));
+        found.ok_or_else(|| AccessTarget::Instance(selector).missing(self.call))
+    }
+
+    /// Resolves a key ring selector to its instance and ring ids, or fails with `NOT_FOUND`.
+    pub fn ring(&self, selector: &RingSelector) -> Result<(InstanceId, RingId), ApiError> {
+        let found = self.point.ring(self.call, &self.state, selector);
+        found.ok_or_else(|| AccessTarget::Ring(selector).missing(self.call))
+    }
+
+    /// Resolves a scope selector, or fails with `NOT_FOUND`.
+    pub fn scope(&self, selector: &ScopeSelector) -> Result<Scope, ApiError> {
+        let found = self.point.scope(self.call, &self.state, selector);
+        found.ok_or_else(|| AccessTarget::Scope(selector).missing(self.call))
+    }
+}
+
+/// The result of a mutation that was committed and applied successfully.
+#[derive(Debug)]
+pub struct AppliedMutation {
+    /// Log index of the entry that had the effect.
+    pub index: u64,
+    /// Whether this result was replayed from the idempotency table for a retried request.
+    pub replayed: bool,
+    pub effect: Effect,
+}
+
+/// Authorizes, signs and proposes commands that change the replicated state.
+pub struct MutationPipeline {
+    gate: Arc<NodeContext>,
+    entropy: Arc<dyn Entropy>,
+    pub(crate) prover: ProposalSigner,
+}
+
+impl MutationPipeline {
+    pub(crate) fn new(
+        gate: Arc<NodeContext>,
+        entropy: Arc<dyn Entropy>,
+        prover: ProposalSigner,
+    ) -> MutationPipeline {
+        MutationPipeline { gate, entropy, prover }
+    }
+
+    /// Runs a mutation like [`MutationPipeline::run_or_wait`], but returns an error if it needs approval first.
+    pub async fn run(
+        &self,
+        mutation: Mutation<'_>,
+        prepare: &mut PrepareCommand<'_>,
+    ) -> Result<AppliedMutation, ApiError> {
+        match self.run_or_wait(mutation, prepare).await? {
+            AppliedMutation { effect: Effect::Waits { approval }, .. } => {
+                Err(ApiError::waits(approval))
+            }
+            done => Ok(done),
+        }
+    }
+
+    /// Authenticates the caller and proposes a command that does its own authorization, such as an approval vote.
+    pub async fn decide(
+        &self,
+        call: &CallContext,
+        asked: IdempotencyKey,
+        command: Command,
+    ) -> Result<AppliedMutation, ApiError> {
+        let who = self.gate.fresh(call).await?.authenticate(call)?;
+        let Applied { index, replayed, outcome } =
+            self.propose(call, asked, who.caller().clone(), command).await?;
+        match outcome {
+            Outcome::Done(effect) => Ok(AppliedMutation { index, replayed, effect }),
+            Outcome::Refused(refusal) => Err(refusal.into()),
+        }
+    }
+
+    /// Runs a mutation; the result may be a pending approval request. `prepare` is called again on newer state if a
+    /// concurrent mutation won, or if a refusal may have been caused by stale local state.
+    pub async fn run_or_wait(
+        &self,
+        mutation: Mutation<'_>,
+        prepare: &mut PrepareCommand<'_>,
+    ) -> Result<AppliedMutation, ApiError> {
+        mutation.call.credential()?;
+        let mut point = self.gate.local();
+        self.gate.prepare(mutation.call, &point).await;
+        let mut is_fresh = false;
+        for _ in 0..PREPARE_ATTEMPTS {
+            let (caller, command) = match self.prepared(&mutation, &point, prepare) {
+                Ok(prepared) => prepared,
+                // A read barrier cannot unseal this node, so retrying is pointless.
+                Err(error) if error.reason() == Some(Reason::Sealed) => return Err(error),
+                Err(error) if is_fresh && error.reason() == Some(Reason::NotFound) => {
+                    return self.remembered(&mutation, &point).unwrap_or(Err(error));
+                }
+                Err(error) if is_fresh => return Err(error),
+                Err(_) => {
+                    point = self.gate.fresh(mutation.call).await?;
+                    is_fresh = true;
+                    continue;
+                }
+            };
+            match self.propose(mutation.call, mutation.asked, caller, command).await? {
+                // The command had no effect and never will, so treat later errors as if it was never proposed.
+                Applied { outcome: Outcome::Refused(Refusal::Superseded), .. } => {
+                    mutation.call.set_in_chain(false);
+                    point = self.gate.fresh(mutation.call).await?;
+                    is_fresh = true;
+                }
+                // The key was purged, or became invisible to the caller, after it was resolved.
+                Applied {
+                    outcome: Outcome::Refused(Refusal::NotFound { what: ObjectKind::Key }),
+                    ..
+                } => {
+                    return Err(mutation.on.missing(mutation.call));
+                }
+                Applied { outcome: Outcome::Refused(refusal), .. } => return Err(refusal.into()),
+                Applied { outcome: Outcome::Done(effect), index, replayed } => {
+                    return Ok(AppliedMutation { index, replayed, effect });
+                }
+            }
+        }
+        Err(Refusal::Superseded.into())
+    }
+
+    /// Returns the stored result for a retry that cannot be prepared because the first attempt removed its target.
+    /// Returns `None` if the target still exists, so that the credential, role and seal checks take precedence.
+    fn remembered(
+        &self,
+        mutation: &Mutation<'_>,
+        point: &ReadPoint,
+    ) -> Option<Result<AppliedMutation, ApiError>> {
+        let who = point.authenticate(mutation.call).ok()?;
+        let state = self.gate.replica().state();
+        if point.place(mutation.call, &State(&*state), mutation.on).is_some() {
+            return None;
+        }
+        let principal = who.caller().principal();
+        let first = idempotency::stored_response(
+            &State(&*state),
+            principal,
+            mutation.asked.id,
+            mutation.asked.digest,
+        )?;
+        Some(match first.outcome {
+            Outcome::Done(effect) => {
+                Ok(AppliedMutation { index: first.index, replayed: true, effect })
+            }
+            Outcome::Refused(refusal) => Err(refusal.into()),
+        })
+    }
+
+    fn prepared(
+        &self,
+        mutation: &Mutation<'_>,
+        point: &ReadPoint,
+        prepare: &mut PrepareCommand<'_>,
+    ) -> Result<(Caller, Command), ApiError> {
+        let state = self.gate.replica().state();
+        let who = point.authorize_to_request(
+            mutation.call,
+            mutation.action,
+            &State(&*state),
+            mutation.on,
+        )?;
+        let command =
+            prepare(&PrepareContext { call: mutation.call, point, state: State(&*state) })?;
+        debug_assert_eq!(
+            command.action(),
+            Some(mutation.action),
+            "apply judges by the same action"
+        );
+        Ok((who.caller().clone(), command))
+    }
+
+    async fn propose(
+        &self,
+        call: &CallContext,
+        asked: IdempotencyKey,
+        caller: Caller,
+        command: Command,
+    ) -> Result<Applied, ApiError> {
+        // Sealing is an emergency stop, so it must work even when the audit log cannot be written.
+        if !matches!(command, Command::Seal(_)) {
+            self.gate.can_record()?;
+        }
+        let IdempotencyKey { id: request, digest: request_digest } = asked;
+        let proposal = Proposal {
+            caller,
+            request,
+            request_digest,
+            seen_index: call.min_index,
+            command,
+            proof: None,
+            source: self.recordable(call.peer.address()),
+            reason: self.reason(call),
+        };
+        let answer = self.give(proposal, call.deadline.remaining()).await;
+        call.set_in_chain(answer.as_ref().is_ok_and(is_logged));
+        answer.map_err(|error| match error {
+            ProposeError::Unknown => ApiError::from(error).with("request_id", request.to_string()),
+            ProposeError::Unavailable(_) => error.into(),
+        })
+    }
+
+    /// Proposes a command on the node's own behalf. It gets a fresh request id, since no client will retry it.
+    pub(crate) async fn propose_own(
+        &self,
+        caller: Caller,
+        command: Command,
+        timeout: Duration,
+    ) -> Result<Applied, ProposeError> {
+        self.propose_from(None, caller, command, timeout).await
+    }
+
+    /// Proposes a command with a fresh request id, on behalf of a call that has no request id of its own.
+    pub(crate) async fn propose_for(
+        &self,
+        call: &CallContext,
+        caller: Caller,
+        command: Command,
+    ) -> Result<Applied, ProposeError> {
+        let proposal = self.proposal_with_fresh_id(call.peer.address(), caller, command);
+        let proposal = Proposal { reason: self.reason(call), ..proposal };
+        let answer = self.give(proposal, call.deadline.remaining()).await;
+        call.set_in_chain(answer.as_ref().is_ok_and(is_logged));
+        answer
+    }
+
+    /// Proposes a command with a fresh request id, when only the caller's address is available.
+    pub(crate) async fn propose_from(
+        &self,
+        source: Option<IpAddr>,
+        caller: Caller,
+        command: Command,
+        timeout: Duration,
+    ) -> Result<Applied, ProposeError> {
+        self.give(self.proposal_with_fresh_id(source, caller, command), timeout).await
+    }
+
+    /// Builds a proposal with a fresh random request id.
+    fn proposal_with_fresh_id(
+        &self,
+        source: Option<IpAddr>,
+        caller: Caller,
+        command: Command,
+    ) -> Proposal {
+        Proposal {
+            caller,
+            request: RequestId(random_uuid(&*self.entropy)),
+            request_digest: [0; 32],
+            seen_index: None,
+            command,
+            proof: None,
+            source: self.recordable(source),
+            reason: None,
+        }
+    }
+
+    /// Returns the caller's justification, unless members on an older release would reject an entry that has one.
+    fn reason(&self, call: &CallContext) -> Option<String> {
+        let level = || self.gate.view.load().feature_level();
+        call.reason.clone().filter(|_| level() >= feature_levels::APPROVAL_REASONS)
+    }
+
+    /// Returns the source address, unless members on an older release would reject an entry that has one.
+    fn recordable(&self, source: Option<IpAddr>) -> Option<IpAddr> {
+        source.filter(|_| self.gate.view.load().feature_level() >= feature_levels::AUDIT_SOURCES)
+    }
+
+    /// Submits a proposal to the cluster, and records its outcome and latency in the metrics.
+    async fn give(&self, proposal: Proposal, timeout: Duration) -> Result<Applied, ProposeError> {
+        let (name, begun) = (proposal.command.name(), Instant::now());
+        let answer = self.sign_and_propose(proposal, timeout).await;
+        let verdict = match &answer {
+            Ok(Applied { outcome: Outcome::Done(_), .. }) => AuditOutcome::Ok,
+            Ok(Applied { outcome: Outcome::Refused(_), .. }) => AuditOutcome::Refused,
+            Err(_) => AuditOutcome::Failed,
+        };
+        self.gate.metrics.command(name, verdict, begun.elapsed());
+        answer
+    }
+
+    /// Signs and submits a proposal. If it is refused because it was signed from stale state, waits for a read barrier
+    /// and retries once.
+    async fn sign_and_propose(
+        &self,
+        proposal: Proposal,
+        timeout: Duration,
+    ) -> Result<Applied, ProposeError> {
+        let mut is_again = false;
+        loop {
+            let proven = self.prover.prove(proposal.clone()).await.ok_or(Unavailable::Sealed)?;
+            let applied = self.gate.replica().propose(proven, timeout).await?;
+            let was_old = match &applied.outcome {
+                Outcome::Refused(Refusal::NotProven) => true,
+                // If the client sent no index, the stale index is the one that signing filled in.
+                Outcome::Refused(Refusal::RequestTooOld { .. }) => proposal.seen_index.is_none(),
+                _ => false,
+            };
+            if !was_old || std::mem::replace(&mut is_again, true) {
+                return Ok(applied);
+            }
+            self.gate.barrier(timeout).await?;
+        }
+    }
+}
+
+/// Returns the internal error for an effect that does not match the proposed command.
+pub fn unexpected_effect() -> ApiError {
+    ApiError::alarm("the effect of a command is not one that it can have")
+}
+
+/// Returns whether the command entered the log. One above the cluster's feature level is refused before that.
+fn is_logged(applied: &Applied) -> bool {
+    !matches!(applied.outcome, Outcome::Refused(Refusal::FeatureLevel { .. }))
+}

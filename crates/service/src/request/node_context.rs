@@ -1,0 +1,190 @@
+//! The context that every request handler uses. It holds the latest view of the state, issues read barriers, and
+//! provides the single consistent view against which a call is authorized.
+
+use super::call::{CallContext, MIN_INDEX};
+use super::deadline::Deadline;
+use super::quota::CallRateLimits;
+use super::read_point::ReadPoint;
+use crate::access::credential::PresentedCredential;
+use crate::access::jwt_verifier::JwtVerifier;
+use crate::config::ApiConfig;
+use crate::error::ApiError;
+use crate::keys::usage_counters::UsageCounters;
+use crate::limits::{NODE_STAGGER_MS, REPORT_TIMEOUT};
+use crate::metrics::Metrics;
+use arc_swap::ArcSwap;
+use conclave_core::machine::entry::EntryTime;
+use conclave_core::mutants::Mutant;
+use conclave_core::ports::platform::Clock;
+use conclave_core::ports::replica::{Barrier, NodeRole, Replica, StateRead, Unavailable};
+use conclave_core::state::view::StateView;
+use http::{Extensions, HeaderMap};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+/// Node-wide context for request handlers: configuration, clock, latest view, replica and read barriers.
+pub struct NodeContext {
+    pub config: ApiConfig,
+    pub clock: Arc<dyn Clock>,
+    /// The small cluster-wide part of the state, as of the last entry reported to the apply observer.
+    pub view: ArcSwap<StateView>,
+    pub(crate) metrics: Arc<Metrics>,
+    pub tally: Arc<UsageCounters>,
+    issuers: Arc<JwtVerifier>,
+    quota: Arc<CallRateLimits>,
+    /// Serializes reads of the audit logs.
+    pub(crate) searches: Arc<tokio::sync::Mutex<()>>,
+    replica: OnceLock<Arc<dyn Replica>>,
+}
+
+/// The result of a read barrier: a read point, and the log index that the barrier covers.
+pub(crate) struct BarrierReadPoint {
+    pub(crate) point: ReadPoint,
+    pub(crate) covers: u64,
+}
+
+impl NodeContext {
+    pub(crate) fn new(config: ApiConfig, clock: Arc<dyn Clock>) -> NodeContext {
+        let issuers = Arc::new(JwtVerifier::new(config.fetch_keys, clock.clone()));
+        let quota = Arc::new(CallRateLimits::of(&config));
+        let (view, metrics) = (ArcSwap::default(), Arc::default());
+        let (searches, tally, replica) = (Arc::default(), Arc::default(), OnceLock::new());
+        NodeContext { config, clock, view, metrics, tally, issuers, quota, searches, replica }
+    }
+
+    /// Sets the replica. Replication needs this node's apply observer to start, so the replica is attached after
+    /// construction. A second call is ignored: there is one replica per process.
+    pub(crate) fn attach(&self, replica: Arc<dyn Replica>) {
+        let _ = self.replica.set(replica);
+    }
+
+    /// Returns the replica, or `None` if it is not attached yet.
+    pub(crate) fn attached(&self) -> Option<&Arc<dyn Replica>> {
+        self.replica.get()
+    }
+
+    /// Returns the replica. Panics if it is not attached yet.
+    pub fn replica(&self) -> &Arc<dyn Replica> {
+        self.replica.get().expect("services exist only after attach, see Services::new")
+    }
+
+    /// Returns how long this node waits before work that any unsealed node can do. Delays are staggered, leader first.
+    pub(crate) async fn stagger_delay_ms(&self) -> u64 {
+        let replica = self.replica();
+        if replica.report(None, REPORT_TIMEOUT).await.role == NodeRole::Leader {
+            return 0;
+        }
+        let before = replica.members().iter().position(|it| it.member == replica.member_id().0);
+        (before.map_or(0, |place| place as u64) + 1) * NODE_STAGGER_MS
+    }
+
+    /// Fails while this node cannot write its audit records.
+    pub(crate) fn can_record(&self) -> Result<(), ApiError> {
+        match &self.config.audit.files {
+            Some(files) if files.is_blocked() => Err(ApiError::audit_blocked()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Parses the metadata of a gRPC request: credential, deadline and other headers.
+    pub fn call<T>(&self, request: &tonic::Request<T>) -> Result<CallContext, ApiError> {
+        self.call_of(request.metadata().as_ref(), request.extensions())
+    }
+
+    /// Parses the call metadata from the headers and extensions of an HTTP request.
+    pub fn call_of(
+        &self,
+        headers: &HeaderMap,
+        extensions: &Extensions,
+    ) -> Result<CallContext, ApiError> {
+        let (issuers, quota) = (self.issuers.clone(), self.quota.clone());
+        CallContext::of(headers, extensions, &self.config, &self.clock, issuers, quota)
+    }
+
+    /// Waits for a read barrier and returns a read point that reflects every write acknowledged before this call.
+    pub async fn fresh(&self, call: &CallContext) -> Result<ReadPoint, ApiError> {
+        call.credential()?;
+        if Mutant::NoReadBarrier.active() {
+            return Ok(self.local());
+        }
+        let (times, timeout) = (&self.metrics.barriers, call.deadline.remaining());
+        let barrier = call.rounds.barrier(self.replica(), times, timeout).await?;
+        let covered = self.covered(barrier);
+        self.prepare(call, &covered.point).await;
+        // A barrier covers every index that any node has returned, so a higher `min_index` is invalid.
+        match call.min_index {
+            Some(seen) if seen > covered.covers => Err(ApiError::field(
+                MIN_INDEX,
+                format!("the cluster is at log index {}, {seen} is ahead of it", covered.covers),
+            )),
+            _ => Ok(covered.point),
+        }
+    }
+
+    /// Fetches the issuer's keys, if needed, so that the caller's JWT can be verified.
+    pub(crate) async fn prepare(&self, call: &CallContext, point: &ReadPoint) {
+        if let Ok(PresentedCredential::Jwt(jwt)) = call.claim() {
+            self.issuers.prepare(&point.view, jwt, call.deadline.remaining()).await;
+        }
+    }
+
+    /// Waits for a read barrier that is not batched with those of other calls.
+    pub(crate) async fn barrier(&self, timeout: Duration) -> Result<BarrierReadPoint, Unavailable> {
+        Ok(self.covered(self.replica().read_barrier(timeout).await?))
+    }
+
+    fn covered(&self, barrier: Barrier) -> BarrierReadPoint {
+        // The view is updated before an index is published to barriers, so it is at or above the barrier's index.
+        let view = self.view.load_full();
+        let now = time_in(&view, barrier.index, barrier.time);
+        BarrierReadPoint { point: ReadPoint { view, now }, covers: barrier.index }
+    }
+
+    /// Returns a possibly stale read point without a barrier. Use it only for decisions that are checked again later.
+    pub fn local(&self) -> ReadPoint {
+        let view = self.view.load_full();
+        let now = self.replica().time().max(view.time());
+        ReadPoint { view, now }
+    }
+
+    /// Returns `point` updated to the latest view, for when a record turns out to be newer than the point's view.
+    pub(crate) fn renewed(&self, point: &ReadPoint) -> ReadPoint {
+        let view = self.view.load_full();
+        let now = time_in(&view, point.view.index(), point.now);
+        ReadPoint { view, now }
+    }
+
+    /// Returns the state at or above log `index`, catching up if needed. Used to render a mutation's response.
+    pub async fn state_at(
+        &self,
+        index: u64,
+        deadline: &Deadline,
+    ) -> Result<Box<dyn StateRead>, ApiError> {
+        let state = self.replica().state();
+        if state.applied_index() >= index {
+            return Ok(state);
+        }
+        drop(state);
+        // The entry is committed, so a read barrier covers it. Without a barrier this node cannot tell when it has
+        // caught up.
+        let covered = self.barrier(deadline.remaining()).await;
+        let state = self.replica().state();
+        if state.applied_index() >= index {
+            return Ok(state);
+        }
+        Err(ApiError::outcome_unknown(match covered {
+            Ok(_) => "the change was made, but this node does not have it yet".to_owned(),
+            Err(error) => format!("the change was made, but could not be read back: {error}"),
+        }))
+    }
+}
+
+/// Returns the time at which to evaluate keys in `view`, given that timers due by `time` have run up to index
+/// `covered`. A newer view uses its own time: its later entries may predate `time`, and their timers have not run.
+fn time_in(view: &StateView, covered: u64, time: EntryTime) -> EntryTime {
+    let latest = time.max(view.time());
+    match view.index() > covered {
+        true => EntryTime { at_ms: view.time().at_ms, ..latest },
+        false => latest,
+    }
+}

@@ -1,0 +1,373 @@
+//! Authenticates and authorizes requests, and resolves their names, against one view at one point in time.
+
+use super::call::{AuditTarget, CallContext};
+use super::selector::{InstanceSelector, RingSelector, ScopeSelector};
+use super::validate::KeySelector;
+use super::visibility::Visibility;
+use crate::audit::journal_writer::AuditDraft;
+use crate::error::ApiError;
+use conclave_core::access::roles::Action;
+use conclave_core::access::{self, Authenticated, Authorized, HeldRoles, Resource};
+use conclave_core::approvals;
+use conclave_core::ids::{InstanceId, KeyId, RingId};
+use conclave_core::instances::DEFAULT;
+use conclave_core::keys::model::KeyRecord;
+use conclave_core::machine::command::Scope;
+use conclave_core::machine::entry::{Caller, EntryTime};
+use conclave_core::machine::outcome::{ObjectKind, Refusal};
+use conclave_core::state::State;
+use conclave_core::state::view::StateView;
+use std::borrow::Borrow;
+use std::convert::Infallible;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+
+/// A view of the state, and the time at which to evaluate it. Keys and rights use different clocks; see [`EntryTime`].
+#[derive(Clone)]
+pub struct ReadPoint {
+    pub view: Arc<StateView>,
+    pub now: EntryTime,
+}
+
+/// The object on which a call acts, as the caller named it.
+#[derive(Clone, Copy)]
+pub enum AccessTarget<'a> {
+    /// The whole cluster.
+    Cluster,
+    /// The instance that the call's header selects, or the default instance.
+    Here,
+    /// A specific instance.
+    Instance(&'a InstanceSelector),
+    /// A key ring in the call's instance.
+    Ring(&'a RingSelector),
+    /// A key, by id or alias.
+    Key(&'a KeySelector),
+    /// The scope of a role binding or approval policy.
+    Scope(&'a ScopeSelector),
+}
+
+impl AccessTarget<'_> {
+    /// Records the target on the call for the audit record of a refusal. `place` is the resolved target, if found.
+    pub fn note(self, call: &CallContext, place: Option<Resource>) {
+        let object = match (place, self) {
+            (Some(Resource::Key(.., key)), _) => Some(AuditTarget::Key(key)),
+            // The key was purged, or is not in the instance that the call names.
+            (None, AccessTarget::Key(KeySelector::Id(key))) => Some(AuditTarget::Key(*key)),
+            _ => place.and_then(Resource::instance).map(AuditTarget::Instance),
+        };
+        if let Some(object) = object {
+            call.is_about(object);
+        }
+    }
+
+    /// Returns the `NOT_FOUND` error for a target that does not exist or that the caller may not see.
+    pub fn missing(self, call: &CallContext) -> ApiError {
+        let here = || match &call.instance {
+            Some(instance) => ApiError::not_found(ObjectKind::Instance, instance),
+            None => ApiError::not_found(ObjectKind::Instance, DEFAULT),
+        };
+        match self {
+            AccessTarget::Cluster | AccessTarget::Here => here(),
+            AccessTarget::Instance(selector) => ApiError::not_found(ObjectKind::Instance, selector),
+            AccessTarget::Ring(selector) => ApiError::not_found(ObjectKind::Ring, selector),
+            AccessTarget::Key(selector) => ApiError::not_found(ObjectKind::Key, selector),
+            AccessTarget::Scope(ScopeSelector::Cluster) => here(),
+            AccessTarget::Scope(ScopeSelector::Instance(selector)) => {
+                AccessTarget::Instance(selector).missing(call)
+            }
+            AccessTarget::Scope(ScopeSelector::Ring(selector)) => {
+                AccessTarget::Ring(selector).missing(call)
+            }
+            AccessTarget::Scope(ScopeSelector::Key(selector)) => {
+                AccessTarget::Key(selector).missing(call)
+            }
+        }
+    }
+}
+
+/// A source of key records: the state itself, or the record cache in front of it.
+pub(crate) trait KeyLookup {
+    type Key: Borrow<KeyRecord>;
+    /// The error for a lookup that cannot determine whether the key exists.
+    type Error;
+
+    fn id_of(&self, within: InstanceId, alias: &str) -> Result<Option<KeyId>, Self::Error>;
+    fn key_of(&self, id: KeyId) -> Result<Option<Self::Key>, Self::Error>;
+}
+
+impl KeyLookup for State<'_> {
+    type Key = KeyRecord;
+    type Error = Infallible;
+
+    fn id_of(&self, within: InstanceId, alias: &str) -> Result<Option<KeyId>, Infallible> {
+        Ok(self.alias(within, alias))
+    }
+
+    fn key_of(&self, id: KeyId) -> Result<Option<KeyRecord>, Infallible> {
+        Ok(self.key(id))
+    }
+}
+
+impl ReadPoint {
+    /// Identifies the caller and checks that its credential is valid at this read point.
+    pub fn authenticate(&self, call: &CallContext) -> Result<Authenticated, ApiError> {
+        self.good(call, &self.identify(call)?)
+    }
+
+    /// Checks the credential's validity, marks the connection as authenticated and applies the rate limit.
+    fn good(&self, call: &CallContext, caller: &Caller) -> Result<Authenticated, ApiError> {
+        let who = access::authenticate(&*self.view, caller, self.now.rights_ms())?;
+        call.peer.standing.mark_authenticated();
+        call.count(caller.principal())?;
+        Ok(who)
+    }
+
+    /// Resolves the presented credential to a caller, without checking that it is still valid.
+    fn identify(&self, call: &CallContext) -> Result<Caller, ApiError> {
+        let identified = call.credential()?.identify(call, &self.view, self.now.rights_ms());
+        let identified = identified.inspect(|caller| call.shows(caller.principal()));
+        match identified {
+            // There are no principals before `Init`, so this error is more useful than "unknown credential".
+            Err(_) if self.view.seal().is_none() => Err(ApiError::not_initialized()),
+            identified => identified,
+        }
+    }
+
+    /// Authenticates the caller and checks that one of its roles permits `action` on the cluster.
+    pub fn judge(&self, call: &CallContext, action: Action) -> Result<Authenticated, ApiError> {
+        let who = self.authenticate(call)?;
+        access::authorize(&*self.view, &who, action, Resource::Cluster, self.now.rights_ms())?;
+        Ok(who)
+    }
+
+    /// Authenticates the caller and checks that one of its roles permits `action` on the target `on`.
+    pub fn authorize_on(
+        &self,
+        call: &CallContext,
+        action: Action,
+        state: &State<'_>,
+        on: AccessTarget<'_>,
+    ) -> Result<Authenticated, ApiError> {
+        let who = self.authenticate(call)?;
+        self.permit(call, &who, action, on, self.place(call, state, on))?;
+        Ok(who)
+    }
+
+    /// Checks that a role permits `action` on the target `on`. `place` is the resolved target, if it exists.
+    pub(crate) fn permit(
+        &self,
+        call: &CallContext,
+        who: &Authenticated,
+        action: Action,
+        on: AccessTarget<'_>,
+        place: Option<Resource>,
+    ) -> Result<Authorized, ApiError> {
+        let resource = place.unwrap_or(Resource::UnknownKey);
+        let judged = access::authorize(&*self.view, who, action, resource, self.now.rights_ms());
+        self.seen(call, action, on, place, judged)
+    }
+
+    /// Like `authorize_on`, but checks the weaker permission to request a change that may need approval.
+    pub fn authorize_to_request(
+        &self,
+        call: &CallContext,
+        action: Action,
+        state: &State<'_>,
+        on: AccessTarget<'_>,
+    ) -> Result<Authenticated, ApiError> {
+        let who = self.authenticate(call)?;
+        let place = self.place(call, state, on);
+        let resource = place.unwrap_or(Resource::UnknownKey);
+        let now_ms = self.now.rights_ms();
+        let judged = approvals::may_request(&*self.view, &who, action, resource, now_ms);
+        self.seen(call, action, on, place, judged)?;
+        Ok(who)
+    }
+
+    /// Reports missing and invisible targets alike as `NOT_FOUND`. Counts permitted calls against the instance quota.
+    fn seen<T>(
+        &self,
+        call: &CallContext,
+        action: Action,
+        on: AccessTarget<'_>,
+        place: Option<Resource>,
+        judged: Result<T, Refusal>,
+    ) -> Result<T, ApiError> {
+        on.note(call, place);
+        match (judged, place) {
+            (Ok(permitted), Some(place)) => {
+                if action == Action::DisableKey {
+                    call.revokes();
+                }
+                let counted = place.instance().map(|instance| self.count(call, instance));
+                counted.transpose().map(|_| permitted)
+            }
+            (Ok(_), None) | (Err(Refusal::NotFound { .. }), _) => Err(on.missing(call)),
+            (Err(refusal), _) => Err(refusal.into()),
+        }
+    }
+
+    /// Counts the call against the instance's quota, if the instance has one.
+    fn count(&self, call: &CallContext, instance: InstanceId) -> Result<(), ApiError> {
+        let quota = self.view.instance(instance).and_then(|instance| instance.quota);
+        match quota.and_then(|quota| NonZeroU32::new(quota.calls_per_second)) {
+            Some(per_second) => call.count_for_instance(instance, per_second),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the caller's roles, for filtering list results.
+    pub fn held(&self, who: &Authenticated) -> HeldRoles {
+        HeldRoles::of(&*self.view, who, self.now.rights_ms())
+    }
+
+    /// Returns the instance whose contents the call lists. If the caller can see nothing in that instance, fails with a
+    /// permission error or `NOT_FOUND`.
+    pub fn listed(
+        &self,
+        call: &CallContext,
+        action: Action,
+        state: &State<'_>,
+        sight: &Visibility,
+    ) -> Result<InstanceId, ApiError> {
+        let instance = self.instance(call.instance.as_ref());
+        match instance.filter(|instance| sight.has_instance(*instance)) {
+            Some(instance) => self.count(call, instance).map(|()| instance),
+            None => {
+                self.authorize_on(call, action, state, AccessTarget::Here)?;
+                Err(AccessTarget::Here.missing(call))
+            }
+        }
+    }
+
+    /// Returns the instance in which the call's names are resolved.
+    pub fn within(&self, call: &CallContext) -> Result<InstanceId, ApiError> {
+        self.instance(call.instance.as_ref()).ok_or_else(|| AccessTarget::Here.missing(call))
+    }
+
+    /// Resolves an instance selector; `None` selects the default instance.
+    pub fn instance(&self, given: Option<&InstanceSelector>) -> Option<InstanceId> {
+        match given {
+            None => self.view.instance_named(DEFAULT),
+            Some(InstanceSelector::Id(id)) => self.view.instance(*id).map(|found| found.id),
+            Some(InstanceSelector::Name(name)) => self.view.instance_named(name),
+        }
+    }
+
+    /// Resolves a key selector against `state`.
+    pub fn key(
+        &self,
+        call: &CallContext,
+        state: &State<'_>,
+        selector: &KeySelector,
+    ) -> Option<KeyRecord> {
+        let Ok(found) = self.key_in(call, state, selector);
+        found
+    }
+
+    /// Resolves a key selector against any source of key records.
+    pub(crate) fn key_in<K: KeyLookup>(
+        &self,
+        call: &CallContext,
+        keys: &K,
+        selector: &KeySelector,
+    ) -> Result<Option<K::Key>, K::Error> {
+        let within = || self.instance(call.instance.as_ref());
+        let id = match selector {
+            KeySelector::Id(id) => Some(*id),
+            KeySelector::Alias(alias) => match within() {
+                Some(within) => keys.id_of(within, alias)?,
+                None => None,
+            },
+        };
+        let Some(id) = id else { return Ok(None) };
+        let key = keys.key_of(id)?;
+        // A key id is resolved in any instance, unless the call selects an instance.
+        Ok(key.filter(|key| call.instance.is_none() || within() == Some(key.borrow().instance)))
+    }
+
+    /// Resolves a key ring selector within the call's instance.
+    pub fn ring(
+        &self,
+        call: &CallContext,
+        state: &State<'_>,
+        selector: &RingSelector,
+    ) -> Option<(InstanceId, RingId)> {
+        let within = self.instance(call.instance.as_ref())?;
+        let ring = match selector {
+            RingSelector::Id(id) => state.ring(within, *id)?.id,
+            RingSelector::Name(name) => state.ring_named(within, name)?,
+        };
+        Some((within, ring))
+    }
+
+    /// Resolves a scope selector. A deleted key or instance still resolves by id, so that its role bindings can be removed.
+    pub fn scope(
+        &self,
+        call: &CallContext,
+        state: &State<'_>,
+        selector: &ScopeSelector,
+    ) -> Option<Scope> {
+        match selector {
+            ScopeSelector::Cluster => Some(Scope::Cluster),
+            ScopeSelector::Instance(InstanceSelector::Id(id)) => Some(Scope::Instance(*id)),
+            ScopeSelector::Instance(name) => self.instance(Some(name)).map(Scope::Instance),
+            ScopeSelector::Ring(ring) => {
+                self.ring(call, state, ring).map(|(instance, ring)| Scope::Ring(instance, ring))
+            }
+            ScopeSelector::Key(KeySelector::Id(id)) => Some(Scope::Key(*id)),
+            ScopeSelector::Key(key) => self.key(call, state, key).map(|key| Scope::Key(key.id)),
+        }
+    }
+
+    /// Resolves a call's target to a resource, or returns `None` if it does not exist.
+    pub(crate) fn place(
+        &self,
+        call: &CallContext,
+        state: &State<'_>,
+        on: AccessTarget<'_>,
+    ) -> Option<Resource> {
+        match on {
+            AccessTarget::Cluster => Some(Resource::Cluster),
+            AccessTarget::Here => self.instance(call.instance.as_ref()).map(Resource::Instance),
+            AccessTarget::Instance(selector) => {
+                self.instance(Some(selector)).map(Resource::Instance)
+            }
+            AccessTarget::Ring(selector) => {
+                let (instance, ring) = self.ring(call, state, selector)?;
+                Some(Resource::Ring(instance, ring))
+            }
+            AccessTarget::Key(selector) => {
+                self.key(call, state, selector).map(|key| Resource::of_key(&key))
+            }
+            AccessTarget::Scope(selector) => {
+                let scope = self.scope(call, state, selector)?;
+                Some(Resource::of_scope(state, scope))
+            }
+        }
+    }
+
+    /// Authorizes a data-plane `action` on the cluster. The caller and log index are added to the audit record `draft`,
+    /// even if the call is refused.
+    pub fn authorize_data_plane(
+        &self,
+        call: &CallContext,
+        action: Action,
+        draft: &mut AuditDraft,
+    ) -> Result<Authorized, ApiError> {
+        let who = self.identified(call, draft)?;
+        Ok(access::authorize(&*self.view, &who, action, Resource::Cluster, self.now.rights_ms())?)
+    }
+
+    /// Authenticates the caller of a data-plane operation, and adds the caller and log index to its audit record.
+    pub(crate) fn identified(
+        &self,
+        call: &CallContext,
+        draft: &mut AuditDraft,
+    ) -> Result<Authenticated, ApiError> {
+        draft.set_view_index(self.view.index());
+        let caller = self.identify(call)?;
+        draft.by(caller.principal());
+        self.good(call, &caller)
+    }
+}

@@ -1,0 +1,114 @@
+//! Parses the names and ids by which requests refer to instances, key rings and scopes.
+
+use super::validate::{KeySelector, key};
+use crate::error::ApiError;
+use conclave_core::ids::{InstanceId, RingId};
+use conclave_core::instances::DEFAULT;
+use conclave_formats::names;
+use std::fmt;
+use uuid::Uuid;
+
+/// A caller's reference to an instance, by id or name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum InstanceSelector {
+    Id(InstanceId),
+    Name(String),
+}
+
+impl fmt::Display for InstanceSelector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            InstanceSelector::Id(id) => id.fmt(f),
+            InstanceSelector::Name(name) => f.write_str(name),
+        }
+    }
+}
+
+/// A caller's reference to a key ring in the call's instance, by id or name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RingSelector {
+    Id(RingId),
+    Name(String),
+}
+
+impl fmt::Display for RingSelector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            RingSelector::Id(id) => id.fmt(f),
+            RingSelector::Name(name) => f.write_str(name),
+        }
+    }
+}
+
+/// A caller's reference to the scope of a role binding or approval policy, before names are resolved.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ScopeSelector {
+    Cluster,
+    Instance(InstanceSelector),
+    Ring(RingSelector),
+    Key(KeySelector),
+}
+
+impl fmt::Display for ScopeSelector {
+    /// Writes the canonical form, such as `cluster` or `instance:NAME`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ScopeSelector::Cluster => f.write_str("cluster"),
+            ScopeSelector::Instance(instance) => write!(f, "instance:{instance}"),
+            ScopeSelector::Ring(ring) => write!(f, "ring:{ring}"),
+            ScopeSelector::Key(key) => write!(f, "key:{key}"),
+        }
+    }
+}
+
+pub fn instance(field: &str, text: &str) -> Result<InstanceSelector, ApiError> {
+    if let Ok(id) = Uuid::try_parse(text) {
+        return Ok(InstanceSelector::Id(InstanceId(id)));
+    }
+    match names::group_name(text) {
+        Ok(()) => Ok(InstanceSelector::Name(text.to_owned())),
+        Err(error) => {
+            Err(ApiError::field(field, format!("an id (UUID) or a name is needed; {error}")))
+        }
+    }
+}
+
+/// Parses a key ring id or name. An empty string selects the ring `default`.
+pub fn ring(text: &str) -> Result<RingSelector, ApiError> {
+    if text.is_empty() {
+        return Ok(RingSelector::Name(DEFAULT.to_owned()));
+    }
+    if let Ok(id) = Uuid::try_parse(text) {
+        return Ok(RingSelector::Id(RingId(id)));
+    }
+    match names::group_name(text) {
+        Ok(()) => Ok(RingSelector::Name(text.to_owned())),
+        Err(error) => {
+            Err(ApiError::field("ring", format!("an id (UUID) or a name is needed; {error}")))
+        }
+    }
+}
+
+/// Validates the name of a new instance or key ring.
+pub fn group_name(text: &str) -> Result<String, ApiError> {
+    names::group_name(text).map_err(|error| ApiError::field("name", error))?;
+    Ok(text.to_owned())
+}
+
+pub fn scope(text: &str) -> Result<ScopeSelector, ApiError> {
+    let within = |error: ApiError| ApiError::field("scope", error.message());
+    match text.split_once(':') {
+        None if matches!(text, "" | "cluster") => Ok(ScopeSelector::Cluster),
+        Some(("instance", name)) => {
+            instance("instance", name).map(ScopeSelector::Instance).map_err(within)
+        }
+        Some(("ring", name)) if !name.is_empty() => {
+            ring(name).map(ScopeSelector::Ring).map_err(within)
+        }
+        Some(("key", name)) => key(name).map(ScopeSelector::Key).map_err(within),
+        _ => Err(ApiError::field(
+            "scope",
+            "allowed are `cluster` (the default), `instance:I`, `ring:R` and `key:K`",
+        )),
+    }
+}

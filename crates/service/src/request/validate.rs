@@ -1,0 +1,334 @@
+//! Validates request fields. An invalid field yields `INVALID_ARGUMENT` with its name and the allowed values.
+
+use crate::config::ApiConfig;
+use crate::error::ApiError;
+use crate::limits::{LIST_DEFAULT, LIST_MAX};
+use conclave_core::access::roles::{Action, Role};
+use conclave_core::ids::{ApprovalId, CeremonyId, KeyId, PrincipalId, RequestId, TokenId};
+use conclave_core::machine::command::{Algorithm, Subject};
+use conclave_core::machine::outcome::ObjectKind;
+use conclave_core::state::State;
+use conclave_formats::names::{self, CertName, NameError};
+use http::Uri;
+use prost_types::Timestamp;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::IpAddr;
+use uuid::Uuid;
+
+/// A caller's reference to a key, by id or alias.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum KeySelector {
+    Id(KeyId),
+    Alias(String),
+}
+
+impl fmt::Display for KeySelector {
+    /// Writes the canonical form: the key id or the alias.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            KeySelector::Id(id) => id.fmt(f),
+            KeySelector::Alias(alias) => f.write_str(alias),
+        }
+    }
+}
+
+/// A caller's reference to a principal, by id or name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PrincipalSelector {
+    Id(PrincipalId),
+    Name(String),
+}
+
+impl fmt::Display for PrincipalSelector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            PrincipalSelector::Id(id) => id.fmt(f),
+            PrincipalSelector::Name(name) => f.write_str(name),
+        }
+    }
+}
+
+impl PrincipalSelector {
+    /// Returns the principal's id, looking a name up in `state`.
+    pub fn resolve(&self, state: &State<'_>) -> Result<PrincipalId, ApiError> {
+        let found = match self {
+            PrincipalSelector::Id(id) => Some(*id),
+            PrincipalSelector::Name(name) => state.principal_named(name),
+        };
+        found.ok_or_else(|| ApiError::not_found(ObjectKind::Principal, self))
+    }
+}
+
+pub(crate) fn request_id(text: &str) -> Result<RequestId, ApiError> {
+    // Reject the nil UUID, which records use to mean "no request".
+    let id = Uuid::try_parse(text).ok().filter(|id| !id.is_nil());
+    id.map(RequestId).ok_or_else(|| {
+        ApiError::field(
+            "request_id",
+            "a UUID is needed (not all zeros), new for each request and the same for its repeats",
+        )
+    })
+}
+
+pub fn key(text: &str) -> Result<KeySelector, ApiError> {
+    if let Ok(id) = Uuid::try_parse(text) {
+        return Ok(KeySelector::Id(KeyId(id)));
+    }
+    match names::alias(text) {
+        Ok(()) => Ok(KeySelector::Alias(text.to_owned())),
+        Err(error) => {
+            Err(ApiError::field("key", format!("a key id (UUID) or an alias is needed; {error}")))
+        }
+    }
+}
+
+/// Parses an optional key id or alias. An empty string yields `None`.
+pub fn optional_key(text: &str) -> Result<Option<KeySelector>, ApiError> {
+    if text.is_empty() { Ok(None) } else { key(text).map(Some) }
+}
+
+pub fn alias(text: &str) -> Result<Option<String>, ApiError> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    names::alias(text).map_err(|error| ApiError::field("alias", error))?;
+    Ok(Some(text.to_owned()))
+}
+
+pub fn algorithm(text: &str) -> Result<Algorithm, ApiError> {
+    if text.is_empty() {
+        return Ok(Algorithm::Aes256GcmSiv);
+    }
+    Algorithm::ALL.into_iter().find(|algorithm| algorithm.name() == text).ok_or_else(|| {
+        let known: Vec<_> = Algorithm::ALL.iter().map(|algorithm| algorithm.name()).collect();
+        ApiError::field("algorithm", format!("allowed is {}", known.join(", ")))
+    })
+}
+
+/// Validates a required alias.
+pub fn some_alias(text: &str) -> Result<String, ApiError> {
+    names::alias(text).map_err(|error| ApiError::field("alias", error))?;
+    Ok(text.to_owned())
+}
+
+pub fn resource(text: &str) -> Result<String, ApiError> {
+    names::resource(text).map_err(|error| ApiError::field("resource", error))?;
+    Ok(text.to_owned())
+}
+
+/// Validates a resource name for unregistering. Allows hidden characters, which older registrations may contain.
+pub fn registered_resource(text: &str) -> Result<String, ApiError> {
+    match names::resource(text) {
+        Err(NameError::Hidden(_)) => Ok(text.to_owned()),
+        _ => resource(text),
+    }
+}
+
+pub fn description(text: &str) -> Result<(), ApiError> {
+    names::description(text).map_err(|error| ApiError::field("description", error))
+}
+
+/// Validates a key's labels and returns them unchanged.
+pub fn labels(
+    field: &str,
+    labels: BTreeMap<String, String>,
+) -> Result<BTreeMap<String, String>, ApiError> {
+    names::labels(labels.iter().map(|(name, value)| (name.as_str(), value.as_str())))
+        .map_err(|error| ApiError::field(field, error))?;
+    Ok(labels)
+}
+
+/// Validates and deduplicates the names of labels to remove.
+pub fn label_names(field: &str, given: Vec<String>) -> Result<Vec<String>, ApiError> {
+    let unique: std::collections::BTreeSet<String> = given.into_iter().collect();
+    names::labels(unique.iter().map(|name| (name.as_str(), "")))
+        .map_err(|error| ApiError::field(field, error))?;
+    Ok(unique.into_iter().collect())
+}
+
+pub fn principal_name(text: &str) -> Result<(), ApiError> {
+    names::principal_name(text).map_err(|error| ApiError::field("name", error))
+}
+
+pub fn principal(text: &str) -> Result<PrincipalSelector, ApiError> {
+    if let Ok(id) = Uuid::try_parse(text) {
+        return Ok(PrincipalSelector::Id(PrincipalId(id)));
+    }
+    match names::principal_name(text) {
+        Ok(()) => Ok(PrincipalSelector::Name(text.to_owned())),
+        Err(error) => {
+            Err(ApiError::field("principal", format!("an id (UUID) or a name is needed; {error}")))
+        }
+    }
+}
+
+/// Validates a group name. The rules are the same as for principal names.
+pub fn group(text: &str) -> Result<String, ApiError> {
+    names::principal_name(text).map_err(|_| {
+        ApiError::field(
+            "group",
+            "the name of a group has 1 to 64 characters out of a-z 0-9 . _ @ -",
+        )
+    })?;
+    Ok(text.to_owned())
+}
+
+/// Validates the SAN URI of a principal's certificates. An empty string yields `None`.
+pub fn cert_san(text: &str, config: &ApiConfig) -> Result<Option<String>, ApiError> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let cluster = &config.cluster_name;
+    match CertName::parse(text) {
+        Ok(CertName::Principal { cluster: of, .. }) if of == *cluster => Ok(Some(text.to_owned())),
+        _ => Err(ApiError::field(
+            "cert_san",
+            format!("allowed is `conclave://{cluster}/principal/NAME`"),
+        )),
+    }
+}
+
+pub fn ceremony(field: &str, text: &str) -> Result<CeremonyId, ApiError> {
+    let id = Uuid::try_parse(text).map(CeremonyId);
+    id.map_err(|_| ApiError::field(field, "the id (UUID) of a ceremony is needed"))
+}
+
+pub fn token_id(text: &str) -> Result<TokenId, ApiError> {
+    Uuid::try_parse(text).map(TokenId).map_err(|_| {
+        ApiError::field("token_id", "the id (UUID) of a token is needed, not the token itself")
+    })
+}
+
+pub fn sha256(field: &str, bytes: &[u8]) -> Result<Option<[u8; 32]>, ApiError> {
+    if bytes.is_empty() {
+        return Ok(None);
+    }
+    let hash = bytes.try_into().map_err(|_| {
+        ApiError::field(field, format!("32 bytes are needed, {} were given", bytes.len()))
+    })?;
+    Ok(Some(hash))
+}
+
+pub fn role(text: &str) -> Result<Role, ApiError> {
+    text.parse().map_err(|error| ApiError::field("role", error))
+}
+
+pub fn action(text: &str) -> Result<Action, ApiError> {
+    text.parse().map_err(|error| ApiError::field("action", error))
+}
+
+/// The principal or group of a role binding, before names are resolved.
+pub enum SubjectSelector {
+    Principal(PrincipalSelector),
+    Group(String),
+}
+
+impl SubjectSelector {
+    /// Resolves the subject against `state`.
+    pub fn resolve(&self, state: &State<'_>) -> Result<Subject, ApiError> {
+        match self {
+            SubjectSelector::Principal(selector) => selector.resolve(state).map(Subject::Principal),
+            SubjectSelector::Group(group) => Ok(Subject::Group(group.clone())),
+        }
+    }
+}
+
+impl fmt::Display for SubjectSelector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            SubjectSelector::Principal(selector) => write!(f, "principal:{selector}"),
+            SubjectSelector::Group(group) => write!(f, "group:{group}"),
+        }
+    }
+}
+
+/// Returns the error for a role binding request that has no subject.
+pub fn no_subject() -> ApiError {
+    ApiError::field("subject", "a principal or a group is needed")
+}
+
+/// Converts an optional timestamp to milliseconds since the Unix epoch. Accepts the years 1970 to 9999.
+pub fn time(field: &str, given: Option<Timestamp>) -> Result<Option<u64>, ApiError> {
+    let Some(given) = given else { return Ok(None) };
+    let wrong = || {
+        ApiError::field(field, "a time from 1970 to 9999 with 0 to 999999999 nanoseconds is needed")
+    };
+    let seconds = u64::try_from(given.seconds).map_err(|_| wrong())?;
+    let nanos = u64::try_from(given.nanos).ok().filter(|nanos| *nanos < 1_000_000_000);
+    let millis = nanos.ok_or_else(wrong)? / 1_000_000;
+    let total = seconds.checked_mul(1_000).and_then(|ms| ms.checked_add(millis));
+    total.filter(|ms| *ms < LATEST_MS).map(Some).ok_or_else(wrong)
+}
+
+/// The start of the year 10000, the upper bound for request times. Sums with earlier times cannot overflow.
+const LATEST_MS: u64 = 253_402_300_800_000;
+
+/// Validates a page size. 0 selects the default.
+pub fn limit(given: u32) -> Result<usize, ApiError> {
+    match given {
+        0 => Ok(LIST_DEFAULT as usize),
+        1..=LIST_MAX => Ok(given as usize),
+        _ => Err(ApiError::field(
+            "limit",
+            format!("allowed are 1 to {LIST_MAX}, or 0 for {LIST_DEFAULT}"),
+        )),
+    }
+}
+
+/// Parses a cursor that is the last id of the previous page. An empty string selects the first page.
+pub fn cursor(text: &str) -> Result<Option<Uuid>, ApiError> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    Uuid::try_parse(text)
+        .map(Some)
+        .map_err(|_| ApiError::field("cursor", "give `next_cursor` of the page before unchanged"))
+}
+
+/// Parses a cursor that is a hex-encoded position. An empty string selects the first page.
+pub fn position(text: &str) -> Result<Vec<u8>, ApiError> {
+    let byte = |at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
+    let bytes: Option<Vec<u8>> = (0..text.len()).step_by(2).map(byte).collect();
+    bytes
+        .ok_or_else(|| ApiError::field("cursor", "give `next_cursor` of the page before unchanged"))
+}
+
+/// Checks that a number is within `bounds`. 0 selects `default`.
+pub fn number<N>(
+    field: &str,
+    given: N,
+    default: N,
+    bounds: &std::ops::RangeInclusive<N>,
+) -> Result<N, ApiError>
+where
+    N: PartialOrd + Default + Copy + fmt::Display,
+{
+    if given == N::default() {
+        return Ok(default);
+    }
+    if bounds.contains(&given) {
+        return Ok(given);
+    }
+    let (low, high) = (bounds.start(), bounds.end());
+    Err(ApiError::field(
+        field,
+        format!("allowed are {low} to {high}, or 0 for {default}; {given} was given"),
+    ))
+}
+
+pub fn approval_id(text: &str) -> Result<ApprovalId, ApiError> {
+    let id = Uuid::try_parse(text).map(ApprovalId);
+    id.map_err(|_| ApiError::field("id", "the id (UUID) of a request for approvals is needed"))
+}
+
+/// Returns whether an issuer URL is safe from spoofing: HTTPS or loopback HTTP, with no query, fragment or user.
+#[must_use]
+pub fn is_safe_url(url: &str) -> bool {
+    let Ok(uri) = url.parse::<Uri>() else { return false };
+    let Some(host) = uri.host() else { return false };
+    let is_plain = uri.query().is_none() && !url.contains(['#', '@']);
+    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    let is_here = host == "localhost" || address.is_ok_and(|address| address.is_loopback());
+    is_plain && (uri.scheme_str() == Some("https") || uri.scheme_str() == Some("http") && is_here)
+}

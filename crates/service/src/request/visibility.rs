@@ -1,0 +1,64 @@
+//! Computes which instances and key rings a caller can see: those where a role permits reading the whole or some part.
+
+use conclave_core::access::HeldRoles;
+use conclave_core::access::roles::Action;
+use conclave_core::ids::{InstanceId, RingId};
+use conclave_core::machine::command::Scope;
+use conclave_core::state::State;
+use std::collections::BTreeSet;
+
+/// The instances and key rings in which a caller's roles permit one read action, wholly or in part.
+#[derive(Default)]
+pub struct Visibility {
+    everywhere: bool,
+    /// The instances that are fully visible.
+    whole: BTreeSet<InstanceId>,
+    /// The instances that are at least partly visible.
+    instances: BTreeSet<InstanceId>,
+    rings: BTreeSet<(InstanceId, RingId)>,
+}
+
+impl Visibility {
+    /// Computes the visibility for `action` from the caller's roles.
+    pub fn of(held: &HeldRoles, action: Action, state: &State<'_>) -> Visibility {
+        let mut sight = Visibility::default();
+        for scope in held.scopes(action) {
+            match scope {
+                Scope::Cluster => sight.everywhere = true,
+                Scope::Instance(instance) => sight.add_whole(instance),
+                Scope::Ring(instance, ring) => sight.add_ring(instance, ring),
+                Scope::Key(key) => {
+                    if let Some(key) = state.key(key) {
+                        sight.add_ring(key.instance, key.ring);
+                    }
+                }
+            }
+        }
+        sight
+    }
+
+    /// Returns whether at least part of the instance is visible.
+    pub fn has_instance(&self, instance: InstanceId) -> bool {
+        self.everywhere || self.instances.contains(&instance)
+    }
+
+    /// Returns whether the whole instance is visible.
+    pub fn has_whole(&self, instance: InstanceId) -> bool {
+        self.everywhere || self.whole.contains(&instance)
+    }
+
+    /// Returns whether at least part of the key ring is visible.
+    pub fn has_ring(&self, instance: InstanceId, ring: RingId) -> bool {
+        self.has_whole(instance) || self.rings.contains(&(instance, ring))
+    }
+
+    fn add_whole(&mut self, instance: InstanceId) {
+        self.whole.insert(instance);
+        self.instances.insert(instance);
+    }
+
+    fn add_ring(&mut self, instance: InstanceId, ring: RingId) {
+        self.rings.insert((instance, ring));
+        self.instances.insert(instance);
+    }
+}

@@ -1,0 +1,226 @@
+//! Cluster initialization: generates the root key, splits it into shares and keeps only their commitments.
+
+use super::CeremonyCoordinator;
+use super::share_distribution::{check_recipients, hand_out, share_plan};
+use crate::access::credential;
+use crate::error::ApiError;
+use crate::health::member_reports::waits_for;
+use crate::limits::{
+    ADMIN_TTL_DEFAULT_S, FEATURE_LEVEL_POLL_INTERVAL, FEATURE_LEVEL_TIMEOUT, PREPARE_ATTEMPTS,
+    REPORT_TIMEOUT, SHARES_DEFAULT, THRESHOLD_DEFAULT, TOKEN_TTL_S,
+};
+use crate::request::call::CallContext;
+use crate::request::deadline::Deadline;
+use crate::request::read_point::ReadPoint;
+use crate::request::validate;
+use crate::time::timestamp;
+use conclave_core::feature_levels;
+use conclave_core::ids::{InstanceId, KeyspaceId, PrincipalId, TokenId};
+use conclave_core::machine::command::{Command, FirstAdmin, InitializeSeal};
+use conclave_core::machine::entry::Caller;
+use conclave_core::machine::outcome::{Effect, Outcome, Refusal};
+use conclave_core::ports::platform::random_uuid;
+use conclave_core::ports::replica::ProposeError;
+use conclave_core::seal::ADMIN;
+use conclave_core::state::State;
+use conclave_crypto::WrappingKey;
+use conclave_crypto::identity::{command_key, token};
+use conclave_crypto::seal::renewal::EpochRootKey;
+use conclave_crypto::seal::root_key_shares;
+use conclave_crypto::seal::shamir::SharePlan;
+use conclave_formats::Reason;
+use conclave_formats::names::CertName;
+use conclave_formats::token::Token;
+use conclave_proto::v1;
+
+/// Generation of the first wrapping key.
+const FIRST_GENERATION: u32 = 1;
+
+/// The validated parameters of an `Init` request.
+struct InitParameters {
+    shares: SharePlan,
+    /// One age recipient per share, or empty to return the shares unencrypted.
+    recipients: Vec<String>,
+    /// Lifetime of the initial admin token; `None` if it never expires.
+    ttl_ms: Option<u64>,
+}
+
+/// The command, shares and admin token of one init attempt. All are discarded unless the command is accepted.
+struct PreparedInit {
+    command: InitializeSeal,
+    shares: Vec<v1::DealtShare>,
+    admin: Token,
+}
+
+impl CeremonyCoordinator {
+    /// Generates the root key, splits it into shares and returns them. This node keeps neither the key nor the shares.
+    pub async fn init(
+        &self,
+        call: &CallContext,
+        request: v1::InitRequest,
+    ) -> Result<v1::InitAnswer, ApiError> {
+        let caller = Caller::Operator { name: self.initializer(call)? };
+        let plan = self.plan(request)?;
+        self.check_cluster_formed().await?;
+        self.wait_for_features(&call.deadline).await?;
+        for _ in 0..PREPARE_ATTEMPTS {
+            let point = self.gate.barrier(call.deadline.remaining()).await?.point;
+            let PreparedInit { command, shares, admin } = self.prepare_init(&point, &plan)?;
+            let (keyspace, epoch) = (command.keyspace, command.epoch);
+            let command = Command::InitializeSeal(command);
+            let applied = self.mutations.propose_for(call, caller.clone(), command).await;
+            let applied = applied.map_err(init_unknown)?;
+            match applied.outcome {
+                Outcome::Done(Effect::SealInitialized { admin_expires_at_ms }) => {
+                    return Ok(v1::InitAnswer {
+                        cluster_id: self.cluster_id(&call.deadline).await,
+                        keyspace_id: keyspace.to_string(),
+                        epoch,
+                        threshold: plan.shares.threshold().into(),
+                        shares,
+                        admin_token: admin.encode().to_string(),
+                        admin_expires_at: admin_expires_at_ms.map(timestamp),
+                        log_index: applied.index,
+                    });
+                }
+                Outcome::Done(_) => return Err(crate::request::mutation::unexpected_effect()),
+                // A concurrent init committed first. Generate new shares against the updated state.
+                Outcome::Refused(Refusal::Superseded) => {}
+                Outcome::Refused(refusal) => return Err(refusal.into()),
+            }
+        }
+        Err(Refusal::Superseded.into())
+    }
+
+    /// Fails immediately if a new cluster is still waiting for nodes that are not running, because waiting longer would
+    /// not start them.
+    async fn check_cluster_formed(&self) -> Result<(), ApiError> {
+        let replica = self.gate.replica();
+        if replica.report(None, REPORT_TIMEOUT).await.cluster_id.is_some() {
+            return Ok(());
+        }
+        let missing = waits_for(&replica.report_all(None, REPORT_TIMEOUT).await);
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let missing: Vec<String> = missing.iter().map(|id| format!("node {id}")).collect();
+        let missing = missing.join(" and ");
+        Err(ApiError::new(
+            Reason::NotInitialized,
+            format!("a new cluster begins when all of its nodes run; missing: {missing}"),
+            format!("start {missing}, then initialize again: `Init`"),
+        ))
+    }
+
+    /// Waits until the cluster is at the newest feature level that its running nodes support. The leader raises it as
+    /// soon as it is elected. A cluster that was initialized below it would lack the key that signs commands.
+    async fn wait_for_features(&self, deadline: &Deadline) -> Result<(), ApiError> {
+        if self.gate.view.load().seal().is_some() {
+            return Ok(());
+        }
+        let replica = self.gate.replica();
+        let reports = replica.report_all(None, REPORT_TIMEOUT).await;
+        let levels = reports.into_iter().filter_map(|(_, report)| report.ok());
+        let supported = levels.map(|report| report.feature_level.unwrap_or(1)).min();
+        let patience = Deadline::after(&self.gate.clock, deadline.at_most(FEATURE_LEVEL_TIMEOUT));
+        while Some(State(&*replica.state()).machine().feature_level()) < supported {
+            if patience.is_over() {
+                let error = "the nodes have not agreed on the feature level of the new cluster yet";
+                let next =
+                    "check that all nodes run and reach each other, then initialize again: `Init`";
+                return Err(ApiError::no_quorum(error).with_next(next));
+            }
+            tokio::time::sleep(FEATURE_LEVEL_POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    /// Returns the caller's operator name. Only an operator certificate that the configuration accepts may initialize.
+    fn initializer(&self, call: &CallContext) -> Result<String, ApiError> {
+        match credential::operator_of(&call.peer, &self.gate.config, &*self.gate.clock)? {
+            Some(name) => Ok(name),
+            None => Err(Refusal::WrongCaller.into()),
+        }
+    }
+
+    fn plan(&self, request: v1::InitRequest) -> Result<InitParameters, ApiError> {
+        let (given, default) =
+            ((request.shares, request.threshold), (SHARES_DEFAULT, THRESHOLD_DEFAULT));
+        let shares = share_plan(given, default, request.allow_single_share)?;
+        check_recipients(&request.recipients, shares.shares())?;
+        let ttl_s = validate::number(
+            "admin_ttl_s",
+            request.admin_ttl_s,
+            ADMIN_TTL_DEFAULT_S,
+            &TOKEN_TTL_S,
+        )?;
+        if request.admin_never_expires && !self.gate.config.development {
+            let sentence = "only a node with development.enabled makes a credential that never \
+                            expires; give admin_ttl_s instead";
+            return Err(ApiError::field("admin_never_expires", sentence));
+        }
+        let ttl_ms = (!request.admin_never_expires).then_some(ttl_s * 1_000);
+        Ok(InitParameters { shares, recipients: request.recipients, ttl_ms })
+    }
+
+    fn prepare_init(
+        &self,
+        point: &ReadPoint,
+        plan: &InitParameters,
+    ) -> Result<PreparedInit, ApiError> {
+        let before = point.view.seal();
+        if before.is_some_and(|seal| seal.confirmed) {
+            return Err(Refusal::AlreadyInitialized.into());
+        }
+        let keyspace =
+            before.map_or_else(|| KeyspaceId(random_uuid(&*self.entropy)), |seal| seal.keyspace);
+        let epoch = before.map_or(1, |seal| seal.epoch.saturating_add(1));
+        let dealing = root_key_shares::deal(&*self.entropy, keyspace.0, epoch, plan.shares);
+        let wrapping_key = WrappingKey::generate(&*self.entropy, FIRST_GENERATION);
+        let wrapped =
+            EpochRootKey { key: dealing.root, keyspace_id: keyspace.0, epoch }.wrap(&wrapping_key);
+        let level = State(&*self.gate.replica().state()).machine().feature_level();
+        let command_key = (level >= feature_levels::PROOFS)
+            .then(|| command_key::generate(&*self.entropy, keyspace.0, &[wrapping_key]));
+        let admin = token::issue(&*self.entropy);
+        let command = InitializeSeal {
+            keyspace,
+            epoch,
+            threshold: plan.shares.threshold(),
+            commitments: dealing.commitments,
+            check_value: dealing.check_value.to_vec(),
+            wrapping_key: wrapped,
+            admin: self.first_admin(&admin, plan.ttl_ms),
+            instance: InstanceId(random_uuid(&*self.entropy)),
+            command_key,
+        };
+        Ok(PreparedInit { command, shares: hand_out(&dealing.shares, &plan.recipients)?, admin })
+    }
+
+    fn first_admin(&self, token: &Token, ttl_ms: Option<u64>) -> FirstAdmin {
+        let cluster = self.gate.config.cluster_name.clone();
+        let name = CertName::Principal { cluster, name: ADMIN.to_owned() };
+        FirstAdmin {
+            principal: PrincipalId(random_uuid(&*self.entropy)),
+            certificate: self.gate.config.development.then(|| name.to_string()),
+            token: TokenId(token.token_id()),
+            token_hash: token::hash(token),
+            ttl_ms,
+        }
+    }
+
+    /// Returns the cluster id from the replication layer, or an empty string if it is not known.
+    async fn cluster_id(&self, deadline: &Deadline) -> String {
+        let report = self.gate.replica().report(None, deadline.at_most(REPORT_TIMEOUT)).await;
+        report.cluster_id.map_or_else(String::new, |id| id.to_string())
+    }
+}
+
+fn init_unknown(error: ProposeError) -> ApiError {
+    match error {
+        ProposeError::Unknown => ApiError::outcome_unknown(error.to_string()).with_next(
+            "run init again: until the first unseal that is safe, and older shares stop working",
+        ),
+        ProposeError::Unavailable(unavailable) => unavailable.into(),
+    }
+}

@@ -1,0 +1,138 @@
+//! Distributes the next wrapping key among unsealed members before it is activated, so that none stops serving.
+
+use super::handover::failed;
+use super::{CeremonyCoordinator, handover_context};
+use crate::error::ApiError;
+use crate::limits::CATCH_UP_TIMEOUT;
+use crate::peer::messages::{SealPeerReply, SealRequest_, unexpected};
+use conclave_core::ids::MemberId;
+use conclave_core::machine::outcome::{CeremonyProblem, Refusal};
+use conclave_core::ports::replica::Member;
+use conclave_core::seal::model::SealRecord;
+use conclave_core::seal::renewal_model::NextWrappingKey;
+use conclave_crypto::seal::handover::{
+    self, HandoverContext, HandoverKey, HandoverOffer, HandoverPurpose,
+};
+use conclave_crypto::seal::renewal::{pack, unpack};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+
+/// How many members would be unaffected if the next wrapping key were activated now.
+pub(super) enum NextKeyReadiness {
+    All,
+    Majority,
+    TooFew,
+}
+
+impl CeremonyCoordinator {
+    /// Requests the next wrapping key from all other members, and stores the first valid response.
+    pub(super) async fn fetch_next_key(&self, seal: &SealRecord) -> Result<(), ApiError> {
+        let (next, context) = next_for(seal, self.gate.replica().member_id())?;
+        let key = HandoverKey::generate(&*self.entropy);
+        let HandoverOffer { public_key, signature } = key.offer(&self.node_key, &context);
+        let proof =
+            self.key_use.seal.sign(seal, &request(&public_key)).ok_or_else(ApiError::sealed)?;
+        let ask = SealRequest_::NextKey { public_key, signature, proof };
+        let mut replies = self.ask_others(&ask);
+        while let Some((_, reply)) = replies.next().await {
+            let Ok(SealPeerReply::WrappingKeys(sealed)) = reply else { continue };
+            let Ok(packed) = key.open(&context, &sealed) else { continue };
+            let held = &self.key_use.seal;
+            let unpacked =
+                held.with(seal.generation, seal.keyspace, seal.wrapping_generation(), |present| {
+                    unpack(seal.keyspace.0, present, &packed, next)
+                });
+            if let Some(Ok(unpacked)) = unpacked {
+                held.keep_next(next, unpacked);
+                return Ok(());
+            }
+        }
+        Err(ApiError::no_quorum("no node that answers has the next wrapping key"))
+    }
+
+    /// Serves a peer's request for the next wrapping key, after verifying that the peer is unsealed.
+    pub async fn give_next_key(
+        &self,
+        to: MemberId,
+        offer: &HandoverOffer,
+        proof: &[u8; 64],
+    ) -> Result<SealPeerReply, ApiError> {
+        let point = self.gate.barrier(CATCH_UP_TIMEOUT).await?.point;
+        let seal = point.view.seal().ok_or_else(ApiError::not_initialized)?;
+        let (next, context) = next_for(seal, to)?;
+        let member = self.member(to).ok_or_else(unexpected)?;
+        offer.verify(&member.node_key, &context).map_err(failed)?;
+        // Require a command key signature: a sealed member could keep the reply until it obtains old shares.
+        if !seal
+            .command_key
+            .as_ref()
+            .is_some_and(|key| key.has_signed(&request(&offer.public_key), proof))
+        {
+            return Err(Refusal::NotProven.into());
+        }
+        let packed = self.key_use.seal.with_all(seal.generation, seal.keyspace, |keys| {
+            Some(pack(seal.keyspace.0, keys.key(seal.wrapping_generation())?, keys.next(next)?))
+        });
+        let packed = packed.ok_or_else(ApiError::sealed)?;
+        tracing::info!(node = member.node_id, "a member gets the next wrapping key");
+        handover::seal_to(&offer.public_key, &context, &packed)
+            .map(SealPeerReply::WrappingKeys)
+            .map_err(failed)
+    }
+
+    /// Polls the other members to find how many have the next wrapping key or are sealed anyway.
+    pub(super) async fn ready(&self) -> NextKeyReadiness {
+        let mut others: Vec<_> = self.ask_others(&SealRequest_::LacksNextKey).collect().await;
+        others.retain(|(_, reply)| !matches!(reply, Ok(SealPeerReply::Whether(false))));
+        let voters = self.gate.replica().members().iter().filter(|it| it.voter).count();
+        match others.iter().filter(|(member, _)| member.voter).count() {
+            _ if others.is_empty() => NextKeyReadiness::All,
+            missing if 2 * missing < voters => NextKeyReadiness::Majority,
+            _ => NextKeyReadiness::TooFew,
+        }
+    }
+
+    /// Serves a peer's `LacksNextKey` query: whether this node is unsealed but lacks the next wrapping key.
+    pub(crate) async fn lacks_next_key(&self) -> Result<bool, ApiError> {
+        let point = self.gate.barrier(CATCH_UP_TIMEOUT).await?.point;
+        Ok(point.view.seal().is_some_and(|seal| self.key_use.seal.lacks_next(seal)))
+    }
+
+    fn ask_others(
+        &self,
+        ask: &SealRequest_,
+    ) -> FuturesUnordered<impl Future<Output = (Member, Result<SealPeerReply, ApiError>)>> {
+        let replica = self.gate.replica();
+        let others = replica.members().into_iter().filter(|it| it.member != replica.member_id().0);
+        others
+            .map(|it| async move {
+                let reply = self.ask(MemberId(it.member), ask).await;
+                (it, reply)
+            })
+            .collect()
+    }
+}
+
+/// Returns the message that the command key signs in a next-key request, with a domain separation prefix.
+fn request(public_key: &[u8; 32]) -> Vec<u8> {
+    [b"conclave next wrapping key v1\n", &public_key[..]].concat()
+}
+
+/// Returns the record of the next wrapping key, and the context that binds its hand-over to `receiver`.
+fn next_for(
+    seal: &SealRecord,
+    receiver: MemberId,
+) -> Result<(&NextWrappingKey, HandoverContext), ApiError> {
+    let next = seal.renewal.as_ref().and_then(|it| Some((it.id, it.next_key()?)));
+    let (id, next) = next.ok_or(CeremonyProblem::NotRunning)?;
+    Ok((
+        next,
+        handover_context(
+            HandoverPurpose::NextWrappingKey,
+            seal.keyspace,
+            id,
+            receiver,
+            seal.generation,
+        ),
+    ))
+}

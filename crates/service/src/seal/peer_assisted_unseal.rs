@@ -1,0 +1,181 @@
+//! Readmission (peer-assisted unseal): a restarted member gets the wrapping keys from an unsealed one, if both are
+//! configured to allow it. If all members have restarted, custodians must unseal the cluster.
+
+use super::CeremonyCoordinator;
+use super::handover::{check_keys, failed};
+use crate::error::ApiError;
+use crate::limits::{CATCH_UP_TIMEOUT, HANDOVER_TIMEOUT, REPORT_TIMEOUT};
+use crate::peer::messages::{SealPeerReply, SealRequest_, unexpected};
+use conclave_core::ids::MemberId;
+use conclave_core::machine::command::{Command, ReadmitMember};
+use conclave_core::machine::entry::Caller;
+use conclave_core::machine::outcome::Outcome;
+use conclave_core::mutants::Mutant;
+use conclave_core::ports::replica::MemberIncarnation;
+use conclave_core::seal::model::SealRecord;
+use conclave_crypto::hierarchy::wrapping_keys;
+use conclave_crypto::seal::handover::{
+    HandoverContext, HandoverKey, HandoverOffer, HandoverPurpose,
+};
+use conclave_formats::Reason;
+use std::time::Duration;
+use uuid::Uuid;
+
+/// Interval at which a sealed member requests the wrapping keys.
+const READMISSION_POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Delay after a refused request. It is long because only an operator can remove the cause.
+const READMISSION_REFUSAL_BACKOFF: Duration = Duration::from_secs(30);
+
+impl CeremonyCoordinator {
+    /// Runs the loop that requests the wrapping keys from peers whenever this member is sealed. Never returns.
+    pub(crate) async fn run_peer_assisted_unseal(&self) {
+        if self.gate.config.readmissions_per_day == 0 {
+            return std::future::pending().await;
+        }
+        // Reuse the key until it succeeds, so that a retry after a lost response does not count twice.
+        let mut key = HandoverKey::generate(&*self.entropy);
+        let mut refused: Option<String> = None;
+        loop {
+            tokio::time::sleep(READMISSION_POLL_INTERVAL).await;
+            if self.gate.attached().is_none() || self.key_use.seal.is_open() {
+                continue;
+            }
+            match self.request_readmission(&key).await {
+                Ok(true) => {
+                    key = HandoverKey::generate(&*self.entropy);
+                    refused = None;
+                }
+                Ok(false) => {}
+                // The failure is transient: this peer or another one will respond later.
+                Err(error) if error.reason() == Some(Reason::NoQuorum) => {}
+                Err(error) => {
+                    let text = error.to_string();
+                    if refused.as_ref() != Some(&text) {
+                        tracing::warn!(%error, "the node did not get the wrapping keys, and stays sealed; it asks again, or custodians unseal it");
+                    }
+                    refused = Some(text);
+                    tokio::time::sleep(READMISSION_REFUSAL_BACKOFF).await;
+                }
+            }
+        }
+    }
+
+    /// Tries each unsealed peer. Returns false if there is none, init is unconfirmed or this node is not a voter.
+    async fn request_readmission(&self, key: &HandoverKey) -> Result<bool, ApiError> {
+        let replica = self.gate.replica();
+        let me = replica.member_id();
+        if !replica.members().iter().any(|member| member.member == me.0 && member.voter) {
+            return Ok(false);
+        }
+        let reports = replica.report_all(None, REPORT_TIMEOUT).await;
+        let open = reports.into_iter().filter(|(member, report)| {
+            member.member != me.0 && report.as_ref().is_ok_and(|report| !report.sealed)
+        });
+        let open: Vec<_> = open.map(|(member, _)| MemberId(member.member)).collect();
+        if open.is_empty() {
+            return Ok(false);
+        }
+        let point = self.gate.barrier(CATCH_UP_TIMEOUT).await?.point;
+        let Some(seal) = point.view.seal().filter(|seal| seal.confirmed) else { return Ok(false) };
+        let context = context(seal, me);
+        let HandoverOffer { public_key, signature } = key.offer(&self.node_key, &context);
+        let (seal_generation, signature) = (seal.generation, signature.to_vec());
+        let ask = SealRequest_::Readmit { seal_generation, public_key, signature };
+        let mut answer = Ok(false);
+        for member in open {
+            answer = match self.ask(member, &ask).await {
+                Ok(SealPeerReply::WrappingKeys(sealed)) => {
+                    self.open_with(seal, key, &context, &sealed)
+                }
+                Ok(SealPeerReply::Refused(error)) => Err(error.into()),
+                Ok(_) => Err(unexpected()),
+                Err(error) => Err(error),
+            };
+            // Continue after a failure, so that a peer that sends forged keys cannot block the unseal.
+            if answer.is_ok() {
+                break;
+            }
+        }
+        answer
+    }
+
+    async fn record_readmission(&self, readmit: ReadmitMember) -> Result<(), ApiError> {
+        let command = Command::ReadmitMember(readmit);
+        let applied = self.mutations.propose_own(Caller::Cluster, command, HANDOVER_TIMEOUT).await;
+        match applied.map_err(|error| ApiError::no_quorum(error.to_string()))?.outcome {
+            Outcome::Done(_) => Ok(()),
+            Outcome::Refused(refusal) => Err(refusal.into()),
+        }
+    }
+
+    fn open_with(
+        &self,
+        seal: &SealRecord,
+        key: &HandoverKey,
+        context: &HandoverContext,
+        sealed: &[u8],
+    ) -> Result<bool, ApiError> {
+        let plain = key.open(context, sealed).map_err(failed)?;
+        let keys = wrapping_keys::decode(&plain).map_err(failed)?;
+        drop(plain);
+        check_keys(&*self.gate.replica().state(), seal, &keys)?;
+        let opened = self.key_use.seal.open(seal.generation, seal.keyspace, keys);
+        // If the cluster was sealed in the meantime, this fails and the next attempt detects it.
+        if opened.is_ok() {
+            tracing::info!(generation = seal.generation, "unsealed by another member");
+        }
+        Ok(true)
+    }
+
+    /// On the unsealed member: returns the encrypted wrapping keys once a `ReadmitMember` command has committed.
+    pub(crate) async fn readmit(
+        &self,
+        from: MemberIncarnation,
+        seal_generation: u64,
+        offer: &HandoverOffer,
+    ) -> Result<SealPeerReply, ApiError> {
+        let per_day = self.gate.config.readmissions_per_day;
+        if per_day == 0 {
+            return Err(readmission_refused("seal.readmission is off on the node that was asked"));
+        }
+        let point = self.gate.barrier(CATCH_UP_TIMEOUT).await?.point;
+        let seal = point.view.seal().ok_or_else(ApiError::not_initialized)?;
+        let members = self.gate.replica().members();
+        let member = members.iter().find(|member| member.member == from.member.0 && member.voter);
+        let member = member.ok_or_else(|| readmission_refused("the node has no vote"))?;
+        offer.verify(&member.node_key, &context(seal, from.member)).map_err(failed)?;
+        let readmit = ReadmitMember {
+            member: from.member,
+            start: from.start,
+            by: self.gate.replica().member_id(),
+            seal_generation,
+            key: offer.public_key,
+            per_day,
+        };
+        // Check against a copy of the local state first, to avoid proposing a command that would be refused.
+        point.view.members().clone().readmit(&readmit, point.now.unscaled_ms)?;
+        if !Mutant::ReadmitsInSecret.active() {
+            self.record_readmission(readmit).await?;
+        }
+        let keys = self.key_use.seal.encoded(seal_generation, seal.keyspace);
+        let keys = keys.ok_or_else(|| ApiError::no_quorum("the node that was asked is sealed"))?;
+        let sealed = self.seal_keys(offer, &context(seal, from.member), &keys)?;
+        tracing::info!(node = member.node_id, "a member that has restarted gets the wrapping keys");
+        Ok(SealPeerReply::WrappingKeys(sealed))
+    }
+}
+
+/// Builds the context that binds a readmission hand-over. There is no ceremony, so the ceremony id is nil.
+fn context(seal: &SealRecord, receiver: MemberId) -> HandoverContext {
+    HandoverContext {
+        purpose: HandoverPurpose::Readmission,
+        keyspace_id: seal.keyspace.0,
+        ceremony_id: Uuid::nil(),
+        member_id: receiver.0,
+        seal_generation: seal.generation,
+    }
+}
+
+fn readmission_refused(why: &'static str) -> ApiError {
+    ApiError::new(Reason::Sealed, why, "custodians unseal the node: conclave operator unseal")
+}

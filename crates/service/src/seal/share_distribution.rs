@@ -1,0 +1,59 @@
+//! Helpers for init and rekey: validate the share count, threshold and recipients, and encode the new shares.
+
+use crate::error::ApiError;
+use crate::request::validate;
+use conclave_crypto::seal::root_key_shares::DealtShare;
+use conclave_crypto::seal::shamir::SharePlan;
+use conclave_crypto::seal::share_file;
+use conclave_proto::v1;
+
+/// Validates the share count and threshold in `given`. A value of 0 selects the one in `default`.
+pub(super) fn share_plan(
+    given: (u32, u32),
+    default: (u32, u32),
+    single: bool,
+) -> Result<SharePlan, ApiError> {
+    let shares = validate::number("shares", given.0, default.0, &(1..=255))?;
+    let threshold = validate::number("threshold", given.1, default.1, &(1..=255))?;
+    let small = |number: u32| u8::try_from(number).unwrap_or(u8::MAX);
+    let (shares, threshold) = (small(shares), small(threshold));
+    let plan = if single {
+        SharePlan::allowing_single_share(shares, threshold)
+    } else {
+        SharePlan::new(shares, threshold)
+    };
+    plan.map_err(|error| ApiError::field("threshold", error))
+}
+
+pub(super) fn check_recipients(recipients: &[String], shares: u8) -> Result<(), ApiError> {
+    if recipients.is_empty() {
+        return Ok(());
+    }
+    if recipients.len() != usize::from(shares) {
+        let given = recipients.len();
+        let sentence =
+            format!("one recipient a share is needed: {shares}, not {given}; or none at all");
+        return Err(ApiError::field("recipients", sentence));
+    }
+    let check = |recipient: &String| {
+        share_file::check_recipient(recipient).map_err(|error| ApiError::field("recipients", error))
+    };
+    recipients.iter().try_for_each(check)
+}
+
+/// Encodes the shares for their custodians, encrypting each to its recipient if recipients were given.
+pub(super) fn hand_out(
+    dealt: &[DealtShare],
+    recipients: &[String],
+) -> Result<Vec<v1::DealtShare>, ApiError> {
+    let one = |(at, dealt): (usize, &DealtShare)| {
+        let (index, text) = (dealt.index().into(), dealt.to_text());
+        match recipients.get(at) {
+            None => Ok(v1::DealtShare { index, text: text.encode().to_string(), encrypted: false }),
+            Some(recipient) => share_file::encrypt_share_to(recipient, &text)
+                .map(|text| v1::DealtShare { index, text, encrypted: true })
+                .map_err(|error| ApiError::field("recipients", error)),
+        }
+    };
+    dealt.iter().enumerate().map(one).collect()
+}

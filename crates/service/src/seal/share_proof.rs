@@ -1,0 +1,164 @@
+//! Share proofs: a custodian signs a challenge with a share, to prove possession or to vote, without revealing it.
+
+use super::CeremonyCoordinator;
+use super::share_validation::{check_header, damaged, is_bad_share, wrong};
+use crate::error::ApiError;
+use crate::request::call::CallContext;
+use crate::request::validate;
+use crate::time::timestamp;
+use conclave_core::codec::canonical_hash::CanonicalHasher;
+use conclave_core::machine::command::{Command, CustodianIntent, ProveShare, ShareProofChallenge};
+use conclave_core::machine::entry::Caller;
+use conclave_core::machine::outcome::{Effect, Outcome, Refusal};
+use conclave_core::ports::replica::ProposeError;
+use conclave_core::seal::model::SealRecord;
+use conclave_core::seal::recovery_model::RecoveryGoal;
+use conclave_formats::Reason;
+use conclave_formats::share_text::ShareHeader;
+use conclave_proto::v1;
+use std::sync::Arc;
+
+impl CeremonyCoordinator {
+    /// Issues a challenge for a share to sign. It is not stored, because this node can derive it again.
+    pub async fn challenge(
+        &self,
+        call: &CallContext,
+        request: &v1::GetChallengeRequest,
+    ) -> Result<v1::GetChallengeAnswer, ApiError> {
+        let header = ShareHeader::parse(&request.header).map_err(damaged)?;
+        let point = self.gate.barrier(call.deadline.remaining()).await?.point;
+        let seal = confirmed(point.view.seal())?;
+        check_header(&seal, &header)?;
+        Ok(v1::GetChallengeAnswer {
+            keyspace_id: seal.keyspace.to_string(),
+            challenge: self.challenge_at(point.now.unscaled_ms).to_bytes().to_vec(),
+        })
+    }
+
+    /// Verifies and records a share proof. Needs no login, so invalid proofs are rate limited and never reach the log.
+    pub async fn drill(
+        &self,
+        call: &CallContext,
+        request: &v1::DrillRequest,
+        intent: Option<CustodianIntent>,
+    ) -> Result<v1::DrillAnswer, ApiError> {
+        let proof = self.proof_in(request, intent)?;
+        let is_signed = |seal: &Arc<SealRecord>| proof.check_signature(seal).is_ok();
+        let seems_bad = !self.gate.view.load().seal().is_some_and(is_signed);
+        let counted = if seems_bad { Some(self.count_invalid_share(call)?) } else { None };
+        let answer = self.examine_proof(call, &proof).await;
+        if let Some(counted) = counted
+            && !answer.as_ref().err().and_then(ApiError::reason).is_some_and(is_bad_share)
+        {
+            self.take_back(counted);
+        }
+        answer?;
+        call.peer.standing.mark_authenticated();
+        let (epoch, index) = (proof.epoch, proof.index.into());
+        let command = Command::ProveShare(proof);
+        let applied = self.mutations.propose_for(call, Caller::Custodian, command).await.map_err(
+            |error| match error {
+                ProposeError::Unknown => ApiError::outcome_unknown(error.to_string())
+                    .with_next("do it again: a share is never counted twice"),
+                ProposeError::Unavailable(unavailable) => unavailable.into(),
+            },
+        )?;
+        match applied.outcome {
+            Outcome::Done(Effect::ShareProven { at_ms }) => {
+                let (proven_at, log_index) = (Some(timestamp(at_ms)), applied.index);
+                Ok(v1::DrillAnswer { index, epoch, proven_at, log_index })
+            }
+            Outcome::Done(_) => Err(crate::request::mutation::unexpected_effect()),
+            Outcome::Refused(Refusal::CeremonyOver) => Err(over()),
+            Outcome::Refused(refusal) => Err(refusal.into()),
+        }
+    }
+
+    /// Verifies and records a share proof that carries a decision, such as cancelling a rekey or starting a recovery.
+    pub async fn submit_proof(
+        &self,
+        call: &CallContext,
+        request: v1::SubmitProofRequest,
+    ) -> Result<v1::DrillAnswer, ApiError> {
+        let intent = intent(request.intent)?;
+        // A sealed cluster sends no notifications, so the recovery's delay would pass unnoticed.
+        if matches!(intent, CustodianIntent::StartRecovery(_) | CustodianIntent::Recover(_))
+            && !self.key_use.seal.is_open()
+        {
+            return Err(ApiError::sealed());
+        }
+        self.drill(call, &request.proof.unwrap_or_default(), Some(intent)).await
+    }
+
+    fn proof_in(
+        &self,
+        request: &v1::DrillRequest,
+        intent: Option<CustodianIntent>,
+    ) -> Result<ProveShare, ApiError> {
+        let challenge = ShareProofChallenge::from_bytes(&request.challenge).ok_or_else(over)?;
+        if challenge != self.challenge_at(challenge.at_ms) {
+            return Err(over());
+        }
+        let index = u8::try_from(request.index).unwrap_or_default();
+        let signature = request.signature.as_slice().try_into().map_err(|_| wrong(index))?;
+        Ok(ProveShare { epoch: request.epoch, index, challenge, signature, intent })
+    }
+
+    /// Checks a proof's signature and freshness against the current seal record, after a read barrier.
+    async fn examine_proof(&self, call: &CallContext, proof: &ProveShare) -> Result<(), ApiError> {
+        let point = self.gate.barrier(call.deadline.remaining()).await?.point;
+        let seal = confirmed(point.view.seal())?;
+        match proof.check_signature(&seal) {
+            Err(Refusal::NotProven) => Err(wrong(proof.index)),
+            Err(refusal) => Err(refusal.into()),
+            Ok(()) if proof.is_fresh(&seal, point.now.unscaled_ms) => Ok(()),
+            Ok(()) => Err(over()),
+        }
+    }
+
+    fn challenge_at(&self, at_ms: u64) -> ShareProofChallenge {
+        let secret = CanonicalHasher::new("conclave challenge v1")
+            .bytes(&self.challenges)
+            .number(at_ms)
+            .finish();
+        ShareProofChallenge { at_ms, secret }
+    }
+}
+
+fn intent(given: Option<v1::submit_proof_request::Intent>) -> Result<CustodianIntent, ApiError> {
+    use v1::submit_proof_request::Intent as Given;
+    Ok(
+        match given.ok_or_else(|| ApiError::field("intent", "say what the share has signed for"))? {
+            Given::Cancel(id) => CustodianIntent::Cancel(validate::ceremony("cancel", &id)?),
+            Given::NewShare(id) => CustodianIntent::NewShare(validate::ceremony("new_share", &id)?),
+            Given::SignRecovery(id) => {
+                CustodianIntent::Recover(validate::ceremony("sign_recovery", &id)?)
+            }
+            Given::StopRecovery(id) => {
+                CustodianIntent::StopRecovery(validate::ceremony("stop_recovery", &id)?)
+            }
+            Given::RecoverApproval(id) => {
+                CustodianIntent::StartRecovery(RecoveryGoal::Approval(validate::approval_id(&id)?))
+            }
+            Given::RecoverAdmin(token) => {
+                let hash = token
+                    .sha256
+                    .try_into()
+                    .map_err(|_| ApiError::field("sha256", "32 bytes are needed"))?;
+                CustodianIntent::StartRecovery(RecoveryGoal::Admin {
+                    token: validate::token_id(&token.id)?,
+                    hash,
+                })
+            }
+        },
+    )
+}
+
+fn confirmed(seal: Option<&Arc<SealRecord>>) -> Result<Arc<SealRecord>, ApiError> {
+    seal.filter(|seal| seal.confirmed).cloned().ok_or_else(ApiError::not_initialized)
+}
+
+fn over() -> ApiError {
+    let message = "the share has signed a challenge of another node, one that is too old, or one that was used before";
+    ApiError::new(Reason::CeremonyExpired, message, "do it again, with a new challenge")
+}

@@ -1,0 +1,676 @@
+//! The simulated cluster: starts, crashes, stops and calls its nodes.
+
+mod audit_journal;
+pub(crate) mod byzantine;
+pub mod entropy;
+pub(crate) mod host;
+mod ledger;
+pub mod panics;
+mod services_link;
+pub mod sim_clock;
+
+use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use conclave_core::machine::entry::reached_by_majority;
+use conclave_core::ports::platform::Clock as _;
+use conclave_core::ports::replica::{ApplyObserver, Replica};
+use conclave_core::seal::model::SealRecord;
+use conclave_core::state::State;
+use conclave_raft::transport::messages::JoinSecret;
+use conclave_raft::{ClockRate, PeerRequestHandler, RaftConfig, RaftDependencies, RaftNode};
+use conclave_service::config::ApiConfig;
+use conclave_service::node::{NodeComponents, Services};
+use conclave_storage::{
+    AuditLogFiles, DataLossKind, Disk, FatalHook, JournalConfig, JournalFile, OpenError, STATE_FILE,
+};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tonic::Status;
+use tonic::service::Routes;
+use tonic_types::StatusExt;
+use uuid::Uuid;
+
+use super::evidence::{IncarnationRecord, NodeStopReason};
+use super::net::{RunningFlag, SimNet};
+use super::plan::SimulationPlan;
+use audit_journal::SimJournal;
+use byzantine::{ByzantinePeerHandler, hand_over_foreign_keys};
+use conclave_testkit::trace::{Trace, TraceEventKind};
+use conclave_testkit::{SMALL_LOG, SeededRng, SimDisk, TaskSpawner};
+use entropy::SeededEntropy;
+use host::{NodeIncarnation, SimHost, initial_member, peer_address};
+use ledger::{LEDGER_FILE, SimRevocationLog};
+use services_link::ServicesLink;
+
+/// Name of the simulated cluster, as it appears in certificates.
+pub const CLUSTER: &str = "simulated";
+
+/// Raft heartbeat interval. Shorter than in production, so that a run includes many elections.
+pub const HEARTBEAT: Duration = Duration::from_millis(100);
+/// Lower end of the election timeout; the upper end is twice as long.
+pub const ELECTION: Duration = Duration::from_millis(500);
+
+/// How long a commit of the log takes on a healthy disk.
+const COMMIT: Duration = Duration::from_millis(1);
+
+/// How long the wall clocks must agree before a clock jump is accepted after a full cluster outage.
+const SETTLE: Duration = Duration::from_secs(5);
+
+/// Daily limit on peer-assisted unseals, set higher than the number of restarts of a node in any run.
+const READMISSIONS: u32 = 1_000;
+
+/// Size limit of the data-plane audit log, small enough that segments fill up and are deleted during a run.
+const KEEP_BYTES: u64 = 64 * 1024;
+
+/// Timeout for steps that must succeed because no fault interferes, such as forming the cluster.
+pub const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A simulated cluster. Clones refer to the same cluster.
+#[derive(Clone)]
+pub struct SimCluster(Arc<SimClusterState>);
+
+struct SimClusterState {
+    plan: SimulationPlan,
+    trace: Trace,
+    net: SimNet,
+    seats: Mutex<BTreeMap<u32, SimHost>>,
+    lives: Mutex<Vec<IncarnationRecord>>,
+    /// The Raft-to-services links of every node incarnation so far, kept so that `dismantle` can break them.
+    aboves: Mutex<Vec<ServicesLink>>,
+    digests: Mutex<BTreeMap<u64, BTreeMap<String, BTreeSet<u32>>>>,
+    unrecorded: Mutex<Vec<String>>,
+    uses_of_keys: Arc<AtomicU64>,
+    /// The latest time that the wall clocks of a majority of the voters have ever shown.
+    reached_ms: AtomicU64,
+}
+
+/// The result of an API call, as the client sees it.
+#[derive(Debug)]
+pub enum Reply<T> {
+    /// A successful response.
+    Answer(T),
+    /// A rejection, with its stable error reason. The call had no effect.
+    Refused(String),
+    /// The node was down. The call had no effect.
+    NotReached,
+    /// No response, or `OUTCOME_UNKNOWN`. The call may have taken effect, or may do so later.
+    Unknown,
+}
+
+impl<T> Reply<T> {
+    /// Maps a successful response with `change` and leaves the other variants unchanged.
+    pub(crate) fn map<U>(self, change: impl FnOnce(T) -> U) -> Reply<U> {
+        match self {
+            Reply::Answer(answer) => Reply::Answer(change(answer)),
+            Reply::Refused(reason) => Reply::Refused(reason),
+            Reply::NotReached => Reply::NotReached,
+            Reply::Unknown => Reply::Unknown,
+        }
+    }
+}
+
+/// A call in progress on a node. The response is type-erased to avoid compiling a large task for every RPC.
+pub(crate) type ResponseFuture =
+    Pin<Box<dyn Future<Output = Result<tonic::Response<Box<dyn Any + Send>>, Status>> + Send>>;
+
+impl SimCluster {
+    /// Creates a cluster whose nodes have empty disks and are not started yet.
+    pub fn new(plan: &SimulationPlan, trace: Trace) -> SimCluster {
+        let mut dice = SeededRng::new(plan.seed);
+        let net = SimNet::new(trace.clone(), dice.roll());
+        let mut seats = BTreeMap::new();
+        for node in 1..=plan.voters + plan.learners {
+            let seat = SimHost::new(node, &mut dice);
+            seat.disk.watch(trace.clone(), node);
+            seat.disk.set_commit_delay(COMMIT);
+            seats.insert(node, seat);
+        }
+        SimCluster(Arc::new(SimClusterState {
+            plan: plan.clone(),
+            trace,
+            net,
+            seats: Mutex::new(seats),
+            lives: Mutex::default(),
+            aboves: Mutex::default(),
+            digests: Mutex::default(),
+            unrecorded: Mutex::default(),
+            uses_of_keys: Arc::default(),
+            reached_ms: AtomicU64::new(0),
+        }))
+    }
+
+    /// Returns the plan of the run.
+    pub fn plan(&self) -> &SimulationPlan {
+        &self.0.plan
+    }
+
+    /// Returns the event trace of the run.
+    pub fn trace(&self) -> &Trace {
+        &self.0.trace
+    }
+
+    /// Returns the simulated network.
+    pub fn net(&self) -> &SimNet {
+        &self.0.net
+    }
+
+    /// All nodes, up or down.
+    pub fn nodes(&self) -> Vec<u32> {
+        self.seats().keys().copied().collect()
+    }
+
+    /// The voting nodes.
+    pub fn voters(&self) -> Vec<u32> {
+        (1..=self.0.plan.voters).collect()
+    }
+
+    /// Returns the node's running incarnation, or `None` if the node is down.
+    pub fn life(&self, node: u32) -> Option<Arc<NodeIncarnation>> {
+        self.seats()[&node].life.clone().filter(|life| life.alive.is())
+    }
+
+    /// All nodes that are up.
+    pub fn up(&self) -> Vec<Arc<NodeIncarnation>> {
+        self.nodes().into_iter().filter_map(|node| self.life(node)).collect()
+    }
+
+    /// Returns the applied index and the seal record of the running node that has applied the most entries.
+    pub fn newest_seal(&self) -> Option<(u64, SealRecord)> {
+        let states = self.up().into_iter().map(|life| life.raft.state());
+        let newest = states.max_by_key(|state| state.applied_index())?;
+        Some((newest.applied_index(), State(&*newest).seal()?))
+    }
+
+    /// Returns the nodes that have stopped on a fatal error and have not been restarted.
+    pub fn fallen(&self) -> Vec<u32> {
+        let seats = self.seats();
+        let fallen = |seat: &&SimHost| seat.life.as_ref().is_some_and(|life| !life.alive.is());
+        seats.values().filter(fallen).map(|seat| seat.node).collect()
+    }
+
+    /// Returns the records of all node incarnations so far.
+    pub fn lives(&self) -> Vec<IncarnationRecord> {
+        self.0.lives.lock().unwrap().clone()
+    }
+
+    /// Returns the state digests collected so far, as log index to digest to reporting nodes.
+    pub fn digests(&self) -> BTreeMap<u64, BTreeMap<String, BTreeSet<u32>>> {
+        self.0.digests.lock().unwrap().clone()
+    }
+
+    /// Returns the number of key uses that the nodes have granted and audited.
+    pub fn uses_of_keys(&self) -> u64 {
+        self.0.uses_of_keys.load(Ordering::SeqCst)
+    }
+
+    /// Returns descriptions of the data-plane operations that succeeded without an audit record.
+    pub fn unrecorded(&self) -> Vec<String> {
+        self.0.unrecorded.lock().unwrap().clone()
+    }
+
+    /// Starts the voters and waits until each has passed a read barrier.
+    pub async fn form(&self) {
+        for node in self.voters() {
+            self.start(node).await;
+        }
+        for life in self.up() {
+            life.raft.read_barrier(PROGRESS_TIMEOUT).await.expect("new members form a cluster");
+        }
+    }
+
+    /// Starts a new node with the secret of its join token, and waits until the node has caught up with the leader.
+    pub async fn join(&self, node: u32, secret: JoinSecret) {
+        self.seat(node, |seat| seat.join_secret = Some(secret));
+        self.start(node).await;
+        let life = self.life(node).expect("nothing hinders it");
+        life.raft.read_barrier(PROGRESS_TIMEOUT).await.expect("a learner catches up");
+    }
+
+    /// Starts a node unless it is already running or starting. If startup fails, the node stays down and its
+    /// `IncarnationRecord` holds the reason.
+    pub async fn start(&self, node: u32) {
+        if self.seat(node, |seat| seat.alive.as_ref().is_some_and(RunningFlag::is)) {
+            return;
+        }
+        let (config, seams, alive, shared) = self.prepare(node);
+        let seams = match seams {
+            Ok(seams) => seams,
+            Err(error) => return self.record_fatal_error(node, &alive, &error.to_string()),
+        };
+        let journal =
+            SimJournal::new(keep_synced(&seams.audit, &alive), self.0.uses_of_keys.clone());
+        let journal = Arc::new(journal);
+        let changes = seams.audit.changes.clone();
+        let opened = RaftNode::open(config, seams).await;
+        let raft = match opened {
+            Ok(raft) if alive.is() => raft,
+            Ok(raft) => return retire(raft),
+            Err(error) => return self.record_fatal_error(node, &alive, &error.to_string()),
+        };
+        let services = Services::new(shared, Arc::new(raft.clone()));
+        let routes = conclave_api::routes(&services, journal.clone());
+        let (lives, replica) = (alive.clone(), raft.clone());
+        let life = NodeIncarnation {
+            node,
+            alive: lives,
+            raft: replica,
+            services,
+            journal,
+            changes,
+            routes,
+        };
+        keep_rotating(&life);
+        self.seat(node, |seat| seat.life = Some(Arc::new(life)));
+        let lies = self.seat(node, |seat| seat.lies.clone());
+        let side = Arc::new(ByzantinePeerHandler { side: PeerRequestHandler(raft.clone()), lies });
+        self.0.net.attach(node, peer_address(node), raft.clone(), side, alive.clone());
+        raft.run(self.0.net.transport(node, alive));
+    }
+
+    /// Registers a new incarnation of `node` and builds the configuration and dependencies to start it.
+    fn prepare(
+        &self,
+        node: u32,
+    ) -> (RaftConfig, Result<RaftDependencies, OpenError>, RunningFlag, NodeComponents) {
+        let inner = &self.0;
+        inner.trace.note(TraceEventKind::Node, (node, 0), b"start");
+        inner.trace.tell(|| format!("node {node} starts"));
+        let alive = RunningFlag::new();
+        let record = {
+            let mut lives = inner.lives.lock().unwrap();
+            lives.push(IncarnationRecord { node, started: inner.trace.stamp(), ended: None });
+            lives.len() - 1
+        };
+        let mut seats = self.seats();
+        let seat = seats.get_mut(&node).expect("a node of the plan");
+        seat.lives += 1;
+        seat.record = record;
+        seat.alive = Some(alive.clone());
+        let mut dice = SeededRng::new(inner.plan.seed ^ u64::from(node) << 32 ^ seat.lives);
+        let is_voter = node <= inner.plan.voters;
+        let mut initial: Vec<_> = self.voters().into_iter().map(initial_member).collect();
+        initial.extend((!is_voter).then(|| initial_member(node)));
+        let config = RaftConfig {
+            cluster_name: CLUSTER.to_owned(),
+            cluster_id: seat.cluster_id,
+            new_cluster_id: Uuid::from_u64_pair(dice.roll(), dice.roll()),
+            member: seat.as_member(is_voter),
+            initial_members: initial,
+            joins: seat.joins,
+            begins_anew: std::mem::take(&mut seat.is_restored),
+            lost_state: seat.lost_state,
+            join_secret: seat.join_secret.clone(),
+            heartbeat: HEARTBEAT,
+            election: ELECTION,
+            log_kept: inner.plan.log_kept,
+            log: SMALL_LOG,
+            seed: dice.roll(),
+            version: "simulated".to_owned(),
+            clock_rate: ClockRate::Real,
+            settle: SETTLE,
+            feature_level: conclave_core::feature_levels::SUPPORTED,
+            keep_changes: Duration::MAX,
+        };
+        let clock = Arc::new(seat.clock.clone());
+        let entropy = Arc::new(SeededEntropy::new(dice.roll()));
+        let shared = NodeComponents::new(
+            api_config(seat, &inner.plan),
+            clock.clone(),
+            entropy,
+            seat.node_key(),
+        );
+        let above =
+            ServicesLink::new(self.with_ledger(seat, shared.observer()), shared.peer_seal());
+        inner.aboves.lock().unwrap().push(above.clone());
+        let (disk, fatal) = (Arc::new(seat.disk.clone()), self.fatal_hook(node, alive.clone()));
+        let journals = JournalConfig {
+            cluster: config.cluster_name.clone(),
+            node,
+            member: config.member.member,
+            workers: 1..=1,
+            records_copies: false,
+            keep_bytes: KEEP_BYTES,
+            answers_wait: false,
+        };
+        let audit = AuditLogFiles::open(disk.clone(), clock.clone(), journals, fatal.clone());
+        let seams = audit.map(|audit| RaftDependencies {
+            disk,
+            spawner: Arc::new(TaskSpawner),
+            fatal,
+            clock,
+            observer: Arc::new(above.clone()),
+            seal: Arc::new(above),
+            alarms: Arc::default(),
+            certificate_over_ms: Arc::default(),
+            audit,
+            on_cluster_id: self.node_file(node),
+        });
+        (config, seams, alive, shared)
+    }
+
+    /// Wraps `observer` to write the revocation log, but only in runs that restore a backup.
+    fn with_ledger(
+        &self,
+        seat: &SimHost,
+        observer: Arc<dyn ApplyObserver>,
+    ) -> Arc<dyn ApplyObserver> {
+        if self.0.plan.maintenance.backups.is_none() {
+            return observer;
+        }
+        let (cluster, node) = (self.clone(), seat.node);
+        let cluster_id = move || cluster.seats().get(&node)?.cluster_id;
+        Arc::new(SimRevocationLog::new(observer, seat.disk.clone(), cluster_id))
+    }
+
+    /// Returns the contents of a node's revocation log, including lines that are not synced yet.
+    pub fn ledger(&self, node: u32) -> Option<Vec<u8>> {
+        self.seat(node, |seat| seat.disk.content(LEDGER_FILE))
+    }
+
+    /// Installs a disk that holds a restored backup in a node that has never run.
+    pub fn use_restored_disk(&self, node: u32, disk: SimDisk) {
+        self.seat(node, |seat| (seat.disk, seat.is_restored) = (disk, true));
+    }
+
+    fn fatal_hook(&self, node: u32, alive: RunningFlag) -> FatalHook {
+        let cluster = self.clone();
+        FatalHook::new(move |reason, lost| {
+            // A Byzantine peer can falsely report a rollback. The node then restarts and waits, which is expected.
+            if lost == Some(DataLossKind::Trust)
+                && alive.is()
+                && !cluster.byzantine_nodes().is_empty()
+            {
+                cluster.seat(node, |seat| seat.excused = true);
+            }
+            cluster.record_fatal_error(node, &alive, reason);
+        })
+    }
+
+    /// Returns the nodes that have been Byzantine at some point in the run.
+    pub fn byzantine_nodes(&self) -> BTreeSet<u32> {
+        self.seats().values().filter(|seat| seat.has_lied).map(|seat| seat.node).collect()
+    }
+
+    /// Sets the peers that `node` refuses to talk to, as an Operator would.
+    pub fn refuse(&self, node: u32, others: BTreeSet<u32>) {
+        self.seat(node, |seat| seat.refused.store(Arc::new(others)));
+    }
+
+    /// Returns the callback that persists the cluster ID, which a real node stores in `node.json`.
+    fn node_file(&self, node: u32) -> Arc<dyn Fn(Uuid) -> std::io::Result<()> + Send + Sync> {
+        let cluster = self.clone();
+        Arc::new(move |id| {
+            cluster.seat(node, |seat| seat.cluster_id = Some(id));
+            Ok(())
+        })
+    }
+
+    /// Records a fatal error that the node raised itself. The node counts as dead from this moment on.
+    fn record_fatal_error(&self, node: u32, alive: &RunningFlag, reason: &str) {
+        if !alive.is() {
+            return;
+        }
+        let excused = self.seats()[&node].excused;
+        self.end(node, alive, NodeStopReason::Fatal { reason: reason.to_owned(), excused });
+    }
+
+    fn end(&self, node: u32, alive: &RunningFlag, how: NodeStopReason) {
+        let inner = &self.0;
+        alive.end();
+        inner.net.detach(node);
+        inner.trace.note(TraceEventKind::Node, (node, 1), format!("{how:?}").as_bytes());
+        inner.trace.tell(|| format!("node {node} ends: {how:?}"));
+        let record = self.seats()[&node].record;
+        inner.lives.lock().unwrap()[record].ended = Some((inner.trace.stamp(), how));
+    }
+
+    /// Cuts the power to a node, including one that has just stopped on a fatal error. Unsynced writes are lost, torn
+    /// or kept, depending on `seed`.
+    pub fn crash(&self, node: u32, seed: u64) {
+        let alive = self.seat(node, |seat| seat.alive.take());
+        if let Some(alive) = alive.filter(RunningFlag::is) {
+            self.end(node, &alive, NodeStopReason::Crashed);
+        }
+        let mut seats = self.seats();
+        let seat = seats.get_mut(&node).expect("a node of the plan");
+        seat.disk = seat.disk.crash(seed);
+        seat.disk.set_commit_delay(COMMIT);
+        seat.excused = false;
+        let life = seat.life.take();
+        drop(seats);
+        if let Some(life) = life {
+            retire(life.raft.clone());
+        }
+    }
+
+    /// Deletes the state file of a stopped node.
+    pub fn lose_state(&self, node: u32) {
+        // Ignore the error: the file may not exist.
+        self.seat(node, |seat| {
+            drop(seat.disk.remove(STATE_FILE));
+            seat.lost_state = true;
+        });
+    }
+
+    /// Replaces the disk of a stopped node with an empty one.
+    pub fn lose_disk(&self, node: u32, dice: &mut SeededRng) {
+        let trace = self.0.trace.clone();
+        self.seat(node, |seat| {
+            seat.begin_anew(dice);
+            seat.disk.watch(trace, node);
+            seat.disk.set_commit_delay(COMMIT);
+        });
+    }
+
+    /// Returns the nodes that are waiting to join and that no other running node lists as a member.
+    pub fn outsiders(&self) -> Vec<u32> {
+        let up = self.up();
+        let is_known = |node: u32, member: u64| {
+            let mut others = up.iter().filter(|life| life.node != node);
+            others.any(|life| life.raft.members().iter().any(|it| it.member == member))
+        };
+        let joining: Vec<(u32, u64)> = {
+            let seats = self.seats();
+            let joining = seats.values().filter(|seat| seat.joins && seat.life.is_some());
+            joining.map(|seat| (seat.node, seat.member)).collect()
+        };
+        let unknown = joining.into_iter().filter(|(node, member)| !is_known(*node, *member));
+        unknown.map(|(node, _)| node).collect()
+    }
+
+    /// Shuts a node down gracefully.
+    pub async fn stop(&self, node: u32) {
+        let Some(life) = self.life(node) else { return };
+        let stopped = timeout(PROGRESS_TIMEOUT, life.raft.shutdown()).await;
+        let reason = match stopped {
+            Ok(Ok(())) => None,
+            Ok(Err(error)) => Some(error.to_string()),
+            Err(_) => Some("it does not stop".to_owned()),
+        };
+        match reason {
+            None if life.alive.is() => self.end(node, &life.alive, NodeStopReason::Stopped),
+            None => {}
+            Some(reason) => self.record_fatal_error(node, &life.alive, &reason),
+        }
+        self.seat(node, |seat| {
+            // Invalidate the file handles that the old incarnation still holds, so that they write nothing more. A
+            // process that exits does not close its files cleanly either.
+            seat.disk = seat.disk.hand_over();
+            seat.life = None;
+        });
+    }
+
+    /// Stops and drops all nodes. The nodes and the cluster reference each other, so neither would be freed otherwise.
+    pub fn dismantle(&self) {
+        let seats = std::mem::take(&mut *self.seats());
+        for (node, seat) in &seats {
+            self.0.net.detach(*node);
+            seat.alive.iter().for_each(RunningFlag::end);
+        }
+        self.0.aboves.lock().unwrap().drain(..).for_each(|above| above.cut());
+    }
+
+    /// Injects `fault` into a node's disk. From then on, a fatal error on that node is not a violation.
+    pub fn inject_disk_fault(&self, node: u32, fault: impl FnOnce(&SimDisk)) {
+        self.seat(node, |seat| {
+            seat.excused = true;
+            fault(&seat.disk);
+        });
+    }
+
+    /// Turns Byzantine behaviour on or off: while on, the node's responses to its peers are tampered with.
+    pub fn lies(&self, node: u32, lies: bool) {
+        self.seat(node, |seat| {
+            seat.lies.store(lies, Ordering::Relaxed);
+            seat.has_lied = true;
+        });
+        if let Some(life) = self.life(node) {
+            hand_over_foreign_keys(&life, lies);
+        }
+    }
+
+    /// Sets the extra latency of each commit on a node's disk.
+    pub fn slow_disk(&self, node: u32, by: Duration) {
+        self.seat(node, |seat| seat.disk.set_commit_delay(COMMIT + by));
+    }
+
+    /// Applies `turn` to a node's wall clock, for example to make it jump.
+    pub fn adjust_clock(&self, node: u32, turn: impl FnOnce(&sim_clock::SimClock)) {
+        self.reached_ms();
+        self.seat(node, |seat| turn(&seat.clock));
+    }
+
+    /// The latest time that the wall clocks of a majority of the voters have shown until now.
+    pub fn reached_ms(&self) -> u64 {
+        let voters = self.0.plan.voters;
+        let clocks = (1..=voters).map(|node| self.seat(node, |seat| seat.clock.wall_ms()));
+        let now_ms = reached_by_majority(clocks, voters as usize).unwrap_or_default();
+        now_ms.max(self.0.reached_ms.fetch_max(now_ms, Ordering::Relaxed))
+    }
+
+    /// Collects each running member's state digest at the highest log index that all of them have applied.
+    pub async fn compare_digests(&self) {
+        let mut applied = Vec::new();
+        for life in self.up() {
+            applied.push(life.raft.report(None, Duration::ZERO).await.applied_index);
+        }
+        let Some(index) = applied.into_iter().min() else { return };
+        for life in self.up() {
+            let report = life.raft.report(Some(index), Duration::ZERO).await;
+            if let Some(digest) = report.state_digest.filter(|_| report.applied_index == index) {
+                let mut digests = self.0.digests.lock().unwrap();
+                digests.entry(index).or_default().entry(digest).or_default().insert(life.node);
+            }
+        }
+    }
+
+    /// Calls a node as a client would, over the simulated network and with the timeout `patience`. `is_use` marks a
+    /// data-plane operation.
+    pub(crate) async fn call(
+        &self,
+        node: u32,
+        patience: Duration,
+        is_use: bool,
+        ask: Box<dyn FnOnce(Routes) -> ResponseFuture + Send>,
+    ) -> Reply<Box<dyn Any + Send>> {
+        let end = Instant::now() + patience;
+        let Some(there) = self.0.net.client_hop() else {
+            sleep_until(end).await;
+            return Reply::Unknown;
+        };
+        sleep(there).await;
+        let Some(life) = self.life(node) else { return Reply::NotReached };
+        // Use a separate task, because a node keeps processing a call after its client has given up.
+        let mut answering = tokio::spawn(ask(life.routes.clone()));
+        let answer = tokio::select! {
+            biased;
+            () = life.alive.ended() => return Reply::Unknown,
+            answer = &mut answering => answer,
+            () = sleep_until(end) => return Reply::Unknown,
+        };
+        if is_use && matches!(answer, Ok(Ok(_))) {
+            self.answered(&life);
+        }
+        let Some(back) = self.0.net.client_hop() else {
+            sleep_until(end).await;
+            return Reply::Unknown;
+        };
+        sleep(back).await;
+        // A panicked task sends no response. The panic itself is recorded separately.
+        answer.map_or(Reply::Unknown, reply)
+    }
+
+    fn answered(&self, life: &NodeIncarnation) {
+        if let Err(what) = life.journal.answered() {
+            self.0.unrecorded.lock().unwrap().push(format!("node {}: {what}", life.node));
+        }
+    }
+
+    fn seats(&self) -> MutexGuard<'_, BTreeMap<u32, SimHost>> {
+        self.0.seats.lock().unwrap()
+    }
+
+    fn seat<T>(&self, node: u32, change: impl FnOnce(&mut SimHost) -> T) -> T {
+        change(self.seats().get_mut(&node).expect("a node of the plan"))
+    }
+}
+
+/// Returns the audit journal of the node's only worker, and spawns a task that syncs it while the node runs.
+fn keep_synced(files: &AuditLogFiles, alive: &RunningFlag) -> Arc<JournalFile> {
+    let (journals, alive) = (files.uses.clone(), alive.clone());
+    let journal = journals.all()[0].clone();
+    tokio::spawn(async move {
+        tokio::select! {
+            () = alive.ended() => {}
+            () = journals.keep_synced() => {}
+        }
+    });
+    journal
+}
+
+/// Runs a node's background tasks, such as scheduled key rotation, until the node stops.
+fn keep_rotating(life: &NodeIncarnation) {
+    let (services, alive) = (life.services.clone(), life.alive.clone());
+    tokio::spawn(async move {
+        tokio::select! {
+            biased;
+            () = alive.ended() => {}
+            () = services.keep_rotating() => {}
+            () = services.run_peer_assisted_unseal() => {}
+            () = services.keep_reporting_uses() => {}
+            () = services.keep_advancing_ceremonies() => {}
+        }
+    });
+}
+
+fn reply<T>(answer: Result<tonic::Response<T>, Status>) -> Reply<T> {
+    match answer {
+        Ok(response) => Reply::Answer(response.into_inner()),
+        Err(status) => match status.get_error_details().error_info() {
+            Some(info) if info.reason == "OUTCOME_UNKNOWN" => Reply::Unknown,
+            Some(info) => Reply::Refused(info.reason.clone()),
+            None => Reply::Refused(format!("{:?}: {}", status.code(), status.message())),
+        },
+    }
+}
+
+/// Shuts down the leftover Raft tasks of a dead node. They have already lost their disk and network.
+fn retire(raft: RaftNode) {
+    tokio::spawn(async move {
+        let _ = raft.shutdown().await;
+    });
+}
+
+fn api_config(seat: &SimHost, plan: &SimulationPlan) -> ApiConfig {
+    ApiConfig {
+        version: "simulated".to_owned(),
+        readmissions_per_day: if plan.readmission { READMISSIONS } else { 0 },
+        refused: seat.refused.clone(),
+        ..ApiConfig::new(CLUSTER, seat.node)
+    }
+}

@@ -1,0 +1,133 @@
+//! Invariant: one person alone cannot delete a key that requires approval, and an approved deletion runs once.
+//!
+//! From docs/operations.md ("Approvals"). For each key in the guarded instance, either two people delete it together or
+//! one person tries alone; the client that created the key records which. On each member, according to the audit log
+//! and the key record, a solo attempt never succeeds, whichever credentials the person presents. A joint deletion
+//! happens at most once, and exactly once if it was acknowledged. The key's history names another principal as
+//! approver.
+//!
+//! Not detected: ways of faking a second approver other than a second token. The tests of `core` cover those.
+
+use super::member_state::{self, MemberAuditLog};
+use crate::evidence::{MemberFinalState, RunEvidence};
+use crate::recorder::GuardedDeletionAttempt;
+use crate::violation::Violation;
+use conclave_core::ids::KeyId;
+use conclave_core::keys::lifecycle::KeyState;
+use conclave_core::state::State;
+use std::collections::BTreeMap;
+
+/// Name of the invariant.
+pub const NAME: &str = "nobody destroys alone";
+
+/// Checks the invariant.
+pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
+    let of_member = |end: &MemberFinalState| {
+        let changes = MemberAuditLog::of(end);
+        let changes = changes.changes_by_key();
+        let wrong = evidence.guarded.iter().filter_map(|(key, guarded)| {
+            let of_key = changes.get(key).map_or(&[][..], Vec::as_slice);
+            let deletions = of_key.iter().filter(|record| record.action == "DeleteKey").count();
+            let why = wrong(end, *key, *guarded, deletions)?;
+            Some(Violation::new(NAME, format!("node {}: key {key} {why}", end.node)))
+        });
+        wrong.collect::<Vec<_>>()
+    };
+    let mut found: Vec<_> = evidence.ends.iter().flat_map(of_member).collect();
+    found.extend(
+        member_state::longest(evidence).into_iter().flat_map(|end| done_again(evidence, end)),
+    );
+    found
+}
+
+/// Reports guarded keys whose deletion was executed or attempted twice. Ignores requests awaiting approval.
+fn done_again(evidence: &RunEvidence, end: &MemberFinalState) -> Vec<Violation> {
+    let mut done: BTreeMap<KeyId, usize> = BTreeMap::new();
+    for record in MemberAuditLog::of(end).records() {
+        let waits = record.refused.as_deref() == Some("APPROVAL_REQUIRED");
+        let key = record.key.filter(|key| evidence.guarded.contains_key(key));
+        if let Some(key) = key.filter(|_| record.action == "DeleteKey" && !waits) {
+            *done.entry(key).or_default() += 1;
+        }
+    }
+    let again = done.into_iter().filter(|(_, times)| *times > 1);
+    let text = |(key, times)| format!("a deletion of key {key} was carried out {times} times");
+    again.map(text).map(|text| Violation::new(NAME, text)).collect()
+}
+
+fn wrong(
+    end: &MemberFinalState,
+    key: KeyId,
+    guarded: GuardedDeletionAttempt,
+    deletions: usize,
+) -> Option<String> {
+    let deleted = match member_state::key(end, key)?.state {
+        KeyState::Enabled => 0,
+        _ => 1,
+    };
+    let allowed = match guarded {
+        GuardedDeletionAttempt::Alone => 0..=0,
+        GuardedDeletionAttempt::Together => 0..=1,
+        GuardedDeletionAttempt::Agreed => 1..=1,
+    };
+    if deletions != deleted || !allowed.contains(&deletions) {
+        return Some(format!("({guarded:?}) was deleted {deletions} times, and is so {deleted}"));
+    }
+    let history = State(&end.records).history(key);
+    let deletion =
+        history.iter().find(|entry| entry.action == "DeleteKey" && entry.refused.is_none());
+    let is_alone = deletion.is_some_and(|entry| {
+        let approved = entry.approved_by.iter().flatten();
+        approved.filter(|other| **other != entry.principal).count() == 0
+    });
+    is_alone.then(|| "was deleted, and nobody else approved it".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::Action;
+    use crate::invariants::testing::{ScriptedRun, key_id};
+
+    /// Returns the violations for a guarded key that had no approval, and was deleted if `deleted` is set.
+    fn found(guarded: GuardedDeletionAttempt, deleted: bool) -> Vec<Violation> {
+        let mut script = ScriptedRun::unsealed();
+        script.mutate(Action::Create(0));
+        if deleted {
+            script.mutate(Action::Delete(0));
+        }
+        let mut evidence = script.evidence();
+        evidence.guarded.insert(key_id(0), guarded);
+        check(&evidence)
+    }
+
+    #[test]
+    fn what_is_there_is_right_unless_both_have_agreed() {
+        assert_eq!(found(GuardedDeletionAttempt::Alone, false), []);
+        assert_eq!(found(GuardedDeletionAttempt::Together, false), []);
+        assert_eq!(found(GuardedDeletionAttempt::Agreed, false).len(), 3, "on each member");
+    }
+
+    #[test]
+    fn one_that_is_carried_out_again_is_seen() {
+        let mut script = ScriptedRun::unsealed();
+        script.mutate(Action::Create(0));
+        script.mutate(Action::Delete(0));
+        script.mutate(Action::Delete(0));
+        let mut evidence = script.evidence();
+        evidence.guarded.insert(key_id(0), GuardedDeletionAttempt::Agreed);
+        let found = check(&evidence);
+        assert!(found.iter().any(|one| one.text.ends_with("2 times")), "{found:?}");
+    }
+
+    #[test]
+    fn a_deletion_without_an_approval_is_seen() {
+        for guarded in [
+            GuardedDeletionAttempt::Alone,
+            GuardedDeletionAttempt::Together,
+            GuardedDeletionAttempt::Agreed,
+        ] {
+            assert_eq!(found(guarded, true).len(), 3, "{guarded:?}");
+        }
+    }
+}

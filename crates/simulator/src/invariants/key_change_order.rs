@@ -1,0 +1,128 @@
+//! Extracts the log order of each key's changes, as input for the linearizability checker's oracle.
+//!
+//! The order comes from the audit log of the member that has applied the most entries. A separate invariant,
+//! `audit_chain`, checks that the other members have the same audit log.
+
+use super::member_state::{self, MemberAuditLog};
+use crate::checker::KeyChangeOrders;
+use crate::checker::version_oracle::LoggedKeyChange;
+use crate::evidence::RunEvidence;
+use crate::history::{Action, KeyNo};
+use conclave_core::audit::AuditRecord;
+use conclave_core::ids::KeyId;
+use std::collections::{BTreeMap, BTreeSet};
+
+use uuid::Uuid;
+
+/// Returns the changes of each key in the history, in log order. `None` if no member is running, or if the start of the
+/// audit log has been pruned.
+pub fn orders(evidence: &RunEvidence) -> Option<KeyChangeOrders> {
+    let chain = MemberAuditLog::of(member_state::longest(evidence)?);
+    let changes = chain.is_whole().then(|| chain.changes_by_key())?;
+    let operations = evidence.history.operations.iter();
+    let asked: BTreeMap<Uuid, Action> =
+        operations.filter_map(|operation| Some((operation.request?, operation.action))).collect();
+    let effect = |record: &AuditRecord, key| {
+        LoggedKeyChange::of(record, key, asked.get(&record.request.0).copied())
+    };
+    let orders = ids(evidence, &chain).into_iter().map(|(key, ids)| {
+        let mut effects: Vec<_> = ids
+            .iter()
+            .filter_map(|id| changes.get(id))
+            .flat_map(|changes| changes.iter().filter_map(|record| effect(record, key)))
+            .collect();
+        effects.sort_by_key(|effect| effect.index);
+        (key, effects)
+    });
+    Some(orders.collect())
+}
+
+/// Maps each key number in the history to its IDs: those that clients learned, and those in the audit records of their
+/// requests. Several IDs are a violation, which the oracle reports. No ID means that the key was never changed.
+fn ids(evidence: &RunEvidence, chain: &MemberAuditLog) -> BTreeMap<KeyNo, BTreeSet<KeyId>> {
+    let became: BTreeMap<Uuid, KeyId> =
+        chain.done().filter_map(|record| Some((record.request.0, record.key?))).collect();
+    let mut ids: BTreeMap<KeyNo, BTreeSet<KeyId>> = BTreeMap::new();
+    for (key, id) in &evidence.keys {
+        ids.entry(*key).or_default().insert(*id);
+    }
+    for operation in &evidence.history.operations {
+        if let Some(key) = operation.action.key() {
+            let id = operation.request.and_then(|request| became.get(&request));
+            ids.entry(key).or_default().extend(id);
+        }
+    }
+    ids
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::Outcome;
+    use crate::invariants::testing::{ScriptedRun, change_audit, last_audit};
+
+    fn actions(evidence: &RunEvidence, key: KeyNo) -> Vec<Action> {
+        orders(evidence).unwrap()[&key].iter().map(|effect| effect.action).collect()
+    }
+
+    #[test]
+    fn refused_commands_are_no_changes() {
+        let mut script = ScriptedRun::unsealed();
+        let asked = [
+            Action::Create(0),
+            Action::Disable(0),
+            Action::Rotate(0),
+            Action::Create(1),
+            Action::Enable(0),
+            Action::Update(0),
+        ];
+        for action in asked {
+            script.mutate(action);
+        }
+        let evidence = script.evidence();
+        let expected =
+            [Action::Create(0), Action::Disable(0), Action::Enable(0), Action::Update(0)];
+        assert_eq!(actions(&evidence, 0), expected);
+        assert_eq!(actions(&evidence, 1), [Action::Create(1)]);
+        let last = orders(&evidence).unwrap().remove(&0).unwrap().pop().unwrap();
+        assert_eq!(Some(last.index), script.last().done().map(|answer| answer.index));
+        assert_eq!(Some(last.request), script.last().request);
+    }
+
+    /// No client learns the ID of a key whose creation got no response.
+    #[test]
+    fn a_change_of_unknown_outcome_is_found_by_its_request() {
+        let mut script = ScriptedRun::unsealed();
+        script.mutate(Action::Create(0));
+        script.last().outcome = Outcome::Unknown;
+        script.pretend(Action::Create(1), Outcome::Unknown);
+        let mut evidence = script.evidence();
+        evidence.keys.clear();
+        assert_eq!(actions(&evidence, 0), [Action::Create(0)]);
+        assert_eq!(actions(&evidence, 1), []);
+    }
+
+    #[test]
+    fn the_member_that_has_applied_the_most_is_asked() {
+        let mut script = ScriptedRun::unsealed();
+        script.mutate(Action::Create(0));
+        let behind = script.evidence().ends.remove(0);
+        script.mutate(Action::Rotate(0));
+        let mut evidence = script.evidence();
+        evidence.ends[0] = behind;
+        assert_eq!(actions(&evidence, 0), [Action::Create(0), Action::Rotate(0)]);
+    }
+
+    #[test]
+    fn without_a_whole_chain_there_is_no_order() {
+        let mut evidence = ScriptedRun::unsealed().evidence();
+        for end in &mut evidence.ends {
+            for seq in 0..=last_audit(&end.records) {
+                change_audit(&mut end.records, seq, |record| record.seq += 7);
+            }
+        }
+        assert_eq!(orders(&evidence), None);
+        evidence.ends.clear();
+        assert_eq!(orders(&evidence), None);
+    }
+}

@@ -1,0 +1,66 @@
+//! The simulated operator: adds learners and nodes that lost their data to the cluster, and transfers leadership.
+
+use std::time::Duration;
+
+use conclave_formats::token::Token;
+use conclave_proto::v1;
+use conclave_raft::transport::messages::JoinSecret;
+use tokio::time::sleep;
+
+use super::setup::expect;
+use super::{WorkloadClient, uuid};
+use crate::net::RunningFlag;
+
+/// Interval at which the operator checks for nodes that are waiting to join.
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+
+impl WorkloadClient {
+    /// Adds every node that is waiting to join to the cluster, until `duty` ends.
+    pub async fn add_waiting_nodes(mut self, duty: RunningFlag) {
+        while duty.is() {
+            sleep(POLL_INTERVAL).await;
+            for node in self.workload.cluster.outsiders() {
+                let request = v1::AddMemberRequest {
+                    request_id: self.request_id(),
+                    node,
+                    ..Default::default()
+                };
+                let asked = self.any_other(node);
+                // Ignore the result: a node that is still waiting is found again in the next round.
+                drop(self.workload.operator.add_member(asked, request).await);
+            }
+        }
+    }
+
+    /// Invites and starts the plan's learners, one at a time.
+    pub async fn add_learners(&mut self) {
+        let cluster = self.workload.cluster.clone();
+        for node in cluster.plan().voters + 1..=cluster.plan().nodes() {
+            let request = v1::InviteMemberRequest { request_id: self.request_id(), node };
+            let invited = expect(self.workload.operator.invite_member(1, request).await);
+            let token = Token::parse(&invited.token).expect("as it was made");
+            cluster.join(node, JoinSecret(*token.secret())).await;
+        }
+    }
+
+    /// Transfers leadership to `node`, or to any other node if `node` is 0.
+    pub async fn transfer_leader(&mut self, node: u32) {
+        let request = v1::ChangeMemberRequest {
+            request_id: self.request_id(),
+            node,
+            to: v1::MemberChange::Leader.into(),
+        };
+        let asked = self.any_other(0);
+        drop(self.workload.operator.change_member(asked, request).await);
+    }
+
+    fn request_id(&mut self) -> String {
+        uuid(&mut self.dice).to_string()
+    }
+
+    fn any_other(&mut self, node: u32) -> u32 {
+        let mut others = self.workload.cluster.nodes();
+        others.retain(|other| *other != node);
+        others[self.dice.below(others.len() as u64) as usize]
+    }
+}

@@ -1,0 +1,508 @@
+//! The control-plane audit log on disk. The state machine holds the newest records; files in `audit/` hold all.
+//!
+//! A file is named after its first record's sequence number. Records are copied from the state in order. Older ones are
+//! backfilled from other members, newest first, and must chain into the file that follows them.
+//!
+//! Start reading at [`ControlAuditFiles`]; `frame` defines the file format and `check` verifies a copy.
+
+mod frame;
+mod verify;
+
+use parking_lot::{Mutex, MutexGuard};
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use conclave_core::audit::AuditRecord;
+use conclave_core::audit::journal::search::{AuditSearchQuery, RecordCollector};
+use redb::StorageBackend;
+
+use super::ExpectedFileLength;
+use super::journal::AUDIT_DIRECTORY;
+use crate::database::unfinished;
+use crate::disk::{Disk, OpenMode};
+use crate::fatal::FatalHook;
+use crate::limits::CHANGES_FILE_BYTES;
+
+pub(crate) use verify::check;
+
+/// The files that hold a node's control-plane audit log.
+pub struct ControlAuditFiles {
+    disk: Arc<dyn Disk>,
+    fatal: FatalHook,
+    /// Serializes changes to the files. Held across disk I/O.
+    writes: Mutex<()>,
+    /// The file index. Never held across disk I/O, because the consensus thread reads the log's end from it.
+    files: Mutex<AuditFileIndex>,
+}
+
+#[derive(Default)]
+struct AuditFileIndex {
+    /// All files, keyed by the sequence number of their first record.
+    all: BTreeMap<u64, AuditFileMetadata>,
+    /// The handle of the newest file, if records can be appended to it.
+    open: Option<Arc<dyn StorageBackend>>,
+    /// Records missing before this sequence number will not be backfilled.
+    given_up: u64,
+}
+
+/// Cached metadata of one control-plane audit file.
+#[derive(Clone, Copy, Debug)]
+struct AuditFileMetadata {
+    /// Hash of the record before the first one.
+    prev: [u8; 32],
+    first_ms: u64,
+    /// The sequence number that follows the last record.
+    end: u64,
+    /// Hash of the last record.
+    head: [u8; 32],
+    last_ms: u64,
+    bytes: u64,
+}
+
+/// A range of control-plane audit records that are missing from this node's files.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AuditGap {
+    /// Sequence numbers of the missing records.
+    pub records: Range<u64>,
+    /// Hash of the last missing record.
+    pub head: [u8; 32],
+}
+
+impl AuditGap {
+    /// Returns the part of the gap that remains once `first` and the records after it are stored.
+    pub fn before(&self, first: &AuditRecord) -> AuditGap {
+        AuditGap { records: self.records.start..first.seq, head: first.prev }
+    }
+
+    /// Returns whether `records` fill the end of the gap, or all of it. The hash chain rules out forged records.
+    pub fn ends_with(&self, records: &[AuditRecord]) -> bool {
+        let is_chain =
+            |two: &[AuditRecord]| two[0].seq + 1 == two[1].seq && two[0].hash() == two[1].prev;
+        let (Some(first), Some(last)) = (records.first(), records.last()) else { return false };
+        first.seq >= self.records.start
+            && last.seq + 1 == self.records.end
+            && last.hash() == self.head
+            && records.windows(2).all(is_chain)
+    }
+}
+
+impl ControlAuditFiles {
+    /// Opens the existing files. An unreadable file is renamed to `.aside`, and a torn write at the end of the newest
+    /// file is truncated. The lost records can be recovered from the state or from other members.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    pub fn open(disk: Arc<dyn Disk>, fatal: FatalHook) -> io::Result<ControlAuditFiles> {
+        disk.make_directory(AUDIT_DIRECTORY)?;
+        let mut files = AuditFileIndex::default();
+        let names = disk.list(AUDIT_DIRECTORY)?;
+        let mut numbers: Vec<u64> = names.iter().filter_map(|name| parse(name)).collect();
+        numbers.sort_unstable();
+        for first in &numbers {
+            let found = match numbers.last() == Some(first) {
+                true => recover_newest_file(&*disk, *first)?.map(|(file, open)| (file, Some(open))),
+                false => look(&*disk, *first)?.map(|file| (file, None)),
+            };
+            match found {
+                Some((file, open)) => {
+                    files.all.insert(*first, file);
+                    files.open = open;
+                }
+                None => set_aside(&*disk, *first, "it is damaged")?,
+            }
+        }
+        Ok(ControlAuditFiles { disk, fatal, writes: Mutex::default(), files: Mutex::new(files) })
+    }
+
+    /// Returns the next sequence number to append. Every earlier record is durable or in a [`AuditGap`].
+    pub fn next(&self) -> u64 {
+        self.files().next()
+    }
+
+    /// Appends records, which must have consecutive sequence numbers. They are durable on return.
+    ///
+    /// # Errors
+    /// Any I/O error, in which case nothing was appended.
+    pub fn append(&self, records: &[AuditRecord]) -> io::Result<()> {
+        let (Some(first), Some(last)) = (records.first(), records.last()) else { return Ok(()) };
+        let _turn = self.turn();
+        let open = {
+            let files = self.files();
+            let current = files.all.last_key_value().map(|(first, file)| (*first, *file));
+            let goes_on = |(_, file): &(u64, AuditFileMetadata)| {
+                file.end == first.seq && file.bytes < CHANGES_FILE_BYTES
+            };
+            files.open.clone().zip(current.filter(goes_on))
+        };
+        let Some((file, (number, current))) = open else {
+            let file = self.create(records)?;
+            self.files().open = Some(file);
+            return Ok(());
+        };
+        let bytes = frame::all(records);
+        if let Err(error) = file.write(current.bytes, &bytes) {
+            // If truncating the partial write fails too, the next append overwrites it.
+            let _ = file.set_len(current.bytes);
+            return Err(error.into());
+        }
+        self.synced(file.sync_data())?;
+        let bytes = current.bytes + bytes.len() as u64;
+        let (end, head, last_ms) = (last.seq + 1, last.hash(), last.at_ms);
+        self.files().all.insert(number, AuditFileMetadata { end, head, last_ms, bytes, ..current });
+        Ok(())
+    }
+
+    /// Returns `false` if `record` is next in sequence but does not chain to the last stored one. The newest file is
+    /// then renamed to `.aside`: the cluster has resumed from an earlier point and its history has diverged.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    pub fn check_continuation(&self, record: &AuditRecord) -> io::Result<bool> {
+        let _turn = self.turn();
+        let last = self.files().all.last_key_value().map(|(first, file)| (*first, *file));
+        match last {
+            Some((first, last)) if record.seq == last.end && record.prev != last.head => {
+                self.quarantine_file(first, "the cluster has another past")?;
+                Ok(false)
+            }
+            _ => Ok(true),
+        }
+    }
+
+    /// Renames to `.aside` every file with records at or after `number`, which the cluster's history lacks.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    pub fn end_before(&self, number: u64) -> io::Result<()> {
+        let _turn = self.turn();
+        loop {
+            let last = self.files().all.last_key_value().map(|(first, file)| (*first, file.end));
+            match last {
+                Some((first, end)) if end > number => {
+                    self.quarantine_file(first, "the cluster does not have so many records")?;
+                }
+                _ => return Ok(()),
+            }
+        }
+    }
+
+    /// Returns the newest gap, which may precede the first file. Gaps older than `since_ms` are abandoned.
+    pub fn gap(&self, since_ms: u64) -> Option<AuditGap> {
+        let mut files = self.files();
+        let gap = files.gap(since_ms);
+        if gap.is_none() {
+            files.given_up = files.all.keys().next_back().copied().unwrap_or_default();
+        }
+        gap
+    }
+
+    /// Backfills the end of a gap with records fetched from another member.
+    ///
+    /// # Errors
+    /// An I/O error, or `records` are not the missing ones.
+    pub fn fill(&self, gap: &AuditGap, records: &[AuditRecord]) -> io::Result<()> {
+        if !gap.ends_with(records) {
+            let wrong = "these are not the records that are missing";
+            return Err(io::Error::new(io::ErrorKind::InvalidData, wrong));
+        }
+        let _turn = self.turn();
+        let is_open = self.files().all.range(gap.records.clone()).next().is_none();
+        if is_open { self.create(records).map(drop) } else { Ok(()) }
+    }
+
+    /// Abandons the backfill of records before sequence number `before`, so that readers skip the gap.
+    pub fn give_up(&self, before: u64) {
+        self.files().given_up = before;
+    }
+
+    /// Deletes files whose records are all older than `at_ms`. The newest file is always kept.
+    pub fn forget_before(&self, at_ms: u64) {
+        let _turn = self.turn();
+        loop {
+            let mut files = self.files();
+            if files.all.len() < 2 {
+                return;
+            }
+            let oldest = files.all.first_entry().filter(|oldest| oldest.get().last_ms < at_ms);
+            let Some(name) = oldest.map(|oldest| name(oldest.remove_entry().0)) else { return };
+            let first = files.all.keys().next().copied();
+            files.given_up = files.given_up.max(first.unwrap_or_default());
+            drop(files);
+            match self.disk.remove(&name) {
+                Ok(()) => tracing::info!(file = name, "old audit records are removed"),
+                Err(error) => {
+                    tracing::warn!(file = name, %error, "old audit records cannot be removed");
+                }
+            }
+        }
+    }
+
+    /// Returns the name and expected length of each file.
+    pub(crate) fn lengths(&self) -> Vec<(String, ExpectedFileLength)> {
+        let files = self.files();
+        let last = files.all.last_key_value().filter(|_| files.open.is_some());
+        let open = last.map(|(first, _)| *first);
+        let length = |(first, file): (&u64, &AuditFileMetadata)| match Some(*first) == open {
+            true => (name(*first), ExpectedFileLength::AtLeast(file.bytes)),
+            false => (name(*first), ExpectedFileLength::Exactly(file.bytes)),
+        };
+        files.all.iter().map(length).collect()
+    }
+
+    /// Renames a modified or damaged file to `.aside`. Its records count as missing afterwards.
+    pub(crate) fn lose(&self, name: &str) -> io::Result<()> {
+        let name = name.strip_prefix(AUDIT_DIRECTORY).and_then(|name| name.strip_prefix('/'));
+        let _turn = self.turn();
+        name.and_then(parse).map_or(Ok(()), |first| self.quarantine_file(first, "it has changed"))
+    }
+
+    fn quarantine_file(&self, first: u64, why: &str) -> io::Result<()> {
+        {
+            let mut files = self.files();
+            files.all.remove(&first);
+            if files.all.range(first..).next().is_none() {
+                files.open = None;
+            }
+        }
+        set_aside(&*self.disk, first, why)
+    }
+
+    /// Reads about 1 MiB of records in order, starting at sequence number `from` and skipping abandoned gaps.
+    ///
+    /// # Errors
+    /// Any I/O error; [`io::ErrorKind::WouldBlock`] if the records are missing but may still be backfilled.
+    pub fn read(&self, from: u64) -> io::Result<Vec<AuditRecord>> {
+        let (first, file) = {
+            let files = self.files();
+            let at = files.all.range(..=from).next_back().filter(|(_, file)| from < file.end);
+            let Some((first, file)) = at.or_else(|| files.all.range(from..).next()) else {
+                return Ok(Vec::new());
+            };
+            if *first > from && *first > files.given_up {
+                return Err(io::Error::new(io::ErrorKind::WouldBlock, "records are still missing"));
+            }
+            (*first, *file)
+        };
+        match self.read_file(first, file, from) {
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                // The file's records can be backfilled from other members.
+                tracing::error!(%error, "a file of audit records is damaged");
+                self.lose(&name(first))?;
+                Err(io::Error::new(io::ErrorKind::WouldBlock, error))
+            }
+            read => read,
+        }
+    }
+
+    fn read_file(
+        &self,
+        first: u64,
+        file: AuditFileMetadata,
+        from: u64,
+    ) -> io::Result<Vec<AuditRecord>> {
+        let bytes = self.bytes(first, frame::HEADER_BYTES as u64..file.bytes)?;
+        let damaged = |what| {
+            let what = format!("{}: {what}", name(first));
+            io::Error::new(io::ErrorKind::InvalidData, what)
+        };
+        let mut at = 0;
+        for _ in first..from {
+            at += frame::bytes_of(&bytes[at..]).ok_or_else(|| damaged(frame::SHORT))?;
+        }
+        let (mut records, end) = (Vec::new(), (at + frame::READ_BYTES).min(bytes.len()));
+        while at < end {
+            let (record, length) = frame::read_checked(&bytes[at..]).map_err(damaged)?;
+            records.push(record);
+            at += length;
+        }
+        Ok(records)
+    }
+
+    /// Returns a lower bound for the sequence numbers of records written at or after `from_ms`.
+    pub fn first_since(&self, from_ms: u64) -> u64 {
+        let files = self.files();
+        let first = files.all.iter().find(|(_, file)| file.last_ms >= from_ms);
+        first.map_or_else(|| files.next(), |(first, _)| *first)
+    }
+
+    /// Adds the records that match `search` and have a sequence number below `before` to `newest`.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    pub fn search(
+        &self,
+        before: u64,
+        search: &AuditSearchQuery,
+        newest: &mut RecordCollector,
+    ) -> io::Result<()> {
+        let files = self.files().all.clone();
+        if let Some((_, oldest)) = files.first_key_value().filter(|(first, _)| **first > 0) {
+            newest.kept_since(oldest.first_ms);
+        }
+        for (first, file) in files.range(..before).rev() {
+            if file.last_ms < newest.back_to_ms() {
+                break;
+            }
+            if file.first_ms >= search.before_ms {
+                continue;
+            }
+            let bytes = self.bytes(*first, frame::HEADER_BYTES as u64..file.bytes)?;
+            let mut at = 0;
+            while at < bytes.len() {
+                let Ok((record, length, _)) = frame::read(&bytes[at..]) else {
+                    self.lose(&name(*first))?;
+                    break;
+                };
+                at += length;
+                let AuditRecord { seq, at_ms, principal, key, .. } = record;
+                if seq < before && search.wants(at_ms, principal, key, &record.action) {
+                    newest.add(record.into());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn bytes(&self, first: u64, range: Range<u64>) -> io::Result<Vec<u8>> {
+        let file = self.disk.open(&name(first), OpenMode::Existing)?;
+        let length = range.end.saturating_sub(range.start);
+        let mut bytes = vec![0; usize::try_from(length).map_err(io::Error::other)?];
+        file.read(range.start, &mut bytes)?;
+        Ok(bytes)
+    }
+
+    /// Atomically and durably creates a file that holds `records`.
+    fn create(&self, records: &[AuditRecord]) -> io::Result<Arc<dyn StorageBackend>> {
+        let (first, last) = (&records[0], &records[records.len() - 1]);
+        let (name, unfinished) = (name(first.seq), unfinished(&name(first.seq)));
+        if self.disk.exists(&unfinished)? {
+            self.disk.remove(&unfinished)?;
+        }
+        let bytes = [frame::header(), frame::all(records)].concat();
+        let file = self.disk.open(&unfinished, OpenMode::New)?;
+        file.write(0, &bytes)?;
+        self.synced(file.sync_data())?;
+        self.disk.rename(&unfinished, &name)?;
+        self.synced(self.disk.sync_dir(AUDIT_DIRECTORY))?;
+        self.files().all.insert(first.seq, AuditFileMetadata::of(first, last, bytes.len() as u64));
+        Ok(file.into())
+    }
+
+    fn turn(&self) -> MutexGuard<'_, ()> {
+        self.writes.lock()
+    }
+
+    /// Raises the fatal hook if a sync failed, because there is no way to tell which writes were lost.
+    fn synced(&self, result: Result<(), impl Into<io::Error>>) -> io::Result<()> {
+        let result = result.map_err(Into::into);
+        if let Err(error) = &result {
+            self.fatal.raise(&format!("{AUDIT_DIRECTORY}: a sync failed: {error}"));
+        }
+        result
+    }
+
+    fn files(&self) -> MutexGuard<'_, AuditFileIndex> {
+        self.files.lock()
+    }
+}
+
+impl AuditFileIndex {
+    fn gap(&self, since_ms: u64) -> Option<AuditGap> {
+        let mut all = self.all.iter().rev().peekable();
+        while let Some((first, file)) = all.next() {
+            let from = all.peek().map_or(0, |(_, before)| before.end);
+            if file.first_ms < since_ms {
+                return None;
+            }
+            if from < *first {
+                return Some(AuditGap { records: from..*first, head: file.prev });
+            }
+        }
+        None
+    }
+
+    fn next(&self) -> u64 {
+        self.all.last_key_value().map_or(0, |(_, last)| last.end)
+    }
+}
+
+impl AuditFileMetadata {
+    fn of(first: &AuditRecord, last: &AuditRecord, bytes: u64) -> AuditFileMetadata {
+        AuditFileMetadata {
+            prev: first.prev,
+            first_ms: first.at_ms,
+            end: last.seq + 1,
+            head: last.hash(),
+            last_ms: last.at_ms,
+            bytes,
+        }
+    }
+}
+
+/// Builds a file's metadata from its first and last record. Returns `None` if either is unreadable.
+fn look(disk: &dyn Disk, first: u64) -> io::Result<Option<AuditFileMetadata>> {
+    let file = disk.open(&name(first), OpenMode::Existing)?;
+    let length = file.len()?;
+    let start = length.min(frame::READ_BYTES as u64);
+    let mut bytes = vec![0; usize::try_from(start).map_err(io::Error::other)?];
+    file.read(0, &mut bytes)?;
+    let first_one = frame::check_header(&bytes).ok().and_then(|()| {
+        frame::read_checked(&bytes[frame::HEADER_BYTES..]).ok().map(|(record, _)| record)
+    });
+    let last_one = frame::read_last(&*file, length)?;
+    let both = first_one.zip(last_one).filter(|(one, last)| one.seq == first && last.seq >= first);
+    Ok(both.map(|(one, last)| AuditFileMetadata::of(&one, &last, length)))
+}
+
+/// Opens the newest file for appending, truncating it after the last record that extends the hash chain.
+fn recover_newest_file(
+    disk: &dyn Disk,
+    first: u64,
+) -> io::Result<Option<(AuditFileMetadata, Arc<dyn StorageBackend>)>> {
+    let file = disk.open(&name(first), OpenMode::Existing)?;
+    let mut bytes = vec![0; usize::try_from(file.len()?).map_err(io::Error::other)?];
+    file.read(0, &mut bytes)?;
+    let (mut chain, mut ends) = (frame::AuditChainReader::new(&bytes, first, None), None);
+    while let Ok(Some(record)) = chain.next() {
+        let one = ends.map_or_else(|| record.clone(), |(one, _)| one);
+        ends = Some((one, record));
+    }
+    let (Some((one, last)), whole) = (ends, chain.whole) else { return Ok(None) };
+    if whole < bytes.len() {
+        tracing::warn!(
+            file = name(first),
+            whole,
+            cut_off = bytes.len() - whole,
+            "the end of a file of audit records is cut off: the state has what was there"
+        );
+        file.set_len(whole as u64)?;
+        file.sync_data()?;
+    }
+    Ok(Some((AuditFileMetadata::of(&one, &last, whole as u64), file.into())))
+}
+
+/// Renames a file to `.aside`, so that the node ignores it but an operator can still inspect it.
+fn set_aside(disk: &dyn Disk, first: u64, why: &str) -> io::Result<()> {
+    let name = name(first);
+    if disk.exists(&name)? {
+        tracing::error!(
+            file = name,
+            why,
+            "a file of audit records now has a name that ends with .aside"
+        );
+        disk.rename(&name, &format!("{name}.aside"))?;
+    }
+    disk.sync_dir(AUDIT_DIRECTORY)
+}
+
+/// Returns the path of the file whose first record has sequence number `first`.
+fn name(first: u64) -> String {
+    format!("{AUDIT_DIRECTORY}/changes-{first:012}")
+}
+
+fn parse(name: &str) -> Option<u64> {
+    let first = name.strip_prefix("changes-")?.parse().ok()?;
+    (self::name(first).strip_prefix(AUDIT_DIRECTORY)?.strip_prefix('/')? == name).then_some(first)
+}

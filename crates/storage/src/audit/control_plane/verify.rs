@@ -1,0 +1,78 @@
+//! Verifies the hash chain of the control-plane audit files, in the data directory or in a copy.
+
+use conclave_core::audit::JournalHead;
+
+use super::{frame, parse};
+use crate::audit::journal::{Anchors, AuditFileSource, AuditVerifyError};
+
+/// The result of verifying the control-plane audit files.
+#[derive(Debug, Default)]
+pub(crate) struct ControlAuditSummary {
+    /// Number of files verified.
+    pub(crate) files: u64,
+    /// Number of records verified.
+    pub(crate) records: u64,
+    /// Number of records that matched an anchor (a record hash known from another source).
+    pub(crate) anchors: u64,
+    /// Timestamp of the newest record.
+    pub(crate) newest_ms: u64,
+    /// The data-plane journal checkpoints found in the records, each with its record's timestamp.
+    pub(crate) journals: Vec<(u64, JournalHead)>,
+}
+
+/// Verifies that no record in `folder` was modified, removed or reordered. Truncation at the end of the log can only be
+/// detected with an anchor (a record hash known from another source).
+pub(crate) fn check(
+    folder: &AuditFileSource<'_>,
+    anchors: &Anchors,
+) -> Result<ControlAuditSummary, AuditVerifyError> {
+    let names = folder.names.iter();
+    let mut files: Vec<_> =
+        names.filter_map(|name| parse(name).map(|first| (first, name.clone()))).collect();
+    files.sort_unstable();
+    let (mut changes, mut end) = (ControlAuditSummary::default(), None);
+    for (first, name) in &files {
+        let broken = |record, reason: String| AuditVerifyError::Chain {
+            segment: name.clone(),
+            record,
+            reason,
+        };
+        if let Some((next, _)) = end.filter(|(next, _)| next != first) {
+            return Err(broken(next, format!("the records before {first} are missing")));
+        }
+        let bytes = (folder.read)(name)?;
+        let mut chain = frame::AuditChainReader::new(&bytes, *first, end.map(|(_, head)| head));
+        loop {
+            let record = match chain.next() {
+                Ok(Some(record)) => record,
+                Ok(None) => break,
+                // A torn last record: the node was still writing. Only an anchor can reveal truncation here.
+                Err(_)
+                    if Some(first) == files.last().map(|(first, _)| first)
+                        && chain.is_cut_off() =>
+                {
+                    break;
+                }
+                Err(what) => return Err(broken(chain.next, what)),
+            };
+            let hash = record.hash();
+            if let Some(anchor) = anchors.get(&(None, record.seq)) {
+                anchor.check(&hash).map_err(|what| broken(record.seq, what))?;
+                changes.anchors += 1;
+            }
+            let ends = record.journals.iter().flatten();
+            changes.journals.extend(ends.map(|end| (record.at_ms, *end)));
+            changes.records += 1;
+            changes.newest_ms = record.at_ms;
+            end = Some((record.seq + 1, hash));
+        }
+        changes.files += 1;
+    }
+    let next = end.map_or(0, |(next, _)| next);
+    if let Some(((_, seq), _)) = anchors.range((None, next)..=(None, u64::MAX)).next() {
+        let segment = files.pop().map_or_else(|| "changes-…".to_owned(), |(_, name)| name);
+        let reason = format!("the end was cut off: there was a record {seq}");
+        return Err(AuditVerifyError::Chain { segment, record: next, reason });
+    }
+    Ok(changes)
+}

@@ -1,0 +1,157 @@
+//! The data-plane audit log on disk: one journal per worker, a hash chain stored in segment files in `audit/`.
+//!
+//! A record is written (not synced) before its response is sent, so killing the process loses none. Records are synced
+//! every [`AUDIT_SYNC_INTERVAL`]. Start reading at [`JournalFile`] and [`AuditJournals`]; `segment` defines the file format,
+//! `open` handles recovery at startup, and `directory` enforces the size limit.
+//!
+//! Out of scope: interpreting records, authorizing readers, and exporting records.
+
+mod directory;
+mod read;
+mod recovery;
+mod search;
+mod segment;
+pub mod verify;
+mod worker;
+
+use parking_lot::Mutex;
+use std::io;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use conclave_core::audit::JournalHead;
+use conclave_core::ports::platform::Clock;
+use tokio::sync::Notify;
+
+use super::ExpectedFileLength;
+use crate::disk::Disk;
+use crate::error::OpenError;
+use crate::fatal::FatalHook;
+use crate::limits::AUDIT_SYNC_INTERVAL;
+
+use directory::{COPIES, SegmentDirectory};
+
+pub use directory::{AUDIT_DIRECTORY, REFUSED};
+pub use verify::{
+    Anchor, Anchors, AuditVerifyError, AuditVerifySummary, contradiction, journal_anchors, verify,
+};
+pub(crate) use verify::{AuditFileSource, verify_in};
+pub use worker::JournalFile;
+
+/// Configuration of the data-plane audit log: the identity written to segment headers, and retention.
+#[derive(Clone, Debug)]
+pub struct JournalConfig {
+    /// Name of the cluster.
+    pub cluster: String,
+    /// Node id.
+    pub node: u32,
+    /// Member id.
+    pub member: u64,
+    /// Journal numbers: one for each runtime that serves clients, plus [`REFUSED`].
+    pub workers: RangeInclusive<u32>,
+    /// Whether to keep a separate journal that records copies of the state (backups and snapshots).
+    pub records_copies: bool,
+    /// Maximum total size of all of the node's segments.
+    pub keep_bytes: u64,
+    /// Whether responses are held back until their audit records are durable.
+    pub answers_wait: bool,
+}
+
+/// A node's data-plane audit log: one journal per worker.
+pub struct AuditJournals {
+    journals: Vec<Arc<JournalFile>>,
+    directory: Arc<SegmentDirectory>,
+    /// Cached time ranges of closed segments. Held for the duration of a search.
+    spans: Mutex<search::SegmentTimeRanges>,
+    work: Arc<Notify>,
+    fatal: FatalHook,
+}
+
+impl AuditJournals {
+    /// Opens the journal of each worker in `config.workers`, resuming its hash chain or starting a new one. Recovers
+    /// from writes interrupted by a process kill or a machine crash, and logs the recovery.
+    ///
+    /// # Errors
+    /// An I/O error, or a segment written by a newer release.
+    pub fn open(
+        disk: Arc<dyn Disk>,
+        clock: Arc<dyn Clock>,
+        config: JournalConfig,
+        fatal: FatalHook,
+    ) -> Result<AuditJournals, OpenError> {
+        let work = Arc::new(Notify::new());
+        let (directory, journals) = recovery::open(disk, clock, config, &fatal, &work)?;
+        Ok(AuditJournals { journals, directory, spans: Mutex::default(), work, fatal })
+    }
+
+    /// The journals of the workers, in order.
+    pub fn all(&self) -> &[Arc<JournalFile>] {
+        &self.journals[..self.directory.config.workers.clone().count()]
+    }
+
+    /// Returns the journal that records copies of the state (backups and snapshots), if configured.
+    pub fn copies(&self) -> Option<&Arc<JournalFile>> {
+        self.journals.iter().find(|journal| journal.worker() == COPIES)
+    }
+
+    /// Syncs all records written since the last sync. A failed sync stops the node.
+    pub fn sync(&self) {
+        self.journals.iter().for_each(|journal| journal.sync());
+    }
+
+    /// Returns the position up to which each journal is durable.
+    pub fn ends(&self) -> Vec<JournalHead> {
+        self.journals.iter().map(|journal| journal.end()).collect()
+    }
+
+    /// Returns the name and expected length of each segment file.
+    pub(crate) fn lengths(&self) -> Vec<(String, ExpectedFileLength)> {
+        // List active segments first: one that is closed concurrently then still appears among the closed ones.
+        let open: Vec<_> = self.journals.iter().map(|journal| journal.length()).collect();
+        open.into_iter().chain(self.directory.lengths()).collect()
+    }
+
+    /// Handles a deleted or modified segment file. An active segment is restored from its open handle if possible.
+    pub(crate) fn put_back(&self, name: &str) -> io::Result<()> {
+        self.directory.has_changed(name)?;
+        self.journals.iter().try_for_each(|journal| journal.put_back(name))
+    }
+
+    /// Returns whether the last write to any journal failed.
+    pub fn is_blocked(&self) -> bool {
+        self.journals.iter().any(|journal| journal.cannot_write())
+    }
+
+    /// Suspends or resumes appends. They are suspended while the control-plane audit log cannot be written.
+    pub fn set_suspended(&self, is_held_up: bool) {
+        self.directory.is_held_up.store(is_held_up, Ordering::Release);
+    }
+
+    /// Returns whether appends are suspended because the control-plane audit log cannot be written.
+    pub fn is_held_up(&self) -> bool {
+        self.directory.is_held_up.load(Ordering::Acquire)
+    }
+
+    /// Syncs new records within [`AUDIT_SYNC_INTERVAL`], or immediately if responses wait for durability, and probes
+    /// whether blocked journals are writable again. Runs until it is dropped or a sync fails.
+    pub async fn keep_synced(&self) {
+        while !self.fatal.raised() {
+            self.work.notified().await;
+            if !self.directory.config.answers_wait || self.is_blocked() {
+                tokio::time::sleep(AUDIT_SYNC_INTERVAL).await;
+            }
+            self.sync();
+            self.journals.iter().for_each(|journal| journal.probe());
+            if self.is_blocked() {
+                self.work.notify_one();
+            }
+        }
+    }
+}
+
+impl std::fmt::Debug for AuditJournals {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Journals").field("workers", &self.journals.len()).finish()
+    }
+}

@@ -1,0 +1,267 @@
+//! Verifies the hash chains of both audit logs, in `audit/` or in a copy of it.
+
+use crate::audit::control_plane;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::{fs, io};
+
+use conclave_core::audit::JournalHead;
+use conclave_core::audit::journal::search::JournalId;
+use conclave_core::audit::journal::{HashChainPosition, LINK_BYTES, read_frame};
+
+use super::directory::{SegmentId, parse};
+use super::segment::{AuditSegmentHeader, HEADER_BYTES, HeaderError, last_beyond};
+
+/// Known record hashes, keyed by chain (`None` for the control-plane log) and sequence number.
+pub type Anchors = BTreeMap<(Option<JournalId>, u64), Anchor>;
+
+/// An audit record's hash, known from another source, against which the files are verified.
+#[derive(Clone, Debug)]
+pub struct Anchor {
+    /// The record's hash, or a prefix of it.
+    pub hash: Vec<u8>,
+    /// A time at which the record is known to have existed, in milliseconds since the Unix epoch.
+    pub at_ms: u64,
+}
+
+impl Anchor {
+    /// Checks that a record's `hash` matches this anchor.
+    ///
+    /// # Errors
+    /// A description of the mismatch.
+    pub fn check(&self, hash: &[u8; LINK_BYTES]) -> Result<(), String> {
+        let is_it = hash.starts_with(&self.hash);
+        is_it.then_some(()).ok_or_else(|| "it is not the record that was there before".to_owned())
+    }
+}
+
+/// Counts from a successful verification of the audit files.
+#[derive(Debug, Default)]
+pub struct AuditVerifySummary {
+    /// Number of files verified.
+    pub files: u64,
+    /// Number of control-plane records verified.
+    pub changes: u64,
+    /// Number of data-plane records verified.
+    pub uses: u64,
+    /// Number of records that matched an anchor (a known hash) from the control-plane log or from the caller. Anchors
+    /// for other nodes, or for records deleted by retention, do not count.
+    pub anchors: u64,
+}
+
+/// Why verification of the audit files failed.
+#[derive(Debug, thiserror::Error)]
+pub enum AuditVerifyError {
+    /// The hash chain is broken: a record or a file was modified or removed.
+    #[error("{segment}, record {record}: {reason}")]
+    Chain {
+        /// Name of the affected file.
+        segment: String,
+        /// Sequence number of the first record that cannot be verified.
+        record: u64,
+        /// Description of the break.
+        reason: String,
+    },
+    /// The files cannot be read.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+/// The previously verified segment of the same worker.
+struct PreviousSegment {
+    id: SegmentId,
+    name: String,
+    end: HashChainPosition,
+}
+
+/// Maximum time to copy a running node's files. The copied control-plane log may be this far ahead of the journals.
+const MAX_COPY_DURATION_MS: u64 = 60_000;
+
+/// The end of a worker's hash chain, as far as it has been verified.
+struct VerifiedChainEnd {
+    /// Name of the last verified segment file.
+    name: String,
+    /// Sequence number of the next record.
+    next_seq: u64,
+}
+
+/// Verifies that no audit record in `directory` was modified, removed or reordered. Checkpoints in the control-plane
+/// log anchor the data-plane journals. Truncation of the control-plane log is only detected through `anchors`.
+///
+/// # Errors
+/// The first break in a hash chain.
+pub fn verify(directory: &Path, anchors: &Anchors) -> Result<AuditVerifySummary, AuditVerifyError> {
+    let entries = fs::read_dir(directory)?;
+    let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+    let names = names.collect::<io::Result<_>>()?;
+    verify_in(&AuditFileSource { names, read: &|name| fs::read(directory.join(name)) }, anchors)
+}
+
+/// The audit files to verify: their names, and a function that reads one.
+pub(crate) struct AuditFileSource<'a> {
+    pub(crate) names: Vec<String>,
+    pub(crate) read: &'a dyn Fn(&str) -> io::Result<Vec<u8>>,
+}
+
+pub(crate) fn verify_in(
+    folder: &AuditFileSource<'_>,
+    anchors: &Anchors,
+) -> Result<AuditVerifySummary, AuditVerifyError> {
+    let changes = control_plane::check(folder, anchors)?;
+    let mut checked = AuditVerifySummary {
+        files: changes.files,
+        changes: changes.records,
+        uses: 0,
+        anchors: changes.anchors,
+    };
+    if let Some(broken) = contradiction(&changes.journals) {
+        return Err(broken);
+    }
+    let names = folder.names.iter();
+    let segments: BTreeMap<SegmentId, String> =
+        names.filter_map(|name| parse(name).map(|id| (id, name.clone()))).collect();
+    if segments.is_empty() && changes.files == 0 {
+        let none = "there is no file `changes-…` or `uses-…` in it";
+        return Err(io::Error::new(io::ErrorKind::NotFound, none).into());
+    }
+    let (mut members, mut begun_ms) = (BTreeSet::new(), u64::MAX);
+    // The release that wrote format 1 segments had no control-plane audit files.
+    let mut needs_changes = false;
+    for name in segments.values() {
+        if let Ok(header) = AuditSegmentHeader::decode(&(folder.read)(name)?) {
+            members.insert((header.node, header.member));
+            begun_ms = begun_ms.min(header.begun_ms);
+            needs_changes |= header.own_link.is_none();
+        }
+    }
+    if changes.files == 0 && needs_changes {
+        let reason = "there are no changes that would prove the uses".to_owned();
+        return Err(AuditVerifyError::Chain {
+            segment: "changes-…".to_owned(), record: 0, reason
+        });
+    }
+    let mut all =
+        journal_anchors(&changes.journals, |end| members.contains(&(end.node, end.member)));
+    all.extend(anchors.clone());
+
+    let (mut chains, mut before) = (BTreeMap::new(), None::<PreviousSegment>);
+    for (id, name) in &segments {
+        let bytes = (folder.read)(name)?;
+        let of_thread = before.take().filter(|before| before.id.0 == id.0);
+        let (header, end) = segment((*id, name), &bytes, of_thread, &all, &mut checked)?;
+        let chain = JournalId { node: header.node, worker: header.worker };
+        chains.insert(chain, VerifiedChainEnd { name: name.clone(), next_seq: end.next_seq });
+        before = Some(PreviousSegment { id: *id, name: name.clone(), end });
+    }
+    let nodes: BTreeSet<u32> = chains.keys().map(|chain| chain.node).collect();
+    for ((chain, seq), anchor) in &all {
+        let Some(chain) = chain.filter(|chain| nodes.contains(&chain.node)) else { continue };
+        // The node keeps writing while its files are copied, so a recent checkpoint may be ahead of the copy.
+        let is_new = !anchors.contains_key(&(Some(chain), *seq))
+            && anchor.at_ms.saturating_add(MAX_COPY_DURATION_MS) > changes.newest_ms;
+        let (segment, record) = match chains.get(&chain) {
+            Some(end) if *seq >= end.next_seq && !is_new => (end.name.clone(), end.next_seq),
+            None if anchor.at_ms > begun_ms => (format!("uses-{:02}-…", chain.worker), 0),
+            _ => continue,
+        };
+        let reason = format!("the end was cut off: there was a record {seq}");
+        return Err(AuditVerifyError::Chain { segment, record, reason });
+    }
+    // Detect a member that wrote records on this node after the oldest segment was created, yet has no segments.
+    let is_other = |(at_ms, end): &&(u64, JournalHead)| {
+        let is_unknown = nodes.contains(&end.node) && !members.contains(&(end.node, end.member));
+        is_unknown && end.records > 0 && *at_ms > begun_ms.saturating_add(MAX_COPY_DURATION_MS)
+    };
+    if let Some((_, end)) = changes.journals.iter().find(is_other) {
+        let reason = format!("all that member {} has written is missing", end.member);
+        return Err(AuditVerifyError::Chain {
+            segment: format!("uses-{:02}-…", end.worker),
+            record: 0,
+            reason,
+        });
+    }
+    Ok(checked)
+}
+
+/// Finds a journal checkpoint that contradicts an earlier one. Journals only grow, so this indicates tampering.
+pub fn contradiction(ends: &[(u64, JournalHead)]) -> Option<AuditVerifyError> {
+    let mut last: BTreeMap<(u64, u32), JournalHead> = BTreeMap::new();
+    let is_other = |(_, end): &&(u64, JournalHead)| {
+        let before = last.insert((end.member, end.worker), *end);
+        before.is_some_and(|before| {
+            end.records < before.records
+                || (end.records == before.records && end.link != before.link)
+        })
+    };
+    let (_, end) = ends.iter().find(is_other)?;
+    Some(AuditVerifyError::Chain {
+        segment: format!("uses of thread {} of node {}", end.worker, end.node),
+        record: end.records,
+        reason: "the cluster has written down another record in this place before".to_owned(),
+    })
+}
+
+/// Converts timestamped journal checkpoints from the control-plane log to anchors, keeping those `counts` accepts.
+pub fn journal_anchors(
+    ends: &[(u64, JournalHead)],
+    counts: impl Fn(&JournalHead) -> bool,
+) -> Anchors {
+    let anchor = |(at_ms, end): &(u64, JournalHead)| {
+        let chain = JournalId { node: end.node, worker: end.worker };
+        let seq = end.records.checked_sub(1)?;
+        Some(((Some(chain), seq), Anchor { hash: end.link.to_vec(), at_ms: *at_ms }))
+    };
+    ends.iter().filter(|(_, end)| counts(end)).filter_map(anchor).collect()
+}
+
+fn segment(
+    (id, name): (SegmentId, &str),
+    bytes: &[u8],
+    before: Option<PreviousSegment>,
+    anchors: &Anchors,
+    checked: &mut AuditVerifySummary,
+) -> Result<(AuditSegmentHeader, HashChainPosition), AuditVerifyError> {
+    let broken = |record, reason: &str| {
+        let (segment, reason) = (name.to_owned(), reason.to_owned());
+        AuditVerifyError::Chain { segment, record, reason }
+    };
+    let next = before.as_ref().map_or(0, |before| before.end.next_seq);
+    let header = AuditSegmentHeader::decode(bytes).map_err(|error| match error {
+        HeaderError::Newer(format) => {
+            broken(next, &format!("format {format} is of a newer release"))
+        }
+        HeaderError::Damaged(what) => broken(next, what),
+    })?;
+    if (header.worker, header.number) != id {
+        return Err(broken(next, "it is another segment, put in this place"));
+    }
+    if let Some(PreviousSegment { id: last, name, end }) = before {
+        if id.1 != last.1 + 1 {
+            return Err(broken(next, &format!("a segment is missing after {name}")));
+        }
+        if header.position != end {
+            return Err(broken(next, &format!("it does not go on where {name} ends")));
+        }
+    }
+    let chain = Some(JournalId { node: header.node, worker: header.worker });
+    let (mut position, mut at) = (header.start(), HEADER_BYTES);
+    while at < bytes.len() {
+        let frame = match read_frame(&bytes[at - LINK_BYTES..]) {
+            Ok(frame) if frame.seq == position.next_seq => frame,
+            Ok(_) => return Err(broken(position.next_seq, "a record with another number")),
+            // A torn last record: the node was writing or was killed. The next segment's header reveals any missing
+            // records; after the last segment, only an anchor can.
+            Err(_) if last_beyond(bytes, at).is_none() => break,
+            Err(error) => return Err(broken(position.next_seq, &error.to_string())),
+        };
+        if let Some(anchor) = anchors.get(&(chain, frame.seq)) {
+            anchor.check(&frame.link).map_err(|what| broken(frame.seq, &what))?;
+            checked.anchors += 1;
+        }
+        position = HashChainPosition { next_seq: frame.seq + 1, head: frame.link };
+        at += frame.bytes;
+        checked.uses += 1;
+    }
+    checked.files += 1;
+    Ok((header, position))
+}

@@ -1,0 +1,191 @@
+//! Implements `Disk` on a real directory.
+
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use redb::backends::FileBackend;
+use redb::{BackendError, StorageBackend};
+
+use super::{Disk, OpenMode};
+use crate::error::OpenError;
+
+/// Delay before retrying a write that failed because the disk is full.
+const DISK_FULL_RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// Mode of every file.
+const FILE_MODE: u32 = 0o600;
+
+/// Mode of every directory.
+const DIRECTORY_MODE: u32 = 0o700;
+
+/// Permission bits for group and others.
+const OTHERS: u32 = 0o077;
+
+/// A data directory in the file system: files 0600, directories 0700, redb's own file locking.
+#[derive(Clone, Debug)]
+pub struct FsDisk {
+    root: PathBuf,
+}
+
+impl FsDisk {
+    /// Opens the directory, creating it if needed (its parent must exist).
+    ///
+    /// # Errors
+    /// [`OpenError::Permissions`] if other users can access the directory or anything in it, with the `chmod` command
+    /// to run; [`OpenError::Io`] otherwise.
+    pub fn open(root: impl Into<PathBuf>) -> Result<FsDisk, OpenError> {
+        let root = root.into();
+        let name = root.display().to_string();
+        match DirBuilder::new().mode(DIRECTORY_MODE).create(&root) {
+            Ok(()) => sync_parent(&root).map_err(OpenError::directory(&name, "make it durable"))?,
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            Err(error) => return Err(OpenError::directory(&name, "create it")(error)),
+        }
+        refuse_open_to_others(&root)?;
+        Ok(FsDisk { root })
+    }
+
+    /// Returns the path of the data directory.
+    pub fn root(&self) -> &Path {
+        &self.root
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        if name.is_empty() { self.root.clone() } else { self.root.join(name) }
+    }
+}
+
+impl Disk for FsDisk {
+    fn open(&self, name: &str, mode: OpenMode) -> io::Result<Box<dyn StorageBackend>> {
+        let file = OpenOptions::new()
+            .read(true)
+            .write(true)
+            .create_new(mode == OpenMode::New)
+            .mode(FILE_MODE)
+            .open(self.path(name))?;
+        let backend = FileBackend::new(file);
+        Ok(Box::new(SyncCountingFile(backend)))
+    }
+
+    fn exists(&self, name: &str) -> io::Result<bool> {
+        self.path(name).try_exists()
+    }
+
+    fn list(&self, directory: &str) -> io::Result<Vec<String>> {
+        let mut names = Vec::new();
+        for entry in fs::read_dir(self.path(directory))? {
+            let entry = entry?;
+            if entry.file_type()?.is_file() {
+                names.push(entry.file_name().to_string_lossy().into_owned());
+            }
+        }
+        names.sort();
+        Ok(names)
+    }
+
+    fn make_directory(&self, name: &str) -> io::Result<()> {
+        let path = self.path(name);
+        match DirBuilder::new().mode(DIRECTORY_MODE).create(&path) {
+            Ok(()) => sync_parent(&path),
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        fs::rename(self.path(from), self.path(to))
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        fs::remove_file(self.path(name))
+    }
+
+    #[allow(clippy::disallowed_methods)] // Nobody tells when there is room again.
+    fn wait_for_space(&self) -> bool {
+        std::thread::sleep(DISK_FULL_RETRY_DELAY);
+        true
+    }
+
+    fn sync_dir(&self, directory: &str) -> io::Result<()> {
+        sync_directory(&self.path(directory))
+    }
+}
+
+fn sync_parent(path: &Path) -> io::Result<()> {
+    match path.parent() {
+        Some(parent) if !parent.as_os_str().is_empty() => sync_directory(parent),
+        _ => sync_directory(Path::new(".")),
+    }
+}
+
+fn sync_directory(path: &Path) -> io::Result<()> {
+    SYNCS.fetch_add(1, Ordering::Relaxed);
+    File::open(path)?.sync_all()
+}
+
+/// Returns the number of file and directory syncs that this process has issued through `FsDisk`.
+pub fn syncs() -> u64 {
+    SYNCS.load(Ordering::Relaxed)
+}
+
+static SYNCS: AtomicU64 = AtomicU64::new(0);
+
+/// A file whose syncs are counted.
+#[derive(Debug)]
+struct SyncCountingFile(FileBackend);
+
+impl StorageBackend for SyncCountingFile {
+    fn len(&self) -> Result<u64, BackendError> {
+        self.0.len()
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        self.0.read(offset, out)
+    }
+
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        self.0.set_len(len)
+    }
+
+    fn sync_data(&self) -> Result<(), BackendError> {
+        SYNCS.fetch_add(1, Ordering::Relaxed);
+        self.0.sync_data()
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        self.0.write(offset, data)
+    }
+
+    fn close(&self) -> Result<(), BackendError> {
+        self.0.close()
+    }
+
+    crate::disk::sync_paced_file::locks_of!(0);
+}
+
+/// Recursively checks that no file or directory is accessible to other users, failing on the first that is. Symbolic
+/// links are not followed.
+fn refuse_open_to_others(path: &Path) -> Result<(), OpenError> {
+    let name = path.display().to_string();
+    let metadata =
+        fs::symlink_metadata(path).map_err(OpenError::directory(&name, "read its mode"))?;
+    if metadata.is_symlink() {
+        return Ok(());
+    }
+    let mode = metadata.mode() & 0o7777;
+    if mode & OTHERS != 0 {
+        let allowed = if metadata.is_dir() { DIRECTORY_MODE } else { FILE_MODE };
+        return Err(OpenError::Permissions { path: name, mode, allowed });
+    }
+    if metadata.is_dir() {
+        for entry in fs::read_dir(path).map_err(OpenError::directory(&name, "list it"))? {
+            let entry = entry.map_err(OpenError::directory(&name, "list it"))?;
+            refuse_open_to_others(&entry.path())?;
+        }
+    }
+    Ok(())
+}

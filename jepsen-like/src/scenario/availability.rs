@@ -1,0 +1,221 @@
+//! Availability scenarios: how long a client with failover stalls when the leader dies, its disk hangs, or disks fill up.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use conclave_bench::baseline::etcd::{self, EtcdBaseline};
+
+use super::{ScenarioContext, ScenarioReport};
+use crate::cluster::Cluster;
+use crate::failure::{Failure, Result, ensure, require};
+use crate::faults::strace::{self, StraceInjector, SyscallFault};
+use crate::sdk::ClusterConnector;
+use crate::wait::{sleep_for, wait_until};
+use crate::workload::continuous_writer::ContinuousWriter;
+
+/// Maximum p95 write pause after the leader is killed.
+const MAX_PAUSE_AFTER_KILL: Duration = Duration::from_secs(2);
+/// Maximum write pause when the leader's disk hangs or is full.
+const MAX_PAUSE_AFTER_DISK_FAULT: Duration = Duration::from_secs(3);
+/// Timeout for waits whose duration is not under test.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Repeatedly kills the leader and measures the write pause. Does the same to a default etcd, for comparison.
+pub fn dead_leader(context: &ScenarioContext) -> Result<ScenarioReport> {
+    let program = etcd::program().ok_or_else(|| {
+        Failure::harness("etcd is not installed; on Debian: apt-get install etcd-server")
+    })?;
+    let mut cluster = Cluster::unsealed(&context.binary)?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let failed = |error: conclave_client::Error| Failure::harness(error.to_string());
+    let mut etcd =
+        runtime.block_on(EtcdBaseline::start(&program, cluster.dir())).map_err(failed)?;
+    let steady =
+        ContinuousWriter::start(&ClusterConnector::new(&cluster, &cluster.ids()), "steady")?;
+    let (mut pauses, mut others) = (Vec::new(), Vec::new());
+    for _ in 0..context.scale.pick(5, 30) {
+        let leader = cluster.wait_leader(&cluster.ids())?;
+        steady.wait_for_more(WAIT_TIMEOUT)?;
+        let killed = Instant::now();
+        cluster.node(leader).kill9()?;
+        steady.wait_for_more(WAIT_TIMEOUT).map_err(|failure| cluster.with_logs(failure))?;
+        pauses.push(steady.longest_pause(killed));
+        cluster.node(leader).start()?;
+        cluster.unseal_each(&[leader])?;
+        cluster.digests_agree(&cluster.ids())?;
+        others.push(runtime.block_on(etcd.measure_failover()).map_err(failed)?);
+    }
+    steady.stop()?;
+    let (median, p95) = median_and_p95(&mut pauses);
+    ensure(p95 <= MAX_PAUSE_AFTER_KILL, || format!("changes paused for {pauses:?}"))?;
+    let mut report = ScenarioReport::default();
+    report.count("kills", pauses.len() as u64);
+    report.count("median_ms", median.as_millis() as u64);
+    report.count("p95_ms", p95.as_millis() as u64);
+    let (median, p95) = median_and_p95(&mut others);
+    report.count("etcd_median_ms", median.as_millis() as u64);
+    report.count("etcd_p95_ms", p95.as_millis() as u64);
+    Ok(report)
+}
+
+/// Sorts `pauses` and returns their median and 95th percentile.
+fn median_and_p95(pauses: &mut [Duration]) -> (Duration, Duration) {
+    pauses.sort_unstable();
+    (pauses[pauses.len() / 2], pauses[pauses.len() * 19 / 20])
+}
+
+/// Delays each of the leader's syncs by 20 seconds, and checks that another node takes over quickly.
+pub fn hanging_disk(context: &ScenarioContext) -> Result<ScenarioReport> {
+    strace::preflight()?;
+    let mut cluster = Cluster::unsealed(&context.binary)?;
+    let steady =
+        ContinuousWriter::start(&ClusterConnector::new(&cluster, &cluster.ids()), "steady")?;
+    let leader = cluster.wait_leader(&cluster.ids())?;
+    let pid = cluster.node(leader).pid()?;
+    let begun = Instant::now();
+    let tracer =
+        StraceInjector::attach(pid, &SyscallFault::delay("fdatasync", 20_000_000), cluster.dir())?;
+    let others = cluster.others(&[leader]);
+    let next = cluster.wait_leader_among(&others, &others)?;
+    let (status, body) = cluster.probe(leader, "/readyz")?;
+    ensure(status == 503 && body.contains("disk"), || format!("{status} {body}"))?;
+    steady.wait_for_more(WAIT_TIMEOUT).map_err(|failure| cluster.with_logs(failure))?;
+    let pause = steady.longest_pause(begun);
+    ensure(pause <= MAX_PAUSE_AFTER_DISK_FAULT, || format!("changes paused for {pause:?}"))?;
+    drop(tracer);
+    wait_until(WAIT_TIMEOUT, "the node to serve again", || {
+        match cluster.probe(leader, "/readyz") {
+            Ok((200, _)) => Ok(()),
+            other => Err(format!("{other:?}")),
+        }
+    })?;
+    steady.stop()?;
+    cluster.digests_agree(&cluster.ids())?;
+    let mut report = ScenarioReport::default();
+    report.count("leader", u64::from(leader));
+    report.count("next", u64::from(next));
+    report.count("pause_ms", pause.as_millis() as u64);
+    Ok(report)
+}
+
+/// Completely fills the leader's disk, then all disks, and checks that the nodes recover once space is freed.
+pub fn full_disk(context: &ScenarioContext) -> Result<ScenarioReport> {
+    let mut cluster = Cluster::builder(&context.binary).prepare()?;
+    let ids = cluster.ids();
+    let disks: Vec<SmallDisk> = ids
+        .iter()
+        .map(|id| SmallDisk::mount(&cluster.node(*id).dir().join("data")))
+        .collect::<Result<_>>()?;
+    cluster.start_all()?;
+    cluster.init()?;
+    cluster.unseal_all()?;
+    let steady = ContinuousWriter::start(&ClusterConnector::new(&cluster, &ids), "steady")?;
+
+    let leader = cluster.wait_leader(&ids)?;
+    let begun = Instant::now();
+    disks[leader as usize - 1].fill()?;
+    let others = cluster.others(&[leader]);
+    cluster.wait_leader_among(&others, &others)?;
+    steady.wait_for_more(WAIT_TIMEOUT).map_err(|failure| cluster.with_logs(failure))?;
+    let pause = steady.longest_pause(begun);
+    ensure(pause <= MAX_PAUSE_AFTER_DISK_FAULT, || format!("changes paused for {pause:?}"))?;
+
+    disks.iter().try_for_each(SmallDisk::fill)?;
+    wait_until(WAIT_TIMEOUT, "all nodes to say that their disks are full", || {
+        let says =
+            |id: &u32| cluster.probe(*id, "/readyz").is_ok_and(|(_, body)| body.contains("disk"));
+        ids.iter().all(says).then_some(()).ok_or_else(|| "not all".to_owned())
+    })?;
+    // At full scale, keep the disks full for longer than a node tolerates a hung disk.
+    sleep_for(Duration::from_secs(context.scale.pick(5, 40)));
+    // A node must be able to shut down cleanly on a full disk.
+    let stopped = leader;
+    let ended = cluster.node(stopped).terminate()?;
+    ensure(ended.success(), || format!("node {stopped} on a full disk: {ended}"))?;
+    disks.iter().try_for_each(SmallDisk::empty)?;
+    steady.wait_for_more(WAIT_TIMEOUT).map_err(|failure| cluster.with_logs(failure))?;
+    for id in &others {
+        ensure(cluster.node(*id).is_running(), || format!("node {id} has ended"))?;
+        ensure(!cluster.is_sealed(*id)?, || format!("node {id} is sealed"))?;
+    }
+    let audit = SmallDisk::mount(&cluster.node(stopped).dir().join("data/audit"))?;
+    cluster.node(stopped).start()?;
+    cluster.unseal_each(&[stopped])?;
+    without_room_for_audit(&cluster, stopped, &audit)?;
+    steady.stop()?;
+    cluster.digests_agree(&ids)?;
+    drop(audit);
+    drop(disks);
+    let mut report = ScenarioReport::default();
+    report.count("full", ids.len() as u64);
+    report.count("pause_ms", pause.as_millis() as u64);
+    Ok(report)
+}
+
+/// Checks that a node whose audit disk is full refuses requests, reports why, and recovers without intervention.
+fn without_room_for_audit(cluster: &Cluster, node: u32, audit: &SmallDisk) -> Result<()> {
+    let says = |status: u16, why: &str| {
+        wait_until(WAIT_TIMEOUT, why, || match cluster.probe(node, "/readyz") {
+            Ok((found, body)) if found == status && body.contains(why) => Ok(()),
+            other => Err(format!("{other:?}")),
+        })
+    };
+    says(200, "ready")?;
+    audit.fill()?;
+    says(503, "audit_blocked")?;
+    let cli = cluster.cli_at(node);
+    cli.refused(&["key", "create", "unrecorded"], 3, "AUDIT_BLOCKED")?;
+    cli.refused(&["random"], 3, "AUDIT_BLOCKED")?;
+    audit.empty()?;
+    says(200, "ready")?;
+    cli.ok(&["key", "create", "recorded"]).map(drop)
+}
+
+/// A small tmpfs mount that a test can fill. It is unmounted on drop.
+struct SmallDisk(PathBuf);
+
+impl SmallDisk {
+    fn mount(path: &Path) -> Result<SmallDisk> {
+        fs::create_dir_all(path)?;
+        run(Command::new("mount")
+            .args(["-t", "tmpfs", "-o", "size=400m,mode=0700", "tmpfs"])
+            .arg(path))?;
+        Ok(SmallDisk(path.to_owned()))
+    }
+
+    /// Fills all remaining space. Can be called again if space has been freed since.
+    fn fill(&self) -> Result<()> {
+        let full = ["dd", "if=/dev/zero", "bs=1M", "oflag=append", "conv=notrunc"];
+        let filler = format!("of={}", self.filler().display());
+        // `dd` is expected to fail, once the disk is full.
+        let output = Command::new(full[0]).args(&full[1..]).arg(filler).output()?;
+        require(!output.status.success(), || "the disk did not fill up".to_owned())
+    }
+
+    fn empty(&self) -> Result<()> {
+        Ok(fs::remove_file(self.filler())?)
+    }
+
+    fn filler(&self) -> PathBuf {
+        self.0.join("filler")
+    }
+}
+
+impl Drop for SmallDisk {
+    fn drop(&mut self) {
+        // A lazy unmount completes once no process uses the file system any more.
+        let _ = run(Command::new("umount").arg("--lazy").arg(&self.0));
+    }
+}
+
+fn run(command: &mut Command) -> Result<()> {
+    let output = command.output()?;
+    let text = String::from_utf8_lossy(&output.stderr).into_owned();
+    if output.status.success() {
+        Ok(())
+    } else {
+        Err(Failure::harness(format!("{command:?}: {text}")))
+    }
+}
