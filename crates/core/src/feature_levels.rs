@@ -4,14 +4,13 @@
 //! release that introduced it. The leader raises the cluster's level once every member supports it. Until then,
 //! commands above the cluster's level are refused before they enter the log.
 
-use crate::machine::command::Command;
-use crate::machine::outcome::Refusal;
-
 /// The highest feature level that this release supports. Level 2 added approvals, 3 clock jump detection, 4 command
 /// signatures, 5 key import and export, 6 backup schedules and quotas, 7 audit files, 8 usage counts and notifications,
 /// 9 sessions, 10 drills, and 11 renewals, recoveries and usage limits. The constants below describe level 12.
 pub const SUPPORTED: u32 = 12;
 
+/// From this level on, approval policies exist.
+pub const APPROVALS: u32 = 2;
 /// From this level on, an entry's timestamp records how far the wall clocks are ahead of cluster time.
 pub const WALL_CLOCKS: u32 = 3;
 
@@ -60,27 +59,3 @@ pub const APPROVAL_REASONS: u32 = 12;
 /// From this level on, the state records the time of the last manual backup, and the audit record of a backup schedule
 /// includes its settings.
 pub const TRACKED_BACKUPS: u32 = 12;
-
-/// Checks that every member of a cluster at feature level `level` understands a command.
-///
-/// # Errors
-/// [`Refusal::FeatureLevel`].
-pub fn check(command: &Command, level: u32) -> Result<(), Refusal> {
-    match command.since() {
-        needed if needed > level => Err(Refusal::FeatureLevel { needed, level }),
-        _ => Ok(()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::machine::command::Tick;
-
-    #[test]
-    fn what_a_member_would_not_understand_is_refused() {
-        let tick = Command::Tick(Tick);
-        assert_eq!(check(&tick, 1), Ok(()));
-        assert_eq!(check(&tick, 0), Err(Refusal::FeatureLevel { needed: 1, level: 0 }));
-    }
-}

@@ -2,7 +2,7 @@
 
 use conclave_core::audit::journal::AuditJournal;
 use conclave_core::audit::journal::files::AuditStore;
-use conclave_core::ports::replica::BoxFuture;
+use conclave_core::ports::BoxFuture;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use conclave_core::audit::AuditRecord;
+use conclave_core::audit::model::AuditRecord;
 use conclave_core::ids::KeyId;
 use conclave_core::state::records::MemoryRecords;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::time::Duration;
 
-use conclave_core::audit::AuditRecord;
+use conclave_core::audit::model::AuditRecord;
 use conclave_core::ports::replica::Replica;
 use conclave_core::state::records::{MemoryRecords, Records, RecordsRead, Table};
 use tokio::runtime::{Builder, RngSeed};

@@ -2,7 +2,7 @@
 
 use super::ApprovalsService;
 use conclave_core::access::roles::Action;
-use conclave_core::approvals::acceptance::Entitlement;
+use conclave_core::approvals::entitlement::Entitlement;
 use conclave_core::approvals::roster::ApproverRoster;
 use conclave_core::limits::ENTITLEMENTS_PER_COMMAND;
 use conclave_core::machine::command::{AcceptApprovers, Command, Scope};

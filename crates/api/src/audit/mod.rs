@@ -2,12 +2,12 @@
 
 use crate::handlers::handlers;
 use conclave_core::access::roles::Action;
-use conclave_core::audit::AuditRecord;
 use conclave_core::audit::journal::AuditJournal;
 use conclave_core::audit::journal::files::AuditStore;
 use conclave_core::audit::journal::search::{
     AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult, RecordCollector, merged,
 };
+use conclave_core::audit::model::AuditRecord;
 use conclave_core::ids::MemberId;
 use conclave_core::ports::replica::{Member, Unavailable};
 use conclave_core::state::State;

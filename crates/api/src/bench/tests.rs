@@ -1,7 +1,6 @@
 use crate::testing::{FakeCluster, TestCaller, reason};
 use conclave_formats::limits::MAX_PLAINTEXT;
-use conclave_proto::v1;
-use conclave_proto::v1::EchoDepth;
+use conclave_proto::v1::{self, EchoDepth};
 use std::sync::atomic::Ordering;
 use tonic::Code;
 

@@ -1,8 +1,8 @@
 use crate::testing::{FakeCluster, TestCaller, reason, request_id};
 use conclave_core::health::alarms::AlarmKind;
 use conclave_core::mutants::Mutant;
+use conclave_core::ports::BoxFuture;
 use conclave_core::ports::platform::Clock;
-use conclave_core::ports::replica::BoxFuture;
 use conclave_proto::v1;
 use conclave_proto::v1::add_subscription_request::To;
 use conclave_service::events::*;

@@ -6,10 +6,11 @@ use conclave_core::ids::MemberId;
 use conclave_core::machine::apply::apply;
 use conclave_core::machine::entry::{EntryTime, Proposal};
 use conclave_core::machine::outcome::Applied;
+use conclave_core::ports::BoxFuture;
 use conclave_core::ports::platform::Clock;
 use conclave_core::ports::replica::{
-    Barrier, BoxFuture, Member, MemberIncarnation, NodeReport, NodeRole, PeerSealHandler,
-    ProposeError, Replica, StateRead, StateSnapshotFile, Unavailable,
+    Barrier, Member, MemberIncarnation, NodeReport, NodeRole, PeerSealHandler, ProposeError,
+    Replica, StateRead, StateSnapshotFile, Unavailable,
 };
 use conclave_core::seal::model::SealRecord;
 use conclave_core::state::digest::StateDigest;
@@ -20,9 +21,7 @@ use conclave_crypto::identity::node_key::NodeKey;
 use conclave_service::audit::journal_writer::JournalWriter;
 use conclave_service::config::ApiConfig;
 use conclave_service::node::{NodeComponents, Services};
-use conclave_service::testing::FakeJournal;
-use conclave_service::testing::ManualClock;
-use conclave_service::testing::SeededEntropy;
+use conclave_service::testing::{FakeJournal, ManualClock, SeededEntropy};
 use parking_lot::{Mutex, RwLock};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

@@ -47,7 +47,7 @@ pub struct CredentialRecord {
     /// The log index at which the credential was added.
     #[n(1)]
     pub since: u64,
-    /// The log indexes inherited if its holder created it, see [`crate::approvals::acceptance::Entitlement::index`].
+    /// The log indexes inherited if its holder created it, see [`crate::approvals::entitlement::Entitlement::index`].
     #[n(2)]
     pub inherited: Option<BTreeSet<u64>>,
 }

@@ -92,7 +92,7 @@ pub struct TokenRecord {
     /// The conditions for the session's validity, if this is a session token.
     #[n(10)]
     pub session: Option<Box<SessionBinding>>,
-    /// Inherited log indexes, if the owner created the token; see [`crate::approvals::acceptance::Entitlement::index`].
+    /// Inherited log indexes, if the owner created the token; see [`crate::approvals::entitlement::Entitlement::index`].
     #[n(11)]
     pub inherited: Option<BTreeSet<u64>>,
 }

@@ -15,9 +15,10 @@ pub mod acceptance;
 pub(crate) mod commands;
 pub mod description;
 mod dry_run;
+pub mod entitlement;
 pub(crate) mod key_policy_sweep;
 pub mod policy;
-mod privilege_impact;
+pub(crate) mod privilege_impact;
 pub(crate) mod reason;
 pub(crate) mod record;
 mod requirements;
@@ -49,9 +50,6 @@ use crate::state::records::Table;
 use crate::{codec, feature_levels, limits};
 use policy::ApprovalQuorum;
 use requirements::{in_force, key_of, needs};
-
-/// The feature level that introduced approvals.
-pub(crate) const SINCE: u32 = 2;
 
 /// The properties of a command that determine which approvals it needs.
 #[derive(Clone, Copy)]
@@ -115,7 +113,7 @@ fn basis(state: &State<'_>, scope: Scope) -> [u8; 32] {
 /// Returns the policies that the command must satisfy before it executes; empty if it needs no approval.
 pub(crate) fn needed(step: &ApplyContext, guarded: GuardedCommand<'_>) -> Vec<ApprovalNeed> {
     // Members of older releases would execute the command directly, and the replicas would diverge.
-    let is_known = step.machine.feature_level() >= SINCE;
+    let is_known = step.machine.feature_level() >= crate::feature_levels::APPROVALS;
     let is_free = |key: &KeyRecord| key.approvals.is_none();
     // Fast path for nearly all commands: it needs no further reads.
     let is_plain = step.machine.approvals.is_none()

@@ -1,6 +1,7 @@
 //! Finds the principals that could approve under a policy, and those that the policy has not accepted yet.
 
-use super::acceptance::{self, AcceptedEntitlements, Entitlement};
+use super::acceptance::{self, AcceptedEntitlements};
+use super::entitlement::Entitlement;
 use super::requirements::{ApprovalNeed, bindings_with_groups, in_force_within};
 use crate::access::Resource;
 use crate::access::credentials::Credential;

@@ -1,6 +1,7 @@
 //! Determines which votes count for an approval request, and whether they reach the quorum.
 
-use super::acceptance::{self, AcceptedEntitlements, Entitlement};
+use super::acceptance::{self, AcceptedEntitlements};
+use super::entitlement::Entitlement;
 use super::requirements::{ApprovalNeed, ApprovalPolicySource, bindings_with_groups};
 use super::statement::ApproverSignature;
 use super::{Approval, ApprovalRecord, may_request};

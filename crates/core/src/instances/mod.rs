@@ -1,5 +1,6 @@
 //! Helpers shared by the commands on instances and key rings.
 
+pub(crate) mod closure;
 pub(crate) mod commands;
 pub mod model;
 
@@ -14,6 +15,7 @@ use crate::machine::context::ApplyContext;
 use crate::machine::outcome::{LimitKind, ObjectKind, Refusal};
 use crate::state::StateMut;
 use crate::{feature_levels, keys, limits, seal};
+use closure::is_open;
 use model::{InstanceClosure, InstanceRecord, RingRecord};
 
 /// The name of the instance that init creates, and of the key ring that every instance has.
@@ -81,14 +83,6 @@ pub(crate) fn find_open(step: &ApplyContext, id: InstanceId) -> Result<InstanceR
     Ok(instance)
 }
 
-/// Refuses any operation in an instance that is closing.
-pub(crate) fn is_open(closing: Option<InstanceClosure>) -> Result<(), Refusal> {
-    match closing {
-        Some(InstanceClosure { ends_at_ms, .. }) => Err(Refusal::InstanceClosing { ends_at_ms }),
-        None => Ok(()),
-    }
-}
-
 /// Refuses one more key if the instance has reached its bound on keys or on tombstones.
 pub(crate) fn has_room(step: &ApplyContext, instance: &InstanceRecord) -> Result<(), Refusal> {
     let quota = instance.quota.map(|quota| quota.keys).filter(|keys| *keys > 0);
@@ -104,14 +98,6 @@ pub(crate) fn has_room(step: &ApplyContext, instance: &InstanceRecord) -> Result
     match counts.purged.unwrap_or_default() >= limit {
         true => Err(Refusal::Limit { what: LimitKind::Tombstones, limit }),
         false => Ok(()),
-    }
-}
-
-/// Refuses to change a key of a closing instance. Skips the lookup in the usual case that no instance is closing.
-pub(crate) fn check_open(step: &ApplyContext, id: InstanceId) -> Result<(), Refusal> {
-    match step.machine.closing {
-        None | Some(0) => Ok(()),
-        Some(_) => is_open(step.read().instance(id).and_then(|instance| instance.closing)),
     }
 }
 

@@ -18,11 +18,12 @@ pub(crate) use due_timers::records_of;
 pub(crate) use store::{move_to, put, remove};
 
 use crate::approvals::policy::ApprovalPolicy;
+use crate::instances::closure;
+use crate::limits;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::{Effect, LimitKind, ObjectKind, Refusal};
 use crate::machine::rules::{CommandRules, RequiredCaller};
 use crate::mutants::Mutant;
-use crate::{instances, limits};
 use conclave_formats::Reason;
 use history::EventKind;
 use lifecycle::{KeyAction, TransitionError, TransitionTarget};
@@ -41,7 +42,7 @@ pub(crate) fn on_key(
     let mut after = before.clone();
     // Allow automatic rotations in a closing instance: they are harmless, and a refused one would be retried forever.
     let is_free = command.about().given_by == RequiredCaller::Cluster;
-    let open = if is_free { Ok(()) } else { instances::check_open(step, before.instance) };
+    let open = if is_free { Ok(()) } else { closure::check_open(step, before.instance) };
     let next = match open.and_then(|()| work(step, &mut after)) {
         Ok(next) => next,
         Err(refusal) => {

@@ -115,7 +115,7 @@ fn count(state: &mut StateMut<'_>, before: Option<&KeyRecord>, after: Option<&Ke
     if after.is_none() && state.read().machine().feature_level() >= feature_levels::TENANT_BOUNDS {
         *purged.get_or_insert_default() += 1;
     }
-    if keys == &[0; 5] && state.read().machine().feature_level() >= approvals::SINCE {
+    if keys == &[0; 5] && state.read().machine().feature_level() >= feature_levels::APPROVALS {
         *protected = Some(0);
     }
     let (was, is) = (before.is_some_and(is_protected), after.is_some_and(is_protected));

@@ -1,6 +1,6 @@
 //! Records of key usage statistics.
 
-use crate::audit::journal::Operation;
+use super::operation::Operation;
 use crate::codec::Encodable;
 use crate::ids::PrincipalId;
 use crate::limits;

@@ -6,7 +6,7 @@ use crate::access::roles::Action;
 use crate::access::{Authorized, Resource};
 use crate::approvals::policy::ApprovalPolicy;
 use crate::ids::KeyId;
-use crate::instances;
+use crate::instances::closure;
 use crate::instances::model::InstanceClosure;
 use crate::machine::outcome::{Effect, KeyKindProblem, Refusal};
 use crate::mutants::Mutant;
@@ -123,5 +123,5 @@ pub(crate) fn check_key(
         _ => (!key.algorithm.is_cipher()).then_some(KeyKindProblem::Secret),
     };
     problem.map_or(Ok(()), |problem| Err(Refusal::KeyKind { problem }))?;
-    instances::is_open(closing)
+    closure::is_open(closing)
 }

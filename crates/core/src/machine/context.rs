@@ -7,7 +7,7 @@ use crate::keys::history::{EventKind, EventRecord, HistoryRecord};
 use crate::keys::model::KeyRecord;
 use crate::state::{State, StateMut};
 use crate::time::EntryTime;
-use crate::{approvals, feature_levels, limits};
+use crate::{feature_levels, limits};
 
 /// The context for applying one log entry: the state, the entry's index and time, and the caller.
 pub(crate) struct ApplyContext<'s, 'r> {
@@ -33,7 +33,7 @@ impl ApplyContext<'_, '_> {
 
     /// Returns the log index to store in new records, or `None` at feature levels that predate approvals.
     pub(crate) fn since(&self) -> Option<u64> {
-        (self.machine.feature_level() >= approvals::SINCE).then_some(self.index)
+        (self.machine.feature_level() >= feature_levels::APPROVALS).then_some(self.index)
     }
 
     /// Returns the modification time to store in a changed key, or `None` at feature levels that predate the field.

@@ -3,10 +3,11 @@
 pub mod apply;
 pub mod command;
 pub mod command_signature;
-mod commands;
+pub(crate) mod commands;
 pub(crate) mod context;
 pub mod entry;
 pub mod idempotency;
 pub mod model;
 pub mod outcome;
+pub(crate) mod prelude;
 pub(crate) mod rules;

@@ -1,13 +1,15 @@
 //! The trait that every command implements: its metadata and its effect on the state.
 
+use super::command::{Command, payload};
 use super::context::ApplyContext;
 use super::outcome::{Effect, Refusal};
 use crate::access::Authenticated;
 use crate::access::grant::Scope;
 use crate::access::roles::Action;
-use crate::approvals::PrivilegeImpact;
+use crate::approvals::privilege_impact::PrivilegeImpact;
 use crate::audit::facts::AuditFacts;
 use crate::ids::{ApprovalId, KeyId};
+use std::fmt;
 
 /// The interface through which the state machine authorizes, audits and applies a command.
 pub(crate) trait CommandRules {
@@ -138,5 +140,57 @@ impl CommandTarget {
             CommandTarget::NewKey(_, place) | CommandTarget::Place(place) => place,
             CommandTarget::Approval(_) => Scope::Cluster,
         }
+    }
+}
+
+impl Command {
+    pub(crate) fn rules(&self) -> &dyn CommandRules {
+        payload!(self)
+    }
+
+    /// The feature level that the cluster must have before this command is proposed.
+    pub fn since(&self) -> u32 {
+        self.introduced_at().max(self.rules().since())
+    }
+
+    /// Checks that every member of a cluster at feature level `level` understands this command.
+    ///
+    /// # Errors
+    /// [`Refusal::FeatureLevel`].
+    pub fn check_level(&self, level: u32) -> Result<(), Refusal> {
+        match self.since() {
+            needed if needed > level => Err(Refusal::FeatureLevel { needed, level }),
+            _ => Ok(()),
+        }
+    }
+
+    /// The command's name in audit records.
+    pub fn name(&self) -> &'static str {
+        self.rules().about().name
+    }
+
+    /// The action that the caller's roles must permit; `None` for commands that are not authorized by role.
+    pub fn action(&self) -> Option<Action> {
+        match self.rules().about().given_by {
+            RequiredCaller::Principal(action) => Some(action),
+            RequiredCaller::AnyPrincipal | RequiredCaller::Custodian | RequiredCaller::Cluster => {
+                None
+            }
+        }
+    }
+
+    /// The key that the command acts on, if any.
+    pub fn key(&self) -> Option<KeyId> {
+        match self.rules().about().acts_on {
+            CommandTarget::Key(key) | CommandTarget::NewKey(key, _) => Some(key),
+            CommandTarget::Place(_) | CommandTarget::Approval(_) => None,
+        }
+    }
+}
+
+impl fmt::Display for Command {
+    /// Prints only the name, to keep the command's contents out of logs.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name())
     }
 }

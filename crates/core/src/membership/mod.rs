@@ -6,8 +6,8 @@ use crate::codec::Encodable;
 use crate::codec::canonical_hash::CanonicalHasher;
 use crate::ids::MemberId;
 use crate::limits;
-use crate::machine::command::ReadmitMember;
 use crate::machine::outcome::{LimitKind, ReadmissionRefusal, Refusal};
+use crate::seal::commands::ReadmitMember;
 use minicbor::{Decode, Encode};
 use std::collections::{BTreeMap, BTreeSet};
 

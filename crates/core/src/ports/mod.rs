@@ -2,3 +2,8 @@
 
 pub mod platform;
 pub mod replica;
+use std::future::Future;
+use std::pin::Pin;
+
+/// A boxed future, as trait objects need it.
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;

@@ -1,7 +1,8 @@
 //! The traits that connect the API layer and the Raft layer. The two crates do not depend on each other; `server` wires
 //! them together.
 
-use crate::audit::AuditFileProgress;
+pub use super::BoxFuture;
+use crate::audit::model::AuditFileProgress;
 use crate::health::alarms::{Alarm, AlarmKind};
 use crate::ids::MemberId;
 use crate::machine::entry::{EntryTime, Proposal};
@@ -14,9 +15,6 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// A boxed future, as trait objects need it.
-pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// This node as the API sees it: a replica of the state machine.
 pub trait Replica: Send + Sync + 'static {

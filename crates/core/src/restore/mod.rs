@@ -22,7 +22,7 @@ pub use report::RestoreReport;
 
 use crate::approvals::{self, ApprovalRecord, ApprovalState};
 use crate::feature_levels;
-use crate::machine::command::raise_level;
+use crate::machine::commands::raise_feature_level::raise_level;
 use crate::machine::context::ApplyContext;
 use crate::state::digest::StateDigest;
 use crate::state::records::{Records, Table};

@@ -1,6 +1,7 @@
 //! Helpers common to the seal commands. Shares never reach the state machine; their signatures are verified against the
 //! share commitments.
 
+pub mod command_key;
 pub(crate) mod commands;
 pub mod model;
 mod recovery;

@@ -1,11 +1,11 @@
 //! Records of the seal and of the running ceremony.
 
+use super::command_key::CommandKey;
 use super::recovery_model::Recovery;
 use super::renewal_model::{Renewal, RenewalPhase, RewrapState};
 use crate::codec::Encodable;
 use crate::ids::{CeremonyId, KeyspaceId, MemberId, PrincipalId, TokenId};
 use crate::keys::wrapped::WrappedWrappingKey;
-use crate::machine::command_signature::CommandKey;
 use minicbor::{Decode, Encode};
 use std::collections::{BTreeMap, BTreeSet};
 

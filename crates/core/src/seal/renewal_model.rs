@@ -1,9 +1,9 @@
 //! Records of a renewal: a new wrapping key and, in a rekey, also a new root key with new shares.
 
+use super::command_key::CommandKey;
 use crate::codec::Encodable;
 use crate::ids::{CeremonyId, PrincipalId};
 use crate::keys::wrapped::{RewrapCursor, WrappedWrappingKey};
-use crate::machine::command_signature::CommandKey;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 

@@ -4,7 +4,7 @@ use super::records::Table;
 use super::table_keys::{pair_key, prefix_end};
 use super::{State, StateMut, decode_record, key_id_of};
 use crate::access::roles::Action;
-use crate::approvals::acceptance::AcceptedEntitlementsRecord;
+use crate::approvals::entitlement::AcceptedEntitlementsRecord;
 use crate::approvals::policy::ApprovalPolicy;
 use crate::ids::{InstanceId, KeyId, PrincipalId};
 use crate::keys::model::KeyRecord;

@@ -16,7 +16,7 @@ use crate::access::issuers::IssuerRecord;
 use crate::access::model::{PrincipalRecord, TokenRecord};
 use crate::approvals::policy::ApprovalPolicy;
 use crate::approvals::record::ApprovalRecord;
-use crate::audit::AuditRecord;
+use crate::audit::model::AuditRecord;
 use crate::codec::{self, Encodable};
 use crate::ids::{
     ApprovalId, ImportId, InstanceId, KeyId, PrincipalId, RequestId, RingId, TokenId,

@@ -6,7 +6,7 @@ use crate::script::*;
 use conclave_core::access::credentials::Credential;
 use conclave_core::access::issuers::IssuerRecord;
 use conclave_core::access::roles::Role;
-use conclave_core::approvals::acceptance::{Entitlement, EntitlementKind};
+use conclave_core::approvals::entitlement::{Entitlement, EntitlementKind};
 use conclave_core::approvals::policy::{
     ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions,
 };

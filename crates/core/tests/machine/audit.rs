@@ -3,8 +3,8 @@
 use crate::examples::journal_end;
 use crate::idempotency::pretend;
 use crate::script::*;
-use conclave_core::audit::AuditRecord;
 use conclave_core::audit::facts::AuditFacts;
+use conclave_core::audit::model::AuditRecord;
 use conclave_core::ids::{PrincipalId, RequestId};
 use conclave_core::machine::command::{AnchorAudit, Command, Seal};
 use conclave_core::state::digest::DigestTrackingRecords;

@@ -4,7 +4,7 @@ use crate::examples::*;
 use crate::replay::{log_of, replay};
 use crate::script::*;
 use conclave_core::access::roles::Role;
-use conclave_core::audit::AuditRecord;
+use conclave_core::audit::model::AuditRecord;
 use conclave_core::codec::{self, DecodeError, Encodable};
 use conclave_core::feature_levels;
 use conclave_core::keys::lifecycle::DeletionPreset;

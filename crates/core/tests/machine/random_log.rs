@@ -9,7 +9,7 @@ use conclave_core::access::credentials::Credential;
 use conclave_core::access::issuers::IssuerRecord;
 use conclave_core::access::model::TokenRecord;
 use conclave_core::access::roles::{Action, Role};
-use conclave_core::approvals::acceptance::{Entitlement, EntitlementKind};
+use conclave_core::approvals::entitlement::{Entitlement, EntitlementKind};
 use conclave_core::approvals::policy::ApprovalQuorum;
 use conclave_core::approvals::statement::ApproverSignature;
 use conclave_core::audit::journal::Operation;

@@ -2,8 +2,8 @@
 
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use conclave_core::machine::command::WrappedMaterial;
-use conclave_core::machine::command_signature::CommandKey;
 use conclave_core::ports::platform::Entropy;
+use conclave_core::seal::command_key::CommandKey;
 use conclave_formats::wiping_stack;
 use uuid::Uuid;
 

@@ -153,8 +153,7 @@ impl RaftNodeState {
 
     /// Returns a refusal if the command needs a higher feature level than the one this node has applied.
     fn feature_level_refusal(&self, command: &Command) -> Option<ProposalOutcome> {
-        let refusal =
-            feature_levels::check(command, self.applier.newest().feature_level()).err()?;
+        let refusal = command.check_level(self.applier.newest().feature_level()).err()?;
         let index = self.applied.borrow().unwrap_or(0);
         let outcome = Outcome::Refused(refusal);
         Some(ProposalOutcome::Applied(Applied { index, replayed: false, outcome }))

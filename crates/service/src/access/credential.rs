@@ -4,13 +4,9 @@ use super::jwt_verifier::Jwt;
 use super::peer_identity::{PeerIdentity, network_of};
 use crate::config::ApiConfig;
 use crate::error::ApiError;
-use crate::request::call::CallContext;
 use conclave_core::access::AccessLookup;
 use conclave_core::ids::TokenId;
-use conclave_core::machine::entry::{Caller, CredentialRef};
-use conclave_core::machine::outcome::Refusal;
 use conclave_core::ports::platform::Clock;
-use conclave_core::state::view::StateView;
 use conclave_crypto::identity::token::PresentedTokenHash;
 use conclave_formats::Reason;
 use conclave_formats::names::CertName;
@@ -64,33 +60,6 @@ impl PresentedCredential {
     pub(crate) fn is_nothing(&self) -> bool {
         matches!(self, PresentedCredential::Nothing)
     }
-
-    /// Resolves the credential to a caller, using `view` at time `now_ms`. Whether the credential is still valid is
-    /// checked by [`conclave_core::access::authenticate`].
-    pub(crate) fn identify(
-        &self,
-        call: &CallContext,
-        view: &StateView,
-        now_ms: u64,
-    ) -> Result<Caller, ApiError> {
-        let shown = call.peer.certificate.as_ref().map(|certificate| certificate.key_sha256);
-        if shown.is_some_and(|key| view.is_revoked(&key)) {
-            return Err(unauthenticated("the client certificate was revoked"));
-        }
-        match self {
-            PresentedCredential::Nothing => Err(missing()),
-            PresentedCredential::Operator(name) => Ok(Caller::Operator { name: name.clone() }),
-            PresentedCredential::Principal(uri) => {
-                let principal = view.owner_of(uri).ok_or_else(|| {
-                    unauthenticated(format!("no principal has the certificate name {uri}"))
-                })?;
-                let credential = CredentialRef::Certificate(uri.clone(), shown);
-                Ok(Caller::Principal { principal, credential })
-            }
-            PresentedCredential::Token(shown) => holder(shown, view, call, now_ms),
-            PresentedCredential::Jwt(jwt) => call.issuers.caller(view, jwt, now_ms),
-        }
-    }
 }
 
 /// Returns the name in the caller's operator certificate, ignoring any token. `Init` needs only this credential.
@@ -136,33 +105,6 @@ fn of_certificate(
         }
         Some(CertName::Operator { name, .. }) => operator(name, config),
     }
-}
-
-/// Resolves a token to its principal. An unknown id takes as long as a wrong secret, to avoid a timing leak.
-fn holder(
-    shown: &PresentedTokenHash,
-    view: &StateView,
-    call: &CallContext,
-    now_ms: u64,
-) -> Result<Caller, ApiError> {
-    let id = TokenId(shown.token_id);
-    let record = view.token(id);
-    // A renewed token has two valid secrets for a while.
-    let matches = match &record {
-        Some(record) => record.hashes(now_ms).fold(false, |any, hash| any | shown.matches(&hash)),
-        None => shown.matches(&[0; 32]),
-    };
-    let record = record.filter(|_| matches).ok_or(Refusal::CredentialInvalid)?;
-    if let Some(bound) = record.bound_certificate
-        && call.peer.certificate.as_ref().map(|certificate| certificate.sha256) != Some(bound)
-    {
-        return Err(unauthenticated("the token works only beside the certificate it is bound to"));
-    }
-    let begun_in = record.session.as_ref().and_then(|session| session.network.as_deref());
-    if begun_in.is_some_and(|network| !call.may_use_session_from(network)) {
-        return Err(unauthenticated("the session was begun in another network: sign in again"));
-    }
-    Ok(Caller::Principal { principal: record.principal, credential: CredentialRef::Token(id) })
 }
 
 /// Returns the caller's network (IPv4 address or IPv6 /64) in the form that a session stores.

@@ -8,7 +8,7 @@ use crate::request::read_point::ReadPoint;
 use crate::time::timestamp;
 use conclave_core::access::roles::Action;
 use conclave_core::access::{Authenticated, Resource};
-use conclave_core::approvals::acceptance::Entitlement;
+use conclave_core::approvals::entitlement::Entitlement;
 use conclave_core::approvals::policy::{ApprovalPolicy, CoveredActions};
 use conclave_core::approvals::statement::ApproverSignature;
 use conclave_core::approvals::{self, Approval, ApprovalRecord, ApprovalState};

@@ -9,8 +9,6 @@ use crate::access::peer_identity::PeerIdentity;
 use crate::error::ApiError;
 use crate::keys::usage_counters::UsageCounters;
 use crate::metrics::Metrics;
-use crate::request::call::CallContext;
-use crate::request::node_context::NodeContext;
 use crate::request::shared_result::SharedResult;
 use Reason::{PermissionDenied, TokenExpired, Unauthenticated};
 use conclave_core::audit::journal::{
@@ -109,11 +107,6 @@ impl AuditDraft {
     /// Records the key, and its version if known.
     pub(crate) fn with(&mut self, key: KeyId, version: Option<u32>) {
         (self.recorded.key, self.recorded.version) = (Some(key), version);
-    }
-
-    /// Adds what `call` knows of the caller and the key, when the operation has not succeeded.
-    pub fn failed(&mut self, gate: &NodeContext, call: &CallContext, error: &ApiError) {
-        gate.attribute(call, error, &mut self.recorded);
     }
 
     /// Completes the record with the time and verdict, and pairs it with the operation's outcome.

@@ -2,7 +2,7 @@
 //!
 //! Any client can cause these records, so they go into a separate log that has a fixed share of the disk space.
 
-use super::journal_writer::verdict;
+use super::journal_writer::{AuditDraft, verdict};
 use crate::access::peer_identity::PeerIdentity;
 use crate::error::ApiError;
 use crate::request::call::{AuditTarget, CallContext};
@@ -12,6 +12,13 @@ use conclave_core::ids::PrincipalId;
 use conclave_formats::Reason;
 use http::Extensions;
 use tonic::Code;
+
+impl AuditDraft {
+    /// Adds what `call` knows of the caller and the key, when the operation has not succeeded.
+    pub fn failed(&mut self, gate: &NodeContext, call: &CallContext, error: &ApiError) {
+        gate.attribute(call, error, &mut self.recorded);
+    }
+}
 
 impl NodeContext {
     /// Records that the RPC `name` was refused, unless the control-plane audit log already has the outcome.
@@ -44,8 +51,7 @@ impl NodeContext {
                 return None;
             }
             let point = self.local();
-            let caller = call.credential().ok()?.identify(call, &point.view, point.now.rights_ms());
-            Some(caller.ok()?.principal())
+            Some(call.identify(&point.view, point.now.rights_ms()).ok()?.principal())
         };
         record.principal = call.principal().or_else(identified).unwrap_or(PrincipalId::NOBODY);
         match call.object() {

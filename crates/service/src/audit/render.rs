@@ -3,10 +3,10 @@
 use crate::access::render::scope_text;
 use crate::keys::render::{approver, name_of};
 use crate::time::timestamp;
-use conclave_core::audit::JournalHead;
 use conclave_core::audit::facts::AuditFacts;
 use conclave_core::audit::journal::AuditOutcome;
 use conclave_core::audit::journal::search::AuditSearchRecord;
+use conclave_core::audit::model::JournalHead;
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId};
 use conclave_core::machine::command::Scope;
 use conclave_core::state::State;

@@ -4,10 +4,10 @@ use crate::error::ApiError;
 use crate::peer::messages::{SealPeerReply, SealRequest_, unexpected};
 use crate::request::call::CallContext;
 use crate::request::node_context::NodeContext;
-use conclave_core::audit::AuditRecord;
 use conclave_core::audit::journal::search::{
     AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult, RecordCollector,
 };
+use conclave_core::audit::model::AuditRecord;
 use conclave_core::ids::MemberId;
 use conclave_core::ports::replica::{Member, Unavailable};
 use futures::future::join_all;

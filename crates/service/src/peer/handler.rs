@@ -5,7 +5,8 @@ use crate::audit::search;
 use crate::error::ApiError;
 use crate::seal::CeremonyCoordinator;
 use conclave_core::machine::entry::Proposal;
-use conclave_core::ports::replica::{BoxFuture, MemberIncarnation, PeerSealHandler};
+use conclave_core::ports::BoxFuture;
+use conclave_core::ports::replica::{MemberIncarnation, PeerSealHandler};
 use conclave_crypto::seal::handover::HandoverOffer;
 use std::sync::Arc;
 

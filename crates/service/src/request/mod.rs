@@ -3,6 +3,7 @@
 pub mod barrier_batcher;
 pub mod call;
 pub(crate) mod deadline;
+pub(crate) mod identify;
 pub mod mutation;
 pub mod node_context;
 pub(crate) mod proposal_signer;

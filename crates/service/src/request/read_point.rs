@@ -86,7 +86,7 @@ impl AccessTarget<'_> {
 }
 
 /// A source of key records: the state itself, or the record cache in front of it.
-pub(crate) trait KeyLookup {
+pub trait KeyLookup {
     type Key: Borrow<KeyRecord>;
     /// The error for a lookup that cannot determine whether the key exists.
     type Error;
@@ -124,7 +124,7 @@ impl ReadPoint {
 
     /// Resolves the presented credential to a caller, without checking that it is still valid.
     fn identify(&self, call: &CallContext) -> Result<Caller, ApiError> {
-        let identified = call.credential()?.identify(call, &self.view, self.now.rights_ms());
+        let identified = call.identify(&self.view, self.now.rights_ms());
         let identified = identified.inspect(|caller| call.shows(caller.principal()));
         match identified {
             // There are no principals before `Init`, so this error is more useful than "unknown credential".

@@ -20,8 +20,6 @@ mod share_proof;
 mod share_validation;
 mod submit_share;
 
-pub(crate) use crate::peer::handler::SealPeerHandler;
-
 use crate::error::ApiError;
 use crate::keyring::KeyUseManager;
 use crate::limits::{BAD_SHARES_BURST, BAD_SHARES_PER_SECOND};

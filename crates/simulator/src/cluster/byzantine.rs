@@ -11,9 +11,8 @@ use std::time::Duration;
 use conclave_core::ids::RequestId;
 use conclave_core::machine::command::{Command, DisableKey, RaiseFeatureLevel, Tick};
 use conclave_core::machine::entry::{Caller, CredentialRef, Entry, EntryTime, Proposal};
-use conclave_core::ports::replica::{
-    Barrier, BoxFuture, ClusterTimeReport, NodeReport, NodeRole, Replica,
-};
+use conclave_core::ports::BoxFuture;
+use conclave_core::ports::replica::{Barrier, ClusterTimeReport, NodeReport, NodeRole, Replica};
 use conclave_core::state::State;
 use conclave_core::state::digest::StateDigest;
 use conclave_core::state::records::Table;

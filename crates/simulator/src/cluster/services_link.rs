@@ -6,7 +6,8 @@
 use std::sync::{Arc, Mutex};
 
 use conclave_core::machine::entry::Proposal;
-use conclave_core::ports::replica::{ApplyObserver, BoxFuture, MemberIncarnation, PeerSealHandler};
+use conclave_core::ports::BoxFuture;
+use conclave_core::ports::replica::{ApplyObserver, MemberIncarnation, PeerSealHandler};
 use conclave_core::state::digest::TouchedRecordKey;
 use conclave_core::state::records::RecordsRead;
 

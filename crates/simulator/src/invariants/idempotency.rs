@@ -22,7 +22,7 @@
 use super::member_state::{self, MemberAuditLog};
 use crate::evidence::{MemberFinalState, RunEvidence};
 use crate::violation::Violation;
-use conclave_core::audit::AuditRecord;
+use conclave_core::audit::model::AuditRecord;
 use conclave_core::ids::KeyId;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::limits::IDEMPOTENCY_RETENTION_MS;

@@ -8,7 +8,7 @@ use crate::checker::KeyChangeOrders;
 use crate::checker::version_oracle::LoggedKeyChange;
 use crate::evidence::RunEvidence;
 use crate::history::{Action, KeyNo};
-use conclave_core::audit::AuditRecord;
+use conclave_core::audit::model::AuditRecord;
 use conclave_core::ids::KeyId;
 use std::collections::{BTreeMap, BTreeSet};
 

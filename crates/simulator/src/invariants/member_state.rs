@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use conclave_core::audit::AuditRecord;
+use conclave_core::audit::model::AuditRecord;
 use conclave_core::codec;
 use conclave_core::ids::{KeyId, RequestId};
 use conclave_core::keys::model::{KeyRecord, VersionRecord};

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use conclave_core::access::roles::Role;
-use conclave_core::audit::AuditRecord;
+use conclave_core::audit::model::AuditRecord;
 use conclave_core::codec;
 use conclave_core::codec::canonical_hash::CanonicalHasher;
 use conclave_core::ids::*;

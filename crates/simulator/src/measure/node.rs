@@ -9,10 +9,11 @@ use conclave_core::ids::MemberId;
 use conclave_core::machine::apply::apply;
 use conclave_core::machine::entry::{Entry, EntryTime, Proposal};
 use conclave_core::machine::outcome::Applied;
+use conclave_core::ports::BoxFuture;
 use conclave_core::ports::platform::Clock;
 use conclave_core::ports::replica::{
-    ApplyObserver, Barrier, BoxFuture, Member, NodeReport, NodeRole, ProposeError, Replica,
-    StateRead, Unavailable,
+    ApplyObserver, Barrier, Member, NodeReport, NodeRole, ProposeError, Replica, StateRead,
+    Unavailable,
 };
 use conclave_core::state::digest::StateDigest;
 use conclave_core::state::records::{MemoryRecords, Record, RecordsRead, Table};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::access::{AccessLookup, Resource, authenticate, authorize};
-use conclave_core::audit::AuditRecord;
+use conclave_core::audit::model::AuditRecord;
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RequestId, TokenId};
 use conclave_core::machine::apply::{TouchedRecords, apply};
 use conclave_core::machine::command::{

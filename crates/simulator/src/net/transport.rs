@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use conclave_core::ports::replica::BoxFuture;
+use conclave_core::ports::BoxFuture;
 use conclave_raft::transport::messages::{
     InstallSnapshotResponse, PeerHeader, PeerRequest, PeerResponse, SnapshotHead,
 };

@@ -1,28 +1,13 @@
 //! Adding a credential to a principal.
 
+use super::AddCredential;
 use crate::access::credentials::{Credential, CredentialRecord};
-use crate::access::grant::{Scope, Subject};
-use crate::access::roles::Action;
-use crate::access::{Authenticated, principals};
+use crate::access::grant::Subject;
+use crate::access::principals;
 use crate::approvals::{PrivilegeImpact, acceptance};
-use crate::audit::facts::AuditFacts;
 use crate::ids::PrincipalId;
 use crate::limits;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, LimitKind, ObjectKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Adds a credential other than a token to a principal. Tokens have their own command.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct AddCredential {
-    /// The principal that gets the credential.
-    #[n(0)]
-    pub principal: PrincipalId,
-    /// The credential to add.
-    #[n(1)]
-    pub credential: Credential,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for AddCredential {
     fn about(&self) -> CommandSpec {

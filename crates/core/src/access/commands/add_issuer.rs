@@ -1,24 +1,10 @@
 //! Trusting a JWT issuer.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
+use super::AddIssuer;
 use crate::access::issuers::IssuerRecord;
-use crate::access::roles::Action;
 use crate::approvals::{PrivilegeImpact, acceptance};
-use crate::audit::facts::AuditFacts;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, LimitKind, ObjectKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::prelude::*;
 use crate::{limits, seal};
-use minicbor::{Decode, Encode};
-
-/// Adds an issuer of JWTs, or replaces the one with this name.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct AddIssuer {
-    /// The issuer.
-    #[n(0)]
-    pub issuer: IssuerRecord,
-}
 
 impl CommandRules for AddIssuer {
     fn about(&self) -> CommandSpec {

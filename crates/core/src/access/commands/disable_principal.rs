@@ -1,23 +1,10 @@
 //! Disabling a principal.
 
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
-use crate::access::{Authenticated, principals};
-use crate::audit::facts::AuditFacts;
+use super::DisablePrincipal;
+use crate::access::principals;
 use crate::ids::PrincipalId;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::prelude::*;
 use crate::seal;
-use minicbor::{Decode, Encode};
-
-/// Disables a principal, which invalidates all of its credentials.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct DisablePrincipal {
-    /// The principal to disable.
-    #[n(0)]
-    pub principal: PrincipalId,
-}
 
 impl CommandRules for DisablePrincipal {
     fn about(&self) -> CommandSpec {

@@ -1,22 +1,8 @@
 //! Removing a trusted JWT issuer.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
+use super::RemoveIssuer;
 use crate::access::issuers::IssuerRecord;
-use crate::access::roles::Action;
-use crate::audit::facts::AuditFacts;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, ObjectKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Removes a JWT issuer. Its JWTs are no longer accepted.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct RemoveIssuer {
-    /// The name of the issuer.
-    #[n(0)]
-    pub name: String,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for RemoveIssuer {
     fn about(&self) -> CommandSpec {

@@ -1,28 +1,10 @@
 //! Renewing an API token.
 
-use crate::access::Authenticated;
+use super::RenewToken;
 use crate::access::caller::{Caller, CredentialRef};
-use crate::access::grant::Scope;
 use crate::access::model::FormerSecret;
 use crate::limits;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
-use minicbor::{Decode, Encode};
-
-/// Replaces the secret of the caller's token and extends its expiry. The token keeps its id and creation time.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct RenewToken {
-    /// The SHA-256 hash of the secret that the caller presented.
-    #[cbor(n(0), with = "minicbor::bytes")]
-    pub shown: [u8; 32],
-    /// The SHA-256 hash of the new secret.
-    #[cbor(n(1), with = "minicbor::bytes")]
-    pub hash: [u8; 32],
-    /// The new lifetime in milliseconds, counted from the timestamp of the log entry.
-    #[n(2)]
-    pub ttl_ms: u64,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for RenewToken {
     fn about(&self) -> CommandSpec {

@@ -1,21 +1,8 @@
 //! Revoking a credential.
 
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
-use crate::access::{Authenticated, principals};
-use crate::audit::facts::AuditFacts;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, ObjectKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Removes a credential other than a token from its principal. Tokens have their own command.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct RevokeCredential {
-    /// The id of the credential, see [`crate::access::credentials::Credential::id`].
-    #[n(0)]
-    pub credential: String,
-}
+use super::RevokeCredential;
+use crate::access::principals;
+use crate::machine::prelude::*;
 
 impl CommandRules for RevokeCredential {
     fn about(&self) -> CommandSpec {

@@ -1,23 +1,10 @@
 //! Revoking a token.
 
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
-use crate::access::{Authenticated, principals};
-use crate::audit::facts::AuditFacts;
+use super::RevokeToken;
+use crate::access::principals;
 use crate::ids::TokenId;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, ObjectKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::prelude::*;
 use crate::seal;
-use minicbor::{Decode, Encode};
-
-/// Revokes a token. Revoking an already revoked token succeeds.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct RevokeToken {
-    /// The token to revoke.
-    #[n(0)]
-    pub token: TokenId,
-}
 
 impl CommandRules for RevokeToken {
     fn about(&self) -> CommandSpec {

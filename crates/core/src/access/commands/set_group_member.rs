@@ -1,31 +1,13 @@
 //! Changing group membership.
 
-use crate::access::grant::{Scope, Subject};
-use crate::access::roles::Action;
-use crate::access::{Authenticated, principals};
+use super::SetGroupMember;
+use crate::access::grant::Subject;
+use crate::access::principals;
 use crate::approvals::{PrivilegeImpact, acceptance};
-use crate::audit::facts::AuditFacts;
 use crate::ids::PrincipalId;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, LimitKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::prelude::*;
 use crate::mutants::Mutant;
 use crate::{limits, seal};
-use minicbor::{Decode, Encode};
-
-/// Adds a principal to a group or removes it from the group.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct SetGroupMember {
-    /// Name of the group.
-    #[n(0)]
-    pub group: String,
-    /// The principal to add or remove.
-    #[n(1)]
-    pub principal: PrincipalId,
-    /// Add (true) or remove (false).
-    #[n(2)]
-    pub member: bool,
-}
 
 impl CommandRules for SetGroupMember {
     fn about(&self) -> CommandSpec {

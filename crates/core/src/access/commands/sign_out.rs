@@ -1,21 +1,9 @@
 //! Signing out.
 
-use crate::access::grant::Scope;
-use crate::access::{Authenticated, principals};
-use crate::audit::facts::AuditFacts;
+use super::SignOut;
+use crate::access::principals;
 use crate::ids::TokenId;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, ObjectKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
-use minicbor::{Decode, Encode};
-
-/// Ends one of the caller's sessions. Revoking other tokens requires permission to manage principals.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct SignOut {
-    /// The token of the session.
-    #[n(0)]
-    pub token: TokenId,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for SignOut {
     fn about(&self) -> CommandSpec {

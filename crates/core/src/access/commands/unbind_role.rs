@@ -1,22 +1,8 @@
 //! Removing a role binding.
 
+use super::UnbindRole;
 use super::bind_role::check_grant;
-use crate::access::Authenticated;
-use crate::access::grant::Grant;
-use crate::access::roles::Action;
-use crate::audit::facts::AuditFacts;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, ObjectKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Removes a role binding.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct UnbindRole {
-    /// The role, subject and scope of the binding to remove.
-    #[n(0)]
-    pub grant: Grant,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for UnbindRole {
     fn about(&self) -> CommandSpec {

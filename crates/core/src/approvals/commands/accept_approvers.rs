@@ -1,30 +1,12 @@
 //! Accepting approvers who are newer than a policy.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
-use crate::approvals::PrivilegeImpact;
-use crate::approvals::acceptance::{self, Entitlement};
-use crate::audit::facts::AuditFacts;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, LimitKind, ObjectKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use super::AcceptApprovers;
+use crate::approvals::entitlement::Entitlement;
+use crate::approvals::{PrivilegeImpact, acceptance};
+use crate::machine::prelude::*;
 use crate::{instances, keys, limits};
-use minicbor::{Decode, Encode};
 
 const NAME: &str = "AcceptApprovers";
-
-/// Lets the listed roles and credentials vote under the approval policies of an instance or a key. This command itself
-/// needs approval under those policies.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct AcceptApprovers {
-    /// An instance or a key.
-    #[n(0)]
-    pub scope: Scope,
-    /// The exact entitlements to accept. Any that a principal gains while approval is pending are not accepted.
-    #[n(1)]
-    pub entitlements: Vec<Entitlement>,
-}
 
 impl CommandRules for AcceptApprovers {
     fn about(&self) -> CommandSpec {

@@ -1,29 +1,13 @@
 //! Approving a pending request.
 
-use crate::access::Authenticated;
-use crate::approvals::statement::ApproverSignature;
+use super::Approve;
 use crate::approvals::{self, Approval, ApprovalRecord, ApprovalState};
-use crate::audit::facts::AuditFacts;
 use crate::ids::ApprovalId;
 use crate::keys::rotation;
 use crate::machine::command::Command;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::machine::prelude::*;
 use crate::mutants::Mutant;
 use crate::seal::{self, rewrap};
-use minicbor::{Decode, Encode};
-
-/// Approves a request. If this completes the quorum, the requested command executes in the same log entry.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Approve {
-    /// The request to approve.
-    #[n(0)]
-    pub approval: ApprovalId,
-    /// A signature over the [`crate::approvals::statement::ApprovalStatement`] by one of the caller's signing keys.
-    #[n(1)]
-    pub signature: Option<ApproverSignature>,
-}
 
 impl CommandRules for Approve {
     fn about(&self) -> CommandSpec {

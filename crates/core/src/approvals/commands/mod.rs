@@ -1,7 +1,67 @@
 //! Commands on approval policies and approval requests.
 
-pub(crate) mod accept_approvers;
+mod accept_approvers;
 pub(crate) mod approve;
-pub(crate) mod reject_approval;
-pub(crate) mod set_approval_policy;
-pub(crate) mod withdraw_approval;
+mod reject_approval;
+mod set_approval_policy;
+mod withdraw_approval;
+use super::entitlement::Entitlement;
+use super::policy::ApprovalPolicy;
+use super::statement::ApproverSignature;
+use crate::access::grant::Scope;
+use crate::ids::ApprovalId;
+use minicbor::{Decode, Encode};
+
+/// Sets or removes the approval policy of the cluster, an instance or a key. A key's policy can only be tightened.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SetApprovalPolicy {
+    /// The cluster, instance or key whose policy changes.
+    #[n(0)]
+    pub scope: Scope,
+    /// The new policy; `None` removes the policy.
+    #[n(1)]
+    pub policy: Option<ApprovalPolicy>,
+    /// Whether the policy of an instance also covers its existing keys.
+    #[n(2)]
+    pub existing_keys: Option<bool>,
+}
+
+/// Approves a request. If this completes the quorum, the requested command executes in the same log entry.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Approve {
+    /// The request to approve.
+    #[n(0)]
+    pub approval: ApprovalId,
+    /// A signature over the [`crate::approvals::statement::ApprovalStatement`] by one of the caller's signing keys.
+    #[n(1)]
+    pub signature: Option<ApproverSignature>,
+}
+
+/// Rejects an approval request. One eligible approver's rejection is final.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RejectApproval {
+    /// The request to reject.
+    #[n(0)]
+    pub approval: ApprovalId,
+}
+
+/// Withdraws an approval request. The requester may do so, as may any principal that could request the same change. A
+/// request to use a key can be withdrawn only by its requester.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct WithdrawApproval {
+    /// The request to withdraw.
+    #[n(0)]
+    pub approval: ApprovalId,
+}
+
+/// Lets the listed roles and credentials vote under the approval policies of an instance or a key. This command itself
+/// needs approval under those policies.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AcceptApprovers {
+    /// An instance or a key.
+    #[n(0)]
+    pub scope: Scope,
+    /// The exact entitlements to accept. Any that a principal gains while approval is pending are not accepted.
+    #[n(1)]
+    pub entitlements: Vec<Entitlement>,
+}

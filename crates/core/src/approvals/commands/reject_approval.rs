@@ -1,21 +1,9 @@
 //! Rejecting an approval request.
 
-use crate::access::Authenticated;
+use super::RejectApproval;
 use crate::approvals::{self, ApprovalState};
-use crate::audit::facts::AuditFacts;
 use crate::ids::ApprovalId;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
-use minicbor::{Decode, Encode};
-
-/// Rejects an approval request. One eligible approver's rejection is final.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct RejectApproval {
-    /// The request to reject.
-    #[n(0)]
-    pub approval: ApprovalId,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for RejectApproval {
     fn about(&self) -> CommandSpec {

@@ -1,33 +1,13 @@
 //! Setting or removing an approval policy.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
+use super::SetApprovalPolicy;
 use crate::approvals::policy::{ApprovalPolicy, CoveredActions};
 use crate::approvals::roster::check_satisfiable;
 use crate::approvals::{ApprovalNeed, PrivilegeImpact, acceptance, key_policy_sweep};
-use crate::audit::facts::AuditFacts;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::prelude::*;
 use crate::{feature_levels, instances, limits, seal};
-use minicbor::{Decode, Encode};
-
-/// Sets or removes the approval policy of the cluster, an instance or a key. A key's policy can only be tightened.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct SetApprovalPolicy {
-    /// The cluster, instance or key whose policy changes.
-    #[n(0)]
-    pub scope: Scope,
-    /// The new policy; `None` removes the policy.
-    #[n(1)]
-    pub policy: Option<ApprovalPolicy>,
-    /// Whether the policy of an instance also covers its existing keys.
-    #[n(2)]
-    pub existing_keys: Option<bool>,
-}
 
 impl CommandRules for SetApprovalPolicy {
     fn about(&self) -> CommandSpec {

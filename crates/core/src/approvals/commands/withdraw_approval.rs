@@ -1,22 +1,9 @@
 //! Withdrawing an approval request.
 
-use crate::access::Authenticated;
+use super::WithdrawApproval;
 use crate::approvals::{self, ApprovalState};
-use crate::audit::facts::AuditFacts;
 use crate::ids::ApprovalId;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
-use minicbor::{Decode, Encode};
-
-/// Withdraws an approval request. The requester may do so, as may any principal that could request the same change. A
-/// request to use a key can be withdrawn only by its requester.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct WithdrawApproval {
-    /// The request to withdraw.
-    #[n(0)]
-    pub approval: ApprovalId,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for WithdrawApproval {
     fn about(&self) -> CommandSpec {

@@ -5,7 +5,7 @@
 
 mod settings;
 
-use super::acceptance::Entitlement;
+use super::entitlement::Entitlement;
 use crate::events::model::NotificationDestination;
 use crate::ids::{InstanceId, KeyId, PrincipalId, RingId};
 use crate::keys::model::MaterialOrigin;

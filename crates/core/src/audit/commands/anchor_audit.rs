@@ -1,27 +1,11 @@
 //! Recording how much audit data the members have written to files.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
-use crate::audit::facts::AuditFacts;
-use crate::audit::{self, ANCHOR, AuditRecordDraft, JournalHead};
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
-use minicbor::{Decode, Encode};
+use super::AnchorAudit;
+use crate::audit::{self, ANCHOR, AuditRecordDraft};
+use crate::machine::prelude::*;
 
 /// The maximum number of data-plane audit log heads in one anchor record.
 const MAX_JOURNALS: usize = 1_000;
-
-/// Records how far the members have written their audit files, as reported to the leader.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct AnchorAudit {
-    /// Enough members have stored the control-plane audit records before this sequence number.
-    #[n(0)]
-    pub kept: u64,
-    /// The heads of the data-plane audit logs that have grown.
-    #[n(1)]
-    pub journals: Vec<JournalHead>,
-}
 
 impl CommandRules for AnchorAudit {
     fn about(&self) -> CommandSpec {

@@ -1,7 +1,7 @@
 //! The trait for reading a node's audit files. All methods block.
 
 use super::search::{AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult};
-use crate::audit::AuditRecord;
+use crate::audit::model::AuditRecord;
 use std::io;
 
 /// Read access to a node's audit files: the control-plane audit log and the node's own data-plane audit logs.

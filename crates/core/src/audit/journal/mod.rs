@@ -11,7 +11,7 @@ mod optional_fields;
 pub mod search;
 
 use crate::ids::{KeyId, PrincipalId, RequestId};
-use crate::ports::replica::BoxFuture;
+use crate::ports::BoxFuture;
 use minicbor::{Decode, Encode};
 use std::borrow::Cow;
 

@@ -4,8 +4,9 @@ use super::{
     AuditOutcome, HashChainPosition, JournalFrame, JournalRecord, LINK_BYTES, Operation,
     OptionalAuditFields, append_frame,
 };
+use crate::audit::ANCHOR;
 use crate::audit::facts::AuditFacts;
-use crate::audit::{ANCHOR, AuditRecord, JournalHead};
+use crate::audit::model::{AuditRecord, JournalHead};
 use crate::codec::Encodable;
 use crate::ids::{KeyId, PrincipalId, RequestId};
 use minicbor::{Decode, Encode};

@@ -1,15 +1,7 @@
 //! Recording the time of a manual backup.
 
-use crate::access::Authenticated;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// A node has sent the last part of a backup to a client. The time is replicated, so that every node knows how old
-/// the newest backup is, also after a restart.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct NoteBackup;
+use super::NoteBackup;
+use crate::machine::prelude::*;
 
 impl CommandRules for NoteBackup {
     fn about(&self) -> CommandSpec {

@@ -1,23 +1,9 @@
 //! Configuring scheduled backups.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
-use crate::audit::facts::AuditFacts;
-use crate::machine::context::ApplyContext;
+use super::ScheduleBackups;
 use crate::machine::model::BackupSchedule;
-use crate::machine::outcome::{Effect, LimitKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::prelude::*;
 use crate::{feature_levels, limits};
-use minicbor::{Decode, Encode};
-
-/// Sets how often nodes write backups, and to which directory.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct ScheduleBackups {
-    /// The new schedule; `None` disables scheduled backups.
-    #[n(0)]
-    pub schedule: Option<BackupSchedule>,
-}
 
 impl CommandRules for ScheduleBackups {
     fn about(&self) -> CommandSpec {

@@ -1,22 +1,10 @@
 //! Recording the progress of notification delivery.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
+use super::NoteDeliveries;
 use crate::events::model::DeliveryRecord;
 use crate::ids::RecipientId;
 use crate::limits;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
-use minicbor::{Decode, Encode};
-
-/// Records delivery progress after notifications are sent. Delivery is thus at least once across a failover.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct NoteDeliveries {
-    /// Each recipient's new position in the event queue.
-    #[n(0)]
-    pub told: Vec<(RecipientId, DeliveryRecord)>,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for NoteDeliveries {
     fn about(&self) -> CommandSpec {

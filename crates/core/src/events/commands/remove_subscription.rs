@@ -1,25 +1,9 @@
 //! Unsubscribing from events.
 
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
-use crate::access::{Authenticated, HeldRoles, Resource};
-use crate::audit::facts::AuditFacts;
+use super::RemoveSubscription;
+use crate::access::{HeldRoles, Resource};
 use crate::ids::RecipientId;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, ObjectKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Removes a subscription of the caller, or of anybody if the caller manages principals.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct RemoveSubscription {
-    /// The name of the subscription.
-    #[n(0)]
-    pub name: String,
-    /// The id of the subscription. Other subscriptions with the same name are not removed.
-    #[n(1)]
-    pub id: RecipientId,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for RemoveSubscription {
     fn about(&self) -> CommandSpec {

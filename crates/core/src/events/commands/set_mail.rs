@@ -1,28 +1,12 @@
 //! Setting a principal's mail address.
 
-use crate::access::grant::Scope;
+use super::SetMail;
 use crate::access::model::PrincipalRecord;
-use crate::access::roles::Action;
-use crate::access::{Authenticated, principals};
-use crate::audit::facts::AuditFacts;
+use crate::access::principals;
 use crate::events::model::DeliveryRecord;
 use crate::ids::{PrincipalId, RecipientId};
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, LimitKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::prelude::*;
 use crate::{limits, seal};
-use minicbor::{Decode, Encode};
-
-/// Sets, replaces or removes the mail address at which a principal receives notifications.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct SetMail {
-    /// The principal to change.
-    #[n(0)]
-    pub principal: PrincipalId,
-    /// The new address; `None` removes the address.
-    #[n(1)]
-    pub mail: Option<String>,
-}
 
 impl CommandRules for SetMail {
     fn about(&self) -> CommandSpec {

@@ -1,22 +1,9 @@
 //! Turning alarms into notification events.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
-use crate::events::model::StandingAlarm;
+use super::TellAlarms;
 use crate::keys::history::EventKind;
 use crate::limits;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
-use minicbor::{Decode, Encode};
-
-/// Reports the active alarms. Each alarm that was raised or cleared since the last report becomes an event.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct TellAlarms {
-    /// All currently active alarms.
-    #[n(0)]
-    pub standing: Vec<StandingAlarm>,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for TellAlarms {
     fn about(&self) -> CommandSpec {

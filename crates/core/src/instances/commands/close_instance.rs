@@ -1,25 +1,11 @@
 //! Closing an instance with all of its keys.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
+use super::CloseInstance;
 use crate::approvals::PrivilegeImpact;
-use crate::audit::facts::AuditFacts;
 use crate::ids::InstanceId;
 use crate::instances;
 use crate::instances::model::InstanceClosure;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, ObjectKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Closes an instance. Its keys become unusable at once, and are purged when the window for reopening has passed.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct CloseInstance {
-    /// The instance to close.
-    #[n(0)]
-    pub instance: InstanceId,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for CloseInstance {
     fn about(&self) -> CommandSpec {

@@ -1,25 +1,11 @@
 //! Deleting an instance.
 
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
-use crate::access::{Authenticated, HeldRoles, Resource};
+use super::DeleteInstance;
+use crate::access::{HeldRoles, Resource};
 use crate::approvals::PrivilegeImpact;
-use crate::audit::facts::AuditFacts;
 use crate::ids::InstanceId;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, LimitKind, ObjectKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::prelude::*;
 use crate::{instances, keys, limits};
-use minicbor::{Decode, Encode};
-
-/// Deletes an empty instance. The instance may still contain destroyed keys past their purge floor if the caller may
-/// purge them.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct DeleteInstance {
-    /// The instance to delete.
-    #[n(0)]
-    pub instance: InstanceId,
-}
 
 impl CommandRules for DeleteInstance {
     fn about(&self) -> CommandSpec {

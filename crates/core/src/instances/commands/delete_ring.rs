@@ -1,30 +1,11 @@
 //! Deleting a key ring.
 
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
-use crate::access::{Authenticated, bindings};
+use super::DeleteRing;
+use crate::access::bindings;
 use crate::approvals::PrivilegeImpact;
-use crate::audit::facts::AuditFacts;
 use crate::ids::{InstanceId, RingId};
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, LimitKind, ObjectKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::prelude::*;
 use crate::{instances, keys, limits};
-use minicbor::{Decode, Encode};
-
-/// Deletes a key ring without live keys.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct DeleteRing {
-    /// The instance that contains the key ring.
-    #[n(0)]
-    pub instance: InstanceId,
-    /// The key ring to delete.
-    #[n(1)]
-    pub ring: RingId,
-    /// Whether to move the ring's destroyed keys to the ring `default` instead of refusing.
-    #[n(2)]
-    pub force: bool,
-}
 
 impl CommandRules for DeleteRing {
     fn about(&self) -> CommandSpec {

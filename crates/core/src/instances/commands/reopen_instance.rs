@@ -1,23 +1,9 @@
 //! Reopening a closed instance.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
-use crate::audit::facts::AuditFacts;
+use super::ReopenInstance;
 use crate::ids::InstanceId;
 use crate::instances;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Reopens a closed instance with its keys unchanged. Does nothing if the instance is open.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct ReopenInstance {
-    /// The instance to reopen.
-    #[n(0)]
-    pub instance: InstanceId,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for ReopenInstance {
     fn about(&self) -> CommandSpec {

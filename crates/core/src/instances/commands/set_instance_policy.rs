@@ -1,27 +1,9 @@
 //! Changing the deletion policy of an instance.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
-use crate::audit::facts::AuditFacts;
+use super::SetInstancePolicy;
 use crate::ids::InstanceId;
 use crate::instances;
-use crate::keys::lifecycle::DeletionPolicyChange;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Changes an instance's deletion policy, which new keys copy.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct SetInstancePolicy {
-    /// The instance to change.
-    #[n(0)]
-    pub instance: InstanceId,
-    /// The changes to the deletion policy.
-    #[n(1)]
-    pub policy: DeletionPolicyChange,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for SetInstancePolicy {
     fn about(&self) -> CommandSpec {

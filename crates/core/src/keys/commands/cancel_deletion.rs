@@ -1,22 +1,10 @@
 //! Cancelling a pending key deletion.
 
-use crate::access::Authenticated;
-use crate::access::roles::Action;
+use super::CancelDeletion;
 use crate::ids::KeyId;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Cancels the pending deletion of a key.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct CancelDeletion {
-    /// The key whose deletion to cancel.
-    #[n(0)]
-    pub key: KeyId,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for CancelDeletion {
     fn about(&self) -> CommandSpec {

@@ -1,54 +1,13 @@
 //! Adding a member's key usage counts to the replicated statistics.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
+use super::{CountUses, KeyUseCount};
 use crate::audit::journal::Operation;
-use crate::ids::{KeyId, MemberId, PrincipalId};
+use crate::ids::{KeyId, PrincipalId};
 use crate::keys::usage_counts::{HOURS, OperationCount, UsageReportId, hour_of};
 use crate::limits;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::machine::prelude::*;
 use crate::mutants::Mutant;
-use minicbor::{Decode, Encode};
 use std::collections::BTreeMap;
-
-/// Adds a member's key usage since its last report. A duplicate report is counted only once.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct CountUses {
-    /// The reporting member.
-    #[n(0)]
-    pub member: MemberId,
-    /// Identifies the report, for deduplication.
-    #[n(1)]
-    pub report: UsageReportId,
-    /// The usage counts in the report.
-    #[n(2)]
-    pub counts: Vec<KeyUseCount>,
-}
-
-/// How often a principal used one key version for one operation within one hour.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct KeyUseCount {
-    /// The key.
-    #[n(0)]
-    pub key: KeyId,
-    /// The key version.
-    #[n(1)]
-    pub version: u32,
-    /// The operation.
-    #[n(2)]
-    pub operation: Operation,
-    /// The principal that used the key.
-    #[n(3)]
-    pub principal: PrincipalId,
-    /// The number of uses.
-    #[n(4)]
-    pub count: u64,
-    /// The time of the last use, in milliseconds since the Unix epoch.
-    #[n(5)]
-    pub last_ms: u64,
-}
 
 impl CommandRules for CountUses {
     fn about(&self) -> CommandSpec {

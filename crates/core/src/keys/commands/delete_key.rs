@@ -1,27 +1,12 @@
 //! The request to delete a key.
 
-use crate::access::Authenticated;
-use crate::access::roles::Action;
+use super::DeleteKey;
 use crate::ids::KeyId;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::model::{Deletion, KeyRecord};
 use crate::keys::{decide, on_key};
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::prelude::*;
 use crate::mutants::Mutant;
-use minicbor::{Decode, Encode};
-
-/// Requests the deletion of a key, which then follows the key's deletion policy.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct DeleteKey {
-    /// The key to delete.
-    #[n(0)]
-    pub key: KeyId,
-    /// Whether to delete the key even if resources are registered. This does not override retention.
-    #[n(1)]
-    pub force: bool,
-}
 
 impl CommandRules for DeleteKey {
     fn about(&self) -> CommandSpec {

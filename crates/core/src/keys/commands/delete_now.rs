@@ -1,23 +1,11 @@
 //! Destroying a key before its deletion grace period ends.
 
+use super::DeleteNow;
 use super::delete_key::unprotected;
-use crate::access::Authenticated;
-use crate::access::roles::Action;
 use crate::ids::KeyId;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Destroys a key that is pending deletion, skipping the rest of its grace period.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct DeleteNow {
-    /// The key to destroy.
-    #[n(0)]
-    pub key: KeyId,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for DeleteNow {
     fn about(&self) -> CommandSpec {

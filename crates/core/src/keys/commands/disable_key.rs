@@ -1,22 +1,10 @@
 //! Disabling a key.
 
-use crate::access::Authenticated;
-use crate::access::roles::Action;
+use super::DisableKey;
 use crate::ids::KeyId;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Disables a key: from then on no node uses it.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct DisableKey {
-    /// The key to disable.
-    #[n(0)]
-    pub key: KeyId,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for DisableKey {
     fn about(&self) -> CommandSpec {

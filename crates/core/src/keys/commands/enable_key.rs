@@ -1,22 +1,10 @@
 //! Enabling a disabled key.
 
-use crate::access::Authenticated;
-use crate::access::roles::Action;
+use super::EnableKey;
 use crate::ids::KeyId;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, not_before, on_key};
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Enables a disabled key.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct EnableKey {
-    /// The key to enable.
-    #[n(0)]
-    pub key: KeyId,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for EnableKey {
     fn about(&self) -> CommandSpec {

@@ -1,34 +1,13 @@
 //! Registering a resource that a key protects.
 
-use crate::access::Authenticated;
-use crate::access::roles::Action;
+use super::RegisterResource;
 use crate::approvals::PrivilegeImpact;
 use crate::ids::KeyId;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::model::{KeyRecord, RegistrationRecord};
 use crate::keys::{decide, on_key};
 use crate::limits;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, LimitKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Registers a resource that the key protects, or changes a registration.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct RegisterResource {
-    /// The key that protects the resource.
-    #[n(0)]
-    pub key: KeyId,
-    /// Name of the resource.
-    #[n(1)]
-    pub resource: String,
-    /// A free-form description.
-    #[n(2)]
-    pub description: String,
-    /// Whether the registration is a retention, which prevents deleting the key even with `force`.
-    #[n(3)]
-    pub prevent_deletion: bool,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for RegisterResource {
     fn about(&self) -> CommandSpec {

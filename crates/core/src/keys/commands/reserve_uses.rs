@@ -1,36 +1,15 @@
 //! Usage reservations: a node reserves a block of uses before it encrypts with a key that has a usage limit.
 
-use crate::access::Authenticated;
-use crate::audit::facts::AuditFacts;
+use super::ReserveUses;
 use crate::ids::KeyId;
 use crate::keys::history::EventKind;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::machine::prelude::*;
 use crate::mutants::Mutant;
-use minicbor::{Decode, Encode};
 
 /// A block is the limit divided by this, but at least this many uses: one command costs as much as ten encryptions.
 const BLOCK: u64 = 1_000;
 /// A block is at most the remaining uses divided by this, so a crashed or idle node strands few of them.
 const REMAINDER_DIVISOR: u64 = 16;
-
-/// Reserves a block of key uses in advance. Uses are never returned, so a crash can overcount but not undercount.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct ReserveUses {
-    /// The key to reserve uses of.
-    #[n(0)]
-    pub key: KeyId,
-    /// The key's primary version.
-    #[n(1)]
-    pub version: u32,
-    /// Identifies the usage limit that the node saw, see [`crate::keys::model::UsageLimit::set_at`].
-    #[n(2)]
-    pub set_at: u64,
-    /// The remaining uses that the node saw. A duplicate command no longer matches, so it reserves nothing.
-    #[n(3)]
-    pub left: u64,
-}
 
 impl CommandRules for ReserveUses {
     fn about(&self) -> CommandSpec {

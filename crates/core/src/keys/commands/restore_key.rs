@@ -1,23 +1,11 @@
 //! Restoring a destroyed key.
 
-use crate::access::Authenticated;
-use crate::access::roles::Action;
+use super::RestoreKey;
 use crate::ids::KeyId;
 use crate::keys::lifecycle::{KeyAction, KeyState, TransitionTarget};
 use crate::keys::model::Deletion;
 use crate::keys::{decide, not_before, on_key};
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Restores a destroyed key within its restore window.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct RestoreKey {
-    /// The key to restore.
-    #[n(0)]
-    pub key: KeyId,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for RestoreKey {
     fn about(&self) -> CommandSpec {

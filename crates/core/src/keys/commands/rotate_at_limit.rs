@@ -1,19 +1,10 @@
 //! Automatic key rotation at a usage limit.
 
-use super::rotate_key::RotateKey;
-use crate::access::Authenticated;
+use super::RotateAtLimit;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::machine::prelude::*;
 use crate::seal;
-use minicbor::{Decode, Encode};
-
-/// Rotates a key whose primary version has reached its usage limit. The rotation schedule is unchanged.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[cbor(transparent)]
-pub struct RotateAtLimit(#[n(0)] pub RotateKey);
 
 impl CommandRules for RotateAtLimit {
     fn about(&self) -> CommandSpec {

@@ -1,38 +1,16 @@
 //! Manual key rotation.
 
-use crate::access::Authenticated;
-use crate::access::roles::Action;
+use super::RotateKey;
 use crate::approvals::PrivilegeImpact;
 use crate::ids::KeyId;
 use crate::keys::history::EventKind;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::model::KeyRecord;
-use crate::keys::wrapped::WrappedMaterial;
 use crate::keys::{decide, not_before, on_key, rotation};
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, KeyKindProblem, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::outcome::KeyKindProblem;
+use crate::machine::prelude::*;
 use crate::seal::model::SealRecord;
 use crate::{feature_levels, limits, seal};
-use minicbor::{Decode, Encode};
-
-/// Rotates a key by adding a new primary version.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct RotateKey {
-    /// The key to rotate.
-    #[n(0)]
-    pub key: KeyId,
-    /// The version number that the wrapped material is bound to. If another rotation came first, the command is refused
-    /// as superseded and the node wraps the material again.
-    #[n(1)]
-    pub version: u32,
-    /// Material of the new version.
-    #[n(2)]
-    pub material: WrappedMaterial,
-    /// Whether the material is imported; `None` means that the cluster generated it.
-    #[n(3)]
-    pub imported: Option<bool>,
-}
 
 impl CommandRules for RotateKey {
     fn about(&self) -> CommandSpec {

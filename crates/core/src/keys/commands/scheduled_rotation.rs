@@ -1,21 +1,12 @@
 //! Scheduled key rotation.
 
-use super::rotate_key::RotateKey;
-use crate::access::Authenticated;
+use super::ScheduledRotation;
 use crate::keys::history::EventKind;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::model::Rotation;
 use crate::keys::{decide, on_key, timers};
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::machine::prelude::*;
 use crate::{limits, seal};
-use minicbor::{Decode, Encode};
-
-/// Rotates a key whose scheduled rotation is due. At the version limit, disables the schedule instead.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-#[cbor(transparent)]
-pub struct ScheduledRotation(#[n(0)] pub RotateKey);
 
 impl CommandRules for ScheduledRotation {
     fn about(&self) -> CommandSpec {

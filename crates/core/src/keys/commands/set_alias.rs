@@ -1,30 +1,12 @@
 //! Aliases of a key.
 
-use crate::access::Authenticated;
-use crate::access::roles::Action;
+use super::SetAlias;
 use crate::approvals::{PrivilegeImpact, acceptance};
 use crate::ids::{InstanceId, KeyId};
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
 use crate::limits;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, LimitKind, ObjectKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Adds or removes an alias.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct SetAlias {
-    /// The key whose aliases change.
-    #[n(0)]
-    pub key: KeyId,
-    /// The alias.
-    #[n(1)]
-    pub alias: String,
-    /// Add (true) or remove (false).
-    #[n(2)]
-    pub present: bool,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for SetAlias {
     fn about(&self) -> CommandSpec {

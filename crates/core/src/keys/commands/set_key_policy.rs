@@ -1,36 +1,14 @@
 //! Changing a key's rotation schedule, usage limit and deletion windows.
 
-use crate::access::Authenticated;
-use crate::access::roles::Action;
+use super::{RotationChange, SetKeyPolicy, UsageLimitChange};
 use crate::approvals::PrivilegeImpact;
 use crate::feature_levels;
 use crate::ids::KeyId;
-use crate::keys::lifecycle::{
-    DeletionPolicy, DeletionPolicyChange, DeletionPolicyError, KeyAction,
-};
+use crate::keys::lifecycle::{DeletionPolicy, DeletionPolicyError, KeyAction};
 use crate::keys::model::UsageLimit;
 use crate::keys::{decide, on_key, rotation};
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, KeyKindProblem, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Changes a key's rotation schedule and usage limit, and lengthens its deletion windows.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct SetKeyPolicy {
-    /// The key to change.
-    #[n(0)]
-    pub key: KeyId,
-    /// The schedule, if it changes.
-    #[n(1)]
-    pub rotation: Option<RotationChange>,
-    /// Changes to the key's deletion policy. Anything but lengthening a window needs approval.
-    #[n(2)]
-    pub windows: DeletionPolicyChange,
-    /// The usage limit, if it changes.
-    #[n(3)]
-    pub usage_limit: Option<UsageLimitChange>,
-}
+use crate::machine::outcome::KeyKindProblem;
+use crate::machine::prelude::*;
 
 impl CommandRules for SetKeyPolicy {
     fn about(&self) -> CommandSpec {
@@ -82,28 +60,6 @@ impl CommandRules for SetKeyPolicy {
             Ok(next)
         })
     }
-}
-
-/// A change of a rotation schedule.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum RotationChange {
-    /// Rotate at this interval, in milliseconds, counted from now.
-    #[n(0)]
-    Every(#[n(0)] u64),
-    /// Disable scheduled rotation.
-    #[n(1)]
-    Off,
-}
-
-/// A new [`UsageLimit`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct UsageLimitChange {
-    /// The number of encryptions allowed per key version; 0 means no limit.
-    #[n(0)]
-    pub uses: u64,
-    /// Whether the key rotates automatically when it reaches the limit.
-    #[n(1)]
-    pub rotates: bool,
 }
 
 /// Checks that the new policy only lengthens the four deletion windows. Any other change needs approval.

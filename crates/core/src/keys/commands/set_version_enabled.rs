@@ -1,30 +1,12 @@
 //! Enabling or disabling a key version.
 
-use crate::access::Authenticated;
-use crate::access::roles::Action;
-use crate::audit::facts::AuditFacts;
+use super::SetVersionEnabled;
 use crate::ids::KeyId;
 use crate::keys::history::EventKind;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, ObjectKind, Refusal, VersionProblem};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Enables or disables one version of a key.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct SetVersionEnabled {
-    /// The key that the version belongs to.
-    #[n(0)]
-    pub key: KeyId,
-    /// The version number.
-    #[n(1)]
-    pub version: u32,
-    /// Whether to enable (true) or disable (false) the version.
-    #[n(2)]
-    pub enabled: bool,
-}
+use crate::machine::outcome::VersionProblem;
+use crate::machine::prelude::*;
 
 impl CommandRules for SetVersionEnabled {
     fn about(&self) -> CommandSpec {

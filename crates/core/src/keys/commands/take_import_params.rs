@@ -1,25 +1,9 @@
 //! Retrieving import parameters that have a retrieval limit.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
+use super::TakeImportParams;
 use crate::ids::{ImportId, InstanceId};
 use crate::instances;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, ObjectKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Counts one retrieval of key import parameters against their limit.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct TakeImportParams {
-    /// The instance that owns the parameters.
-    #[n(0)]
-    pub instance: InstanceId,
-    /// The id of the parameters.
-    #[n(1)]
-    pub id: ImportId,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for TakeImportParams {
     fn about(&self) -> CommandSpec {

@@ -1,27 +1,12 @@
 //! Removing the registration of a resource.
 
+use super::UnregisterResource;
 use super::register_resource::{lifts, may_lift, take_out};
-use crate::access::Authenticated;
-use crate::access::roles::Action;
 use crate::approvals::PrivilegeImpact;
 use crate::ids::KeyId;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, ObjectKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Removes the registration of a resource from a key.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct UnregisterResource {
-    /// The key that protects the resource.
-    #[n(0)]
-    pub key: KeyId,
-    /// The resource.
-    #[n(1)]
-    pub resource: String,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for UnregisterResource {
     fn about(&self) -> CommandSpec {

@@ -1,37 +1,13 @@
 //! Updating a key's description, labels and key ring.
 
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
-use crate::access::{Authenticated, HeldRoles, Resource};
+use super::UpdateKey;
+use crate::access::{HeldRoles, Resource};
 use crate::approvals::PrivilegeImpact;
 use crate::ids::{KeyId, RingId};
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{check_texts, decide, on_key};
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, ObjectKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
+use crate::machine::prelude::*;
 use std::collections::BTreeMap;
-
-/// Changes a key's description, labels and key ring.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct UpdateKey {
-    /// The key to update.
-    #[n(0)]
-    pub key: KeyId,
-    /// New description, if it changes.
-    #[n(1)]
-    pub description: Option<String>,
-    /// Labels to set.
-    #[n(2)]
-    pub set_labels: BTreeMap<String, String>,
-    /// Names of labels to remove.
-    #[n(3)]
-    pub remove_labels: Vec<String>,
-    /// The ring to move to.
-    #[n(4)]
-    pub ring: Option<RingId>,
-}
 
 impl CommandRules for UpdateKey {
     fn about(&self) -> CommandSpec {

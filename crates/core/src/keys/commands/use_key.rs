@@ -1,66 +1,11 @@
 //! Authorizing a single key use that needs approval. The operation itself runs on a node, outside the state machine.
 
-use crate::access::Authenticated;
-use crate::access::roles::Action;
+use super::{KeyUsePurpose, UseKey};
 use crate::feature_levels;
 use crate::ids::KeyId;
 use crate::keys::{self, use_permit};
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, ObjectKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::prelude::*;
 use aws_lc_rs::digest::{SHA256, digest};
-use minicbor::{Decode, Encode};
-
-/// Authorizes one use of a key. A node proposes it before the operation, only if an approval policy covers the use.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct UseKey {
-    /// The key to use.
-    #[n(0)]
-    pub key: KeyId,
-    /// The operation to authorize.
-    #[n(1)]
-    pub purpose: KeyUsePurpose,
-}
-
-/// A key use as approvers see it. It never contains a hash of plaintext, which would let a reader test guesses.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum KeyUsePurpose {
-    /// Encrypt data.
-    #[n(0)]
-    Encrypt {
-        /// The size of the plaintext in bytes.
-        #[n(0)]
-        bytes: u64,
-    },
-    /// Generate a data key.
-    #[n(1)]
-    DataKey {
-        /// The size of the data key in bytes.
-        #[n(0)]
-        bytes: u64,
-    },
-    /// Decrypt a ciphertext.
-    #[n(2)]
-    Decrypt {
-        /// The SHA-256 hash of the ciphertext.
-        #[cbor(n(0), with = "minicbor::bytes")]
-        ciphertext: [u8; 32],
-    },
-    /// Re-encrypt a ciphertext under the newest key version.
-    #[n(3)]
-    Rewrap {
-        /// The SHA-256 hash of the ciphertext.
-        #[cbor(n(0), with = "minicbor::bytes")]
-        ciphertext: [u8; 32],
-    },
-    /// Export the key material.
-    #[n(4)]
-    Export {
-        /// The key version to export.
-        #[n(0)]
-        version: u32,
-    },
-}
 
 impl KeyUsePurpose {
     /// Describes the decryption of `ciphertext`.

@@ -3,15 +3,17 @@
 
 mod allowed_actions;
 mod deletion_policy;
+#[cfg(debug_assertions)]
+pub mod mutants;
 
 pub use allowed_actions::Allowed;
 pub use deletion_policy::{
     DeletionPolicy, DeletionPolicyChange, DeletionPolicyError, DeletionPreset, RestoredKeyState,
 };
 
-#[cfg(debug_assertions)]
-use crate::mutants::{self, LifecycleTableCell};
 use minicbor::{Decode, Encode};
+#[cfg(debug_assertions)]
+use mutants::LifecycleTableCell;
 use std::fmt;
 
 /// The lifecycle state of a key. A purged key has no state, only a tombstone.

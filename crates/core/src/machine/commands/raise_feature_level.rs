@@ -1,20 +1,10 @@
 //! Raising the cluster's feature level.
 
-use crate::access::{Authenticated, bindings};
+use super::RaiseFeatureLevel;
+use crate::access::bindings;
 use crate::approvals::key_policy_sweep;
 use crate::feature_levels;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Raises the feature level to one that every member supports. The level never decreases.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct RaiseFeatureLevel {
-    /// The new feature level.
-    #[n(0)]
-    pub level: u32,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for RaiseFeatureLevel {
     fn about(&self) -> CommandSpec {

@@ -1,20 +1,14 @@
 //! Periodic, time-driven housekeeping.
 
-use crate::access::{Authenticated, bindings, principals};
+use super::Tick;
+use crate::access::{bindings, principals};
 use crate::approvals::{self, key_policy_sweep};
 use crate::audit::{self, AuditRecordDraft};
 use crate::instances;
 use crate::keys::{self, due_timers};
-use crate::machine::context::ApplyContext;
 use crate::machine::idempotency;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::prelude::*;
 use crate::restore::deletion_hold;
-use minicbor::{Decode, Encode};
-
-/// Runs due timers and removes expired records: a bounded number of each kind, the earliest first.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Tick;
 
 impl CommandRules for Tick {
     fn about(&self) -> CommandSpec {

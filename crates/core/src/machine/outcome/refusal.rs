@@ -5,7 +5,7 @@ use super::refusal_details::{
     KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, VersionProblem,
 };
 use crate::access::roles::{Action, Role};
-use crate::approvals::acceptance::EntitlementKind;
+use crate::approvals::entitlement::EntitlementKind;
 use crate::ids::{CeremonyId, MemberId};
 use crate::keys::lifecycle::{Allowed, DeletionPolicyError, KeyAction, KeyState};
 use crate::limits;

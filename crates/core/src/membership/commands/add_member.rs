@@ -1,22 +1,8 @@
 //! Adding a new node to the cluster.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
-use crate::audit::facts::AuditFacts;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use super::AddMember;
+use crate::machine::prelude::*;
 use crate::membership::Member;
-use minicbor::{Decode, Encode};
-
-/// Adds a node to the desired membership. The current or a later leader then changes the Raft membership.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct AddMember {
-    /// The member as it identified itself, including its node key.
-    #[n(0)]
-    pub member: Member,
-}
 
 impl CommandRules for AddMember {
     fn about(&self) -> CommandSpec {

@@ -1,23 +1,8 @@
 //! Admitting a node that presents a join token.
 
-use crate::access::Authenticated;
-use crate::audit::facts::AuditFacts;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, ObjectKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use super::AdmitMember;
+use crate::machine::prelude::*;
 use crate::membership::Member;
-use minicbor::{Decode, Encode};
-
-/// Adds a node that presented a valid join token to the desired membership, and consumes the token.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct AdmitMember {
-    /// The member as it identified itself, including its node key.
-    #[n(0)]
-    pub member: Member,
-    /// The hash of the token secret that the node presented.
-    #[cbor(n(1), with = "minicbor::bytes")]
-    pub hash: [u8; 32],
-}
 
 impl CommandRules for AdmitMember {
     fn about(&self) -> CommandSpec {

@@ -1,41 +1,8 @@
 //! Promoting or removing a member, or transferring leadership to it.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
-use crate::audit::facts::AuditFacts;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use super::{ChangeMember, MemberChange};
+use crate::machine::prelude::*;
 use crate::membership::Member;
-use minicbor::{Decode, Encode};
-
-/// Records a desired change for a member, replacing any pending one. The current or a later leader then performs the
-/// change in Raft.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct ChangeMember {
-    /// The member to change.
-    #[n(0)]
-    pub member: Member,
-    /// The desired change.
-    #[n(1)]
-    pub to: MemberChange,
-}
-
-/// A desired change to a cluster member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-#[cbor(index_only)]
-pub enum MemberChange {
-    /// Promote the member to a voter.
-    #[n(0)]
-    Voter,
-    /// Remove the member permanently.
-    #[n(1)]
-    Removed,
-    /// Transfer leadership to the member.
-    #[n(2)]
-    Leader,
-}
 
 impl CommandRules for ChangeMember {
     fn about(&self) -> CommandSpec {

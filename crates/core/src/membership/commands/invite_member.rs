@@ -1,26 +1,9 @@
 //! Creating a join token for a new node.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
-use crate::audit::facts::AuditFacts;
+use super::InviteMember;
 use crate::limits;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, LimitKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::prelude::*;
 use crate::membership::JoinInvitation;
-use minicbor::{Decode, Encode};
-
-/// Creates a single-use join token for a new node, and invalidates any earlier token for that node.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct InviteMember {
-    /// The node id of the new node.
-    #[n(0)]
-    pub node_id: u32,
-    /// SHA-256 of the secret in the token.
-    #[cbor(n(1), with = "minicbor::bytes")]
-    pub hash: [u8; 32],
-}
 
 impl CommandRules for InviteMember {
     fn about(&self) -> CommandSpec {

@@ -1,8 +1,87 @@
 //! Commands that change the desired membership.
 
-pub(crate) mod add_member;
-pub(crate) mod admit_member;
-pub(crate) mod change_member;
-pub(crate) mod invite_member;
-pub(crate) mod revoke_certificate;
-pub(crate) mod settle_member;
+mod add_member;
+mod admit_member;
+mod change_member;
+mod invite_member;
+mod revoke_certificate;
+mod settle_member;
+use super::{Member, RevokedCertificate};
+use minicbor::{Decode, Encode};
+
+/// Adds a node to the desired membership. The current or a later leader then changes the Raft membership.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AddMember {
+    /// The member as it identified itself, including its node key.
+    #[n(0)]
+    pub member: Member,
+}
+
+/// Records that the Raft membership reflects the desired change for a member. The node id of a removed member can never
+/// join again.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SettleMember {
+    /// The member id.
+    #[n(0)]
+    pub member: u64,
+    /// The completed change; `None` for a join. It may since have been replaced by another desired change.
+    #[n(1)]
+    pub was_to: Option<MemberChange>,
+}
+
+/// Creates a single-use join token for a new node, and invalidates any earlier token for that node.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct InviteMember {
+    /// The node id of the new node.
+    #[n(0)]
+    pub node_id: u32,
+    /// SHA-256 of the secret in the token.
+    #[cbor(n(1), with = "minicbor::bytes")]
+    pub hash: [u8; 32],
+}
+
+/// Adds a node that presented a valid join token to the desired membership, and consumes the token.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AdmitMember {
+    /// The member as it identified itself, including its node key.
+    #[n(0)]
+    pub member: Member,
+    /// The hash of the token secret that the node presented.
+    #[cbor(n(1), with = "minicbor::bytes")]
+    pub hash: [u8; 32],
+}
+
+/// Records a desired change for a member, replacing any pending one. The current or a later leader then performs the
+/// change in Raft.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ChangeMember {
+    /// The member to change.
+    #[n(0)]
+    pub member: Member,
+    /// The desired change.
+    #[n(1)]
+    pub to: MemberChange,
+}
+
+/// A desired change to a cluster member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum MemberChange {
+    /// Promote the member to a voter.
+    #[n(0)]
+    Voter,
+    /// Remove the member permanently.
+    #[n(1)]
+    Removed,
+    /// Transfer leadership to the member.
+    #[n(2)]
+    Leader,
+}
+
+/// Revokes a certificate, so that it no longer authenticates any node, principal or operator.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RevokeCertificate {
+    /// The certificate to revoke.
+    #[n(0)]
+    pub certificate: RevokedCertificate,
+}

@@ -1,22 +1,8 @@
 //! Revoking a certificate.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
+use super::RevokeCertificate;
 use crate::limits;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, LimitKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use crate::membership::RevokedCertificate;
-use minicbor::{Decode, Encode};
-
-/// Revokes a certificate, so that it no longer authenticates any node, principal or operator.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct RevokeCertificate {
-    /// The certificate to revoke.
-    #[n(0)]
-    pub certificate: RevokedCertificate,
-}
+use crate::machine::prelude::*;
 
 impl CommandRules for RevokeCertificate {
     fn about(&self) -> CommandSpec {

@@ -1,24 +1,8 @@
 //! Recording that the leader has completed a desired membership change.
 
-use super::change_member::MemberChange;
-use crate::access::Authenticated;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use super::{MemberChange, SettleMember};
+use crate::machine::prelude::*;
 use crate::membership::Member;
-use minicbor::{Decode, Encode};
-
-/// Records that the Raft membership reflects the desired change for a member. The node id of a removed member can never
-/// join again.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct SettleMember {
-    /// The member id.
-    #[n(0)]
-    pub member: u64,
-    /// The completed change; `None` for a join. It may since have been replaced by another desired change.
-    #[n(1)]
-    pub was_to: Option<MemberChange>,
-}
 
 impl CommandRules for SettleMember {
     fn about(&self) -> CommandSpec {

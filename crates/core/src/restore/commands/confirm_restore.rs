@@ -1,17 +1,8 @@
 //! Confirming a restore.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use super::ConfirmRestore;
+use crate::machine::prelude::*;
 use crate::restore::deletion_hold;
-use minicbor::{Decode, Encode};
-
-/// Restarts the deletion timers that a restore paused, each with its full window. Succeeds if there are none.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct ConfirmRestore;
 
 impl CommandRules for ConfirmRestore {
     fn about(&self) -> CommandSpec {

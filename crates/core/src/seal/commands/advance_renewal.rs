@@ -1,54 +1,15 @@
 //! The automatic steps of a renewal (a rekey or wrapping-key rotation).
 
-use crate::access::Authenticated;
-use crate::audit::facts::AuditFacts;
+use super::{AdvanceRenewal, RenewalStep};
 use crate::ids::CeremonyId;
 use crate::keys::wrapped::WrappedMaterial;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::prelude::*;
 use crate::seal;
 use crate::seal::model::SealRecord;
 use crate::seal::renewal_model::{NextWrappingKey, RenewalPhase, RewrapState};
 use crate::seal::rewrap::{self, RewrapCursor, WrappedRecordKind};
 use minicbor::bytes::ByteVec;
-use minicbor::{Decode, Encode};
 use std::collections::BTreeMap;
-
-/// Advances a rekey or wrapping-key rotation. Any unsealed node may propose a step; duplicates are superseded.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct AdvanceRenewal {
-    /// The id of the renewal.
-    #[n(0)]
-    pub renewal: CeremonyId,
-    /// The step to take.
-    #[n(1)]
-    pub by: RenewalStep,
-}
-
-/// A step of a rekey or wrapping-key rotation that needs no custodian.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum RenewalStep {
-    /// Discards the staged keys because the custodians did not finish in time.
-    #[n(0)]
-    Expire,
-    /// Activates the new wrapping key and the command-signing key that comes with it.
-    #[n(1)]
-    UseKey,
-    /// Rewraps one page of records under the new wrapping key.
-    #[n(2)]
-    Rewrap {
-        /// Where the page begins.
-        #[n(0)]
-        from: RewrapCursor,
-        /// The page's rewrapped secrets, indexed by record key.
-        #[n(1)]
-        wrapped: BTreeMap<ByteVec, WrappedMaterial>,
-    },
-    /// Removes the old wrapping key, which no record needs any more.
-    #[n(3)]
-    RetireKey,
-}
 
 impl CommandRules for AdvanceRenewal {
     fn about(&self) -> CommandSpec {

@@ -1,31 +1,19 @@
 //! Completing a custodian recovery whose public delay has passed without a veto.
 
-use crate::access::Authenticated;
-use crate::access::grant::{Grant, Scope, Subject};
+use super::CompleteRecovery;
+use crate::access::grant::{Grant, Subject};
 use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use crate::access::roles::Role;
 use crate::approvals::commands::approve::check_executable;
-use crate::audit::facts::AuditFacts;
 use crate::codec::canonical_hash::CanonicalHasher;
 use crate::ids::{ApprovalId, CeremonyId, PrincipalId, TokenId};
 use crate::keys::history::{EventKind, RecoveryProgress};
 use crate::limits;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::prelude::*;
 use crate::mutants::Mutant;
 use crate::seal::recovery_model::RecoveryGoal;
 use crate::seal::{self, recovery};
-use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
-
-/// Performs the recovery that the custodians signed. If that is no longer possible, the recovery ends without effect.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct CompleteRecovery {
-    /// The recovery to complete.
-    #[n(0)]
-    pub recovery: CeremonyId,
-}
 
 impl CommandRules for CompleteRecovery {
     fn about(&self) -> CommandSpec {

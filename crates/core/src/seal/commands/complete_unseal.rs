@@ -1,36 +1,12 @@
 //! Recording a completed unseal.
 
-use crate::access::Authenticated;
+use super::CompleteUnseal;
 use crate::ids::CeremonyId;
 use crate::keys::history::EventKind;
-use crate::machine::command_signature::CommandKey;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::prelude::*;
 use crate::seal::model::{SealRecord, ShareDrillRecord};
 use crate::{codec, feature_levels, seal};
 use minicbor::bytes::ByteArray;
-use minicbor::{Decode, Encode};
-
-/// Records that the collecting node has reconstructed the root key. The first unseal confirms the initialization.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct CompleteUnseal {
-    /// The ceremony that is complete.
-    #[n(0)]
-    pub ceremony: CeremonyId,
-    /// Epoch of the shares.
-    #[n(1)]
-    pub epoch: u32,
-    /// Indexes of the shares that were recombined.
-    #[cbor(n(2), with = "minicbor::bytes")]
-    pub indexes: Vec<u8>,
-    /// The command-signing key to install if the cluster has none yet.
-    #[n(3)]
-    pub command_key: Option<CommandKey>,
-    /// One signature over [`CompleteUnseal::message`] per share, in the order of `indexes`.
-    #[n(4)]
-    pub signatures: Option<Vec<ByteArray<64>>>,
-}
 
 impl CompleteUnseal {
     /// The message that each share signs.

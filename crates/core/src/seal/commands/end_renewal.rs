@@ -1,27 +1,11 @@
 //! Cancelling or force-finishing a renewal (a rekey or wrapping-key rotation) that is waiting for custodians.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
+use super::EndRenewal;
 use crate::approvals::PrivilegeImpact;
-use crate::audit::facts::AuditFacts;
 use crate::ids::CeremonyId;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{CeremonyProblem, Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::outcome::CeremonyProblem;
+use crate::machine::prelude::*;
 use crate::seal::{self, renewal};
-use minicbor::{Decode, Encode};
-
-/// Cancels a renewal, or finishes a rekey before all new shares are proven. Always requires two principals.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct EndRenewal {
-    /// The id of the renewal.
-    #[n(0)]
-    pub renewal: CeremonyId,
-    /// The epoch of the new shares to activate, if a threshold of them is proven; `None` cancels the renewal.
-    #[n(1)]
-    pub accept_epoch: Option<u32>,
-}
 
 impl CommandRules for EndRenewal {
     fn about(&self) -> CommandSpec {

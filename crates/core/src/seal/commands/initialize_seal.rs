@@ -1,57 +1,18 @@
 //! Cluster initialization: the first root key shares and the first credential.
 
-use crate::access::Authenticated;
+use super::{FirstAdmin, InitializeSeal};
 use crate::access::caller::Caller;
-use crate::access::grant::{Grant, Scope, Subject};
+use crate::access::grant::{Grant, Subject};
 use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use crate::access::roles::Role;
 use crate::ids::{InstanceId, KeyspaceId, PrincipalId, TokenId};
 use crate::instances;
-use crate::keys::wrapped::WrappedWrappingKey;
-use crate::machine::command_signature::CommandKey;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::prelude::*;
 use crate::seal::model::SealRecord;
 use crate::seal::{self, ADMIN};
 use crate::state::StateMut;
-use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 use uuid::Uuid;
-
-/// Initializes the seal with share commitments and wrapped keys; the command never contains shares. Until the first
-/// unseal confirms the shares, the cluster can be initialized again, for example after a crash or a lost response.
-/// After that, it cannot.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct InitializeSeal {
-    /// The keyspace id. A repeated initialization keeps the original id.
-    #[n(0)]
-    pub keyspace: KeyspaceId,
-    /// The epoch of the new shares: 1 at first, and one higher for each repeated initialization.
-    #[n(1)]
-    pub epoch: u32,
-    /// The number of shares needed to unseal.
-    #[n(2)]
-    pub threshold: u8,
-    /// Ed25519 public key per share, in order of the index (1 first).
-    #[cbor(n(3), with = "crate::codec::hashes")]
-    pub commitments: Vec<[u8; 32]>,
-    /// A check value for verifying a reconstructed root key.
-    #[cbor(n(4), with = "minicbor::bytes")]
-    pub check_value: Vec<u8>,
-    /// The first wrapping key, wrapped by the root key.
-    #[n(5)]
-    pub wrapping_key: WrappedWrappingKey,
-    /// The first administrator and its credentials.
-    #[n(6)]
-    pub admin: FirstAdmin,
-    /// The id of the instance `default`. A repeated initialization keeps the original id.
-    #[n(7)]
-    pub instance: InstanceId,
-    /// The key that signs commands after the first unseal; `None` below feature level 4.
-    #[n(8)]
-    pub command_key: Option<CommandKey>,
-}
 
 impl CommandRules for InitializeSeal {
     fn about(&self) -> CommandSpec {
@@ -102,26 +63,6 @@ impl CommandRules for InitializeSeal {
         step.machine.command_key = self.command_key.as_ref().map(|key| key.public);
         Ok(Effect::SealInitialized { admin_expires_at_ms })
     }
-}
-
-/// The first principal and its token.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct FirstAdmin {
-    /// Id of principal `admin`.
-    #[n(0)]
-    pub principal: PrincipalId,
-    /// The SAN URI of the principal's client certificates (development only).
-    #[n(1)]
-    pub certificate: Option<String>,
-    /// The id of the principal's token.
-    #[n(2)]
-    pub token: TokenId,
-    /// SHA-256 of the token's secret.
-    #[cbor(n(3), with = "minicbor::bytes")]
-    pub token_hash: [u8; 32],
-    /// The token's lifetime in milliseconds; `None` means it never expires (development only).
-    #[n(4)]
-    pub ttl_ms: Option<u64>,
 }
 
 fn add_first_admin(step: &mut ApplyContext, admin: &FirstAdmin) -> Option<u64> {

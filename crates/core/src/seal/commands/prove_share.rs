@@ -1,59 +1,15 @@
 //! Custodian actions that are signed with a share without revealing it: drills and decisions in ceremonies.
 
-use crate::access::Authenticated;
-use crate::audit::facts::AuditFacts;
+use super::{CustodianIntent, ProveShare, ShareProofChallenge};
 use crate::codec::canonical_hash::CanonicalHasher;
 use crate::ids::{CeremonyId, KeyspaceId};
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{CeremonyProblem, Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::outcome::CeremonyProblem;
+use crate::machine::prelude::*;
 use crate::mutants::Mutant;
 use crate::seal::model::{SealRecord, ShareDrillRecord};
-use crate::seal::recovery_model::RecoveryGoal;
 use crate::seal::renewal_model::{Renewal, RenewalPhase};
 use crate::seal::{self, recovery, renewal};
 use crate::{feature_levels, limits};
-use minicbor::{Decode, Encode};
-
-/// Proves possession of a share by a signature over a fresh challenge. The share never leaves its custodian.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct ProveShare {
-    /// Epoch of the share.
-    #[n(0)]
-    pub epoch: u32,
-    /// Index of the share.
-    #[n(1)]
-    pub index: u8,
-    /// The challenge that the share signed.
-    #[n(2)]
-    pub challenge: ShareProofChallenge,
-    /// The share's signature over [`ProveShare::message`].
-    #[cbor(n(3), with = "minicbor::bytes")]
-    pub signature: [u8; 64],
-    /// The action that the custodian authorizes; `None` for a drill, which only proves possession.
-    #[n(4)]
-    pub intent: Option<CustodianIntent>,
-}
-
-/// The action that a custodian authorizes by signing with a share.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum CustodianIntent {
-    /// Cancel this unseal, rekey or wrapping-key rotation.
-    #[n(0)]
-    Cancel(#[n(0)] CeremonyId),
-    /// Confirm receipt of a new share from this rekey.
-    #[n(1)]
-    NewShare(#[n(0)] CeremonyId),
-    /// Start this recovery.
-    #[n(2)]
-    StartRecovery(#[n(0)] RecoveryGoal),
-    /// Vote for this recovery.
-    #[n(3)]
-    Recover(#[n(0)] CeremonyId),
-    /// Vote to stop this recovery.
-    #[n(4)]
-    StopRecovery(#[n(0)] CeremonyId),
-}
 
 impl CustodianIntent {
     /// Returns the intent's name, which is signed and audited, and the id of its ceremony.
@@ -66,17 +22,6 @@ impl CustodianIntent {
             CustodianIntent::StopRecovery(id) => ("ObjectToRecovery", id),
         }
     }
-}
-
-/// An unpredictable value that a node issues for a share to sign, so that the signature is fresh.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct ShareProofChallenge {
-    /// When the challenge was issued, in unscaled cluster time (unaffected by the development clock rate).
-    #[n(0)]
-    pub at_ms: u64,
-    /// The unpredictable part of the challenge.
-    #[cbor(n(1), with = "minicbor::bytes")]
-    pub secret: [u8; 32],
 }
 
 impl ShareProofChallenge {

@@ -1,41 +1,11 @@
 //! Recording a share that a custodian submitted to a ceremony.
 
-use crate::access::Authenticated;
-use crate::ids::{CeremonyId, MemberId};
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, ObjectKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use super::RecordShare;
+use crate::ids::CeremonyId;
+use crate::machine::prelude::*;
 use crate::seal::model::{CeremonyRecord, SealRecord};
 use crate::{feature_levels, limits, seal};
-use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
-
-/// Records a valid share's index in its ceremony, and opens the ceremony if needed. The command contains a signature by
-/// the share, never the share itself, so no member can open or take over a ceremony without a share.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct RecordShare {
-    /// The ceremony that the collector runs.
-    #[n(0)]
-    pub ceremony: CeremonyId,
-    /// The member that collects the shares.
-    #[n(1)]
-    pub collector: MemberId,
-    /// Epoch of the share.
-    #[n(2)]
-    pub epoch: u32,
-    /// Index of the share.
-    #[n(3)]
-    pub index: u8,
-    /// A ceremony that this one replaces because its collector is lost.
-    #[n(4)]
-    pub replaces: Option<CeremonyId>,
-    /// The share's signature over [`RecordShare::message`].
-    #[cbor(n(5), with = "minicbor::bytes")]
-    pub signature: Option<[u8; 64]>,
-    /// The rekey or wrapping-key rotation that the share is for; `None` for an unseal.
-    #[n(6)]
-    pub renewal: Option<CeremonyId>,
-}
 
 impl RecordShare {
     /// The message that the share signs. The next seal or unseal invalidates the signature.

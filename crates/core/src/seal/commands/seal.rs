@@ -1,18 +1,8 @@
 //! Sealing the cluster.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
+use super::Seal;
 use crate::keys::history::EventKind;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Seals the cluster by incrementing the seal generation. Every node that applies this command discards the keys that
-/// it unwrapped in an older generation.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Seal;
+use crate::machine::prelude::*;
 
 impl CommandRules for Seal {
     fn about(&self) -> CommandSpec {

@@ -1,41 +1,13 @@
 //! Staging the new keys of a renewal (a rekey or wrapping-key rotation).
 
-use crate::access::Authenticated;
-use crate::audit::facts::AuditFacts;
+use super::StageRenewal;
 use crate::ids::CeremonyId;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::prelude::*;
 use crate::seal::model::SealRecord;
-use crate::seal::renewal_model::{NextEpoch, NextWrappingKey, RenewalPhase};
+use crate::seal::renewal_model::RenewalPhase;
 use crate::{codec, seal};
 use minicbor::bytes::ByteArray;
-use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
-
-/// Stores the collector's newly generated keys next to the active ones. If the rekey has dealt shares before, they
-/// become invalid and the custodians must prove the new ones.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct StageRenewal {
-    /// The ceremony in which the shares were collected.
-    #[n(0)]
-    pub ceremony: CeremonyId,
-    /// The id of the rekey or wrapping-key rotation.
-    #[n(1)]
-    pub renewal: CeremonyId,
-    /// For a rekey: the public data of the new share set.
-    #[n(2)]
-    pub epoch: Option<NextEpoch>,
-    /// The new wrapping key.
-    #[n(3)]
-    pub key: NextWrappingKey,
-    /// Indexes of the shares that were recombined.
-    #[cbor(n(4), with = "minicbor::bytes")]
-    pub indexes: Vec<u8>,
-    /// One signature over [`StageRenewal::message`] per share, in the order of `indexes`.
-    #[n(5)]
-    pub signatures: Vec<ByteArray<64>>,
-}
 
 impl StageRenewal {
     /// The message that each share signs.

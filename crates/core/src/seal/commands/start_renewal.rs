@@ -1,26 +1,13 @@
 //! The start of a rekey, or of a rotation of the wrapping key.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
-use crate::audit::facts::AuditFacts;
+use super::StartRenewal;
 use crate::codec::canonical_hash::CanonicalHasher;
 use crate::ids::CeremonyId;
 use crate::keys::history::EventKind;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{CeremonyProblem, Effect, LimitKind, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::outcome::CeremonyProblem;
+use crate::machine::prelude::*;
 use crate::seal::renewal_model::{RekeyParams, Renewal, RenewalPhase};
 use crate::{codec, limits, seal};
-use minicbor::{Decode, Encode};
-
-/// Starts a rekey or wrapping-key rotation, for which custodians then submit shares. No key changes yet.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct StartRenewal {
-    /// The parameters of the new share set, for a rekey; `None` replaces only the wrapping key.
-    #[n(0)]
-    pub shares: Option<RekeyParams>,
-}
 
 impl CommandRules for StartRenewal {
     fn about(&self) -> CommandSpec {

@@ -1,24 +1,13 @@
 //! A Manager's veto of a custodian recovery.
 
-use crate::access::grant::Scope;
+use super::StopRecovery;
 use crate::access::roles::Role;
-use crate::access::{Authenticated, HeldRoles, Resource};
-use crate::audit::facts::AuditFacts;
+use crate::access::{HeldRoles, Resource};
 use crate::ids::CeremonyId;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{CeremonyProblem, Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec, CommandTarget, RequiredCaller};
+use crate::machine::outcome::CeremonyProblem;
+use crate::machine::prelude::*;
 use crate::seal::recovery_model::RecoveryGoal;
 use crate::seal::{self, recovery};
-use minicbor::{Decode, Encode};
-
-/// Stops a custodian recovery. One Manager of an affected scope is enough, and no approval policy applies.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct StopRecovery {
-    /// The recovery to stop.
-    #[n(0)]
-    pub recovery: CeremonyId,
-}
 
 impl CommandRules for StopRecovery {
     fn about(&self) -> CommandSpec {

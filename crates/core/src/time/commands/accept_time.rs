@@ -1,22 +1,9 @@
 //! Accepting a forward jump of the wall clocks.
 
-use crate::access::Authenticated;
-use crate::access::grant::Scope;
-use crate::access::roles::Action;
+use super::AcceptTime;
 use crate::approvals::PrivilegeImpact;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
+use crate::machine::prelude::*;
 use crate::mutants::Mutant;
-use minicbor::{Decode, Encode};
-
-/// Confirms that the wall clocks are right, and advances cluster time to match them.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct AcceptTime {
-    /// How far ahead the caller saw the wall clocks, in milliseconds. Any further jump since then is not accepted.
-    #[n(0)]
-    pub ahead_ms: u64,
-}
 
 impl CommandRules for AcceptTime {
     fn about(&self) -> CommandSpec {

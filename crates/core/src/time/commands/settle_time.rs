@@ -1,16 +1,8 @@
 //! Accepting a wall clock jump automatically after the machines were powered off.
 
+use super::SettleTime;
 use super::accept_time::follow;
-use crate::access::Authenticated;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{Effect, Refusal};
-use crate::machine::rules::{CommandRules, CommandSpec};
-use minicbor::{Decode, Encode};
-
-/// Advances cluster time to the wall clocks. Proposed when most machines have rebooted since the last entry, so that
-/// none could measure the downtime, and their wall clocks have agreed for a while.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct SettleTime;
+use crate::machine::prelude::*;
 
 impl CommandRules for SettleTime {
     fn about(&self) -> CommandSpec {

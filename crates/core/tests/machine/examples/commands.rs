@@ -7,7 +7,7 @@ use super::records::{
 use crate::random_ceremonies::{next_epoch, next_key, plan};
 use crate::script::*;
 use conclave_core::access::roles::Role;
-use conclave_core::approvals::acceptance::{Entitlement, EntitlementKind};
+use conclave_core::approvals::entitlement::{Entitlement, EntitlementKind};
 use conclave_core::audit::journal::Operation;
 use conclave_core::events::model::NotificationDestination;
 use conclave_core::events::topic::Topic;

@@ -3,7 +3,7 @@
 use super::records::{approval_id, recipient_id};
 use crate::script::*;
 use conclave_core::access::roles::{Action, Role};
-use conclave_core::approvals::acceptance::EntitlementKind;
+use conclave_core::approvals::entitlement::EntitlementKind;
 use conclave_core::ids::MemberId;
 use conclave_core::keys::lifecycle::{Allowed, DeletionPolicyError, KeyAction, KeyState};
 use conclave_core::machine::command::*;

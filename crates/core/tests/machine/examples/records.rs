@@ -14,7 +14,7 @@ use conclave_core::approvals::statement::ApproverSignature;
 use conclave_core::approvals::{Approval, ApprovalRecord, ApprovalState, PrivilegeImpact};
 use conclave_core::audit::facts::AuditFacts;
 use conclave_core::audit::journal::Operation;
-use conclave_core::audit::{AuditRecord, JournalHead};
+use conclave_core::audit::model::{AuditRecord, JournalHead};
 use conclave_core::events::model::{
     DeliveryRecord, NotificationDestination, NotifiedAlarm, NotifiedAlarms, OngoingDeliveryFailure,
     StandingAlarm, SubscriptionRecord,
@@ -37,7 +37,6 @@ use conclave_core::keys::usage_counts::{
     LastUse, OperationCount, UsageRecord, UsageReportId, UsageReportsRecord,
 };
 use conclave_core::machine::command::*;
-use conclave_core::machine::command_signature::CommandKey;
 use conclave_core::machine::entry::*;
 use conclave_core::machine::model::{
     AuditRetention, BackupSchedule, IdempotencySummary, MachineRecord, UnconfirmedClockJump,
@@ -45,6 +44,7 @@ use conclave_core::machine::model::{
 use conclave_core::membership::{
     JoinInvitation, MembersRecord, PastMembershipChange, ReadmissionHistory, RevokedCertificate,
 };
+use conclave_core::seal::command_key::CommandKey;
 use conclave_core::seal::model::{CeremonyRecord, SealRecord, ShareDrillRecord};
 use conclave_core::seal::recovery_model::{Recovery, RecoveryGoal};
 use conclave_core::seal::renewal_model::{Renewal, RenewalPhase};

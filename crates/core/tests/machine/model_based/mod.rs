@@ -66,8 +66,8 @@ const ANSWERS: [&str; 14] = [
 #[cfg(debug_assertions)]
 #[test]
 fn each_flipped_cell_of_the_table_is_noticed() {
+    use conclave_core::keys::lifecycle::mutants::{LifecycleTableCell, with_flipped};
     use conclave_core::keys::lifecycle::{KeyAction, KeyTimer};
-    use conclave_core::mutants::{LifecycleTableCell, with_flipped};
 
     let actions = KeyState::ALL.into_iter().flat_map(|state| {
         KeyAction::ALL.into_iter().map(move |action| LifecycleTableCell::Action(state, action))

@@ -8,7 +8,7 @@ pub use commands::*;
 use crate::machine::TestStateMachine;
 use conclave_core::access::credentials::Credential;
 use conclave_core::access::roles::Role;
-use conclave_core::audit::AuditRecord;
+use conclave_core::audit::model::AuditRecord;
 use conclave_core::codec;
 use conclave_core::codec::canonical_hash::CanonicalHasher;
 use conclave_core::ids::*;

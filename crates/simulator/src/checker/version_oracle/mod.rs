@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use conclave_core::audit::AuditRecord;
+use conclave_core::audit::model::AuditRecord;
 use uuid::Uuid;
 
 use super::key_model::KeyModel;

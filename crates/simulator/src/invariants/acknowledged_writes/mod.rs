@@ -25,7 +25,7 @@ use super::told;
 use crate::evidence::{MemberFinalState, RunEvidence};
 use crate::history::{Action, ObservedResponse, Operation, Outcome};
 use crate::violation::Violation;
-use conclave_core::audit::AuditRecord;
+use conclave_core::audit::model::AuditRecord;
 use conclave_core::ids::KeyId;
 use conclave_core::state::State;
 use conclave_formats::Reason;

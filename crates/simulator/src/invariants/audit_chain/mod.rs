@@ -12,7 +12,7 @@
 use super::member_state;
 use std::collections::BTreeMap;
 
-use conclave_core::audit::AuditRecord;
+use conclave_core::audit::model::AuditRecord;
 use conclave_core::codec;
 use conclave_core::codec::canonical_hash::CanonicalHasher;
 

@@ -29,7 +29,7 @@ use crate::history::{
 };
 use crate::violation::Violation;
 use crate::workload::deletion_windows::{InstanceDeletionWindows, windows};
-use conclave_core::audit::AuditRecord;
+use conclave_core::audit::model::AuditRecord;
 use conclave_core::ids::KeyId;
 use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::state;

@@ -4,7 +4,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use conclave_core::codec;
-use conclave_core::ports::replica::{Barrier, BoxFuture};
+use conclave_core::ports::BoxFuture;
+use conclave_core::ports::replica::Barrier;
 use conclave_raft::adapter::codec::VoteForm;
 use conclave_raft::adapter::types::Vote;
 use conclave_raft::transport::messages::{

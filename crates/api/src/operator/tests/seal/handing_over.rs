@@ -2,8 +2,7 @@
 
 use super::*;
 use conclave_core::ids::CeremonyId;
-use conclave_crypto::seal::handover::HandoverPurpose;
-use conclave_crypto::seal::handover::seal_to;
+use conclave_crypto::seal::handover::{HandoverPurpose, seal_to};
 use conclave_service::error::ApiError;
 use conclave_service::seal::handover_context;
 use std::sync::Arc;
