@@ -9,18 +9,18 @@ pub mod json;
 mod middleware;
 mod pagination;
 
-pub mod access;
-pub mod approvals;
-pub mod audit;
+mod access;
+mod approvals;
+mod audit;
 mod bench;
 mod crypto;
-pub mod events;
+mod events;
 mod handlers;
 mod health;
 mod instances;
 mod keys;
 mod operator;
-pub mod routes;
+mod routes;
 
 #[cfg(test)]
 mod testing;

@@ -23,19 +23,9 @@ pub enum CliCommand {
     /// Create keys and manage their lifecycle
     #[command(subcommand)]
     Key(keys::KeySubcommand),
-    /// Encrypt a file or stdin under a key
-    Encrypt(crypto::EncryptArgs),
-    /// Decrypt a file or stdin
-    Decrypt(crypto::DecryptArgs),
-    /// Encrypt again, under the newest version of its key, what an older version has encrypted
-    ///
-    /// A node does it without giving out the plaintext. A long file goes through this machine, which decrypts and
-    /// encrypts it: the key must allow both, and --out is needed.
-    Rewrap(crypto::RewrapArgs),
-    /// Generate a data key: one copy in plain, one wrapped by a key
-    DataKey(crypto::DataKeyArgs),
-    /// Get random bytes from the cluster, as base64 on stdout or raw in a file
-    Random(crypto::RandomArgs),
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "its variants are the verbs")]
+    Crypto(crypto::CryptoSubcommand),
     /// Create and list principals, and manage their groups
     #[command(subcommand)]
     Principal(principal::PrincipalSubcommand),

@@ -6,7 +6,7 @@ use std::fmt::Write;
 use conclave_formats::ciphertext::Envelope;
 use uuid::Uuid;
 
-use crate::algorithm::aes_gcm_siv::AeadKey;
+use crate::algorithm::aead::AeadKey;
 use crate::hierarchy::wrap::{MaterialContext, WrappingKeyContext, unwrap_material, wrap_material};
 use crate::identity::node_key::NodeKey;
 use crate::identity::token;
@@ -69,7 +69,7 @@ fn dealing_is_golden() {
 
 #[test]
 fn encryption_is_golden() {
-    let key = AeadKey::new(&material()).expect("an AES key");
+    let key = aead_key(&material());
     let entropy = FixedEntropy::counting();
     let envelope = key.encrypt(&entropy, KEY, 3, b"attack at dawn", b"invoice 7").unwrap();
     let decoded = Envelope::decode(&envelope).unwrap();
@@ -162,4 +162,10 @@ fn unhex(text: &str) -> Vec<u8> {
         .chunks(2)
         .map(|pair| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap())
         .collect()
+}
+
+fn aead_key(material: &crate::KeyMaterial) -> AeadKey {
+    match crate::algorithm::LoadedKey::new(material).expect("an AES key") {
+        crate::algorithm::LoadedKey::Aead(key) => key,
+    }
 }

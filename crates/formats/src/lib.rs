@@ -24,7 +24,7 @@ pub mod stream;
 pub mod stream_chunks;
 pub mod token;
 
-pub use algorithm::Algorithm;
+pub use algorithm::{Algorithm, AlgorithmSpec, ImportedLen, KeyKind};
 pub use name_suggestion::nearest;
 pub use reason::Reason;
 pub use stack_wipe::wiping_stack;

@@ -18,6 +18,7 @@ pub(crate) const PREPARE_ATTEMPTS: usize = 5;
 
 /// Default page size of list responses; `LIST_MAX` is the maximum.
 pub(crate) const LIST_DEFAULT: u32 = 100;
+/// The most items in one page of a list.
 pub const LIST_MAX: u32 = 1_000;
 /// Maximum number of keys scanned for one page of a filtered list. Bounds the work of one call.
 pub const LIST_SCANNED: usize = 5_000;
@@ -28,12 +29,14 @@ pub const ALIASES_SEARCHED: usize = 60_000;
 
 /// Allowed length of a generated data key, in bytes (`GenerateDataKeyRequest.bytes`).
 pub const DATA_KEY_BYTES: RangeInclusive<u32> = 16..=64;
+/// The default length of a data key, in bytes.
 pub const DATA_KEY_DEFAULT: u32 = 32;
 /// Default number of bytes that the `Random` RPC returns.
 pub const RANDOM_DEFAULT: u32 = 32;
 
 /// Allowed token lifetime in seconds: from a minute to a year.
 pub const TOKEN_TTL_S: RangeInclusive<u64> = 60..=31_536_000;
+/// The default lifetime of a token, in seconds.
 pub const TOKEN_TTL_DEFAULT_S: u64 = 30 * 86_400;
 /// Lifetime of a web console session: one working day.
 pub const SESSION_MS: u64 = 8 * 3_600_000;
@@ -80,6 +83,7 @@ pub(crate) const RECORD_TIMEOUT: Duration = Duration::from_secs(10);
 /// Invalid shares per second and source address that get a detailed error; `BAD_SHARES_BURST` is the burst size. The
 /// limit guards against flooding, since guessing a 256-bit share is infeasible anyway.
 pub(crate) const BAD_SHARES_PER_SECOND: u64 = 2;
+/// How many invalid shares one source may submit at once.
 pub const BAD_SHARES_BURST: u64 = 10;
 /// Maximum number of sources or principals that a rate limiter tracks. Idle ones are evicted first.
 pub(crate) const MAX_RATE_LIMIT_BUCKETS: usize = 10_000;

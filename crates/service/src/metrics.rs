@@ -6,15 +6,11 @@
 use conclave_core::audit::journal::{AuditOutcome, Operation};
 use conclave_core::ids::{ApprovalId, KeyId};
 use parking_lot::Mutex;
-use prometheus_client::encoding::text::{encode_eof, encode_registry};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
-use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
-use prometheus_client::metrics::info::Info;
-use prometheus_client::registry::{Metric, Registry};
+use prometheus_client::registry::Registry;
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 /// The prefix of every metric name.
@@ -34,7 +30,7 @@ type ByVerdict<T> = [T; AuditOutcome::ALL.len()];
 pub struct Metrics {
     pub(crate) counted: Registry,
     /// Latency histograms of data-plane operations, in the order of `Operation::ALL`.
-    operations: [ByVerdict<Histogram>; Operation::ALL.len()],
+    operations: [Option<ByVerdict<Histogram>>; Operation::ALL.len()],
     commands: Family<OutcomeLabels, Counter>,
     /// Cached counter handles for each command that this node has proposed, by command name.
     given: Mutex<BTreeMap<&'static str, ByVerdict<Counter>>>,
@@ -60,10 +56,9 @@ impl Default for Metrics {
         let operations = Family::<OutcomeLabels, Histogram, _>::new_with_constructor(times);
         let metrics = Metrics {
             operations: Operation::ALL.map(|operation| {
-                AuditOutcome::ALL.map(|verdict| {
-                    let labels = labels("operation", operation.as_str(), verdict);
-                    operations.get_or_create_owned(&labels)
-                })
+                let labels = |verdict| labels("operation", operation.as_str(), verdict);
+                let histogram = |verdict| operations.get_or_create_owned(&labels(verdict));
+                operation.is_data_plane().then(|| AuditOutcome::ALL.map(histogram))
             }),
             commands: Family::default(),
             given: Mutex::default(),
@@ -105,7 +100,7 @@ impl Metrics {
     /// Records the verdict and latency of a data-plane operation.
     pub(crate) fn operation(&self, operation: Operation, verdict: AuditOutcome, took: Duration) {
         let place = Operation::ALL.into_iter().position(|it| it == operation);
-        if let Some(by_verdict) = place.and_then(|place| self.operations.get(place)) {
+        if let Some(by_verdict) = place.and_then(|place| self.operations[place].as_ref()) {
             by_verdict[verdict as usize].observe(took.as_secs_f64());
         }
     }

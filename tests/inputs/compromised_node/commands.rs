@@ -1,6 +1,6 @@
 //! Builds one of every command. The attacker makes an accomplice, eve, an administrator and then acts as her.
 
-use conclave_core::approvals::acceptance::{Entitlement, EntitlementKind};
+use conclave_core::approvals::entitlement::{Entitlement, EntitlementKind};
 use conclave_core::seal::renewal_model::NextWrappingKey;
 use std::collections::BTreeMap;
 
@@ -450,10 +450,8 @@ fn farewell(loot: &AttackerKnowledge) -> [Command; 5] {
 /// Rekey and recovery commands. They need a command key, so they cannot be dry-run on a state without one.
 fn renewal(loot: &AttackerKnowledge) -> [Command; 10] {
     let (ceremony, key) = (CeremonyId(id(70)), KeyId(id(71)));
-    let command_key = conclave_core::machine::command_signature::CommandKey {
-        public: [7; 32],
-        wrapped: Vec::new(),
-    };
+    let command_key =
+        conclave_core::seal::command_key::CommandKey { public: [7; 32], wrapped: Vec::new() };
     let next = NextWrappingKey { wrapped: init(loot).wrapping_key, command_key };
     let (renewal, recovery) = (ceremony, ceremony);
     [

@@ -8,11 +8,9 @@ use conclave_proto::v1::add_credential_request::Credential as Given;
 use conclave_service::config::ApiConfig;
 use conclave_service::error::ApiError;
 use conclave_service::request::validate::{cert_san, group, is_safe_url};
-use http::Uri;
 use jsonwebtoken::jwk::JwkSet;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 /// The default audience (`aud`) that an issuer's JWTs must have.
 const AUDIENCE: &str = "conclave";

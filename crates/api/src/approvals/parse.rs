@@ -4,12 +4,10 @@ use conclave_core::access::roles::Action;
 use conclave_core::approvals::ApprovalState;
 use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalQuorum, CoveredActions};
 use conclave_core::approvals::statement::ApproverSignature;
-use conclave_core::ids::ApprovalId;
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
 use conclave_service::request::validate::role;
 use std::collections::BTreeSet;
-use uuid::Uuid;
 
 pub fn approval_policy(given: &v1::SetApprovalPolicyRequest) -> Result<ApprovalPolicy, ApiError> {
     let covered = match (given.preset.as_str(), given.actions.as_slice()) {

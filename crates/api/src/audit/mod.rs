@@ -2,14 +2,9 @@
 
 use crate::handlers::handlers;
 use conclave_core::access::roles::Action;
-use conclave_core::audit::journal::AuditJournal;
-use conclave_core::audit::journal::files::AuditStore;
 use conclave_core::audit::journal::search::{
-    AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult, RecordCollector, merged,
+    AuditSearchQuery, AuditSearchResult, RecordCollector, merged,
 };
-use conclave_core::audit::model::AuditRecord;
-use conclave_core::ids::MemberId;
-use conclave_core::ports::replica::{Member, Unavailable};
 use conclave_core::state::State;
 use conclave_proto::v1;
 use conclave_proto::v1::audit_server::Audit;
@@ -17,15 +12,13 @@ use conclave_service::audit::incremental_read;
 use conclave_service::audit::render::records;
 use conclave_service::audit::search::{AUDIT_READ_BATCH, ask_others, blocking, uses};
 use conclave_service::error::ApiError;
-use conclave_service::peer::messages::{SealPeerReply, SealRequest_, unexpected};
+use conclave_service::peer::messages::{SealPeerReply, SealRequest_};
 use conclave_service::request::call::CallContext;
 use conclave_service::request::node_context::NodeContext;
 use conclave_service::request::read_point::ReadPoint;
 use conclave_service::request::validate::{self, KeySelector};
 use conclave_service::time::timestamp;
-use futures::future::join_all;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// Implements the `Audit` gRPC service. See `proto/conclave/v1/audit.proto`.
 pub struct AuditService {

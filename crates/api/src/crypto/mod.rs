@@ -8,7 +8,7 @@ use conclave_core::ids::KeyId;
 use conclave_core::machine::command::KeyUsePurpose;
 use conclave_core::ports::platform::Entropy;
 use conclave_core::state::State;
-use conclave_crypto::algorithm::aes_gcm_siv::{DecryptError, EncryptError};
+use conclave_crypto::algorithm::aead::{AeadKey, DecryptError, EncryptError};
 use conclave_formats::Reason;
 use conclave_formats::ciphertext::{Envelope, EnvelopeError};
 use conclave_formats::limits::{MAX_ASSOCIATED_DATA, MAX_ENVELOPE, MAX_PLAINTEXT, MAX_RANDOM};
@@ -83,40 +83,24 @@ trait AuditedByteCount {
     fn size(&self) -> usize;
 }
 
-impl AuditedByteCount for v1::EncryptRequest {
-    fn size(&self) -> usize {
-        self.plaintext.len()
-    }
+macro_rules! audited_byte_counts {
+    ($($message:ident: |$request:pat_param| $size:expr;)*) => {
+        $(impl AuditedByteCount for v1::$message {
+            fn size(&self) -> usize {
+                let $request = self;
+                $size
+            }
+        })*
+    };
 }
 
-impl AuditedByteCount for v1::DecryptRequest {
-    fn size(&self) -> usize {
-        self.ciphertext.len()
-    }
-}
-
-impl AuditedByteCount for v1::RewrapRequest {
-    fn size(&self) -> usize {
-        self.ciphertext.len()
-    }
-}
-
-impl AuditedByteCount for v1::ExportKeyRequest {
-    fn size(&self) -> usize {
-        0
-    }
-}
-
-impl AuditedByteCount for v1::GenerateDataKeyRequest {
-    fn size(&self) -> usize {
-        self.bytes as usize
-    }
-}
-
-impl AuditedByteCount for v1::RandomRequest {
-    fn size(&self) -> usize {
-        self.bytes as usize
-    }
+audited_byte_counts! {
+    EncryptRequest: |request| request.plaintext.len();
+    DecryptRequest: |request| request.ciphertext.len();
+    RewrapRequest: |request| request.ciphertext.len();
+    ExportKeyRequest: |_| 0;
+    GenerateDataKeyRequest: |request| request.bytes as usize;
+    RandomRequest: |request| request.bytes as usize;
 }
 
 impl CryptoService {
@@ -174,7 +158,7 @@ impl CryptoService {
         let target = KeyVersionSelector::Primary(&selector);
         let decision = self.key_use.permit_use(call, &purpose, &target, draft).await?;
         let (key, version) = (decision.key(), decision.version());
-        let encrypted = self.key_use.with_key(&decision, |data_key| {
+        let encrypted = self.key_use.with_key(&decision, |data_key: &AeadKey| {
             data_key.encrypt(&*self.entropy, key.0, version, plaintext, associated_data)
         })?;
         let ciphertext = encrypted.transpose().map_err(too_large)?;
@@ -192,7 +176,7 @@ impl CryptoService {
         let target = wanted(&envelope, only.as_ref());
         let purpose = DecryptPurpose(&request.ciphertext);
         let decision = self.key_use.permit_use(call, &purpose, &target, draft).await?;
-        let decrypted = self.key_use.with_key(&decision, |data_key| {
+        let decrypted = self.key_use.with_key(&decision, |data_key: &AeadKey| {
             data_key.decrypt(&envelope, &request.associated_data)
         })?;
         let decrypted = decrypted.transpose().map_err(|DecryptError| not_authentic())?;
@@ -219,11 +203,13 @@ impl CryptoService {
         let missing = || ApiError::alarm("nothing was decided about the newest version");
         let new = old.for_newest().ok_or_else(missing)?;
         let (key, version) = (new.key(), new.version());
-        let decrypted = self.key_use.with_key(&old, |key| key.decrypt(&envelope, aad))?;
+        let decrypted = self.key_use.with_key(&old, |key: &AeadKey| key.decrypt(&envelope, aad))?;
         let decrypted = decrypted.map(|plain| plain.map_err(|DecryptError| not_authentic()));
         let encrypted = decrypted.then(|plain| {
             self.key_use
-                .with_key(&new, |data| data.encrypt(&*self.entropy, key.0, version, &plain, aad))?
+                .with_key(&new, |data: &AeadKey| {
+                    data.encrypt(&*self.entropy, key.0, version, &plain, aad)
+                })?
                 .transpose()
                 .map_err(too_large)
         })?;

@@ -8,7 +8,7 @@ use conclave_core::access::roles::Action;
 use conclave_core::access::{Authenticated, Resource};
 use conclave_core::events::model::{NotificationDestination, SubscriptionRecord};
 use conclave_core::events::{NotificationRecipient, has_own_role, may_know_of};
-use conclave_core::ids::{PrincipalId, RecipientId};
+use conclave_core::ids::RecipientId;
 use conclave_core::machine::command::{AddSubscription, Command, RemoveSubscription};
 use conclave_core::machine::outcome::{Effect, ObjectKind};
 use conclave_core::ports::platform::{Entropy, random_uuid};
@@ -30,9 +30,7 @@ use conclave_service::request::mutation::{
     AppliedMutation, Mutation, MutationPipeline, unexpected_effect,
 };
 use conclave_service::request::node_context::NodeContext;
-use conclave_service::request::rate_limit::RateLimiter;
 use conclave_service::request::read_point::{AccessTarget, ReadPoint};
-use conclave_service::request::validate;
 use conclave_service::time::timestamp;
 use std::sync::Arc;
 

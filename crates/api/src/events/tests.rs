@@ -5,7 +5,6 @@ use conclave_core::ports::BoxFuture;
 use conclave_core::ports::platform::Clock;
 use conclave_proto::v1;
 use conclave_proto::v1::add_subscription_request::To;
-use conclave_service::events::*;
 use conclave_service::ports::{
     MailNotification, NotificationTransport, NotificationTransportHandle, WebhookRequest,
 };

@@ -26,8 +26,8 @@ use conclave_service::request::mutation::{
 };
 use conclave_service::request::node_context::NodeContext;
 use conclave_service::request::read_point::AccessTarget;
+use conclave_service::request::selector;
 use conclave_service::request::visibility::Visibility;
-use conclave_service::request::{selector, validate};
 use std::sync::Arc;
 
 /// Implements the `Instances` gRPC service. See `proto/conclave/v1/instances.proto`.

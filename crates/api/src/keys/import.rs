@@ -13,8 +13,9 @@ use conclave_crypto::hierarchy::import::{
 };
 use conclave_crypto::hierarchy::wrap::WrapContext;
 use conclave_crypto::{KeyMaterial, SecretBytes};
+use conclave_formats::ImportedLen;
 use conclave_formats::Reason;
-use conclave_formats::limits::{MAX_SECRET, NONCE_LEN};
+use conclave_formats::limits::NONCE_LEN;
 use conclave_proto::v1::import_key_request::Material;
 use conclave_proto::{rpc, v1};
 use conclave_service::error::ApiError;
@@ -298,14 +299,13 @@ pub(super) fn material(
     secret: &SecretBytes,
 ) -> Result<KeyMaterial, ApiError> {
     let copy = SecretBytes::copy_from(secret.expose());
-    KeyMaterial::from_secret(algorithm, copy).map_err(|_| match algorithm {
-        Algorithm::Secret if secret.is_empty() => {
+    KeyMaterial::from_secret(algorithm, copy).map_err(|_| match algorithm.spec().imported {
+        ImportedLen::UpTo(_) if secret.is_empty() => {
             ApiError::field("material", "a secret has at least one byte")
         }
-        Algorithm::Secret => ApiError::too_large("material", secret.len(), MAX_SECRET),
-        Algorithm::Aes256GcmSiv => {
-            let given = secret.len();
-            ApiError::field("material", format!("an AES key has 16, 24 or 32 bytes, not {given}"))
+        ImportedLen::UpTo(max) => ApiError::too_large("material", secret.len(), max),
+        ImportedLen::OneOf(_, rule) => {
+            ApiError::field("material", format!("{rule}, not {}", secret.len()))
         }
     })
 }

@@ -4,9 +4,7 @@ use conclave_core::ids::PrincipalId;
 use conclave_core::mutants::Mutant;
 use conclave_formats::ciphertext::Envelope;
 use conclave_proto::v1;
-use conclave_service::audit::journal_writer::{
-    AuditDraft, JournalWriter, REQUEST_ID, Unaudited, *,
-};
+use conclave_service::audit::journal_writer::{AuditDraft, JournalWriter, REQUEST_ID, Unaudited};
 use conclave_service::error::ApiError;
 use conclave_service::health::readiness::NotReady;
 use futures::future::{join_all, poll_immediate};

@@ -2,7 +2,7 @@ use crate::testing::{FakeCluster, TestCaller, reason, request_id};
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use conclave_core::ports::platform::Clock;
 use conclave_proto::v1;
-use conclave_service::access::jwt_verifier::{Jwt, JwtVerifier, *};
+use conclave_service::access::jwt_verifier::{Jwt, JwtVerifier};
 use data_encoding::BASE64URL_NOPAD;
 use jsonwebtoken::Algorithm;
 use jsonwebtoken::{EncodingKey, Header};

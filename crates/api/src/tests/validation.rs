@@ -2,7 +2,6 @@
 
 use crate::testing::{FakeCluster, TestCaller, fact, reason, request_id};
 use conclave_proto::v1;
-use conclave_service::request::validate::{key, principal};
 use prost_types::Timestamp;
 use std::collections::BTreeMap;
 use tonic::Status;

@@ -1,30 +1,50 @@
 //! `conclave encrypt`, `decrypt`, `rewrap`, `data-key`, `random`.
 
-pub(crate) mod data_key;
-pub(crate) mod decrypt;
-pub(crate) mod encrypt;
-pub(crate) mod random;
-pub(crate) mod rewrap;
+mod data_key;
+mod decrypt;
+mod encrypt;
+mod random;
+mod rewrap;
 
-pub use data_key::DataKeyArgs;
-pub use decrypt::DecryptArgs;
-pub use encrypt::EncryptArgs;
-pub use random::RandomArgs;
-pub use rewrap::RewrapArgs;
-
-pub(crate) use data_key::run as data_key;
-pub(crate) use decrypt::{envelope_of, run as decrypt};
-pub(crate) use encrypt::run as encrypt;
-pub(crate) use random::run as random;
-pub(crate) use rewrap::run as rewrap;
+pub(crate) use decrypt::envelope_of;
 
 use std::io::Write;
 
 use conclave_client::{Error, Reason};
 
 use crate::error::CliError;
+use crate::globals::GlobalArgs;
 use crate::io::files::{OutFile, OverwritePolicy};
 use crate::io::output;
+use crate::io::output::CliResult;
+
+/// The verbs of the data plane.
+#[derive(Debug, clap::Subcommand)]
+pub enum CryptoSubcommand {
+    /// Encrypt a file or stdin under a key
+    Encrypt(encrypt::EncryptArgs),
+    /// Decrypt a file or stdin
+    Decrypt(decrypt::DecryptArgs),
+    /// Encrypt again, under the newest version of its key, what an older version has encrypted
+    ///
+    /// A node does it without giving out the plaintext. A long file goes through this machine, which decrypts and
+    /// encrypts it: the key must allow both, and --out is needed.
+    Rewrap(rewrap::RewrapArgs),
+    /// Generate a data key: one copy in plain, one wrapped by a key
+    DataKey(data_key::DataKeyArgs),
+    /// Get random bytes from the cluster, as base64 on stdout or raw in a file
+    Random(random::RandomArgs),
+}
+
+pub(crate) async fn run(verb: CryptoSubcommand, globals: &GlobalArgs) -> CliResult {
+    match verb {
+        CryptoSubcommand::Encrypt(args) => encrypt::run(args, globals).await,
+        CryptoSubcommand::Decrypt(args) => decrypt::run(args, globals).await,
+        CryptoSubcommand::Rewrap(args) => rewrap::run(args, globals).await,
+        CryptoSubcommand::DataKey(args) => data_key::run(args, globals).await,
+        CryptoSubcommand::Random(args) => random::run(args, globals).await,
+    }
+}
 
 /// The destination of a command's raw output: a file or stdout.
 enum OutputTarget {

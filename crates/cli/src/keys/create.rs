@@ -23,8 +23,7 @@ pub struct CreateArgs {
 pub(super) struct NewKeyArgs {
     /// 2 to 90 characters of A-Z a-z 0-9 _ -, not a UUID
     pub(super) alias: Option<String>,
-    /// `aes-256-gcm-siv` encrypts; `secret` is only kept, and exportable [default: aes-256-gcm-siv]
-    #[arg(long, default_value = "", hide_default_value = true)]
+    #[arg(long, default_value = "", hide_default_value = true, help = algorithm_help())]
     pub(super) algorithm: String,
     /// Key ring of the new key [default: default]
     #[arg(long, default_value = "", hide_default_value = true)]
@@ -58,4 +57,9 @@ impl CreateArgs {
             exportable: new.exportable,
         }
     }
+}
+
+fn algorithm_help() -> String {
+    let each = conclave_formats::Algorithm::ALL.map(|it| format!("`{it}` {}", it.spec().summary));
+    format!("{} [default: aes-256-gcm-siv]", each.join("; "))
 }

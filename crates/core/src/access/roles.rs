@@ -1,6 +1,6 @@
 //! Roles and the actions they permit: the single permission matrix.
 
-use crate::feature_levels;
+use crate::feature_levels::{AUDIT, IMPORTS};
 use minicbor::{Decode, Encode};
 use std::fmt;
 use std::str::FromStr;
@@ -48,74 +48,9 @@ impl Role {
         Role::Administrator,
     ];
 
-    /// Whether this role permits `action`. This function is the permission matrix.
+    /// Whether this role permits `action`.
     pub fn permits(self, action: Action) -> bool {
-        use Action as A;
-        let reader = matches!(
-            action,
-            A::Encrypt
-                | A::Decrypt
-                | A::Rewrap
-                | A::GetKey
-                | A::ListKeys
-                | A::GetHistory
-                | A::GetInstance
-                | A::Random
-        );
-        let reader_plus = reader || action == A::ExportKey;
-        let writer =
-            reader_plus || matches!(action, A::CreateKey | A::RotateKey | A::ManageAliases);
-        let manager = writer
-            || matches!(
-                action,
-                A::EnableKey
-                    | A::DisableKey
-                    | A::UpdateKey
-                    | A::DeleteKey
-                    | A::CancelDeletion
-                    | A::RestoreKey
-                    | A::SetKeyPolicy
-                    | A::RegisterResource
-                    | A::SetInstancePolicy
-                    | A::ManageRings
-                    | A::SetApprovalPolicy
-                    | A::BindRole
-                    | A::ListAccess
-            );
-        match self {
-            Role::Reader => reader || action == A::Status,
-            Role::ReaderPlus => reader_plus || action == A::Status,
-            Role::Writer => writer || action == A::Status,
-            Role::Manager => manager || action == A::Status,
-            Role::KeyPurge => matches!(action, A::PurgeKey | A::Random | A::Status),
-            Role::Auditor => matches!(
-                action,
-                A::Random
-                    | A::Status
-                    | A::ListAccess
-                    | A::GetHistory
-                    | A::GetInstance
-                    | A::ReadAudit
-            ),
-            Role::Operator => matches!(action, A::Random | A::Status | A::ManageMembers),
-            Role::Administrator => matches!(
-                action,
-                A::Random
-                    | A::Status
-                    | A::ListAccess
-                    | A::ManagePrincipals
-                    | A::BindRole
-                    | A::Seal
-                    | A::CreateInstance
-                    | A::GetInstance
-                    | A::SetInstancePolicy
-                    | A::DeleteInstance
-                    | A::SetDeletionFloor
-                    | A::SetApprovalPolicy
-                    // An Administrator could grant the Auditor role anyway.
-                    | A::ReadAudit
-            ),
-        }
+        action.spec().roles.iter().any(|lowest| self.includes(*lowest))
     }
 
     /// Whether the role is meaningful only at cluster scope, and not on an instance, key ring or key.
@@ -125,9 +60,8 @@ impl Role {
 
     /// Whether this role has all the permissions of `other`.
     pub fn includes(self, other: Role) -> bool {
-        let chain = [Role::Reader, Role::ReaderPlus, Role::Writer, Role::Manager];
-        let place = |role: Role| chain.iter().position(|it| *it == role);
-        self == other || matches!((place(self), place(other)), (Some(own), Some(of)) if own > of)
+        // The roles from Reader to Manager are declared in ascending order of their permissions.
+        self == other || (other < self && self <= Role::Manager)
     }
 
     /// Whether the role permits any mutation. If so, its holder can submit a command that waits for approvals, and
@@ -179,153 +113,129 @@ impl FromStr for Role {
     }
 }
 
-/// A permission that an API call requires. Roles are sets of actions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
-#[cbor(index_only)]
-pub enum Action {
+/// Declares [`Action`] together with the permission matrix, so that no action lacks a row.
+macro_rules! actions {
+    ($($(#[$doc:meta])* $name:ident = $number:tt:
+        $effect:ident, $risk:ident, since $since:expr, [$($role:ident),+];)*) => {
+        /// A permission that an API call requires. Roles are sets of actions.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+        #[cbor(index_only)]
+        pub enum Action {
+            $($(#[$doc])* #[n($number)] $name,)*
+        }
+
+        impl Action {
+            /// All actions.
+            pub const ALL: [Action; [$($number),*].len()] = [$(Action::$name),*];
+
+            const fn spec(self) -> ActionSpec {
+                match self {
+                    $(Action::$name => ActionSpec {
+                        effect: ActionEffect::$effect,
+                        risk: ActionRisk::$risk,
+                        since: $since,
+                        roles: &[$(Role::$role),+],
+                    },)*
+                }
+            }
+        }
+    };
+}
+
+// The permission matrix: name, stored number, effect, risk, feature level, and the lowest roles that permit the action.
+actions! {
     /// Encrypt data or generate a data key.
-    #[n(0)]
-    Encrypt,
+    Encrypt = 0: Use, Routine, since 1, [Reader];
     /// Decrypt.
-    #[n(1)]
-    Decrypt,
+    Decrypt = 1: Use, Routine, since 1, [Reader];
     /// Generate random bytes.
-    #[n(2)]
-    Random,
+    Random = 2: Read, Routine, since 1, [Reader, KeyPurge, Auditor, Operator, Administrator];
     /// Read a key's metadata.
-    #[n(3)]
-    GetKey,
+    GetKey = 3: Read, Routine, since 1, [Reader];
     /// List keys.
-    #[n(4)]
-    ListKeys,
+    ListKeys = 4: Read, Routine, since 1, [Reader];
     /// Create a key.
-    #[n(5)]
-    CreateKey,
+    CreateKey = 5: Change, Routine, since 1, [Writer];
     /// Rotate a key.
-    #[n(6)]
-    RotateKey,
+    RotateKey = 6: Change, Routine, since 1, [Writer];
     /// Enable a key.
-    #[n(7)]
-    EnableKey,
+    EnableKey = 7: Change, Routine, since 1, [Manager];
     /// Disable a key.
-    #[n(8)]
-    DisableKey,
+    DisableKey = 8: Change, Routine, since 1, [Manager];
     /// Change a key's description and labels.
-    #[n(9)]
-    UpdateKey,
+    UpdateKey = 9: Change, Routine, since 1, [Manager];
     /// Create and disable principals, groups, tokens.
-    #[n(10)]
-    ManagePrincipals,
+    ManagePrincipals = 10: Change, Routine, since 1, [Administrator];
     /// Read principals, tokens and bindings.
-    #[n(11)]
-    ListAccess,
+    ListAccess = 11: Read, Routine, since 1, [Manager, Auditor, Administrator];
     /// Bind and unbind roles.
-    #[n(12)]
-    BindRole,
+    BindRole = 12: Change, Routine, since 1, [Manager, Administrator];
     /// Seal the cluster.
-    #[n(13)]
-    Seal,
+    Seal = 13: Change, Routine, since 1, [Administrator];
     /// Read the full status.
-    #[n(14)]
-    Status,
+    Status = 14: Read, Routine, since 1, [Reader, KeyPurge, Auditor, Operator, Administrator];
     /// Request the deletion of a key, or skip the rest of its grace period.
-    #[n(15)]
-    DeleteKey,
+    DeleteKey = 15: Change, Destructive, since 1, [Manager];
     /// Cancel a pending key deletion.
-    #[n(16)]
-    CancelDeletion,
+    CancelDeletion = 16: Change, Routine, since 1, [Manager];
     /// Restore a destroyed key.
-    #[n(17)]
-    RestoreKey,
+    RestoreKey = 17: Change, Routine, since 1, [Manager];
     /// Purge a destroyed key.
-    #[n(18)]
-    PurgeKey,
+    PurgeKey = 18: Change, Destructive, since 1, [KeyPurge];
     /// Add and remove aliases.
-    #[n(19)]
-    ManageAliases,
+    ManageAliases = 19: Change, Routine, since 1, [Writer];
     /// Change a key's rotation schedule, and lengthen its windows.
-    #[n(20)]
-    SetKeyPolicy,
+    SetKeyPolicy = 20: Change, Destructive, since 1, [Manager];
     /// Register and unregister resources.
-    #[n(21)]
-    RegisterResource,
+    RegisterResource = 21: Change, Routine, since 1, [Manager];
     /// Read a key's history.
-    #[n(22)]
-    GetHistory,
+    GetHistory = 22: Read, Routine, since 1, [Reader, Auditor];
     /// Create an instance.
-    #[n(23)]
-    CreateInstance,
+    CreateInstance = 23: Change, Routine, since 1, [Administrator];
     /// Read instances and key rings.
-    #[n(24)]
-    GetInstance,
+    GetInstance = 24: Read, Routine, since 1, [Reader, Auditor, Administrator];
     /// Change the policy of an instance.
-    #[n(25)]
-    SetInstancePolicy,
+    SetInstancePolicy = 25: Change, Destructive, since 1, [Manager, Administrator];
     /// Delete an instance.
-    #[n(26)]
-    DeleteInstance,
+    DeleteInstance = 26: Change, Destructive, since 1, [Administrator];
     /// Set the cluster's minimum key deletion delay, and confirm a jump of the wall clocks that drive deletions.
-    #[n(27)]
-    SetDeletionFloor,
+    SetDeletionFloor = 27: Change, Destructive, since 1, [Administrator];
     /// Create and delete key rings.
-    #[n(28)]
-    ManageRings,
+    ManageRings = 28: Change, Destructive, since 1, [Manager];
     /// Set an approval policy, which defines the actions that need several approvers.
-    #[n(29)]
-    SetApprovalPolicy,
+    SetApprovalPolicy = 29: Change, Routine, since 1, [Manager, Administrator];
     /// Add members to the cluster.
-    #[n(30)]
-    ManageMembers,
+    ManageMembers = 30: Change, Destructive, since 1, [Operator];
     /// Re-encrypt a ciphertext of an older key version under the newest version.
-    #[n(31)]
-    Rewrap,
+    Rewrap = 31: Use, Routine, since IMPORTS, [Reader];
     /// Export the material of an exportable key.
-    #[n(32)]
-    ExportKey,
-    /// Read the audit logs.
-    #[n(33)]
-    ReadAudit,
+    ExportKey = 32: Use, Destructive, since IMPORTS, [ReaderPlus];
+    /// Read the audit logs. An Administrator may, since it could grant itself the Auditor role anyway.
+    ReadAudit = 33: Read, Routine, since AUDIT, [Auditor, Administrator];
+}
+
+/// A row of the permission matrix.
+struct ActionSpec {
+    effect: ActionEffect,
+    risk: ActionRisk,
+    since: u32,
+    roles: &'static [Role],
+}
+
+/// Whether an action only reads, changes the replicated state, or uses a key outside the state machine.
+enum ActionEffect {
+    Read,
+    Change,
+    Use,
+}
+
+/// Whether an action can destroy or disclose keys, or weaken the protection against that.
+enum ActionRisk {
+    Routine,
+    Destructive,
 }
 
 impl Action {
-    /// All actions.
-    pub const ALL: [Action; 34] = [
-        Action::Encrypt,
-        Action::Decrypt,
-        Action::Random,
-        Action::GetKey,
-        Action::ListKeys,
-        Action::CreateKey,
-        Action::RotateKey,
-        Action::EnableKey,
-        Action::DisableKey,
-        Action::UpdateKey,
-        Action::ManagePrincipals,
-        Action::ListAccess,
-        Action::BindRole,
-        Action::Seal,
-        Action::Status,
-        Action::DeleteKey,
-        Action::CancelDeletion,
-        Action::RestoreKey,
-        Action::PurgeKey,
-        Action::ManageAliases,
-        Action::SetKeyPolicy,
-        Action::RegisterResource,
-        Action::GetHistory,
-        Action::CreateInstance,
-        Action::GetInstance,
-        Action::SetInstancePolicy,
-        Action::DeleteInstance,
-        Action::SetDeletionFloor,
-        Action::ManageRings,
-        Action::SetApprovalPolicy,
-        Action::ManageMembers,
-        Action::Rewrap,
-        Action::ExportKey,
-        Action::ReadAudit,
-    ];
-
     /// Returns the actions that exist at feature level `level`.
     pub fn known_at(level: u32) -> impl Iterator<Item = Action> {
         Action::ALL.into_iter().filter(move |action| action.since() <= level)
@@ -333,33 +243,22 @@ impl Action {
 
     /// Returns the feature level that introduced this action.
     pub fn since(self) -> u32 {
-        match self {
-            Action::Rewrap | Action::ExportKey => feature_levels::IMPORTS,
-            Action::ReadAudit => feature_levels::AUDIT,
-            _ => 1,
-        }
+        self.spec().since
     }
 
     /// Whether the action is a cryptographic use of a key, which runs on a node outside the state machine.
-    pub fn is_use(self) -> bool {
-        matches!(self, Action::Encrypt | Action::Decrypt | Action::Rewrap | Action::ExportKey)
+    pub const fn is_use(self) -> bool {
+        matches!(self.spec().effect, ActionEffect::Use)
     }
 
     /// Whether the action mutates the replicated state.
     pub fn is_change(self) -> bool {
-        use Action as A;
-        !self.is_use()
-            && !matches!(
-                self,
-                A::Random
-                    | A::GetKey
-                    | A::ListKeys
-                    | A::ListAccess
-                    | A::Status
-                    | A::GetHistory
-                    | A::GetInstance
-                    | A::ReadAudit
-            )
+        matches!(self.spec().effect, ActionEffect::Change)
+    }
+
+    /// Whether the approval preset `dual-destructive` covers the action.
+    pub fn is_destructive(self) -> bool {
+        matches!(self.spec().risk, ActionRisk::Destructive)
     }
 
     /// Returns the roles that permit this action. A role comes before the roles that include it.

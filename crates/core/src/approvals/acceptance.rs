@@ -15,17 +15,13 @@ use crate::access::caller::CredentialRef;
 use crate::access::credentials::Credential;
 use crate::access::grant::{Grant, Scope, Subject};
 use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
-use crate::access::roles::Role;
 use crate::access::{Authenticated, Resource};
-use crate::codec::Encodable;
 use crate::feature_levels;
-use crate::ids::{PrincipalId, TokenId};
+use crate::ids::PrincipalId;
 use crate::machine::command::Command;
 use crate::machine::context::ApplyContext;
 use crate::state::State;
-use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
-use std::fmt;
 use uuid::Uuid;
 
 /// Whether the cluster's feature level requires approvers to be accepted.

@@ -1,6 +1,5 @@
 //! Entitlements: the roles and credentials that an approval policy must accept before they count.
 
-use crate::access::credentials::Credential;
 use crate::access::roles::Role;
 use crate::codec::Encodable;
 use crate::ids::{PrincipalId, TokenId};

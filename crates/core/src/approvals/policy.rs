@@ -2,6 +2,7 @@
 
 use crate::access::roles::{Action, Role};
 use crate::codec::Encodable;
+use crate::keys::operation::Operation;
 use minicbor::{Decode, Decoder, Encode, Encoder};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -71,18 +72,7 @@ impl ApprovalPreset {
     fn covers(self, action: Action) -> bool {
         match self {
             ApprovalPreset::DualDelete => action == Action::DeleteKey,
-            ApprovalPreset::DualDestructive => matches!(
-                action,
-                Action::DeleteKey
-                    | Action::PurgeKey
-                    | Action::ExportKey
-                    | Action::SetKeyPolicy
-                    | Action::SetInstancePolicy
-                    | Action::DeleteInstance
-                    | Action::ManageRings
-                    | Action::SetDeletionFloor
-                    | Action::ManageMembers
-            ),
+            ApprovalPreset::DualDestructive => action.is_destructive(),
         }
     }
 }
@@ -154,15 +144,21 @@ impl ApprovalPolicy {
         ApprovalPolicy { covered, quorum, role, life_ms, signed: false, set_at: None }
     }
 
-    /// Whether the policy requires approval for `action`. Exported key material can decrypt without approval, so a
-    /// policy that covers decryption also covers export.
+    /// Whether the policy requires approval for `action`. A policy that exported material could bypass also covers
+    /// export.
     pub fn covers(&self, action: Action) -> bool {
+        self.names(action) || (action == Action::ExportKey && self.needs_secret_material())
+    }
+
+    /// Whether the policy covers an operation that anybody who knows the key material could perform without approval.
+    pub(crate) fn needs_secret_material(&self) -> bool {
+        Operation::key_uses().any(|it| it.bypassed_by_export && self.names(it.action))
+    }
+
+    fn names(&self, action: Action) -> bool {
         match &self.covered {
             CoveredActions::Preset(preset) => preset.covers(action),
-            CoveredActions::Actions(actions) => {
-                let exports = action == Action::ExportKey && actions.contains(&Action::Decrypt);
-                exports || actions.contains(&action)
-            }
+            CoveredActions::Actions(actions) => actions.contains(&action),
         }
     }
 

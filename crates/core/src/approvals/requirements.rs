@@ -94,10 +94,10 @@ pub(super) fn needs(state: &State<'_>, command: GuardedCommand<'_>) -> Vec<Appro
 /// Whether a command on a key would bypass a policy that does not cover the command's own action.
 fn evades(stake: &PrivilegeImpact, need: &ApprovalNeed) -> bool {
     match stake {
-        PrivilegeImpact::Material => need.policy.covers(Action::Decrypt),
+        PrivilegeImpact::Material => need.policy.needs_secret_material(),
         // The cluster's policy also covers the key that gets the alias next, but that key's material may be known.
         PrivilegeImpact::Alias => {
-            need.source == ApprovalPolicySource::Tenant || need.policy.covers(Action::Decrypt)
+            need.source == ApprovalPolicySource::Tenant || need.policy.needs_secret_material()
         }
         _ => false,
     }

@@ -6,17 +6,13 @@ pub mod facts;
 pub mod journal;
 pub mod model;
 
-use crate::codec::Encodable;
-use crate::codec::canonical_hash::CanonicalHasher;
 use crate::feature_levels::AUDIT_FILES;
 use crate::ids::{KeyId, PrincipalId, RequestId};
 use crate::limits;
 use crate::machine::model::{AuditRetention, MachineRecord};
-use crate::mutants::Mutant;
 use crate::state::StateMut;
 use crate::state::records::Table;
 use facts::AuditFacts;
-use minicbor::{Decode, Encode};
 pub use model::{AuditFileProgress, AuditRecord, JournalHead};
 
 /// The action name of anchor records, which store the chain heads of the data-plane audit logs.

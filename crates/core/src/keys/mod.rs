@@ -6,7 +6,7 @@ pub(crate) mod due_timers;
 pub mod history;
 pub mod lifecycle;
 pub mod model;
-pub(crate) mod operation;
+pub mod operation;
 pub(crate) mod rotation;
 mod store;
 pub mod timers;

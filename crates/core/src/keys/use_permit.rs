@@ -1,7 +1,8 @@
 //! Decides from one view of the state whether a key may be used. A [`UsePermit`] represents a positive decision.
 
-use super::lifecycle::{self, KeyAction, KeyState, LifecycleStatus};
+use super::lifecycle::{self, KeyState, LifecycleStatus};
 use super::model::{KeyRecord, VersionRecord};
+use super::operation::{KeyRequirement, Operation};
 use crate::access::roles::Action;
 use crate::access::{Authorized, Resource};
 use crate::approvals::policy::ApprovalPolicy;
@@ -10,6 +11,7 @@ use crate::instances::closure;
 use crate::instances::model::InstanceClosure;
 use crate::machine::outcome::{Effect, KeyKindProblem, Refusal};
 use crate::mutants::Mutant;
+use conclave_formats::KeyKind;
 
 /// Proof that a caller may use one key version for one operation, according to one view of the state. The store of
 /// unwrapped keys requires a permit for every access. Only [`permit_use`] creates one.
@@ -41,30 +43,26 @@ impl UsePermit {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ApprovalClearance {
     key: KeyId,
-    action: Action,
+    operation: Operation,
 }
 
 impl ApprovalClearance {
-    /// Returns the proof if neither the cluster's approval policy nor the key's covers `action`.
+    /// Returns the proof if neither the cluster's approval policy nor the key's covers `operation`.
     pub fn free(
         of_cluster: Option<&ApprovalPolicy>,
         key: &KeyRecord,
-        action: Action,
+        operation: Operation,
     ) -> Option<ApprovalClearance> {
-        let mut policies = of_cluster.into_iter().chain(&key.approvals);
-        let is_guarded = policies.any(|policy| policy.covers(action));
+        let action = operation.key_use()?.action;
+        let is_guarded = of_cluster.into_iter().chain(&key.approvals).any(|it| it.covers(action));
         let is_free = !is_guarded || Mutant::NobodyIsAsked.active();
-        is_free.then_some(ApprovalClearance { key: key.id, action })
+        is_free.then_some(ApprovalClearance { key: key.id, operation })
     }
 
-    /// Returns the proof if `effect` grants an approved use. The state machine grants each approved use only once.
-    pub fn given(effect: &Effect) -> Option<ApprovalClearance> {
-        match effect {
-            Effect::MayUse { key, action } => {
-                Some(ApprovalClearance { key: *key, action: *action })
-            }
-            _ => None,
-        }
+    /// Returns the proof if `effect` grants an approved use for `operation`. The state machine grants each use only once.
+    pub fn given(effect: &Effect, operation: Operation) -> Option<ApprovalClearance> {
+        let Effect::MayUse { key, action } = *effect else { return None };
+        (operation.key_use()?.action == action).then_some(ApprovalClearance { key, operation })
     }
 }
 
@@ -85,12 +83,11 @@ pub fn permit_use(
     now_ms: u64,
 ) -> Result<UsePermit, Refusal> {
     let action = authorized.action();
-    if authorized.on() != Resource::of_key(key)
-        || consent != (ApprovalClearance { key: key.id, action })
-    {
-        return Err(Refusal::PermissionDenied { action });
+    let needed = consent.operation.key_use().map_or(action, |spec| spec.action);
+    if authorized.on() != Resource::of_key(key) || consent.key != key.id || action != needed {
+        return Err(Refusal::PermissionDenied { action: needed });
     }
-    check_key(key, closing, action, now_ms)?;
+    check_key(key, closing, consent.operation, now_ms)?;
     // A version does not store the key's state: it is usable if the key is usable and the version is enabled.
     if !version.enabled {
         return Err(Refusal::VersionDisabled { version: version.version });
@@ -98,30 +95,38 @@ pub fn permit_use(
     Ok(UsePermit { key: key.id, version: version.version, changed_at: version.changed_at })
 }
 
-/// Checks that the key's state and kind allow `action`, and that its instance is not closing.
+/// Checks that the key's state and kind allow `operation`, and that its instance is not closing.
 pub(crate) fn check_key(
     key: &KeyRecord,
     closing: Option<InstanceClosure>,
-    action: Action,
+    operation: Operation,
     now_ms: u64,
 ) -> Result<(), Refusal> {
-    let action = match action {
-        Action::Encrypt => KeyAction::Encrypt,
-        Action::Decrypt => KeyAction::Decrypt,
-        Action::Rewrap => KeyAction::Rewrap,
-        Action::ExportKey => KeyAction::Export,
-        // Authorization for any other action does not permit using a key.
-        _ => return Err(Refusal::PermissionDenied { action: Action::Encrypt }),
-    };
+    let spec = operation.key_use().ok_or(Refusal::PermissionDenied { action: Action::Encrypt })?;
+    let action = spec.lifecycle;
     let at = key.situation(now_ms);
     let state = if Mutant::IgnoreDisabled.active() { KeyState::Enabled } else { at.state };
     if lifecycle::transition(&key.policy, LifecycleStatus { state, ..at }, action).is_err() {
         return Err(Refusal::KeyState { state, action, allowed: key.allowed(now_ms) });
     }
-    let problem = match action {
-        KeyAction::Export => (!key.origin().exportable).then_some(KeyKindProblem::NotExportable),
-        _ => (!key.algorithm.is_cipher()).then_some(KeyKindProblem::Secret),
+    let problem = match spec.key {
+        KeyRequirement::Exportable => {
+            (!key.origin().exportable).then_some(KeyKindProblem::NotExportable)
+        }
+        KeyRequirement::Kind(kind) => (kind != key.algorithm.spec().kind).then(|| wrong_kind(key)),
     };
     problem.map_or(Ok(()), |problem| Err(Refusal::KeyKind { problem }))?;
     closure::is_open(closing)
+}
+
+/// Checks that some operation of this key counts against a usage limit.
+pub(crate) fn check_limit_applies(key: &KeyRecord) -> Result<(), Refusal> {
+    let kind = KeyRequirement::Kind(key.algorithm.spec().kind);
+    let applies = Operation::key_uses().any(|it| it.counts_against_limit && it.key == kind);
+    if applies { Ok(()) } else { Err(Refusal::KeyKind { problem: wrong_kind(key) }) }
+}
+
+fn wrong_kind(key: &KeyRecord) -> KeyKindProblem {
+    let is_secret = key.algorithm.spec().kind == KeyKind::Secret;
+    if is_secret { KeyKindProblem::Secret } else { KeyKindProblem::Algorithm }
 }

@@ -10,6 +10,7 @@ use crate::codec::{Encodable, decoded_here};
 pub use crate::events::commands::*;
 pub use crate::instances::commands::*;
 pub use crate::keys::commands::*;
+pub use crate::keys::operation::KeyUsePurpose;
 pub use crate::keys::wrapped::{WrappedMaterial, WrappedWrappingKey};
 pub use crate::machine::commands::*;
 pub use crate::membership::commands::*;

@@ -10,14 +10,12 @@ use super::context::ApplyContext;
 use super::entry::{Caller, Proposal};
 use super::outcome::Refusal;
 use super::rules::RequiredCaller;
+use crate::codec;
 use crate::codec::canonical_hash::CanonicalHasher;
-use crate::codec::{self, Encodable};
 use crate::limits;
 use crate::mutants::Mutant;
 use crate::seal::command_key::is_signed;
-use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
 use minicbor::{Decode, Encode};
-use std::cell::RefCell;
 
 /// A proposal's command signature, with the Merkle path from the proposal to the signed root.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

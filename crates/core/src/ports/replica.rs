@@ -11,8 +11,6 @@ pub use crate::membership::Member;
 use crate::state::digest::TouchedRecordKey;
 use crate::state::records::RecordsRead;
 use minicbor::{Decode, Encode};
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -124,9 +124,13 @@ impl StateMut<'_> {
 
 fn indexed(key: &KeyRecord) -> Option<(Vec<u8>, &ApprovalPolicy)> {
     let policy = key.approvals.as_ref()?;
-    // These decide whether Reader and ReaderPlus count, see `ApprovalPolicy::counts`.
-    let uses = [Action::Encrypt, Action::Decrypt, Action::Rewrap, Action::ExportKey];
-    let uses = uses.into_iter().fold(0, |bits, it| bits << 1 | u8::from(policy.covers(it)));
+    // The covered uses decide whether Reader and ReaderPlus count, see `ApprovalPolicy::counts`. The byte is stored: the
+    // first four uses have its low bits in descending order, and later ones its high bits.
+    let uses = Action::ALL
+        .into_iter()
+        .filter(|it| it.is_use())
+        .zip([3, 2, 1, 0].into_iter().chain((4..8).cycle()));
+    let uses = uses.fold(0, |bits, (action, bit)| bits | u8::from(policy.covers(action)) << bit);
     let class = [policy.role as u8, policy.quorum.get(), policy.signed.into(), uses];
     let set_at = policy.set_at.unwrap_or_default().to_be_bytes();
     Some(([&key.instance.bytes()[..], &class, &set_at, key.id.bytes()].concat(), policy))

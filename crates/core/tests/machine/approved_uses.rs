@@ -121,12 +121,19 @@ fn consent_is_free_where_no_policy_names_the_use() {
         (Some(&policy), Action::Encrypt, false),
     ] {
         assert_eq!(
-            ApprovalClearance::free(of_cluster, &key, action).is_some(),
+            ApprovalClearance::free(of_cluster, &key, crate::use_permits::operation_of(action))
+                .is_some(),
             is_free,
             "{action}"
         );
     }
-    assert_eq!(ApprovalClearance::given(&Effect::Issuer), None);
+    assert_eq!(
+        ApprovalClearance::given(
+            &Effect::Issuer,
+            conclave_core::keys::operation::Operation::Encrypt
+        ),
+        None
+    );
 }
 
 /// Otherwise a Manager could create a requester and approve it alone. Also holds if another key's policy is older.

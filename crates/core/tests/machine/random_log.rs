@@ -579,7 +579,7 @@ impl RandomLogGenerator {
                 let count = KeyUseCount {
                     key: key_id(&self.key()),
                     version: 1,
-                    operation: *self.dice.pick(&Operation::ALL),
+                    operation: *self.dice.pick(&Operation::ALL[..6]),
                     principal: principal_id(&name),
                     count: self.dice.below(1_000),
                     last_ms: self.now_ms - self.dice.below(2 * DAY),

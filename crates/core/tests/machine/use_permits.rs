@@ -5,6 +5,7 @@ use conclave_core::access::roles::{Action, Role};
 use conclave_core::access::{Authorized, Resource, authenticate, authorize};
 use conclave_core::keys::lifecycle::{KeyAction, KeyState};
 use conclave_core::keys::model::KeyRecord;
+use conclave_core::keys::operation::Operation;
 use conclave_core::keys::use_permit::{ApprovalClearance, UsePermit, permit_use};
 use conclave_core::machine::entry::{Caller, CredentialRef};
 use conclave_core::machine::outcome::Refusal;
@@ -140,7 +141,7 @@ fn ask(script: &ScriptedCluster, action: Action, version: u32) -> Result<UsePerm
 
 /// Returns the proof that the operation needs no approvals.
 fn free(key: &KeyRecord, action: Action) -> ApprovalClearance {
-    ApprovalClearance::free(None, key, action).unwrap()
+    ApprovalClearance::free(None, key, operation_of(action)).unwrap()
 }
 
 /// Returns the authorization for `action` on key `orders` of a principal that has every role.
@@ -155,4 +156,11 @@ fn authorized_on(script: &ScriptedCluster, action: Action, on: Resource) -> Auth
     let caller = Caller::Principal { principal: principal_id("all"), credential };
     let who = authenticate(&script.machine.view, &caller, script.now_ms).unwrap();
     authorize(&script.machine.view, &who, action, on, script.now_ms).unwrap()
+}
+
+/// Returns the first operation that needs `action`, or `Encrypt` if the action uses no key.
+pub fn operation_of(action: Action) -> Operation {
+    let mut all = Operation::ALL.into_iter();
+    all.find(|it| it.key_use().is_some_and(|spec| spec.action == action))
+        .unwrap_or(Operation::Encrypt)
 }

@@ -9,7 +9,6 @@ use crate::adapter::types::{LogPayload, SeededRuntime};
 use crate::node::RaftNodeState;
 use crate::transport::TransportError;
 use crate::transport::messages::{PeerRequest, PeerResponse, ProposalOutcome};
-use conclave_core::feature_levels;
 use conclave_core::ids::RequestId;
 use conclave_core::machine::command::Command;
 use conclave_core::machine::entry::{Caller, Entry, Proposal};

@@ -4,8 +4,6 @@ use super::jwt_verifier::Jwt;
 use super::peer_identity::{PeerIdentity, network_of};
 use crate::config::ApiConfig;
 use crate::error::ApiError;
-use conclave_core::access::AccessLookup;
-use conclave_core::ids::TokenId;
 use conclave_core::ports::platform::Clock;
 use conclave_crypto::identity::token::PresentedTokenHash;
 use conclave_formats::Reason;

@@ -21,8 +21,6 @@ use jsonwebtoken::{Algorithm, DecodingKey, Validation};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
@@ -130,6 +128,7 @@ pub struct JwtVerifier {
 }
 
 impl JwtVerifier {
+    /// Creates a verifier that gets issuers' keys through `fetch`.
     pub fn new(fetch: FetchIssuerKeys, clock: Arc<dyn Clock>) -> JwtVerifier {
         JwtVerifier {
             fetch,

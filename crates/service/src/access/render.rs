@@ -103,6 +103,7 @@ fn name_of(state: &State<'_>, id: PrincipalId) -> String {
     state.principal(id).map_or_else(|| id.to_string(), |record| record.name)
 }
 
+/// Returns `bytes` in lower-case hexadecimal.
 pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut text, byte| {
         let _ = write!(text, "{byte:02x}");

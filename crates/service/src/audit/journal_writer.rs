@@ -10,7 +10,6 @@ use crate::error::ApiError;
 use crate::keys::usage_counters::UsageCounters;
 use crate::metrics::Metrics;
 use crate::request::shared_result::SharedResult;
-use Reason::{PermissionDenied, TokenExpired, Unauthenticated};
 use conclave_core::audit::journal::{
     AuditJournal, AuditOutcome, JournalBlocked, JournalRecord, Operation, OptionalAuditFields,
 };
@@ -33,10 +32,12 @@ pub const REQUEST_ID: &str = "x-conclave-request-id";
 pub struct Unaudited<T>(T);
 
 impl<T> Unaudited<T> {
+    /// Wraps the output of an operation until its audit record is written.
     pub fn new(made: T) -> Unaudited<T> {
         Unaudited(made)
     }
 
+    /// Transforms the output without releasing it.
     pub fn map<U>(self, change: impl FnOnce(T) -> U) -> Unaudited<U> {
         Unaudited(change(self.0))
     }
@@ -59,6 +60,7 @@ impl<T, E> Unaudited<Result<T, E>> {
 
 /// The audit record of a data-plane operation in progress, filled in as its details become known.
 pub struct AuditDraft {
+    /// The audit record as far as it is known.
     pub recorded: JournalRecord,
     begun: Instant,
 }
@@ -149,6 +151,7 @@ struct PendingAuditBatch {
 }
 
 impl JournalWriter {
+    /// Creates a writer for `file`. Refusals of unprivileged callers go to `refusals`, if there is one.
     pub fn new(
         file: Arc<dyn AuditJournal>,
         refusals: Option<Arc<dyn AuditJournal>>,
@@ -182,6 +185,7 @@ impl JournalWriter {
         Ok(outcome?.0)
     }
 
+    /// Adds a record to the current batch and waits until the batch is written.
     pub async fn record(&self, recorded: JournalRecord) -> Result<(), JournalBlocked> {
         let (batch, is_first) = self.join(recorded);
         if Mutant::AnswerBeforeJournal.active() {

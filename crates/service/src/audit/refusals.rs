@@ -9,7 +9,6 @@ use crate::request::call::{AuditTarget, CallContext};
 use crate::request::node_context::NodeContext;
 use conclave_core::audit::journal::{AuditOutcome, JournalRecord, Operation, OptionalAuditFields};
 use conclave_core::ids::PrincipalId;
-use conclave_formats::Reason;
 use http::Extensions;
 use tonic::Code;
 

@@ -177,6 +177,7 @@ impl BackupManager {
         v1::Backup { node, file, until: Some(timestamp(end.at_ms)) }
     }
 
+    /// Sets or removes the backup schedule.
     pub async fn set_schedule(
         &self,
         call: &CallContext,
@@ -196,6 +197,7 @@ impl BackupManager {
         Ok(v1::BackupScheduleAnswer { schedule, newest: None, log_index, replayed })
     }
 
+    /// Reports what a schedule would do on this node, without setting it.
     pub async fn preview_schedule(
         &self,
         call: &CallContext,
@@ -229,6 +231,7 @@ impl BackupManager {
         })
     }
 
+    /// Returns the backup schedule and this node's newest backup.
     pub async fn get_schedule(
         &self,
         call: &CallContext,

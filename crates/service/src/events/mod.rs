@@ -70,6 +70,7 @@ pub struct Notifier {
     pub(crate) gate: Arc<NodeContext>,
     pub(crate) key_use: Arc<KeyUseManager>,
     pub(crate) mutations: Arc<MutationPipeline>,
+    /// Reports alarms, readiness and status.
     pub watch: Arc<ClusterHealth>,
 }
 

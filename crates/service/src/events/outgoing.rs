@@ -30,8 +30,11 @@ const NO_ANSWER: &str = "it does not answer";
 
 /// Builds the mail or webhook requests for a recipient's events.
 pub struct NotificationBuilder<'a> {
+    /// The node's configuration, clock, newest view and replica.
     pub gate: &'a NodeContext,
+    /// Authorizes key uses and holds the unwrapped keys.
     pub key_use: &'a KeyUseManager,
+    /// The view and time that decisions are based on.
     pub point: &'a ReadPoint,
 }
 

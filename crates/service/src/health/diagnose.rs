@@ -8,7 +8,6 @@ use crate::request::call::CallContext;
 use conclave_core::access::roles::Action;
 use conclave_core::health::alarms::AlarmKind;
 use conclave_proto::v1;
-use std::sync::Arc;
 
 impl ClusterHealth {
     /// Returns the results of this node's host checks, and the cluster's alarms as this node sees them.

@@ -5,7 +5,7 @@ use super::member_reports::{MemberReports, failures_survivable, majority_clock, 
 use super::readiness::NotReady;
 use super::status::is_quorum;
 use crate::limits::READY_TIMEOUT;
-use crate::metrics::{PAGE, PREFIX, labels};
+use crate::metrics::{PAGE, PREFIX};
 use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::limits::VERSIONS_WARNED;

@@ -38,6 +38,7 @@ const MAX_HELD_KEYS_COUNTED: usize = 1_000;
 
 /// Collects member reports and provides status, readiness, metrics and alarms. There is one per node.
 pub struct ClusterHealth {
+    /// The node's configuration, clock, newest view and replica.
     pub gate: Arc<NodeContext>,
     pub(crate) key_use: Arc<KeyUseManager>,
     pub(crate) lookout: AlarmMonitor,

@@ -33,6 +33,7 @@ pub enum NotReady {
 }
 
 impl ClusterHealth {
+    /// Returns whether this node can serve requests, or the first reason why not.
     pub async fn readiness(&self) -> Result<(), NotReady> {
         let alarms = self.gate.replica().report(None, Duration::ZERO).await.alarms;
         let is_raised = |kind| alarms.iter().any(|alarm| alarm.kind == kind);

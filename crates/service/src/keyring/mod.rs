@@ -16,6 +16,7 @@ use conclave_core::access::roles::Action;
 use conclave_core::access::{Authenticated, Authorized, Resource};
 use conclave_core::ids::{InstanceId, KeyId, KeyspaceId};
 use conclave_core::keys::model::{KeyRecord, VersionRecord};
+use conclave_core::keys::operation::Operation;
 use conclave_core::keys::timers;
 use conclave_core::keys::use_permit::{self, ApprovalClearance, UsePermit};
 use conclave_core::machine::command::{Algorithm, Command, KeyUsePurpose, UseKey, WrappedMaterial};
@@ -25,7 +26,8 @@ use conclave_core::mutants::Mutant;
 use conclave_core::ports::platform::Entropy;
 use conclave_core::ports::replica::{ProposeError, StateRead};
 use conclave_core::state::State;
-use conclave_crypto::algorithm::aes_gcm_siv::{AeadKey, DecryptError};
+use conclave_crypto::algorithm::aead::DecryptError;
+use conclave_crypto::algorithm::{LoadedKey, TypedKey};
 use conclave_crypto::hierarchy::wrap::{self, MaterialContext};
 use conclave_crypto::{KeyMaterial, SecretBytes, WrappingKey};
 use conclave_formats::Reason;
@@ -54,6 +56,7 @@ impl KeyRecordCaches {
 }
 
 /// The key version that a caller wants to use.
+#[allow(missing_docs, reason = "the names say what they hold")]
 pub enum KeyVersionSelector<'a> {
     /// The primary version of a key.
     Primary(&'a KeySelector),
@@ -65,13 +68,15 @@ pub enum KeyVersionSelector<'a> {
 
 /// The purpose of a key use. The full `KeyUsePurpose` is computed only if the use needs approval.
 pub trait LazyUsePurpose: Sync {
-    fn action(&self) -> Action;
+    /// The operation to authorize.
+    fn operation(&self) -> Operation;
+    /// The purpose as approvers see it. It may hash a ciphertext.
     fn full_purpose(&self) -> KeyUsePurpose;
 }
 
 impl LazyUsePurpose for KeyUsePurpose {
-    fn action(&self) -> Action {
-        KeyUsePurpose::action(self)
+    fn operation(&self) -> Operation {
+        KeyUsePurpose::operation(self)
     }
 
     fn full_purpose(&self) -> KeyUsePurpose {
@@ -83,8 +88,8 @@ impl LazyUsePurpose for KeyUsePurpose {
 pub struct DecryptPurpose<'a>(pub &'a [u8]);
 
 impl LazyUsePurpose for DecryptPurpose<'_> {
-    fn action(&self) -> Action {
-        Action::Decrypt
+    fn operation(&self) -> Operation {
+        Operation::Decrypt
     }
 
     fn full_purpose(&self) -> KeyUsePurpose {
@@ -96,8 +101,8 @@ impl LazyUsePurpose for DecryptPurpose<'_> {
 pub struct RewrapPurpose<'a>(pub &'a [u8]);
 
 impl LazyUsePurpose for RewrapPurpose<'_> {
-    fn action(&self) -> Action {
-        Action::Rewrap
+    fn operation(&self) -> Operation {
+        Operation::Rewrap
     }
 
     fn full_purpose(&self) -> KeyUsePurpose {
@@ -122,14 +127,17 @@ pub struct KeyUseAuthorization {
 }
 
 impl KeyUseAuthorization {
+    /// The id of the authorized key.
     pub fn key(&self) -> KeyId {
         self.permit.key()
     }
 
+    /// The number of the authorized key version.
     pub fn version(&self) -> u32 {
         self.permit.version()
     }
 
+    /// The key's algorithm.
     pub fn algorithm(&self) -> Algorithm {
         self.algorithm
     }
@@ -154,6 +162,7 @@ pub enum KeyUseBlocker {
     Guarded(Caller, KeyId),
     /// The key has a usage limit, and this node has no reserved uses left.
     Unreserved(KeyId),
+    /// The use is refused.
     Refused(ApiError),
 }
 
@@ -169,7 +178,9 @@ pub struct KeyUseManager {
     entropy: Arc<dyn Entropy>,
     mutations: Arc<MutationPipeline>,
     pub(crate) seal: Arc<SealState>,
+    /// The cache of unwrapped key versions.
     pub unwrapped: UnwrappedKeys,
+    /// The caches of key records.
     pub tables: KeyRecordCaches,
     blocks: UsageReservations,
     /// Serializes RSA operations, because generating an RSA key occupies a core for about a second.
@@ -246,6 +257,7 @@ impl KeyUseManager {
         self.decide(call, purpose, target, point, draft).await
     }
 
+    /// Authorizes a use at `point`, getting approval, a reservation or a newer view as needed.
     pub async fn decide(
         &self,
         call: &CallContext,
@@ -256,7 +268,7 @@ impl KeyUseManager {
     ) -> Result<KeyUseAuthorization, ApiError> {
         let mut consent = None;
         loop {
-            match self.try_decide(call, purpose.action(), consent, target, &point, draft) {
+            match self.try_decide(call, purpose.operation(), consent, target, &point, draft) {
                 Ok(decision) => return Ok(decision),
                 Err(KeyUseBlocker::Guarded(caller, key)) => {
                     let command = UseKey { key, purpose: purpose.full_purpose() };
@@ -280,16 +292,19 @@ impl KeyUseManager {
         }
     }
 
+    /// Makes one attempt to authorize a use from the view at `point`, without waiting.
     pub fn try_decide(
         &self,
         call: &CallContext,
-        action: Action,
+        operation: Operation,
         consent: Option<ApprovalClearance>,
         target: &KeyVersionSelector<'_>,
         point: &ReadPoint,
         draft: &mut AuditDraft,
     ) -> Result<KeyUseAuthorization, KeyUseBlocker> {
-        let view = &point.view;
+        let spec =
+            operation.key_use().ok_or_else(|| ApiError::alarm("the operation uses no key"))?;
+        let (view, action) = (&point.view, spec.action);
         let who = point.identified(call, draft)?;
         let seal = view.seal().ok_or_else(ApiError::not_initialized)?;
         let (key, authorized) = match target {
@@ -323,8 +338,8 @@ impl KeyUseManager {
         })?;
         let closing = view.instance(key.instance).and_then(|instance| instance.closing);
         let consent =
-            consent.or_else(|| ApprovalClearance::free(view.approval_policy(), &key, action));
-        let encrypts = matches!(action, Action::Encrypt | Action::Rewrap);
+            consent.or_else(|| ApprovalClearance::free(view.approval_policy(), &key, operation));
+        let is_counted = spec.counts_against_limit;
         let consent = match consent {
             Some(consent) => consent,
             // Do not request approval for a disabled version. The state machine checks the key itself.
@@ -332,7 +347,7 @@ impl KeyUseManager {
                 return Err(Refusal::VersionDisabled { version: version.version }.into());
             }
             // Reserve first, so that approvals are not consumed by a use that the usage limit would refuse.
-            None if encrypts && key.state.is_usable() && !self.blocks.has(&key) => {
+            None if is_counted && key.state.is_usable() && !self.blocks.has(&key) => {
                 return Err(KeyUseBlocker::Unreserved(key.id));
             }
             None => return Err(KeyUseBlocker::Guarded(who.caller().clone(), key.id)),
@@ -340,8 +355,8 @@ impl KeyUseManager {
         let permit = |version: &VersionRecord| {
             use_permit::permit_use(authorized, consent, &key, version, closing, point.now.at_ms)
         };
-        let newest = match action {
-            Action::Rewrap => {
+        let newest = match operation {
+            Operation::Rewrap => {
                 let newest =
                     self.version(key.id, key.primary_version, view.index(), not_authentic)?;
                 Some((permit(&newest)?, newest))
@@ -350,7 +365,7 @@ impl KeyUseManager {
         };
         let permit = permit(&version)?;
         // Take the reserved use last, so that a refused call does not consume one.
-        if encrypts && !self.blocks.take(&key) {
+        if is_counted && !self.blocks.take(&key) {
             return Err(KeyUseBlocker::Unreserved(key.id));
         }
         Ok(KeyUseAuthorization {
@@ -372,7 +387,7 @@ impl KeyUseManager {
         caller: Caller,
         command: UseKey,
     ) -> Result<ApprovalClearance, ApiError> {
-        let command = Command::UseKey(command);
+        let (operation, command) = (command.purpose.operation(), Command::UseKey(command));
         let answer = self.mutations.propose_for(call, caller, command).await;
         let applied = answer.map_err(|error| match error {
             ProposeError::Unknown => ApiError::no_quorum(
@@ -383,7 +398,7 @@ impl KeyUseManager {
         match applied.outcome {
             Outcome::Done(Effect::Waits { approval }) => Err(ApiError::waits(approval)),
             Outcome::Done(effect) => {
-                ApprovalClearance::given(&effect).ok_or_else(unexpected_effect)
+                ApprovalClearance::given(&effect, operation).ok_or_else(unexpected_effect)
             }
             Outcome::Refused(refusal) => Err(refusal.into()),
         }
@@ -453,24 +468,28 @@ impl KeyUseManager {
 
     /// Runs `work` with the authorized key version, unwrapping it first if it is not cached. The result can be returned
     /// to a client only after its audit record is written.
-    pub fn with_key<R>(
+    pub fn with_key<K: TypedKey, R>(
         &self,
         decision: &KeyUseAuthorization,
-        work: impl FnOnce(&AeadKey) -> R,
+        work: impl FnOnce(&K) -> R,
     ) -> Result<Unaudited<R>, ApiError> {
-        let work = match self.unwrapped.with(&decision.permit, decision.seal_generation, work) {
+        let KeyUseAuthorization { permit, as_of, seal_generation, .. } = decision;
+        let wrong_kind = || ApiError::alarm("a key was permitted an operation of another kind");
+        let work = |key: &LoadedKey| K::of(key).map(work);
+        let result = match self.unwrapped.with(permit, *seal_generation, work) {
             Ok(result) => {
                 self.gate.metrics.keyring_hits.inc();
-                return Ok(Unaudited::new(result));
+                result
             }
-            Err(work) => work,
+            Err(work) => {
+                self.gate.metrics.keyring_misses.inc();
+                let key = LoadedKey::new(&self.unwrap(decision)?).ok_or_else(wrong_kind)?;
+                let result = work(&key);
+                self.unwrapped.insert(permit, *as_of, *seal_generation, key);
+                result
+            }
         };
-        self.gate.metrics.keyring_misses.inc();
-        let key = AeadKey::new(&self.unwrap(decision)?);
-        let key = key.ok_or_else(|| ApiError::alarm("a secret was to encrypt or decrypt"))?;
-        let result = work(&key);
-        self.unwrapped.insert(&decision.permit, decision.as_of, decision.seal_generation, key);
-        Ok(Unaudited::new(result))
+        result.map(Unaudited::new).ok_or_else(wrong_kind)
     }
 
     /// Unwraps the material of the authorized key version for export.

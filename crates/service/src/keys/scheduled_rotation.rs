@@ -26,6 +26,7 @@ const ROTATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The background task that rotates keys on their schedule.
 pub struct KeyRotationScheduler {
+    /// The node's configuration, clock, newest view and replica.
     pub gate: Arc<NodeContext>,
     pub(crate) mutations: Arc<MutationPipeline>,
     pub(crate) key_use: Arc<KeyUseManager>,
@@ -51,6 +52,7 @@ impl KeyRotationScheduler {
         }
     }
 
+    /// Returns keys whose scheduled rotation is due at `point`.
     pub fn due(&self, point: &ReadPoint) -> Vec<KeyId> {
         if self.gate.attached().is_none() {
             return Vec::new();
@@ -74,6 +76,7 @@ impl KeyRotationScheduler {
         }
     }
 
+    /// Generates material for a due rotation and proposes it.
     pub async fn rotate_by_schedule(
         &self,
         point: &ReadPoint,

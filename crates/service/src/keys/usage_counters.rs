@@ -4,12 +4,8 @@
 use conclave_core::audit::journal::{AuditOutcome, JournalRecord, Operation};
 use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_core::keys::usage_counts::hour_of;
-use conclave_core::machine::command::Command;
-use conclave_core::ports::platform::Entropy;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::time::Duration;
 
 /// Maximum number of unreported counters held in memory: about 10 MB.
 pub const MAX_UNREPORTED_COUNTERS: usize = 100_000;

@@ -2,7 +2,6 @@
 
 mod apply_observer;
 
-use crate::audit::journal_writer::JournalWriter;
 use crate::audit::render;
 use crate::backup::BackupManager;
 use crate::config::ApiConfig;
@@ -20,7 +19,6 @@ use crate::request::node_context::NodeContext;
 use crate::request::proposal_signer::ProposalSigner;
 use crate::seal::CeremonyCoordinator;
 use apply_observer::NodeApplyObserver;
-use conclave_core::audit::journal::AuditJournal;
 use conclave_core::audit::journal::search::AuditSearchRecord;
 use conclave_core::ports::platform::{Clock, Entropy};
 use conclave_core::ports::replica::{ApplyObserver, PeerSealHandler, Replica};
@@ -32,14 +30,23 @@ use std::sync::Arc;
 /// The components that a node's services share. Created before replication, which needs them to start.
 #[derive(Clone)]
 pub struct NodeComponents {
+    /// The node's configuration, clock, newest view and replica.
     pub gate: Arc<NodeContext>,
+    /// The source of random bytes.
     pub entropy: Arc<dyn Entropy>,
+    /// Authorizes, signs and proposes commands.
     pub mutations: Arc<MutationPipeline>,
+    /// Authorizes key uses and holds the unwrapped keys.
     pub key_use: Arc<KeyUseManager>,
+    /// Runs the seal ceremonies.
     pub ceremonies: Arc<CeremonyCoordinator>,
+    /// Reports alarms, readiness and status.
     pub watch: Arc<ClusterHealth>,
+    /// Creates backups.
     pub backups: Arc<BackupManager>,
+    /// Reports usage counters to the cluster.
     pub reporter: Arc<UsageReporter>,
+    /// Limits test notifications.
     pub tests: Arc<SubscriptionTestLimiter>,
 }
 
@@ -90,11 +97,13 @@ impl NodeComponents {
         Arc::new(SealPeerHandler(self.ceremonies.clone()))
     }
 
+    /// Returns the job that sends notifications.
     pub fn teller(&self) -> Notifier {
         let NodeComponents { gate, mutations, key_use, watch, .. } = self.clone();
         Notifier { gate, key_use, mutations, watch }
     }
 
+    /// Returns the job that rotates keys on schedule.
     pub fn rotations(&self) -> KeyRotationScheduler {
         let NodeComponents { gate, mutations, key_use, .. } = self.clone();
         KeyRotationScheduler { gate, mutations, key_use }

@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 
 /// A seal ceremony or audit request that one member sends to another.
 #[derive(Debug, Encode, Decode)]
+#[allow(missing_docs, reason = "the names say what they hold")]
 pub enum SealRequest_ {
     /// Requests the collector's public key, to which forwarded shares are encrypted.
     #[n(0)]
@@ -96,6 +97,7 @@ pub enum SealRequest_ {
 
 /// A member's response to a seal ceremony or audit request.
 #[derive(Debug, Encode, Decode)]
+#[allow(missing_docs, reason = "the names say what they hold")]
 pub enum SealPeerReply {
     /// A public key, signed by the node for this ceremony, member and seal generation.
     #[n(0)]
@@ -158,6 +160,7 @@ impl Encodable for SealRequest_ {}
 impl Encodable for SealPeerReply {}
 
 impl SealRequest_ {
+    /// Returns the bytes that are sent to the peer.
     pub fn encode(&self) -> Vec<u8> {
         codec::encode(self)
     }

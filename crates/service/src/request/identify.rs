@@ -1,7 +1,7 @@
 //! Finds the caller that a call's credential stands for in a view of the state.
 
 use super::call::CallContext;
-use crate::access::credential::{PresentedCredential, missing, network, unauthenticated};
+use crate::access::credential::{PresentedCredential, missing, unauthenticated};
 use crate::error::ApiError;
 use conclave_core::access::AccessLookup;
 use conclave_core::ids::TokenId;

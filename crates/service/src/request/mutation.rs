@@ -32,7 +32,9 @@ pub type PrepareCommand<'a> =
 
 /// A mutating request whose command has not been built yet.
 pub struct Mutation<'a> {
+    /// The call that requests the change.
     pub call: &'a CallContext,
+    /// The request id and digest that identify a retry.
     pub asked: IdempotencyKey,
     /// The action that the caller must be permitted to perform.
     pub action: Action,
@@ -43,7 +45,9 @@ pub struct Mutation<'a> {
 /// The local state from which a command is prepared. It may be stale: the state machine checks the command again.
 pub struct PrepareContext<'a> {
     pub(crate) call: &'a CallContext,
+    /// The view and time that decisions are based on.
     pub point: &'a ReadPoint,
+    /// The state at or above `point`.
     pub state: State<'a>,
 }
 
@@ -80,6 +84,7 @@ pub struct AppliedMutation {
     pub index: u64,
     /// Whether this result was replayed from the idempotency table for a retried request.
     pub replayed: bool,
+    /// The result of the command.
     pub effect: Effect,
 }
 

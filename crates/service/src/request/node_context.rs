@@ -24,11 +24,14 @@ use std::time::Duration;
 
 /// Node-wide context for request handlers: configuration, clock, latest view, replica and read barriers.
 pub struct NodeContext {
+    /// The node's settings.
     pub config: ApiConfig,
+    /// The wall and monotonic clocks.
     pub clock: Arc<dyn Clock>,
     /// The small cluster-wide part of the state, as of the last entry reported to the apply observer.
     pub view: ArcSwap<StateView>,
     pub(crate) metrics: Arc<Metrics>,
+    /// Key uses that are not reported to the cluster yet.
     pub tally: Arc<UsageCounters>,
     issuers: Arc<JwtVerifier>,
     quota: Arc<CallRateLimits>,

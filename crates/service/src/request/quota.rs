@@ -22,6 +22,7 @@ pub struct CallRateLimits {
 }
 
 impl CallRateLimits {
+    /// Creates the rate limiters that `config` asks for.
     pub fn of(config: &ApiConfig) -> CallRateLimits {
         CallRateLimits {
             of_sources: config.calls_per_source.map(limiter),

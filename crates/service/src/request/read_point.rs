@@ -25,7 +25,9 @@ use std::sync::Arc;
 /// A view of the state, and the time at which to evaluate it. Keys and rights use different clocks; see [`EntryTime`].
 #[derive(Clone)]
 pub struct ReadPoint {
+    /// The access rules and the seal as of one log index.
     pub view: Arc<StateView>,
+    /// The cluster time at which timers and expiry are evaluated.
     pub now: EntryTime,
 }
 
@@ -87,11 +89,14 @@ impl AccessTarget<'_> {
 
 /// A source of key records: the state itself, or the record cache in front of it.
 pub trait KeyLookup {
+    /// A key record, owned or shared.
     type Key: Borrow<KeyRecord>;
     /// The error for a lookup that cannot determine whether the key exists.
     type Error;
 
+    /// Returns the id of the key with this alias in an instance.
     fn id_of(&self, within: InstanceId, alias: &str) -> Result<Option<KeyId>, Self::Error>;
+    /// Returns the record of a key.
     fn key_of(&self, id: KeyId) -> Result<Option<Self::Key>, Self::Error>;
 }
 

@@ -10,6 +10,7 @@ use uuid::Uuid;
 
 /// A caller's reference to an instance, by id or name.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the names say what they hold")]
 pub enum InstanceSelector {
     Id(InstanceId),
     Name(String),
@@ -26,6 +27,7 @@ impl fmt::Display for InstanceSelector {
 
 /// A caller's reference to a key ring in the call's instance, by id or name.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the names say what they hold")]
 pub enum RingSelector {
     Id(RingId),
     Name(String),
@@ -42,6 +44,7 @@ impl fmt::Display for RingSelector {
 
 /// A caller's reference to the scope of a role binding or approval policy, before names are resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the names say what they hold")]
 pub enum ScopeSelector {
     Cluster,
     Instance(InstanceSelector),
@@ -61,6 +64,7 @@ impl fmt::Display for ScopeSelector {
     }
 }
 
+/// Parses an instance id or name.
 pub fn instance(field: &str, text: &str) -> Result<InstanceSelector, ApiError> {
     if let Ok(id) = Uuid::try_parse(text) {
         return Ok(InstanceSelector::Id(InstanceId(id)));
@@ -95,6 +99,7 @@ pub fn group_name(text: &str) -> Result<String, ApiError> {
     Ok(text.to_owned())
 }
 
+/// Parses the scope of a role binding or approval policy.
 pub fn scope(text: &str) -> Result<ScopeSelector, ApiError> {
     let within = |error: ApiError| ApiError::field("scope", error.message());
     match text.split_once(':') {

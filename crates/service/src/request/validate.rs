@@ -18,6 +18,7 @@ use uuid::Uuid;
 
 /// A caller's reference to a key, by id or alias.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the names say what they hold")]
 pub enum KeySelector {
     Id(KeyId),
     Alias(String),
@@ -35,6 +36,7 @@ impl fmt::Display for KeySelector {
 
 /// A caller's reference to a principal, by id or name.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the names say what they hold")]
 pub enum PrincipalSelector {
     Id(PrincipalId),
     Name(String),
@@ -71,6 +73,7 @@ pub(crate) fn request_id(text: &str) -> Result<RequestId, ApiError> {
     })
 }
 
+/// Parses a key id or alias.
 pub fn key(text: &str) -> Result<KeySelector, ApiError> {
     if let Ok(id) = Uuid::try_parse(text) {
         return Ok(KeySelector::Id(KeyId(id)));
@@ -88,6 +91,7 @@ pub fn optional_key(text: &str) -> Result<Option<KeySelector>, ApiError> {
     if text.is_empty() { Ok(None) } else { key(text).map(Some) }
 }
 
+/// Validates an optional alias.
 pub fn alias(text: &str) -> Result<Option<String>, ApiError> {
     if text.is_empty() {
         return Ok(None);
@@ -96,11 +100,12 @@ pub fn alias(text: &str) -> Result<Option<String>, ApiError> {
     Ok(Some(text.to_owned()))
 }
 
+/// Parses an algorithm name. An empty name selects the default.
 pub fn algorithm(text: &str) -> Result<Algorithm, ApiError> {
     if text.is_empty() {
         return Ok(Algorithm::Aes256GcmSiv);
     }
-    Algorithm::ALL.into_iter().find(|algorithm| algorithm.name() == text).ok_or_else(|| {
+    Algorithm::from_name(text).ok_or_else(|| {
         let known: Vec<_> = Algorithm::ALL.iter().map(|algorithm| algorithm.name()).collect();
         ApiError::field("algorithm", format!("allowed is {}", known.join(", ")))
     })
@@ -112,6 +117,7 @@ pub fn some_alias(text: &str) -> Result<String, ApiError> {
     Ok(text.to_owned())
 }
 
+/// Validates the name of a resource that a key protects.
 pub fn resource(text: &str) -> Result<String, ApiError> {
     names::resource(text).map_err(|error| ApiError::field("resource", error))?;
     Ok(text.to_owned())
@@ -125,6 +131,7 @@ pub fn registered_resource(text: &str) -> Result<String, ApiError> {
     }
 }
 
+/// Validates a key's description.
 pub fn description(text: &str) -> Result<(), ApiError> {
     names::description(text).map_err(|error| ApiError::field("description", error))
 }
@@ -147,10 +154,12 @@ pub fn label_names(field: &str, given: Vec<String>) -> Result<Vec<String>, ApiEr
     Ok(unique.into_iter().collect())
 }
 
+/// Validates the name of a new principal.
 pub fn principal_name(text: &str) -> Result<(), ApiError> {
     names::principal_name(text).map_err(|error| ApiError::field("name", error))
 }
 
+/// Parses a principal id or name.
 pub fn principal(text: &str) -> Result<PrincipalSelector, ApiError> {
     if let Ok(id) = Uuid::try_parse(text) {
         return Ok(PrincipalSelector::Id(PrincipalId(id)));
@@ -189,17 +198,20 @@ pub fn cert_san(text: &str, config: &ApiConfig) -> Result<Option<String>, ApiErr
     }
 }
 
+/// Parses a ceremony id.
 pub fn ceremony(field: &str, text: &str) -> Result<CeremonyId, ApiError> {
     let id = Uuid::try_parse(text).map(CeremonyId);
     id.map_err(|_| ApiError::field(field, "the id (UUID) of a ceremony is needed"))
 }
 
+/// Parses a token id.
 pub fn token_id(text: &str) -> Result<TokenId, ApiError> {
     Uuid::try_parse(text).map(TokenId).map_err(|_| {
         ApiError::field("token_id", "the id (UUID) of a token is needed, not the token itself")
     })
 }
 
+/// Validates an optional SHA-256 hash.
 pub fn sha256(field: &str, bytes: &[u8]) -> Result<Option<[u8; 32]>, ApiError> {
     if bytes.is_empty() {
         return Ok(None);
@@ -210,15 +222,18 @@ pub fn sha256(field: &str, bytes: &[u8]) -> Result<Option<[u8; 32]>, ApiError> {
     Ok(Some(hash))
 }
 
+/// Parses a role name.
 pub fn role(text: &str) -> Result<Role, ApiError> {
     text.parse().map_err(|error| ApiError::field("role", error))
 }
 
+/// Parses an action name.
 pub fn action(text: &str) -> Result<Action, ApiError> {
     text.parse().map_err(|error| ApiError::field("action", error))
 }
 
 /// The principal or group of a role binding, before names are resolved.
+#[allow(missing_docs, reason = "the names say what they hold")]
 pub enum SubjectSelector {
     Principal(PrincipalSelector),
     Group(String),
@@ -317,6 +332,7 @@ where
     ))
 }
 
+/// Parses the id of an approval request.
 pub fn approval_id(text: &str) -> Result<ApprovalId, ApiError> {
     let id = Uuid::try_parse(text).map(ApprovalId);
     id.map_err(|_| ApiError::field("id", "the id (UUID) of a request for approvals is needed"))

@@ -43,9 +43,11 @@ use std::time::Duration;
 /// This node's state and handlers for seal ceremonies: init, unseal, rekey, share drills and recovery.
 pub struct CeremonyCoordinator {
     pub(crate) gate: Arc<NodeContext>,
+    /// The source of random bytes.
     pub entropy: Arc<dyn Entropy>,
     pub(crate) mutations: Arc<MutationPipeline>,
     pub(crate) key_use: Arc<KeyUseManager>,
+    /// This node's signing key.
     pub node_key: NodeKey,
     bad_shares: RateLimiter<Option<IpAddr>>,
     /// The secret from which this node derives its challenges, so that it can verify them without storing them.

@@ -30,6 +30,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 impl CeremonyCoordinator {
+    /// Starts a rekey: a new root key with new shares.
     pub async fn rekey(
         &self,
         call: &CallContext,
@@ -57,6 +58,7 @@ impl CeremonyCoordinator {
         self.administer(call, asked, &mut prepare).await
     }
 
+    /// Starts a rotation of the wrapping key.
     pub async fn rotate_wrapping_key(
         &self,
         call: &CallContext,
@@ -67,6 +69,7 @@ impl CeremonyCoordinator {
         self.administer(call, asked, &mut |_| Ok(command.clone())).await
     }
 
+    /// Cancels a rekey or rotation, or accepts its new shares early.
     pub async fn end_renewal(
         &self,
         call: &CallContext,
@@ -79,6 +82,7 @@ impl CeremonyCoordinator {
         self.administer(call, asked, &mut |_| Ok(command.clone())).await
     }
 
+    /// Stops the custodians' recovery before it takes effect.
     pub async fn stop_recovery(
         &self,
         call: &CallContext,

@@ -78,7 +78,9 @@ pub fn permit(key: KeyId, version: u32, changed_at: u64) -> UsePermit {
         changed_at,
         reserved: None,
     };
-    let consent = ApprovalClearance::free(None, &record, Action::Encrypt).unwrap();
+    let consent =
+        ApprovalClearance::free(None, &record, conclave_core::keys::operation::Operation::Encrypt)
+            .unwrap();
     permit_use(authorized, consent, &record, &version, None, 0).unwrap()
 }
 

@@ -1,7 +1,6 @@
 //! Invariant: members at the same applied index have the same state, and each member's reported digest matches its records.
 //!
-//! From docs/ARCHITECTURE.md, invariant 6 ("Equal log, equal bytes: the state digest of every replica agrees at every
-//! index"), and the Raft paper, figure 3, State Machine Safety. The check compares the digests that members reported
+//! From docs/ARCHITECTURE.md, invariant 6 (equal logs give equal bytes), and the Raft paper, figure 3, State Machine Safety. The check compares the digests that members reported
 //! during the run and at its end. It also recomputes each final digest from all records, as a node's scrub does
 //! (`STATE_DAMAGED`).
 //!

@@ -1,6 +1,6 @@
 //! Benchmarks for key wrapping, data encryption and the ciphertext envelope.
 
-use conclave_crypto::algorithm::aes_gcm_siv::AeadKey;
+use conclave_crypto::algorithm::aead::AeadKey;
 use conclave_crypto::hierarchy::wrap::{MaterialContext, unwrap_material, wrap_material};
 use conclave_crypto::{Algorithm, KeyMaterial, WrappingKey};
 use conclave_formats::ciphertext::Envelope;
@@ -29,25 +29,24 @@ pub(super) fn unwrap(meter: &mut impl BenchmarkMeter) {
 
 pub(super) fn encrypt(length: usize, meter: &mut impl BenchmarkMeter) {
     let (entropy, plaintext) = (SeededEntropy::new(2), vec![7; length]);
-    let key = AeadKey::new(&keys().1).expect("an AES key");
+    let key = aead_key(&keys().1);
     let encrypt = |()| key.encrypt(&entropy, KEY, VERSION, &plaintext, b"").expect("within limits");
     meter.meter(|| (), encrypt);
 }
 
 pub(super) fn decrypt(length: usize, meter: &mut impl BenchmarkMeter) {
-    let key = AeadKey::new(&keys().1).expect("an AES key");
+    let key = aead_key(&keys().1);
     let envelope = Envelope::decode(&sealed(&key, length)).expect("just made");
     meter.meter(|| (), |()| key.decrypt(&envelope, b"").expect("it is unchanged"));
 }
 
 pub(super) fn encode(meter: &mut impl BenchmarkMeter) {
-    let envelope = Envelope::decode(&sealed(&AeadKey::new(&keys().1).expect("an AES key"), 64))
-        .expect("just made");
+    let envelope = Envelope::decode(&sealed(&aead_key(&keys().1), 64)).expect("just made");
     meter.meter(|| (), |()| envelope.encode());
 }
 
 pub(super) fn decode(meter: &mut impl BenchmarkMeter) {
-    let bytes = sealed(&AeadKey::new(&keys().1).expect("an AES key"), 64);
+    let bytes = sealed(&aead_key(&keys().1), 64);
     meter.meter(|| (), |()| Envelope::decode(&bytes).expect("just made"));
 }
 
@@ -70,4 +69,10 @@ fn context() -> MaterialContext {
 fn sealed(key: &AeadKey, length: usize) -> Vec<u8> {
     let made = key.encrypt(&SeededEntropy::new(2), KEY, VERSION, &vec![7; length], b"");
     made.expect("within limits")
+}
+
+fn aead_key(material: &conclave_crypto::KeyMaterial) -> AeadKey {
+    match conclave_crypto::algorithm::LoadedKey::new(material).expect("an AES key") {
+        conclave_crypto::algorithm::LoadedKey::Aead(key) => key,
+    }
 }

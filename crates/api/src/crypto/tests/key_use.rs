@@ -1,12 +1,12 @@
 use crate::testing::{FakeCluster, TestCaller, fact, reason};
-use conclave_core::access::roles::Action;
 use conclave_core::ids::KeyId;
 use conclave_core::machine::command::KeyUsePurpose;
 use conclave_core::mutants::Mutant;
+use conclave_crypto::algorithm::aead::AeadKey;
 use conclave_formats::Reason;
 use conclave_proto::v1;
 use conclave_service::audit::journal_writer::AuditDraft;
-use conclave_service::keyring::{CachedKeyLookup, KeyUseBlocker, KeyVersionSelector, *};
+use conclave_service::keyring::{CachedKeyLookup, KeyUseBlocker, KeyVersionSelector};
 use conclave_service::node::NodeComponents;
 use conclave_service::request::call::CallContext;
 use conclave_service::request::read_point::KeyLookup;
@@ -178,8 +178,14 @@ async fn view_and_key_are_one_state() {
     let old = shared.gate.local();
     admin.rotate_key(TestCaller::of_key(&key)).await.unwrap();
 
-    let newer_record =
-        shared.key_use.try_decide(&call, Action::Encrypt, None, &target, &old, &mut draft());
+    let newer_record = shared.key_use.try_decide(
+        &call,
+        conclave_core::keys::operation::Operation::Encrypt,
+        None,
+        &target,
+        &old,
+        &mut draft(),
+    );
     assert!(matches!(newer_record, Err(KeyUseBlocker::Behind)));
 
     let decided = shared.key_use.decide(&call, &ENCRYPT, &target, old, &mut draft()).await.unwrap();
@@ -215,12 +221,12 @@ async fn a_permit_made_before_a_disable_does_not_fill_the_keyring() {
     let decision = shared.key_use.permit_use(&call, &ENCRYPT, &target, &mut draft()).await.unwrap();
     admin.disable_key(TestCaller::of_key(&key)).await.unwrap();
     // The request was ordered before the disable and may finish, but must not leave the key cached.
-    shared.key_use.with_key(&decision, |_| ()).unwrap();
+    shared.key_use.with_key(&decision, |_: &AeadKey| ()).unwrap();
     assert_eq!(shared.key_use.unwrapped.len(), 0);
 
     admin.enable_key(TestCaller::of_key(&key)).await.unwrap();
     let decision = shared.key_use.permit_use(&call, &ENCRYPT, &target, &mut draft()).await.unwrap();
-    shared.key_use.with_key(&decision, |_| ()).unwrap();
+    shared.key_use.with_key(&decision, |_: &AeadKey| ()).unwrap();
     assert_eq!(shared.key_use.unwrapped.len(), 1);
     admin.disable_key(TestCaller::of_key(&key)).await.unwrap();
     assert_eq!(shared.key_use.unwrapped.len(), 0);
@@ -237,7 +243,7 @@ async fn a_decision_made_before_a_seal_finds_no_key_after_it() {
     let decision = shared.key_use.permit_use(&call, &ENCRYPT, &target, &mut draft()).await.unwrap();
     let request_id = crate::testing::request_id();
     admin.seal(v1::SealRequest { request_id }).await.unwrap();
-    let refused = shared.key_use.with_key(&decision, |_| ()).err().unwrap();
+    let refused = shared.key_use.with_key(&decision, |_: &AeadKey| ()).err().unwrap();
     assert_eq!(refused.reason(), Some(Reason::Sealed));
     assert_eq!(shared.key_use.unwrapped.len(), 0);
 }

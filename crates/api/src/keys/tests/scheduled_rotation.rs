@@ -1,7 +1,7 @@
 use crate::testing::{DAY, FakeCluster, TestCaller, request_id, time};
 use conclave_core::ids::KeyId;
 use conclave_proto::v1;
-use conclave_service::keys::scheduled_rotation::{KeyRotationScheduler, POLL_INTERVAL, *};
+use conclave_service::keys::scheduled_rotation::{KeyRotationScheduler, POLL_INTERVAL};
 use conclave_service::limits::NODE_STAGGER_MS;
 use futures::future::join_all;
 use std::sync::Arc;

@@ -3,7 +3,7 @@ use conclave_core::audit::journal::{AuditOutcome, JournalRecord, Operation};
 use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_core::limits::COUNTS_PER_ENTRY;
 use conclave_proto::v1;
-use conclave_service::keys::usage_counters::{MAX_UNREPORTED_COUNTERS, *};
+use conclave_service::keys::usage_counters::MAX_UNREPORTED_COUNTERS;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 

@@ -1,6 +1,5 @@
 use crate::testing::{FakeCluster, TestCaller, reason};
 use conclave_proto::v1;
-use conclave_service::health::status::*;
 use std::sync::atomic::Ordering;
 
 #[tokio::test]

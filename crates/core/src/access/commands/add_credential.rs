@@ -5,7 +5,6 @@ use crate::access::credentials::{Credential, CredentialRecord};
 use crate::access::grant::Subject;
 use crate::access::principals;
 use crate::approvals::{PrivilegeImpact, acceptance};
-use crate::ids::PrincipalId;
 use crate::limits;
 use crate::machine::prelude::*;
 

@@ -12,7 +12,6 @@ use crate::machine::prelude::*;
 use crate::mutants::Mutant;
 use crate::state::State;
 use crate::{limits, seal};
-use uuid::Uuid;
 
 impl CommandRules for BindRole {
     fn about(&self) -> CommandSpec {

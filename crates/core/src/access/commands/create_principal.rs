@@ -3,7 +3,6 @@
 use super::CreatePrincipal;
 use crate::access::model::PrincipalRecord;
 use crate::events::commands::set_mail::set_mail;
-use crate::ids::PrincipalId;
 use crate::machine::prelude::*;
 use crate::{feature_levels, limits, seal};
 use std::collections::BTreeSet;

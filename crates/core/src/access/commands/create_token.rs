@@ -5,7 +5,6 @@ use crate::access::grant::Subject;
 use crate::access::model::{SessionBinding, TokenRecord};
 use crate::access::principals;
 use crate::approvals::{PrivilegeImpact, acceptance};
-use crate::ids::{PrincipalId, TokenId};
 use crate::machine::prelude::*;
 use crate::{limits, seal};
 

@@ -2,7 +2,6 @@
 
 use super::DisablePrincipal;
 use crate::access::principals;
-use crate::ids::PrincipalId;
 use crate::machine::prelude::*;
 use crate::seal;
 

@@ -2,7 +2,6 @@
 
 use super::RevokeToken;
 use crate::access::principals;
-use crate::ids::TokenId;
 use crate::machine::prelude::*;
 use crate::seal;
 

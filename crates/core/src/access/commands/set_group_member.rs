@@ -4,7 +4,6 @@ use super::SetGroupMember;
 use crate::access::grant::Subject;
 use crate::access::principals;
 use crate::approvals::{PrivilegeImpact, acceptance};
-use crate::ids::PrincipalId;
 use crate::machine::prelude::*;
 use crate::mutants::Mutant;
 use crate::{limits, seal};

@@ -3,7 +3,6 @@
 use super::SignIn;
 use crate::access::caller::CredentialRef;
 use crate::access::model::SessionBinding;
-use crate::ids::TokenId;
 use crate::machine::command::CreateToken;
 use crate::machine::prelude::*;
 

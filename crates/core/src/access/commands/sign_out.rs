@@ -2,7 +2,6 @@
 
 use super::SignOut;
 use crate::access::principals;
-use crate::ids::TokenId;
 use crate::machine::prelude::*;
 
 impl CommandRules for SignOut {

@@ -2,7 +2,6 @@
 
 use super::Approve;
 use crate::approvals::{self, Approval, ApprovalRecord, ApprovalState};
-use crate::ids::ApprovalId;
 use crate::keys::rotation;
 use crate::machine::command::Command;
 use crate::machine::prelude::*;

@@ -2,7 +2,6 @@
 
 use super::WithdrawApproval;
 use crate::approvals::{self, ApprovalState};
-use crate::ids::ApprovalId;
 use crate::machine::prelude::*;
 
 impl CommandRules for WithdrawApproval {

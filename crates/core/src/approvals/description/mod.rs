@@ -6,13 +6,14 @@
 mod settings;
 
 use super::entitlement::Entitlement;
+use crate::codec::hex;
 use crate::events::model::NotificationDestination;
 use crate::ids::{InstanceId, KeyId, PrincipalId, RingId};
 use crate::keys::model::MaterialOrigin;
 use crate::machine::command::*;
 use crate::membership::RevokedCertificate;
 use crate::ports::replica::Member;
-use settings::{counted, duration, hex, list, quoted};
+use settings::{counted, duration, list, quoted};
 
 /// Resolves ids to names in command descriptions. The defaults print ids, as an offline verifier must.
 pub trait NameResolver {
@@ -97,7 +98,7 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         Command::UnregisterResource(UnregisterResource { key, resource }) => {
             format!("unregister {} from {}", quoted(resource), words.key(key))
         }
-        Command::UseKey(UseKey { key, purpose }) => use_key(&words.key(key), purpose),
+        Command::UseKey(UseKey { key, purpose }) => purpose.describe(&words.key(key)),
         Command::CreateImportParams(CreateImportParams {
             instance,
             id,
@@ -376,24 +377,6 @@ impl CommandDescriber<'_> {
         let removed = remove_labels.iter().map(|name| format!("remove label {name}"));
         let changes = list(ring.chain(description).chain(set).chain(removed), "no change");
         format!("update {}: {changes}", self.key(key))
-    }
-}
-
-fn use_key(key: &str, purpose: &KeyUsePurpose) -> String {
-    match purpose {
-        KeyUsePurpose::Encrypt { bytes } => format!("encrypt {bytes} bytes, once, with {key}"),
-        KeyUsePurpose::DataKey { bytes } => {
-            format!("generate one data key of {bytes} bytes with {key}")
-        }
-        KeyUsePurpose::Decrypt { ciphertext } => {
-            format!("decrypt, once, the ciphertext with SHA-256 {} with {key}", hex(ciphertext))
-        }
-        KeyUsePurpose::Rewrap { ciphertext } => {
-            format!("rewrap, once, the ciphertext with SHA-256 {} with {key}", hex(ciphertext))
-        }
-        KeyUsePurpose::Export { version } => {
-            format!("export, once, the material of version {version} of {key}")
-        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::access::issuers::IssuerRecord;
 use crate::approvals::policy::{ApprovalPolicy, CoveredActions};
+use crate::codec::hex;
 use crate::keys::lifecycle::{DeletionPolicyChange, RestoredKeyState};
 use crate::limits::{DAY_MS, HOUR_MS};
 use crate::machine::command::{RotationChange, UsageLimitChange};
@@ -149,8 +150,4 @@ pub(super) fn list(items: impl IntoIterator<Item = String>, if_empty: &str) -> S
 
 pub(super) fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
-}
-
-pub(super) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |text, byte| format!("{text}{byte:02x}"))
 }

@@ -137,7 +137,7 @@ fn fields(mut rest: &[u8]) -> Option<(u64, JournalRecord)> {
         at_ms,
         index,
         principal,
-        operation: Operation::recorded().find(|it| *it as u8 == operation)?,
+        operation: Operation::ALL.into_iter().find(|it| *it as u8 == operation)?,
         key: key.map(KeyId),
         version: (version != 0).then_some(version),
         verdict: AuditOutcome::ALL.into_iter().find(|it| verdict_number(*it) == verdict)?,

@@ -218,7 +218,7 @@ impl AuditSearchRecord {
         let (operation, reason) = match self.bytes {
             Some(_) => {
                 let named = |operation: &Operation| operation.as_str() == self.action;
-                (Operation::recorded().find(named)?, reason)
+                (Operation::ALL.into_iter().find(named)?, reason)
             }
             None => (Operation::Call, Some(JournalRecord::reason_of(&self.action, &reason?))),
         };

@@ -61,7 +61,7 @@ fn hex(bytes: &[u8]) -> String {
 
 #[test]
 fn records_come_back_in_order() {
-    let all = Operation::recorded().flat_map(|operation| {
+    let all = Operation::ALL.into_iter().flat_map(|operation| {
         AuditOutcome::ALL.map(|verdict| JournalRecord { operation, verdict, ..encrypted() })
     });
     let uses: Vec<JournalRecord> =

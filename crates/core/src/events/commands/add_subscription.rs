@@ -2,11 +2,10 @@
 
 use super::AddSubscription;
 use crate::events::model::{DeliveryRecord, NotificationDestination, SubscriptionRecord};
-use crate::ids::{PrincipalId, RecipientId};
+use crate::ids::PrincipalId;
 use crate::keys::rotation;
 use crate::machine::prelude::*;
 use crate::{feature_levels, limits, seal};
-use std::collections::BTreeSet;
 
 impl CommandRules for AddSubscription {
     fn about(&self) -> CommandSpec {

@@ -2,7 +2,6 @@
 
 use super::NoteDeliveries;
 use crate::events::model::DeliveryRecord;
-use crate::ids::RecipientId;
 use crate::limits;
 use crate::machine::prelude::*;
 

@@ -2,7 +2,6 @@
 
 use super::RemoveSubscription;
 use crate::access::{HeldRoles, Resource};
-use crate::ids::RecipientId;
 use crate::machine::prelude::*;
 
 impl CommandRules for RemoveSubscription {

@@ -4,7 +4,7 @@ use super::SetMail;
 use crate::access::model::PrincipalRecord;
 use crate::access::principals;
 use crate::events::model::DeliveryRecord;
-use crate::ids::{PrincipalId, RecipientId};
+use crate::ids::RecipientId;
 use crate::machine::prelude::*;
 use crate::{limits, seal};
 

@@ -1,7 +1,6 @@
 //! Creating an instance.
 
 use super::CreateInstance;
-use crate::ids::InstanceId;
 use crate::keys::lifecycle::DeletionPolicy;
 use crate::machine::prelude::*;
 use crate::{instances, limits, seal};

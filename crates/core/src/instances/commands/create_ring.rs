@@ -1,7 +1,6 @@
 //! Creating a key ring.
 
 use super::CreateRing;
-use crate::ids::{InstanceId, RingId};
 use crate::instances::model::RingRecord;
 use crate::machine::prelude::*;
 use crate::{instances, limits};

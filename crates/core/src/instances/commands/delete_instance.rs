@@ -3,7 +3,6 @@
 use super::DeleteInstance;
 use crate::access::{HeldRoles, Resource};
 use crate::approvals::PrivilegeImpact;
-use crate::ids::InstanceId;
 use crate::machine::prelude::*;
 use crate::{instances, keys, limits};
 

@@ -3,7 +3,6 @@
 use super::DeleteRing;
 use crate::access::bindings;
 use crate::approvals::PrivilegeImpact;
-use crate::ids::{InstanceId, RingId};
 use crate::machine::prelude::*;
 use crate::{instances, keys, limits};
 

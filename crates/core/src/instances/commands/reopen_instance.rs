@@ -1,7 +1,6 @@
 //! Reopening a closed instance.
 
 use super::ReopenInstance;
-use crate::ids::InstanceId;
 use crate::instances;
 use crate::machine::prelude::*;
 

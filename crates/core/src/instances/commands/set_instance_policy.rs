@@ -1,7 +1,6 @@
 //! Changing the deletion policy of an instance.
 
 use super::SetInstancePolicy;
-use crate::ids::InstanceId;
 use crate::instances;
 use crate::machine::prelude::*;
 

@@ -1,7 +1,6 @@
 //! Setting the resource quota of an instance.
 
 use super::SetQuota;
-use crate::ids::InstanceId;
 use crate::instances;
 use crate::instances::model::Quota;
 use crate::machine::prelude::*;

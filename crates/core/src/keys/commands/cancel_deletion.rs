@@ -1,7 +1,6 @@
 //! Cancelling a pending key deletion.
 
 use super::CancelDeletion;
-use crate::ids::KeyId;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
 use crate::machine::prelude::*;

@@ -2,7 +2,7 @@
 
 use super::{CountUses, KeyUseCount};
 use crate::audit::journal::Operation;
-use crate::ids::{KeyId, PrincipalId};
+use crate::ids::KeyId;
 use crate::keys::usage_counts::{HOURS, OperationCount, UsageReportId, hour_of};
 use crate::limits;
 use crate::machine::prelude::*;

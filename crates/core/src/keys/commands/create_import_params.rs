@@ -1,7 +1,6 @@
 //! Creating import parameters: a public key with which clients wrap the key material that they import.
 
 use super::CreateImportParams;
-use crate::ids::{ImportId, InstanceId};
 use crate::instances::model::{ImportParams, RetrievalLimit};
 use crate::keys::rotation;
 use crate::machine::prelude::*;

@@ -2,7 +2,6 @@
 
 use super::CreateKey;
 use super::set_alias::is_free;
-use crate::ids::{InstanceId, KeyId, RingId};
 use crate::instances::closure;
 use crate::keys::lifecycle::KeyState;
 use crate::keys::model::KeyRecord;
@@ -10,7 +9,6 @@ use crate::keys::{self, check_texts, rotation};
 use crate::machine::outcome::KeyKindProblem;
 use crate::machine::prelude::*;
 use crate::{feature_levels, instances, seal};
-use std::collections::BTreeMap;
 
 impl CommandRules for CreateKey {
     fn about(&self) -> CommandSpec {
@@ -22,8 +20,8 @@ impl CommandRules for CreateKey {
     }
 
     fn since(&self) -> u32 {
-        let is_new = self.origin.is_some() || !self.algorithm.is_cipher();
-        if is_new { feature_levels::IMPORTS } else { 1 }
+        let of_origin = if self.origin.is_some() { feature_levels::IMPORTS } else { 1 };
+        of_origin.max(self.algorithm.spec().since)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {

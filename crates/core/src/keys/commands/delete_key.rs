@@ -1,7 +1,6 @@
 //! The request to delete a key.
 
 use super::DeleteKey;
-use crate::ids::KeyId;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::model::{Deletion, KeyRecord};
 use crate::keys::{decide, on_key};

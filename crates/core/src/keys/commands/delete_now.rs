@@ -2,7 +2,6 @@
 
 use super::DeleteNow;
 use super::delete_key::unprotected;
-use crate::ids::KeyId;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
 use crate::machine::prelude::*;

@@ -1,7 +1,6 @@
 //! Disabling a key.
 
 use super::DisableKey;
-use crate::ids::KeyId;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
 use crate::machine::prelude::*;

@@ -1,7 +1,6 @@
 //! Enabling a disabled key.
 
 use super::EnableKey;
-use crate::ids::KeyId;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, not_before, on_key};
 use crate::machine::prelude::*;

@@ -24,7 +24,7 @@ mod update_key;
 mod use_key;
 use super::lifecycle::DeletionPolicyChange;
 use super::model::MaterialOrigin;
-use super::operation::Operation;
+use super::operation::{KeyUsePurpose, Operation};
 use super::usage_counts::UsageReportId;
 use super::wrapped::WrappedMaterial;
 use crate::ids::{ImportId, InstanceId, KeyId, MemberId, PrincipalId, RingId};
@@ -276,46 +276,6 @@ pub struct UseKey {
     /// The operation to authorize.
     #[n(1)]
     pub purpose: KeyUsePurpose,
-}
-
-/// A key use as approvers see it. It never contains a hash of plaintext, which would let a reader test guesses.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum KeyUsePurpose {
-    /// Encrypt data.
-    #[n(0)]
-    Encrypt {
-        /// The size of the plaintext in bytes.
-        #[n(0)]
-        bytes: u64,
-    },
-    /// Generate a data key.
-    #[n(1)]
-    DataKey {
-        /// The size of the data key in bytes.
-        #[n(0)]
-        bytes: u64,
-    },
-    /// Decrypt a ciphertext.
-    #[n(2)]
-    Decrypt {
-        /// The SHA-256 hash of the ciphertext.
-        #[cbor(n(0), with = "minicbor::bytes")]
-        ciphertext: [u8; 32],
-    },
-    /// Re-encrypt a ciphertext under the newest key version.
-    #[n(3)]
-    Rewrap {
-        /// The SHA-256 hash of the ciphertext.
-        #[cbor(n(0), with = "minicbor::bytes")]
-        ciphertext: [u8; 32],
-    },
-    /// Export the key material.
-    #[n(4)]
-    Export {
-        /// The key version to export.
-        #[n(0)]
-        version: u32,
-    },
 }
 
 /// Creates key import parameters for an instance. At the limit, the oldest parameters are deleted.

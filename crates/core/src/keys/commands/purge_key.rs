@@ -1,7 +1,6 @@
 //! Purging a destroyed key.
 
 use super::PurgeKey;
-use crate::ids::KeyId;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, may_purge, on_key};
 use crate::machine::prelude::*;

@@ -1,7 +1,6 @@
 //! Usage reservations: a node reserves a block of uses before it encrypts with a key that has a usage limit.
 
 use super::ReserveUses;
-use crate::ids::KeyId;
 use crate::keys::history::EventKind;
 use crate::machine::prelude::*;
 use crate::mutants::Mutant;

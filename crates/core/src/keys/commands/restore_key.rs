@@ -1,7 +1,6 @@
 //! Restoring a destroyed key.
 
 use super::RestoreKey;
-use crate::ids::KeyId;
 use crate::keys::lifecycle::{KeyAction, KeyState, TransitionTarget};
 use crate::keys::model::Deletion;
 use crate::keys::{decide, not_before, on_key};

@@ -2,7 +2,6 @@
 
 use super::RotateKey;
 use crate::approvals::PrivilegeImpact;
-use crate::ids::KeyId;
 use crate::keys::history::EventKind;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::model::KeyRecord;

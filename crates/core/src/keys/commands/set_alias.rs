@@ -2,7 +2,7 @@
 
 use super::SetAlias;
 use crate::approvals::{PrivilegeImpact, acceptance};
-use crate::ids::{InstanceId, KeyId};
+use crate::ids::InstanceId;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
 use crate::limits;

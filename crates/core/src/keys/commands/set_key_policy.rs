@@ -3,7 +3,6 @@
 use super::{RotationChange, SetKeyPolicy, UsageLimitChange};
 use crate::approvals::PrivilegeImpact;
 use crate::feature_levels;
-use crate::ids::KeyId;
 use crate::keys::lifecycle::{DeletionPolicy, DeletionPolicyError, KeyAction};
 use crate::keys::model::UsageLimit;
 use crate::keys::{decide, on_key, rotation};
@@ -51,9 +50,7 @@ impl CommandRules for SetKeyPolicy {
                 }
             }
             if let Some(UsageLimitChange { uses, rotates }) = self.usage_limit {
-                if !key.algorithm.is_cipher() {
-                    return Err(Refusal::KeyKind { problem: KeyKindProblem::Secret });
-                }
+                crate::keys::use_permit::check_limit_applies(key)?;
                 key.usage_limit =
                     (uses > 0).then_some(UsageLimit { uses, rotates, set_at: step.index });
             }

@@ -1,7 +1,6 @@
 //! Enabling or disabling a key version.
 
 use super::SetVersionEnabled;
-use crate::ids::KeyId;
 use crate::keys::history::EventKind;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};

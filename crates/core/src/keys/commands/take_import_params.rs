@@ -1,7 +1,6 @@
 //! Retrieving import parameters that have a retrieval limit.
 
 use super::TakeImportParams;
-use crate::ids::{ImportId, InstanceId};
 use crate::instances;
 use crate::machine::prelude::*;
 

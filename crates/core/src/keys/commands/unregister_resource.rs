@@ -3,7 +3,6 @@
 use super::UnregisterResource;
 use super::register_resource::{lifts, may_lift, take_out};
 use crate::approvals::PrivilegeImpact;
-use crate::ids::KeyId;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
 use crate::machine::prelude::*;

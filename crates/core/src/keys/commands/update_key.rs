@@ -3,11 +3,9 @@
 use super::UpdateKey;
 use crate::access::{HeldRoles, Resource};
 use crate::approvals::PrivilegeImpact;
-use crate::ids::{KeyId, RingId};
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{check_texts, decide, on_key};
 use crate::machine::prelude::*;
-use std::collections::BTreeMap;
 
 impl CommandRules for UpdateKey {
     fn about(&self) -> CommandSpec {

@@ -59,101 +59,67 @@ impl fmt::Display for KeyState {
     }
 }
 
-/// An action on a key, as the lifecycle table distinguishes them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-#[cbor(index_only)]
-#[repr(u8)]
-pub enum KeyAction {
-    /// Encrypt data or generate a data key.
-    #[n(0)]
-    Encrypt = 0,
-    /// Decrypt.
-    #[n(1)]
-    Decrypt = 1,
-    /// Create a new primary version manually.
-    #[n(2)]
-    Rotate = 2,
-    /// Create a new primary version automatically.
-    #[n(3)]
-    ScheduledRotation = 3,
-    /// Enable a disabled key.
-    #[n(4)]
-    Enable = 4,
-    /// Disable all cryptographic operations.
-    #[n(5)]
-    Disable = 5,
-    /// Change description and labels.
-    #[n(6)]
-    Update = 6,
-    /// Add or remove an alias.
-    #[n(7)]
-    Alias = 7,
-    /// Change the rotation schedule or lengthen the key's deletion windows.
-    #[n(8)]
-    SetPolicy = 8,
-    /// Move to another key ring.
-    #[n(9)]
-    Move = 9,
-    /// Enable or disable one version.
-    #[n(10)]
-    SwitchVersion = 10,
-    /// Register a resource that the key protects.
-    #[n(11)]
-    Register = 11,
-    /// Remove a registration.
-    #[n(12)]
-    Unregister = 12,
-    /// Request deletion.
-    #[n(13)]
-    Delete = 13,
-    /// Cancel a pending deletion.
-    #[n(14)]
-    CancelDeletion = 14,
-    /// Skip the rest of the grace period.
-    #[n(15)]
-    DeleteNow = 15,
-    /// Restore a destroyed key.
-    #[n(16)]
-    Restore = 16,
-    /// Remove everything but a tombstone.
-    #[n(17)]
-    Purge = 17,
-    /// Read metadata, history and registrations.
-    #[n(18)]
-    Read = 18,
-    /// Re-encrypt a ciphertext under the newest version.
-    #[n(19)]
-    Rewrap = 19,
-    /// Export the key material.
-    #[n(20)]
-    Export = 20,
+/// Declares [`KeyAction`] together with the list of its variants.
+macro_rules! key_actions {
+    ($($(#[$doc:meta])* $name:ident = $number:tt,)*) => {
+        /// An action on a key, as the lifecycle table distinguishes them.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+        #[cbor(index_only)]
+        #[repr(u8)]
+        pub enum KeyAction {
+            $($(#[$doc])* #[n($number)] $name = $number,)*
+        }
+
+        impl KeyAction {
+            /// All actions.
+            pub const ALL: [KeyAction; [$($number),*].len()] = [$(KeyAction::$name),*];
+        }
+    };
 }
 
-impl KeyAction {
-    /// All actions.
-    pub const ALL: [KeyAction; 21] = [
-        KeyAction::Encrypt,
-        KeyAction::Decrypt,
-        KeyAction::Rotate,
-        KeyAction::ScheduledRotation,
-        KeyAction::Enable,
-        KeyAction::Disable,
-        KeyAction::Update,
-        KeyAction::Alias,
-        KeyAction::SetPolicy,
-        KeyAction::Move,
-        KeyAction::SwitchVersion,
-        KeyAction::Register,
-        KeyAction::Unregister,
-        KeyAction::Delete,
-        KeyAction::CancelDeletion,
-        KeyAction::DeleteNow,
-        KeyAction::Restore,
-        KeyAction::Purge,
-        KeyAction::Read,
-        KeyAction::Rewrap,
-        KeyAction::Export,
-    ];
+key_actions! {
+    /// Encrypt data or generate a data key.
+    Encrypt = 0,
+    /// Decrypt.
+    Decrypt = 1,
+    /// Create a new primary version manually.
+    Rotate = 2,
+    /// Create a new primary version automatically.
+    ScheduledRotation = 3,
+    /// Enable a disabled key.
+    Enable = 4,
+    /// Disable all cryptographic operations.
+    Disable = 5,
+    /// Change description and labels.
+    Update = 6,
+    /// Add or remove an alias.
+    Alias = 7,
+    /// Change the rotation schedule or lengthen the key's deletion windows.
+    SetPolicy = 8,
+    /// Move to another key ring.
+    Move = 9,
+    /// Enable or disable one version.
+    SwitchVersion = 10,
+    /// Register a resource that the key protects.
+    Register = 11,
+    /// Remove a registration.
+    Unregister = 12,
+    /// Request deletion.
+    Delete = 13,
+    /// Cancel a pending deletion.
+    CancelDeletion = 14,
+    /// Skip the rest of the grace period.
+    DeleteNow = 15,
+    /// Restore a destroyed key.
+    Restore = 16,
+    /// Remove everything but a tombstone.
+    Purge = 17,
+    /// Read metadata, history and registrations.
+    Read = 18,
+    /// Re-encrypt a ciphertext under the newest version.
+    Rewrap = 19,
+    /// Export the key material.
+    Export = 20,
 }
 
 impl fmt::Display for KeyAction {
@@ -263,36 +229,40 @@ fn table(
 ) -> Result<TransitionTarget, TransitionError> {
     use KeyAction as A;
     use KeyState::{Deactivated, Destroyed, Disabled, Enabled, PendingDeletion};
-    let next = match (at.state, action) {
-        (_, A::Read) => at.state,
-        (Enabled | Disabled | Deactivated, A::Update | A::Alias | A::SetPolicy | A::Move) => {
-            at.state
+    let to = |state| Ok(TransitionTarget::State(state));
+    let (state, stays) = (at.state, to(at.state));
+    let is_live = matches!(state, Enabled | Disabled | Deactivated);
+    let (is_allowed, next) = match action {
+        A::Read => (true, stays),
+        A::Update | A::Alias | A::SetPolicy | A::Move => (is_live, stays),
+        A::Encrypt | A::Register => (state == Enabled, stays),
+        A::Decrypt | A::Rewrap | A::Export | A::Rotate | A::SwitchVersion => {
+            (state.is_usable(), stays)
         }
-        (Enabled | Disabled | Deactivated, A::Delete) => return Ok(after_request(policy)),
-        (Enabled, A::Encrypt | A::ScheduledRotation | A::Register) => Enabled,
-        (Enabled | Deactivated, A::Decrypt | A::Rewrap | A::Export) => at.state,
-        (Enabled | Deactivated, A::Rotate | A::SwitchVersion) => at.state,
-        (Enabled | Disabled | Deactivated | PendingDeletion, A::Unregister) => at.state,
-        (Enabled, A::Disable) => Disabled,
-        (Deactivated, A::Disable) if policy.disable_deactivated => Disabled,
-        (Disabled, A::Enable) if at.expired => Deactivated,
-        (Disabled, A::Enable) => Enabled,
-        (Disabled, A::ScheduledRotation) if policy.rotate_while_disabled => Disabled,
-        (PendingDeletion, A::ScheduledRotation) if policy.rotate_while_pending => PendingDeletion,
-        (PendingDeletion, A::CancelDeletion) => back_from_deletion(at),
-        (PendingDeletion, A::DeleteNow) if policy.delete_now => return Ok(destroyed(policy)),
-        (Destroyed, A::Restore) if policy.restore_window_ms == 0 => {
-            return Err(TransitionError::State);
-        }
-        (Destroyed, A::Restore) if at.expired => return Err(TransitionError::Expired),
-        (Destroyed, A::Restore) => match (policy.restore_to, at.asked_from) {
-            (RestoredKeyState::AskedFrom, Disabled) => Disabled,
-            _ => Enabled,
+        A::ScheduledRotation => match state {
+            Enabled => (true, stays),
+            Disabled => (policy.rotate_while_disabled, stays),
+            PendingDeletion => (policy.rotate_while_pending, stays),
+            Deactivated | Destroyed => (false, stays),
         },
-        (Destroyed, A::Purge) => return Ok(TransitionTarget::Purged),
-        _ => return Err(TransitionError::State),
+        A::Unregister => (state != Destroyed, stays),
+        A::Disable if state == Deactivated => (policy.disable_deactivated, to(Disabled)),
+        A::Disable => (state == Enabled, to(Disabled)),
+        A::Enable => (state == Disabled, to(if at.expired { Deactivated } else { Enabled })),
+        A::Delete => (is_live, Ok(after_request(policy))),
+        A::CancelDeletion => (state == PendingDeletion, to(back_from_deletion(at))),
+        A::DeleteNow => (state == PendingDeletion && policy.delete_now, Ok(destroyed(policy))),
+        A::Restore => {
+            let next = match (policy.restore_to, at.asked_from) {
+                _ if at.expired => Err(TransitionError::Expired),
+                (RestoredKeyState::AskedFrom, Disabled) => to(Disabled),
+                _ => to(Enabled),
+            };
+            (state == Destroyed && policy.restore_window_ms > 0, next)
+        }
+        A::Purge => (state == Destroyed, Ok(TransitionTarget::Purged)),
     };
-    Ok(TransitionTarget::State(next))
+    if is_allowed { next } else { Err(TransitionError::State) }
 }
 
 /// Returns the transition that a timer causes, if any. At the end of the restore window the state is unchanged, but the

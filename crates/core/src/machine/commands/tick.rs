@@ -5,7 +5,7 @@ use crate::access::{bindings, principals};
 use crate::approvals::{self, key_policy_sweep};
 use crate::audit::{self, AuditRecordDraft};
 use crate::instances;
-use crate::keys::{self, due_timers};
+use crate::keys::due_timers;
 use crate::machine::idempotency;
 use crate::machine::prelude::*;
 use crate::restore::deletion_hold;

@@ -2,6 +2,7 @@
 
 use crate::codec;
 use crate::codec::canonical_hash::CanonicalHasher;
+use crate::codec::hex;
 use crate::restore::ledger_fact::LedgerFact;
 use crate::state::State;
 use crate::state::records::Table;
@@ -104,11 +105,6 @@ pub(super) fn checked(line: &str) -> Option<&str> {
 
 fn checksum(words: &str) -> String {
     hex(&CanonicalHasher::new("conclave ledger v1").text(words).finish()[..4])
-}
-
-fn hex(bytes: &[u8]) -> String {
-    let digit = |nibble: u8| char::from(b"0123456789abcdef"[usize::from(nibble)]);
-    bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
 }
 
 fn unhex(text: &str) -> Option<Vec<u8>> {

@@ -1,7 +1,6 @@
 //! The automatic steps of a renewal (a rekey or wrapping-key rotation).
 
 use super::{AdvanceRenewal, RenewalStep};
-use crate::ids::CeremonyId;
 use crate::keys::wrapped::WrappedMaterial;
 use crate::machine::prelude::*;
 use crate::seal;

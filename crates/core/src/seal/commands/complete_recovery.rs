@@ -6,7 +6,7 @@ use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use crate::access::roles::Role;
 use crate::approvals::commands::approve::check_executable;
 use crate::codec::canonical_hash::CanonicalHasher;
-use crate::ids::{ApprovalId, CeremonyId, PrincipalId, TokenId};
+use crate::ids::{ApprovalId, PrincipalId, TokenId};
 use crate::keys::history::{EventKind, RecoveryProgress};
 use crate::limits;
 use crate::machine::prelude::*;

@@ -1,12 +1,10 @@
 //! Recording a completed unseal.
 
 use super::CompleteUnseal;
-use crate::ids::CeremonyId;
 use crate::keys::history::EventKind;
 use crate::machine::prelude::*;
 use crate::seal::model::{SealRecord, ShareDrillRecord};
 use crate::{codec, feature_levels, seal};
-use minicbor::bytes::ByteArray;
 
 impl CompleteUnseal {
     /// The message that each share signs.

@@ -2,7 +2,6 @@
 
 use super::EndRenewal;
 use crate::approvals::PrivilegeImpact;
-use crate::ids::CeremonyId;
 use crate::machine::outcome::CeremonyProblem;
 use crate::machine::prelude::*;
 use crate::seal::{self, renewal};

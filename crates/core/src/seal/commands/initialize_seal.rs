@@ -5,7 +5,7 @@ use crate::access::caller::Caller;
 use crate::access::grant::{Grant, Subject};
 use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use crate::access::roles::Role;
-use crate::ids::{InstanceId, KeyspaceId, PrincipalId, TokenId};
+use crate::ids::PrincipalId;
 use crate::instances;
 use crate::machine::prelude::*;
 use crate::seal::model::SealRecord;

@@ -1,7 +1,6 @@
 //! Recording a share that a custodian submitted to a ceremony.
 
 use super::RecordShare;
-use crate::ids::CeremonyId;
 use crate::machine::prelude::*;
 use crate::seal::model::{CeremonyRecord, SealRecord};
 use crate::{feature_levels, limits, seal};

@@ -1,12 +1,10 @@
 //! Staging the new keys of a renewal (a rekey or wrapping-key rotation).
 
 use super::StageRenewal;
-use crate::ids::CeremonyId;
 use crate::machine::prelude::*;
 use crate::seal::model::SealRecord;
 use crate::seal::renewal_model::RenewalPhase;
 use crate::{codec, seal};
-use minicbor::bytes::ByteArray;
 use std::collections::BTreeSet;
 
 impl StageRenewal {

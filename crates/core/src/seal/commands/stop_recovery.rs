@@ -3,7 +3,6 @@
 use super::StopRecovery;
 use crate::access::roles::Role;
 use crate::access::{HeldRoles, Resource};
-use crate::ids::CeremonyId;
 use crate::machine::outcome::CeremonyProblem;
 use crate::machine::prelude::*;
 use crate::seal::recovery_model::RecoveryGoal;

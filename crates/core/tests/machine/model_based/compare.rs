@@ -132,5 +132,5 @@ fn state_name(state: KeyState) -> &'static str {
 
 /// Returns the proof that the operation needs no approvals.
 fn free(key: &KeyRecord, action: Action) -> ApprovalClearance {
-    ApprovalClearance::free(None, key, action).unwrap()
+    ApprovalClearance::free(None, key, crate::use_permits::operation_of(action)).unwrap()
 }

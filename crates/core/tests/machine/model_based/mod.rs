@@ -96,9 +96,9 @@ const MUTANT_EPISODES: u64 = 30;
 
 /// Returns the table cells that no command in an episode can observe. The golden file covers them.
 #[cfg(debug_assertions)]
-fn out_of_reach() -> Vec<conclave_core::mutants::LifecycleTableCell> {
+fn out_of_reach() -> Vec<conclave_core::keys::lifecycle::mutants::LifecycleTableCell> {
     use conclave_core::keys::lifecycle::KeyAction;
-    use conclave_core::mutants::LifecycleTableCell;
+    use conclave_core::keys::lifecycle::mutants::LifecycleTableCell;
 
     let mut cells = Vec::new();
     for state in KeyState::ALL {

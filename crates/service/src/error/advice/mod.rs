@@ -65,6 +65,7 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::KeyState { state, action, allowed } => after_key_state(*state, *action, *allowed),
         Refusal::KeyKind { problem } => match problem {
             KeyKindProblem::Secret => "export it: `ExportKey`; or use another key",
+            KeyKindProblem::Algorithm => "use a key whose algorithm supports it",
             KeyKindProblem::NotExportable => {
                 "create or import a key that is exportable: `exportable`"
             }

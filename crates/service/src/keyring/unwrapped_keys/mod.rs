@@ -7,7 +7,7 @@ use crate::limits::{KEYS_PER_SHARD, SHARDS};
 use conclave_core::ids::KeyId;
 use conclave_core::keys::use_permit::UsePermit;
 use conclave_core::mutants::Mutant;
-use conclave_crypto::algorithm::aes_gcm_siv::AeadKey;
+use conclave_crypto::algorithm::LoadedKey;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ struct UnwrappedKeyShard {
 struct UnwrappedKeyVersion {
     changed_at: u64,
     seal_generation: u64,
-    key: AeadKey,
+    key: LoadedKey,
 }
 
 impl UnwrappedKeys {
@@ -39,7 +39,7 @@ impl UnwrappedKeys {
 
     /// Runs `work` with the permitted key version, or returns `work` as the error on a cache miss. Keys are used only
     /// under the shard lock, so no thread is still using a key once its eviction returns.
-    pub(crate) fn with<R, W: FnOnce(&AeadKey) -> R>(
+    pub(crate) fn with<R, W: FnOnce(&LoadedKey) -> R>(
         &self,
         permit: &UsePermit,
         seal_generation: u64,
@@ -64,7 +64,7 @@ impl UnwrappedKeys {
         permit: &UsePermit,
         as_of: u64,
         seal_generation: u64,
-        key: AeadKey,
+        key: LoadedKey,
     ) -> bool {
         let mut shard = self.shard(permit.key()).write();
         // Check both under the lock, so that a concurrent eviction or seal is either seen here or removes the key.

@@ -1,6 +1,6 @@
 //! Invariant: sealed nodes never use keys.
 //!
-//! From docs/ARCHITECTURE.md, invariant 3 ("a sealed node votes, appends and applies; it only cannot use keys") and
+//! From docs/ARCHITECTURE.md, invariant 3 (a sealed node replicates but cannot use keys) and
 //! walk 2, and Shamir, "How to Share a Secret" (1979): fewer shares than the threshold reveal nothing. A node always
 //! starts sealed, and every `Seal` seals all nodes. A key use that node N served between `invoked` and `returned`
 //! therefore requires all of these:

@@ -1,4 +1,5 @@
 use super::*;
+use crate::KeyMaterial;
 use crate::testing::SeededEntropy;
 use proptest::prelude::*;
 
@@ -6,7 +7,7 @@ const KEY_ID: Uuid = Uuid::from_u128(0x0123_4567_89ab_4def_8123_4567_89ab_cdef);
 
 fn key(seed: u64) -> AeadKey {
     let entropy = SeededEntropy::new(seed);
-    AeadKey::new(&KeyMaterial::generate(&entropy, Algorithm::Aes256GcmSiv)).unwrap()
+    aead_key(&KeyMaterial::generate(&entropy, Algorithm::Aes256GcmSiv))
 }
 
 fn encrypted(plaintext: &[u8], associated_data: &[u8]) -> Envelope {
@@ -95,5 +96,11 @@ proptest! {
         let algorithm = Algorithm::Aes256GcmSiv;
         let envelope = Envelope { key_id: KEY_ID, version, algorithm, nonce, body_and_tag };
         prop_assert_eq!(key(1).decrypt(&envelope, b""), Err(DecryptError));
+    }
+}
+
+fn aead_key(material: &crate::KeyMaterial) -> AeadKey {
+    match crate::algorithm::LoadedKey::new(material).expect("an AES key") {
+        crate::algorithm::LoadedKey::Aead(key) => key,
     }
 }

@@ -1,11 +1,10 @@
-//! Encryption and decryption of client data with AES-256-GCM-SIV, using a precomputed cipher state.
+//! Encryption and decryption of client data with an AEAD, using a precomputed cipher state.
 //!
 //! The AEAD's associated data is the canonical encoding of the envelope header and the caller's associated data. This
 //! authenticates the header, and prevents moving bytes from one part to the other.
 
 use crate::canonical::CanonicalFields;
-use crate::hierarchy::{KeyMaterial, kdf};
-use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, Nonce, UnboundKey};
+use aws_lc_rs::aead::{self, Aad, LessSafeKey, Nonce, UnboundKey};
 use conclave_core::ports::platform::Entropy;
 use conclave_formats::Algorithm;
 use conclave_formats::ciphertext::{Envelope, header_bytes};
@@ -14,8 +13,6 @@ use conclave_formats::limits::{
 };
 use uuid::Uuid;
 use zeroize::Zeroizing;
-
-const AES_256_LEN: usize = 32;
 
 /// An AEAD key for one key version, ready for use. aws-lc zeroizes the key on drop.
 pub struct AeadKey {
@@ -51,27 +48,15 @@ pub enum EncryptError {
 pub struct DecryptError;
 
 impl AeadKey {
-    /// Prepares key material for use. Returns `None` if its algorithm is not a cipher.
-    pub fn new(material: &KeyMaterial) -> Option<AeadKey> {
-        let algorithm = material.algorithm();
-        let suite = match algorithm {
-            Algorithm::Aes256GcmSiv => &AES_256_GCM_SIV,
-            Algorithm::Secret => return None,
-        };
-        let given = material.expose();
-        let mut expanded = Zeroizing::new([0; AES_256_LEN]);
-        let key = match given.len() {
-            AES_256_LEN => given,
-            // Expand an imported 128- or 192-bit AES key to 256 bits. Its strength does not change.
-            _ => {
-                let context = CanonicalFields::new("conclave/aes-256-gcm-siv/v1").finish();
-                kdf::derive("conclave/short-aes-key/v1", given, &context, &mut expanded[..]);
-                &expanded[..]
-            }
-        };
+    /// Prepares `key`, which must have the length that `suite` takes.
+    pub(super) fn new(
+        algorithm: Algorithm,
+        suite: &'static aead::Algorithm,
+        key: &[u8],
+    ) -> AeadKey {
         let key = conclave_formats::wiping_stack(|| UnboundKey::new(suite, key))
-            .expect("it has the length that the cipher takes");
-        Some(AeadKey { algorithm, cipher: LessSafeKey::new(key) })
+            .expect("the algorithm table admits only lengths that the cipher takes");
+        AeadKey { algorithm, cipher: LessSafeKey::new(key) }
     }
 
     /// Encrypts with a fresh random nonce and returns the encoded envelope.
@@ -102,7 +87,7 @@ impl AeadKey {
                 Aad::from(bind(&header, associated_data)),
                 &mut envelope[HEADER_LEN..],
             )
-            .expect("AES-256-GCM-SIV takes far more than our limits allow");
+            .expect("every AEAD takes far more than our limits allow");
         envelope.extend_from_slice(tag.as_ref());
         Ok(envelope)
     }
