@@ -60,3 +60,24 @@ fn a_decision_that_is_not_listed_is_found() {
     assert_eq!(found.len(), 1);
     assert!(found[0].starts_with("docs/adr/0002-two.md:1: not in"));
 }
+
+#[test]
+fn the_architecture_page_is_short() {
+    let page = std::fs::read_to_string(crate::root().join("docs/ARCHITECTURE.md")).unwrap();
+    let words = page.split_whitespace().count();
+    assert!(words <= 2_000, "{words} words");
+}
+
+#[test]
+fn every_source_path_in_the_manual_exists() {
+    let pages = crate::tree().into_iter().filter(|(path, _)| path.ends_with(".md"));
+    let mut missing = Vec::new();
+    for (page, text) in pages {
+        let is_path =
+            |code: &&str| code.starts_with("crates/") && !code.contains(['*', '<', ' ', '{']);
+        let paths = text.split('`').filter(is_path);
+        let absent = paths.filter(|path| !crate::root().join(path).exists());
+        missing.extend(absent.map(|path| format!("{page}: {path}")));
+    }
+    assert_eq!(missing, [""; 0]);
+}

@@ -1,17 +1,25 @@
-//! Enforces the crate dependency rules of `docs/ARCHITECTURE.md`. Dev-dependencies and tests are exempt.
+//! The one list of which crate may import which. Dev-dependencies and tests are exempt.
 
 use crate::TidyRule;
 use crate::sources::production_lines;
 
 /// The workspace crates that each crate may depend on. A crate that is not listed may depend on none.
-const ALLOWED: [(&str, &[&str]); 16] = [
+const ALLOWED: &[(&str, &[&str])] = &[
+    ("core", &["formats"]),
     ("crypto", &["core", "formats"]),
     ("storage", &["core", "formats"]),
     ("raft", &["core", "storage", "proto"]),
     ("service", &["core", "crypto", "formats", "proto"]),
     ("api", &["core", "crypto", "formats", "proto", "service"]),
-    ("key-protect", &["core", "formats", "proto"]),
-    ("console", &["core", "formats", "proto"]),
+    // A front end sees only the public API, so it cannot permit more than the API does.
+    ("front", &["formats", "proto"]),
+    // From core they take the clock, entropy, presets and roles.
+    ("key-protect", &["core", "formats", "front", "proto"]),
+    ("console", &["core", "formats", "front", "proto"]),
+    ("client", &["proto", "formats"]),
+    ("bench", &["client", "proto"]),
+    // Signed approvals are verified without a cluster.
+    ("cli", &["bench", "client", "proto", "formats", "core"]),
     (
         "server",
         &[
@@ -23,16 +31,13 @@ const ALLOWED: [(&str, &[&str]); 16] = [
             "proto",
             "service",
             "api",
+            "front",
             "key-protect",
             "console",
             "client",
             "cli",
         ],
     ),
-    ("client", &["proto", "formats"]),
-    ("bench", &["client", "proto"]),
-    // Signed approvals are verified without a cluster.
-    ("cli", &["bench", "client", "proto", "formats", "core"]),
     ("testkit", &["core", "storage"]),
     (
         "simulator",
@@ -40,7 +45,6 @@ const ALLOWED: [(&str, &[&str]); 16] = [
     ),
     ("harness", &["bench", "client"]),
     ("microbench", &["simulator", "storage"]),
-    ("core", &["formats"]),
 ];
 
 /// Third-party crates, each with the only workspace crates that may depend on it.
@@ -64,7 +68,7 @@ const CONFINED_DEPENDENCIES: [(&str, &[&str]); 9] = [
 
 pub const OUR_CRATES_IN_MANIFESTS: TidyRule = TidyRule {
     name: "imports",
-    why: "this crate may not import that one; see docs/ARCHITECTURE.md, who may import whom",
+    why: "this crate may not import that one; see crates/testkit/tests/tidy/imports.rs",
     applies: is_manifest,
     broken_lines: |path, text| {
         let allowed = allowed(crate_of(path));
@@ -83,7 +87,7 @@ pub const OUR_CRATES_IN_MANIFESTS: TidyRule = TidyRule {
 
 pub const OUR_CRATES_IN_SOURCES: TidyRule = TidyRule {
     name: "imports",
-    why: "this crate may not import that one; see docs/ARCHITECTURE.md, who may import whom",
+    why: "this crate may not import that one; see crates/testkit/tests/tidy/imports.rs",
     applies: |path| path.ends_with(".rs") && path.contains("/src/"),
     broken_lines: |path, text| {
         let own = crate_of(path);

@@ -5,6 +5,7 @@
 
 mod documents;
 mod imports;
+mod layout;
 mod sources;
 mod wrapped_secrets;
 
@@ -59,6 +60,7 @@ fn the_tree_is_tidy() {
         findings.extend(RULES.iter().flat_map(|rule| rule.findings(path, text)));
     }
     findings.extend(documents::findings(&files));
+    findings.extend(layout::findings(&files));
     assert!(findings.is_empty(), "{} findings:\n{}", findings.len(), findings.join("\n"));
 }
 
@@ -94,7 +96,7 @@ fn every_rule_looks_at_something() {
 
 /// Returns the path (relative to the root, with `/`) and content of every file that rules may check.
 fn tree() -> Vec<(String, String)> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap();
+    let root = root();
     let mut files = Vec::new();
     for folder in ["crates", "jepsen-like", "tests", "benches", "docs"] {
         collect(root, &root.join(folder), &mut files);
@@ -122,4 +124,8 @@ fn collect(root: &Path, folder: &Path, files: &mut Vec<(String, String)>) {
 fn text_of(path: &PathBuf) -> Option<String> {
     let kind = path.extension()?.to_str()?;
     ["rs", "toml", "md"].contains(&kind).then(|| fs::read_to_string(path).unwrap())
+}
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap()
 }

@@ -104,14 +104,16 @@ pub const SYNCING: TidyRule = TidyRule {
 /// Whether the file's code runs in a node, except for the one file that calls the operating system. Client-side code
 /// (`client`, `cli`) has its own clock.
 fn is_node_code(path: &str) -> bool {
-    const NODE: [&str; 10] = [
+    const NODE: [&str; 12] = [
         "core",
         "crypto",
         "formats",
         "storage",
         "raft",
         "proto",
+        "service",
         "api",
+        "front",
         "key-protect",
         "console",
         "server",

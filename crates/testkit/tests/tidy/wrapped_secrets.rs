@@ -3,22 +3,22 @@
 use crate::TidyRule;
 
 const CORE: &str = "crates/core/src/";
-/// The files that each have one field with a wrapped secret that a wrapping-key rotation handles.
+/// The files with fields that hold a wrapped secret, once for each field that a wrapping-key rotation handles.
 const KNOWN: [&str; 9] = [
     "approvals/record.rs",
-    "command/advance_renewal.rs",
-    "command/create_import_params.rs",
-    "command/create_key.rs",
-    "command/rotate_key.rs",
-    "model/instances.rs",
-    "model/keys.rs",
-    "model/notices.rs",
-    "proof.rs",
+    "events/model.rs",
+    "instances/model.rs",
+    "keys/commands/mod.rs",
+    "keys/commands/mod.rs",
+    "keys/commands/mod.rs",
+    "keys/model.rs",
+    "seal/command_key.rs",
+    "seal/commands/mod.rs",
 ];
 
 pub const SECRETS: TidyRule = TidyRule {
     name: "wrapped secrets",
-    why: "add it to core's rewrap.rs as docs/adding-a-command.md says, then to the list of this rule",
+    why: "add it to core's seal/rewrap.rs as docs/adding-a-command.md says, then to the list of this rule",
     applies: |path| path.starts_with(CORE),
     broken_lines: |path, text| {
         let is_encoded = |line: &str| line.contains("#[n(") || line.contains("#[cbor(n(");
@@ -28,7 +28,7 @@ pub const SECRETS: TidyRule = TidyRule {
                 line.contains("WrappedMaterial") && (is_encoded(above) || is_encoded(line))
             })
             .map(|(number, _)| number)
-            .skip(usize::from(KNOWN.contains(&&path[CORE.len()..])))
+            .skip(KNOWN.iter().filter(|known| **known == &path[CORE.len()..]).count())
             .collect()
     },
     planted: (
