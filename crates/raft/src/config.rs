@@ -154,3 +154,6 @@ impl RaftConfig {
         }
     }
 }
+
+/// Maximum unacknowledged entries in flight to one peer: four full append requests.
+pub(crate) const MAX_ENTRIES_IN_FLIGHT: usize = 1_024;

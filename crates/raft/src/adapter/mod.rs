@@ -2,6 +2,4 @@
 
 pub mod codec;
 pub mod encoded_entry;
-pub mod log_store;
-pub(crate) mod network;
 pub mod types;

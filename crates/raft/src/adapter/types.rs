@@ -6,6 +6,7 @@ use conclave_core::machine::outcome::Applied;
 use conclave_core::ports::replica::Member;
 use conclave_core::state::digest::StateDigest;
 use minicbor::{Decode, Encode};
+use openraft::EntryPayload;
 use openraft::impls::leader_id_std;
 use std::fmt;
 use std::io;
@@ -100,4 +101,14 @@ impl fmt::Debug for LogPayload {
 /// Wraps a storage or decoding error in the `io::Error` that openraft expects. Such errors are fatal.
 pub(crate) fn io_error(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
     io::Error::other(error)
+}
+
+/// Returns whether the entry is a membership change.
+pub(crate) fn changes_members(entry: &LogEntry) -> bool {
+    matches!(entry.payload, EntryPayload::Membership(_))
+}
+
+/// Returns the last log id that a follower is known to have after accepting this append request.
+pub(crate) fn last_of(append: &AppendRequest) -> Option<LogId> {
+    append.entries.last().map_or(append.prev_log_id, |entry| Some(entry.log_id))
 }

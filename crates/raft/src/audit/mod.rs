@@ -2,4 +2,3 @@
 
 pub(crate) mod anchors;
 pub(crate) mod audit_files;
-pub(crate) mod sent_snapshots;

@@ -5,11 +5,10 @@
 //! since the other followers keep its lease and refuse to vote. Power loss, partitions and hung processes give no such
 //! signal, and cost a full election timeout.
 
-use crate::adapter::network::target_of;
 use crate::apply::Raft;
 use crate::node::RaftNodeState;
-use crate::transport::TransportError;
 use crate::transport::messages::PeerRequest;
+use crate::transport::{TransportError, target_of};
 use openraft::raft::TransferLeaderRequest;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -4,4 +4,3 @@ mod fast_failover;
 pub(crate) mod join;
 mod leadership_transfer;
 pub(crate) mod reconciler;
-pub(crate) mod rollback_detection;

@@ -1,29 +1,27 @@
 //! A Raft member: the openraft instance, its storage, its peers, and the handle that the API layer uses.
 
-pub(crate) mod disk_health;
-mod feature_level;
+#[cfg(debug_assertions)]
+mod byzantine_leader;
 pub(crate) mod open;
+mod replica;
 pub(crate) mod start;
-mod status_report;
-pub(crate) mod supervisor;
 
-use crate::adapter::network::MAX_ENTRIES_IN_FLIGHT;
 use crate::adapter::types::{Metrics, ServerMetrics, io_error};
 use crate::apply::{ApplierHandle, ApplyBacklog, Raft, StateDigestHistory, StateMachineAdapter};
-use crate::config::{RaftConfig, RaftDependencies};
+use crate::config::{MAX_ENTRIES_IN_FLIGHT, RaftConfig, RaftDependencies};
 use crate::membership::join::RollbackDisputes;
 use crate::membership::reconciler::JoinApplicants;
-use crate::membership::rollback_detection::RollbackDetector;
 use crate::read::barrier::BarrierQueues;
-use crate::read::last_vote::LastVote;
-use crate::read::leader_state::LeaderStateCache;
-use crate::restore::snapshot_confirmation::SnapshotConfirmation;
+use crate::replication::commit_notification::CommitNotifier;
+use crate::replication::last_vote::LastVote;
+use crate::replication::leader_state::LeaderStateCache;
+use crate::replication::rollback_detection::RollbackDetector;
 use crate::time::ClusterTime;
 use crate::transport::PeerTransport;
 use crate::transport::messages::{PROTOCOL, PeerHeader};
 use crate::validate::peer_misbehaviour::LastPeerMisbehaviour;
+use crate::validate::snapshot::SnapshotConfirmation;
 use crate::write::batching::ProposalBatcher;
-use crate::write::commit_notification::CommitNotifier;
 use arc_swap::ArcSwapOption;
 use conclave_core::ids::MemberId;
 use conclave_core::ports::replica::{Barrier, Member, Unavailable};

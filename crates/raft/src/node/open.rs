@@ -1,65 +1,34 @@
 //! Opens a data directory and starts the Raft member.
 
-use crate::adapter::log_store::{LogStore, stored_vote};
-use crate::adapter::network::RaftClientFactory;
 use crate::adapter::types::{SeededRuntime, io_error};
 use crate::apply::{Applier, ApplierParts, Raft, StateMachineAdapter, read_applied};
 use crate::audit::audit_files::{run_audit_copier, run_audit_repair};
 use crate::config::{ClockRate, RaftConfig, RaftDependencies};
+use crate::error::StartError;
 use crate::membership::join::{self, RollbackDisputes};
 use crate::membership::reconciler::JoinApplicants;
-use crate::membership::rollback_detection::RollbackDetector;
 use crate::node::{RaftNode, RaftNodeState};
 use crate::read::barrier::BarrierQueues;
-use crate::read::last_vote::LastVote;
-use crate::read::leader_state::LeaderStateCache;
+use crate::replication::commit_notification::CommitNotifier;
+use crate::replication::last_vote::LastVote;
+use crate::replication::leader_state::LeaderStateCache;
+use crate::replication::log_store::{LogStore, stored_vote};
+use crate::replication::network::RaftClientFactory;
+use crate::replication::rollback_detection::RollbackDetector;
 use crate::restore::force_new_cluster::become_first_member;
-use crate::restore::snapshot_confirmation::SnapshotConfirmation;
-use crate::time::clock_poll::run_clock_poller;
+use crate::status::clock_poll::run_clock_poller;
 use crate::time::{ClusterTime, newest_time};
 use crate::transport::PeerTransport;
 use crate::validate::peer_misbehaviour::LastPeerMisbehaviour;
+use crate::validate::snapshot::SnapshotConfirmation;
 use crate::write::batching::ProposalBatcher;
-use crate::write::commit_notification::CommitNotifier;
 use arc_swap::ArcSwapOption;
 use conclave_core::state::State;
-use conclave_storage::{LogFile, LogOptions, OpenError, SnapshotStore, StateFile, ThreadPriority};
+use conclave_storage::{LogFile, LogOptions, SnapshotStore, StateFile, ThreadPriority};
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::Notify;
-
-/// Why a member could not be opened.
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    /// The data directory cannot be used.
-    #[error(transparent)]
-    Storage(#[from] OpenError),
-    /// The data directory's cluster time was accelerated for development, but this node runs in real time.
-    #[error(
-        "this data directory belongs to a development cluster whose clock was sped up (clock rate \
-         {rate}); a node that is not for development does not start on it: set development.enabled, \
-         or use another data directory"
-    )]
-    ScaledTime {
-        /// The clock rate of the newest entry, or 1 if cluster time is ahead for another reason.
-        rate: u32,
-    },
-    /// The cluster uses a higher feature level than this release supports.
-    #[error(
-        "this data directory belongs to a cluster at feature level {needed}, and this release supports \
-         {supported}: start the release that the node ran before, or a newer one"
-    )]
-    NewerCluster {
-        /// The cluster's feature level.
-        needed: u32,
-        /// The highest feature level that this release supports.
-        supported: u32,
-    },
-    /// Raft metadata in the data directory cannot be read, or a thread cannot be spawned.
-    #[error("the data directory cannot be used: {0}")]
-    Io(#[from] io::Error),
-}
 
 impl RaftNode {
     /// Opens the data directory. Must be called on the runtime that will run the member. The member does not contact

@@ -1,11 +1,11 @@
 //! Runs a member on a dedicated thread. Raft and the peer connections share one single-threaded runtime, so that
 //! handling a message needs no cross-thread wakeup.
 
-use super::open::StartError;
 use crate::config::{RaftConfig, RaftDependencies};
+use crate::error::StartError;
 use crate::node::RaftNode;
+use crate::peer_handler::PeerRequestHandler;
 use crate::transport::grpc::{self, GrpcTransport, PeerTls};
-use crate::transport::handler::PeerRequestHandler;
 use std::io;
 use std::sync::Arc;
 use tokio::sync::oneshot;

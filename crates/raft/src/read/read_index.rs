@@ -4,7 +4,7 @@
 //! confirm that they have granted no vote that supersedes its leadership.
 //!
 //! *Why this is safe.* A new leader needs votes from a majority, which overlaps the confirming majority in at least one
-//! voter. That voter had not yet voted when it confirmed, which was after the round began: [`crate::read::last_vote::LastVote`]
+//! voter. That voter had not yet voted when it confirmed, which was after the round began: [`crate::replication::last_vote::LastVote`]
 //! is updated before a vote is persisted, and so before it is granted. Any write that a new leader acknowledges
 //! therefore comes after the round began, and the round's reads need not see it. Writes acknowledged by this leader and
 //! its predecessors lie at or below its commit index once an entry of its own term is committed, and until then at or
@@ -14,10 +14,10 @@
 //! *Why not openraft's ReadIndex.* That sends each follower a heartbeat on a separate stream, through the Raft task on
 //! both sides; see `docs/adr/0019-barrier-rounds.md`.
 
-use super::leader_state::LeaderState;
-use crate::adapter::network::target_of;
 use crate::node::RaftNodeState;
+use crate::replication::leader_state::LeaderState;
 use crate::transport::messages::{LeaderTerm, PeerRequest, PeerResponse, ProposalOutcome};
+use crate::transport::target_of;
 use crate::write::propose::ROUND_TIMEOUT;
 use conclave_core::machine::command::{Command, Tick};
 use conclave_core::machine::entry::EntryTime;

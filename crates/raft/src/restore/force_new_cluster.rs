@@ -2,11 +2,11 @@
 //! offline; on startup the node finds no members in its state and becomes the first one.
 
 use super::bulk_load::BulkRecords;
-use crate::adapter::log_store;
 use crate::adapter::types::{LogId, Membership, io_error};
 use crate::apply::{APPLIED, AppliedMeta, Applier, ApplierParts, membership_hash, read_applied};
 use crate::config::{RaftConfig, RaftDependencies};
-use crate::node::open::StartError;
+use crate::error::StartError;
+use crate::replication::log_store;
 use crate::time::newest_time;
 use conclave_core::machine::apply;
 use conclave_core::ports::replica::{ApplyObserver, EncodedLogEntry};

@@ -3,4 +3,3 @@
 pub mod bulk_load;
 pub mod force_new_cluster;
 mod rebuild_state;
-pub(crate) mod snapshot_confirmation;

@@ -1,15 +1,15 @@
 //! Rebuilds a lost state file from a peer's snapshot when the log has survived. This happens before Raft starts, so the
 //! member neither votes nor acknowledges entries in the meantime.
 
-use crate::adapter::log_store::stored_vote;
-use crate::adapter::network::{SNAPSHOT_IDLE, target_of};
 use crate::adapter::types::{Vote, io_error};
 use crate::apply::{SnapshotData, read_applied};
 use crate::membership::join::peers;
 use crate::node::RaftNodeState;
-use crate::transport::handler::UNKNOWN_STATE;
+use crate::peer_handler::UNKNOWN_STATE;
+use crate::replication::log_store::stored_vote;
+use crate::replication::network::SNAPSHOT_IDLE;
 use crate::transport::messages::{PeerHeader, PeerRequest, PeerResponse, SnapshotHead};
-use crate::transport::{PeerRejection, PeerTarget, TransportError};
+use crate::transport::{PeerRejection, PeerTarget, TransportError, target_of};
 use conclave_core::mutants::Mutant;
 use futures::StreamExt;
 use futures::stream::BoxStream;

@@ -4,13 +4,9 @@
 //! The leader stamps entries with cluster time. Followers track it too, so that any of them can take over, and it is
 //! saved in the log metadata, so that a restarted process continues from where the previous one stopped.
 
-pub(crate) mod clock_poll;
-pub(crate) mod timer_ticks;
-
 use crate::adapter::types::{LogEntry, LogPayload, io_error};
 use crate::config::ClockRate;
 use crate::node::RaftNodeState;
-use clock_poll::LEADER_POLL_INTERVAL;
 use conclave_core::codec::{self, Encodable};
 use conclave_core::feature_levels::WALL_CLOCKS;
 use conclave_core::health::alarms::CLOCK_DIFFERENCE;
@@ -26,6 +22,7 @@ use openraft::EntryPayload;
 use parking_lot::{Mutex, MutexGuard};
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 use uuid::Uuid;
 
 /// Number of consecutive polls that must show the majority's clocks far behind before the step back is accepted.
@@ -358,6 +355,9 @@ impl RaftNodeState {
         ClusterTimeReport { latest: known.latest, started_after_ms: known.started_after_ms }
     }
 }
+
+/// How often the leader polls the voters' clocks.
+pub(crate) const LEADER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
 mod tests {

@@ -2,10 +2,9 @@
 //! in `grpc`; the simulator has its own.
 
 pub mod grpc;
-pub(crate) mod handler;
 pub mod messages;
 
-use conclave_core::ports::replica::BoxFuture;
+use conclave_core::ports::replica::{BoxFuture, Member};
 use conclave_storage::SnapshotFile;
 use futures::stream::BoxStream;
 use messages::{InstallSnapshotResponse, PeerHeader, PeerRequest, PeerResponse, SnapshotHead};
@@ -120,3 +119,8 @@ pub trait PeerHandler: Send + Sync + 'static {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct PeerRejection(pub String);
+
+/// Builds the transport target (node id, member id and peer address) for a member.
+pub(crate) fn target_of(member: u64, node: &Member) -> PeerTarget {
+    PeerTarget { node_id: node.node_id, member: Some(member), address: node.peer.clone() }
+}

@@ -1,7 +1,9 @@
 //! Membership change validation: a follower accepts a change only if it matches the desired membership in the
 //! replicated state. The leader merely carries out what operators requested; see [`crate::membership::reconciler`].
 
-use crate::adapter::types::{AppendRequest, AppendResponse, LogEntry, LogId};
+use crate::adapter::types::{
+    AppendRequest, AppendResponse, LogEntry, LogId, changes_members, last_of,
+};
 use crate::apply::Raft;
 use crate::node::RaftNodeState;
 use crate::transport::PeerRejection;
@@ -77,16 +79,6 @@ impl RaftNodeState {
         );
         Err(PeerRejection("nobody has wished this change of the membership".to_owned()))
     }
-}
-
-/// Returns whether the entry is a membership change.
-pub(crate) fn changes_members(entry: &LogEntry) -> bool {
-    matches!(entry.payload, EntryPayload::Membership(_))
-}
-
-/// Returns the last log id that a follower is known to have after accepting this append request.
-pub(crate) fn last_of(append: &AppendRequest) -> Option<LogId> {
-    append.entries.last().map_or(append.prev_log_id, |entry| Some(entry.log_id))
 }
 
 /// Returns the membership in effect before entry `change`, or `None` if the log already has that entry.

@@ -4,11 +4,10 @@
 //! without a response may have entered the log: a later attempt can be rejected for a reason that says nothing about
 //! the earlier one.
 
-use crate::adapter::network::target_of;
 use crate::adapter::types::{LogPayload, SeededRuntime};
 use crate::node::RaftNodeState;
-use crate::transport::TransportError;
 use crate::transport::messages::{PeerRequest, PeerResponse, ProposalOutcome};
+use crate::transport::{TransportError, target_of};
 use conclave_core::feature_levels;
 use conclave_core::ids::RequestId;
 use conclave_core::machine::command::Command;

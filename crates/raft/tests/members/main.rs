@@ -22,11 +22,11 @@ mod upgrade;
 
 use conclave_core::ports::replica::{NodeRole, ProposeError, Replica, Unavailable};
 use conclave_core::state::records::{Records, Table};
-use conclave_raft::adapter::log_store::LogStore;
 use conclave_raft::adapter::types::{SeededRuntime, TypeConfig};
 use conclave_raft::apply::{Applier, ApplierParts, StateMachineAdapter};
-use conclave_raft::read::last_vote::LastVote;
-use conclave_raft::read::leader_state::LeaderStateCache;
+use conclave_raft::replication::last_vote::LastVote;
+use conclave_raft::replication::leader_state::LeaderStateCache;
+use conclave_raft::replication::log_store::LogStore;
 use conclave_storage::{LogFile, SnapshotStore, StateFile};
 use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
 use openraft::storage::{IOFlushed, RaftLogStorage};

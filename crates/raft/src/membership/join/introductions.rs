@@ -61,10 +61,7 @@ fn known_peers(inner: &RaftNodeState) -> io::Result<Vec<PeerTarget>> {
         .nodes()
         .filter(|(id, node)| **id != own.member && node.node_id != own.node_id)
         // Address the node, not the member id: the node may have rejoined under a new one.
-        .map(|(id, node)| PeerTarget {
-            member: None,
-            ..crate::adapter::network::target_of(*id, node)
-        })
+        .map(|(id, node)| PeerTarget { member: None, ..crate::transport::target_of(*id, node) })
         .collect();
     if !known.is_empty() {
         return Ok(known);

@@ -10,19 +10,19 @@ mod introductions;
 mod rollback_disputes;
 
 pub(crate) use introductions::peers;
-pub(crate) use rollback_disputes::{DISPUTES, RollbackDisputes};
+pub(crate) use rollback_disputes::RollbackDisputes;
 
 use bootstrap::{form_cluster, initialize};
 use introductions::{configured_elsewhere, introduce};
 
 use super::reconciler::reconcile_membership;
-use crate::adapter::log_store;
 use crate::adapter::types::{Membership, io_error};
 use crate::apply::read_applied;
+use crate::maintenance::disk_health::watch_disk;
+use crate::maintenance::supervisor::supervise_member;
+use crate::maintenance::timer_ticks::keep_ticking;
 use crate::node::RaftNodeState;
-use crate::node::disk_health::watch_disk;
-use crate::node::supervisor::supervise_member;
-use crate::time::timer_ticks::keep_ticking;
+use crate::replication::log_store;
 use crate::transport::PeerTarget;
 use crate::transport::messages::{HelloResponse, PeerIntroduction, RaftProgress};
 use conclave_core::codec;

@@ -5,17 +5,16 @@
 use super::JoinError;
 use crate::adapter::types::io_error;
 use crate::node::RaftNodeState;
+use crate::replication::log_store::DISPUTES;
 use crate::transport::messages::{HelloResponse, PeerIntroduction};
 use conclave_core::codec::{self, Encodable};
 use conclave_core::health::alarms::{Alarm, AlarmKind};
 use conclave_core::mutants::Mutant;
-use conclave_storage::{DataLossKind, LogFile, MetaKey};
+use conclave_storage::{DataLossKind, LogFile};
 use minicbor::{Decode, Encode};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
 use std::io;
-
-pub(crate) const DISPUTES: MetaKey = MetaKey::new("disputes");
 
 /// The peers that report this member as rolled back. Persisted, because they may be down at the next start.
 pub(crate) struct RollbackDisputes {

@@ -4,9 +4,8 @@
 //! of its machine. Requests then take five times as long. There is no throttling while nothing is being committed,
 //! because the cluster is idle or needs this member for its quorum.
 
-use crate::adapter::network::MAX_ENTRIES_IN_FLIGHT;
-use crate::adapter::types::AppendRequest;
-use crate::validate::membership_change::last_of;
+use crate::adapter::types::{AppendRequest, last_of};
+use crate::config::MAX_ENTRIES_IN_FLIGHT;
 use futures::{Stream, StreamExt, stream};
 use std::time::Duration;
 use tokio::time::Instant;

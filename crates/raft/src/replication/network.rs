@@ -1,17 +1,19 @@
 //! Implements openraft's network traits on top of a [`PeerTransport`].
 
-use super::codec;
+use super::catch_up_throttle::throttle_catch_up;
+use super::commit_notification::CommitNotifier;
+use super::leader_state::LeaderStateCache;
 use super::log_store::{is_plausible_term, noted_commit, stored_vote};
-use super::types::{AppendRequest, AppendResponse, AppendStreamResult, TypeConfig, Vote};
+use super::rollback_detection::RollbackDetector;
+use super::snapshot_audit::SnapshotAudit;
+use crate::adapter::codec;
+use crate::adapter::types::{
+    AppendRequest, AppendResponse, AppendStreamResult, TypeConfig, Vote, changes_members,
+};
 use crate::apply::{SnapshotData, SnapshotTransfers};
-use crate::audit::sent_snapshots::SnapshotAudit;
-use crate::membership::rollback_detection::RollbackDetector;
-use crate::read::leader_state::LeaderStateCache;
+use crate::config::MAX_ENTRIES_IN_FLIGHT;
 use crate::transport::messages::{PeerRequest, PeerResponse, SnapshotHead};
-use crate::transport::{PeerTarget, PeerTransport, TransportError};
-use crate::validate::membership_change::changes_members;
-use crate::write::catch_up_throttle::throttle_catch_up;
-use crate::write::commit_notification::CommitNotifier;
+use crate::transport::{PeerTarget, PeerTransport, TransportError, target_of};
 use conclave_core::ports::replica::Member;
 use conclave_storage::LogFile;
 use futures::stream::BoxStream;
@@ -40,9 +42,6 @@ const SNAPSHOT_PAUSE: Duration = Duration::from_secs(1);
 /// busy machine, and a retry costs more than waiting. This is still shorter than any sensible election timeout.
 const MIN_APPEND_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Maximum unacknowledged entries in flight to one peer: four full append requests.
-pub(crate) const MAX_ENTRIES_IN_FLIGHT: usize = 1_024;
-
 /// After a request with at least this many entries, which is slow to encode, the sender yields to other tasks.
 const MANY_ENTRIES: usize = 64;
 
@@ -69,11 +68,6 @@ impl RaftNetworkFactory<TypeConfig> for RaftClientFactory {
     async fn new_client(&mut self, target: u64, node: &Member) -> RaftPeerClient {
         RaftPeerClient { target: target_of(target, node), network: self.clone() }
     }
-}
-
-/// Builds the transport target (node id, member id and peer address) for a member.
-pub(crate) fn target_of(member: u64, node: &Member) -> PeerTarget {
-    PeerTarget { node_id: node.node_id, member: Some(member), address: node.peer.clone() }
 }
 
 /// The client through which openraft sends RPCs to one peer.

@@ -1,17 +1,16 @@
 //! Authorizes and handles requests from other members.
 
-use super::messages::{
-    HelloResponse, InstallSnapshotResponse, PROTOCOL, PeerHeader, PeerIntroduction, PeerRequest,
-    PeerResponse, ProposalOutcome, SnapshotHead,
-};
 use crate::adapter::codec;
-use crate::adapter::log_store::{is_plausible_term, stored_vote};
-use crate::adapter::types::{AppendRequest, AppendResponse, SeededRuntime, Vote};
+use crate::adapter::types::{AppendRequest, AppendResponse, SeededRuntime, Vote, last_of};
 use crate::apply::{Raft, SnapshotData};
 use crate::node::RaftNodeState;
 use crate::read::read_index::VoterConfirmation;
+use crate::replication::log_store::{is_plausible_term, stored_vote};
+use crate::transport::messages::{
+    HelloResponse, InstallSnapshotResponse, PROTOCOL, PeerHeader, PeerIntroduction, PeerRequest,
+    PeerResponse, ProposalOutcome, SnapshotHead,
+};
 use crate::transport::{PeerCertIdentity, PeerHandler, PeerRejection};
-use crate::validate::membership_change::last_of;
 use conclave_core::ids::MemberId;
 use conclave_core::machine::command::Command;
 use conclave_core::machine::entry::{Caller, Proposal};

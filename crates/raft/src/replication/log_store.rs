@@ -1,13 +1,11 @@
 //! The Raft log and vote on [`LogFile`]: one ordered queue for votes, entries, truncation and purge.
 
-use super::codec::{self, OpenraftCodec};
-use super::types::{LogEntry, LogId, TypeConfig, Vote, io_error};
+use super::last_vote::LastVote;
+use super::leader_state::LeaderStateCache;
+use crate::adapter::codec::{self, OpenraftCodec};
+use crate::adapter::types::{LogEntry, LogId, TypeConfig, Vote, changes_members, io_error};
 use crate::apply::ApplierHandle;
 use crate::config::BYTES_PER_APPEND;
-use crate::membership::join::DISPUTES;
-use crate::read::last_vote::LastVote;
-use crate::read::leader_state::LeaderStateCache;
-use crate::validate::membership_change::changes_members;
 use conclave_core::codec::Encodable;
 use conclave_storage::{LogFile, MetaKey};
 use openraft::EntryPayload;
@@ -22,6 +20,8 @@ use std::sync::Arc;
 const VOTE: MetaKey = MetaKey::new("vote");
 const COMMITTED: MetaKey = MetaKey::new("committed");
 const PURGED: MetaKey = MetaKey::new("purged");
+/// Log metadata key for the peers that report this member as rolled back.
+pub(crate) const DISPUTES: MetaKey = MetaKey::new("disputes");
 
 /// openraft's log storage for this member, backed by the log file and a cache of recent entries.
 #[derive(Clone)]

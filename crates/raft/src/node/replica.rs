@@ -1,12 +1,11 @@
 //! Status reports of this member and its peers, and the [`Replica`] implementation that the API layer uses.
 
 use crate::RaftNode;
-use crate::adapter::log_store;
-use crate::adapter::network::target_of;
 use crate::apply::{AppliedStateReader, read_applied};
 use crate::node::RaftNodeState;
-use crate::transport::PeerTarget;
+use crate::replication::log_store;
 use crate::transport::messages::{PeerRequest, PeerResponse};
+use crate::transport::{PeerTarget, target_of};
 use conclave_core::ids::MemberId;
 use conclave_core::machine::entry::{EntryTime, Proposal};
 use conclave_core::machine::outcome::Applied;

@@ -4,6 +4,7 @@
 use crate::RaftNode;
 use crate::audit::anchors::AuditAnchorWriter;
 use crate::node::RaftNodeState;
+use crate::time::LEADER_POLL_INTERVAL;
 use conclave_core::health::alarms::{AlarmKind, CLOCK_DIFFERENCE};
 use conclave_core::limits::TIME_STEP_MS;
 use conclave_core::machine::command::{Command, SettleTime};
@@ -20,8 +21,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often the leader polls the voters' clocks.
-pub(crate) const LEADER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a non-leader polls the voters' clocks, since it may become leader at any moment.
 const FOLLOWER_POLL_INTERVAL: Duration = Duration::from_secs(60);
 /// How often to check whether a clock poll is due. `STARTUP_CHECK_INTERVAL` applies until a majority has responded once.

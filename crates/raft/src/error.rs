@@ -1,0 +1,36 @@
+//! The error of opening a data directory.
+
+use conclave_storage::OpenError;
+use std::io;
+
+/// Why a member could not be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// The data directory cannot be used.
+    #[error(transparent)]
+    Storage(#[from] OpenError),
+    /// The data directory's cluster time was accelerated for development, but this node runs in real time.
+    #[error(
+        "this data directory belongs to a development cluster whose clock was sped up (clock rate \
+         {rate}); a node that is not for development does not start on it: set development.enabled, \
+         or use another data directory"
+    )]
+    ScaledTime {
+        /// The clock rate of the newest entry, or 1 if cluster time is ahead for another reason.
+        rate: u32,
+    },
+    /// The cluster uses a higher feature level than this release supports.
+    #[error(
+        "this data directory belongs to a cluster at feature level {needed}, and this release supports \
+         {supported}: start the release that the node ran before, or a newer one"
+    )]
+    NewerCluster {
+        /// The cluster's feature level.
+        needed: u32,
+        /// The highest feature level that this release supports.
+        supported: u32,
+    },
+    /// Raft metadata in the data directory cannot be read, or a thread cannot be spawned.
+    #[error("the data directory cannot be used: {0}")]
+    Io(#[from] io::Error),
+}
