@@ -209,7 +209,7 @@ impl StolenNodeIdentity<'_> {
             member,
             knowledge: RaftProgress::default(),
             secret: None,
-            anew: None,
+            rejoin_id: None,
         })
     }
 

@@ -1,8 +1,8 @@
 //! Binds openraft to `core` and `storage`: replication, the read barrier and membership.
 //!
-//! Reading order: [`types`] (openraft's type parameters), [`node`] (a member), [`transport`] (the network interface)
-//! and `grpc` (its implementation), `join` (the startup handshake), `machine` (the applier), then `barrier`,
-//! [`leadership`] and `propose` (reads and writes).
+//! The modules form layers, and each holds handles only to those before it: [`adapter`] (openraft's types),
+//! [`transport`], [`apply`], `local` (what all parts share), [`replication`], `time`, `status`, `validate`, `write`,
+//! `read`, `forwarding`, `membership`, [`restore`], `audit`, `maintenance` and `peer_handler`. [`node`] assembles them.
 //!
 //! Deliberately absent: command semantics, cryptography and the client API.
 
@@ -13,11 +13,13 @@ pub mod apply;
 mod audit;
 mod config;
 mod error;
+mod forwarding;
+mod local;
 mod maintenance;
 mod membership;
 pub mod node;
-pub(crate) mod peer_handler;
-pub mod read;
+mod peer_handler;
+mod read;
 pub mod replication;
 pub mod restore;
 mod status;

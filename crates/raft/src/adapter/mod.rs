@@ -1,4 +1,4 @@
-//! The implementations of openraft's storage, network and type traits.
+//! openraft's type parameters, and the encoding of its types.
 
 pub mod codec;
 pub mod encoded_entry;

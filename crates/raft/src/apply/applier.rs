@@ -10,7 +10,7 @@ use super::pacing::{ApplyPacer, AwaitedIndex};
 use super::scrub::ScrubChangeTracker;
 use super::state_sync::{CompletedSyncGuard, SYNC_AFTER_RECORDS, StateSyncer, WAIT_AFTER_RECORDS};
 use crate::adapter::types::{LogEntry, LogPayload, Membership, TypeConfig, io_error};
-use conclave_core::codec::{self};
+use conclave_core::codec;
 use conclave_core::machine::apply;
 use conclave_core::machine::command::Command;
 use conclave_core::machine::outcome::{Applied, Outcome};
@@ -32,7 +32,7 @@ pub(super) const BATCH: usize = 256;
 const MAX_QUEUED_ENTRIES: usize = 4 * BATCH;
 
 /// A committed entry, and the responder for its result if a local proposer is waiting.
-pub(super) type EntryToApply = (LogEntry, Option<ApplyResponder<TypeConfig>>);
+pub(crate) type EntryToApply = (LogEntry, Option<ApplyResponder<TypeConfig>>);
 
 pub(super) enum ApplierJob {
     /// Applies the next entries. The permit `room` frees their queue capacity once they are applied.
@@ -98,6 +98,9 @@ pub struct ApplierHandle {
     newest: LatestAppliedState,
     durable: watch::Receiver<Option<u64>>,
     changes: Arc<ScrubChangeTracker>,
+    /// The applied index, published once the caches have been notified.
+    pub(crate) applied: watch::Receiver<Option<u64>>,
+    pub(crate) digests: Arc<StateDigestHistory>,
 }
 
 impl Applier {
@@ -105,21 +108,17 @@ impl Applier {
     ///
     /// # Errors
     /// The applied metadata cannot be read.
-    #[allow(clippy::type_complexity)]
-    pub fn open(
-        parts: ApplierParts,
-    ) -> io::Result<(Applier, ApplierHandle, watch::Receiver<Option<u64>>, Arc<StateDigestHistory>)>
-    {
+    pub fn open(parts: ApplierParts) -> io::Result<(Applier, ApplierHandle)> {
         let read = parts.state.read();
         let meta = read_applied(&read)?;
-        let (published, watching) = watch::channel(meta.index());
+        let (published, applied) = watch::channel(meta.index());
         let digests = Arc::new(StateDigestHistory::default());
         if let Some(index) = meta.index() {
             digests.note(index, meta.digest);
         }
         parts.observer.installed(&read, meta.index().unwrap_or(0));
         let newest = LatestAppliedState::new(read, &meta);
-        let (sender, jobs) = mpsc::unbounded_channel();
+        let (jobs, queue) = mpsc::unbounded_channel();
         let syncs = StateSyncer::new(parts.state.clone(), parts.log, parts.spawner, meta.index());
         let (durable, changes) = (syncs.durable(), Arc::<ScrubChangeTracker>::default());
         let wanted = AwaitedIndex::default();
@@ -135,13 +134,14 @@ impl Applier {
             published,
             digests: digests.clone(),
             changes: changes.clone(),
-            jobs,
+            jobs: queue,
             pace,
             is_at_rest: false,
         };
         let room = Arc::new(Semaphore::new(MAX_QUEUED_ENTRIES));
-        let handle = ApplierHandle { jobs: sender, room, wanted, newest, durable, changes };
-        Ok((applier, handle, watching, digests))
+        let handle =
+            ApplierHandle { jobs, room, wanted, newest, durable, changes, applied, digests };
+        Ok((applier, handle))
     }
 
     /// Processes jobs until the applier is closed or all its handles are dropped.
@@ -387,7 +387,7 @@ impl ApplierHandle {
 
     /// Queues entries for the applier, waiting for queue capacity. Entries are applied in call order, and each one's
     /// responder is notified after it is applied.
-    pub(super) async fn apply(&self, work: Vec<EntryToApply>) -> io::Result<()> {
+    pub(crate) async fn apply(&self, work: Vec<EntryToApply>) -> io::Result<()> {
         let stopped = || io_error("the applier has stopped");
         let size = u32::try_from(work.len().min(MAX_QUEUED_ENTRIES)).unwrap_or(u32::MAX);
         let room = self.room.clone().acquire_many_owned(size).await.map_err(|_| stopped())?;
@@ -402,11 +402,6 @@ impl ApplierHandle {
     /// Signals that a caller is waiting for `index`, so that entries up to it are applied without delay.
     pub(crate) fn is_wanted(&self, index: u64) {
         self.wanted.raise(index);
-    }
-
-    /// [`ApplierHandle::apply`] for replayed entries, which have no waiting proposers.
-    pub(crate) async fn replay(&self, work: Vec<EntryToApply>) -> io::Result<()> {
-        self.apply(work).await
     }
 
     /// Waits until all queued entries are applied.
@@ -494,7 +489,8 @@ mod tests {
     /// Applies an entry, then a digest check against `agreed`. Returns the index flagged as mismatching, if any.
     async fn check_against(agreed: impl FnOnce(StateDigest) -> StateDigest) -> Option<u64> {
         let parts = parts(Arc::new(LastIndexObserver::default()), FatalLog::default().hook());
-        let (applier, handle, _, digests) = Applier::open(parts).unwrap();
+        let (applier, handle) = Applier::open(parts).unwrap();
+        let digests = handle.digests.clone();
         let running = tokio::spawn(applier.run());
         let work = vec![(entry(1, EntryPayload::Blank), None)];
         handle.apply(work).await.unwrap();
@@ -524,7 +520,8 @@ mod tests {
         for (level, goes_on) in [(2, true), (3, false)] {
             let log = FatalLog::default();
             let parts = parts(Arc::new(LastIndexObserver::default()), log.hook());
-            let (applier, handle, applied, _) = Applier::open(parts).unwrap();
+            let (applier, handle) = Applier::open(parts).unwrap();
+            let applied = handle.applied.clone();
             let running = tokio::spawn(applier.run());
             let raise = Command::RaiseFeatureLevel(RaiseFeatureLevel { level });
             let entry_of = Entry {
@@ -566,7 +563,7 @@ mod tests {
         let spawner = Arc::new(FailingSpawner);
         let parts =
             ApplierParts { spawner, ..parts(Arc::new(LastIndexObserver::default()), log.hook()) };
-        let (applier, handle, ..) = Applier::open(parts).unwrap();
+        let (applier, handle) = Applier::open(parts).unwrap();
         handle.apply(vec![(entry(1, EntryPayload::Blank), None)]).await.unwrap();
         handle.sync_soon();
         applier.run().await;
@@ -578,7 +575,8 @@ mod tests {
     async fn told_before_published() -> u64 {
         let told = Arc::new(LastIndexObserver::default());
         let parts = parts(told.clone(), FatalLog::default().hook());
-        let (applier, handle, mut applied, _) = Applier::open(parts).unwrap();
+        let (applier, handle) = Applier::open(parts).unwrap();
+        let mut applied = handle.applied.clone();
         tokio::spawn(applier.run());
         let reader = tokio::spawn(async move {
             applied.wait_for(|index| *index >= Some(1)).await.unwrap();

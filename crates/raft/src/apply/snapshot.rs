@@ -13,6 +13,7 @@ use conclave_storage::{
     StagedStateFile, StateFile, ThreadPriority,
 };
 use parking_lot::Mutex;
+use std::fmt::Debug;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
@@ -141,24 +142,24 @@ impl SnapshotTransfers {
 
     /// Returns the snapshot file that has been written but not yet accepted by a peer, if any.
     pub(super) fn written(&self) -> Option<SnapshotFile> {
-        self.sending.written().clone()
+        self.sending.written.lock().clone()
     }
 
     /// Discards the cached snapshot file, once no peer needs it or the log lacks the entries after it.
     pub(crate) fn forget_written(&self) {
-        *self.sending.written() = None;
+        *self.sending.written.lock() = None;
     }
 
     /// Prepares a snapshot for sending, writing its file unless that already exists.
     pub(crate) async fn prepare(&self, data: SnapshotData) -> io::Result<OutgoingSnapshot> {
         let under_way = SnapshotSendGuard::begin(&self.sending);
         let file = self.file_of(data).await?;
-        let is_new = self.sending.written().replace(file.clone()).is_none();
+        let is_new = self.sending.written.lock().replace(file.clone()).is_none();
         if is_new {
             let sending = self.sending.clone();
             tokio::spawn(async move {
                 tokio::time::sleep(SNAPSHOT_FILE_TTL).await;
-                *sending.written() = None;
+                *sending.written.lock() = None;
             });
         }
         Ok(OutgoingSnapshot { file, under_way })
@@ -240,12 +241,6 @@ impl SnapshotTransfers {
     }
 }
 
-impl SnapshotSendState {
-    fn written(&self) -> parking_lot::MutexGuard<'_, Option<SnapshotFile>> {
-        self.written.lock()
-    }
-}
-
 /// A snapshot to be sent; entries after it stay in the log until this is dropped.
 pub(crate) struct OutgoingSnapshot {
     pub(crate) file: SnapshotFile,
@@ -255,7 +250,7 @@ pub(crate) struct OutgoingSnapshot {
 impl OutgoingSnapshot {
     /// Marks the snapshot as installed by the peer. Log purging resumes after a short grace period.
     pub(crate) fn taken(self) {
-        *self.under_way.0.written() = None;
+        *self.under_way.0.written.lock() = None;
         tokio::spawn(async move {
             tokio::time::sleep(CATCH_UP_GRACE).await;
             drop(self.under_way);

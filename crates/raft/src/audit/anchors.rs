@@ -1,8 +1,11 @@
 //! Audit anchors: the leader commits how far each member has written its audit files. The state machine can then drop
 //! old control-plane audit records, and tampering with the data-plane audit logs becomes detectable.
 
-use crate::node::RaftNodeState;
+use crate::local::LocalMember;
+use crate::status::StatusReporter;
+use crate::status::clock_poll::ClockPoll;
 use crate::transport::messages::ProposalOutcome;
+use crate::write::propose::Proposer;
 use conclave_core::audit::JournalHead;
 use conclave_core::feature_levels::AUDIT_FILES;
 use conclave_core::machine::command::{AnchorAudit, Command};
@@ -34,27 +37,27 @@ pub(crate) struct AuditAnchorWriter {
 }
 
 impl AuditAnchorWriter {
-    /// On the leader, proposes an audit anchor if one is due and something has changed. `configs` holds the voter sets
-    /// (two during joint consensus) and `reports` the voters' status reports.
+    /// On the leader, proposes an audit anchor if one is due and something has changed.
     pub(crate) async fn write(
         &mut self,
-        inner: &RaftNodeState,
-        configs: &[BTreeSet<u64>],
-        reports: &BTreeMap<u64, NodeReport>,
+        status: &StatusReporter,
+        proposer: &Proposer,
+        poll: &ClockPoll,
     ) {
+        let local = &status.local;
         let is_early = self.at.is_some_and(|at| at.elapsed() < ANCHOR_INTERVAL);
-        if is_early || inner.applier.newest().feature_level() < AUDIT_FILES {
+        if is_early || local.applier.newest().feature_level() < AUDIT_FILES {
             return;
         }
         self.at = Some(Instant::now());
-        let mut reports = reports.clone();
-        for member in inner.members().iter().filter(|member| !member.voter) {
-            let report = inner.report_of(member, None, Duration::ZERO).await;
+        let mut reports = poll.reports.clone();
+        for member in local.members().iter().filter(|member| !member.voter) {
+            let report = status.report_of(member, None, Duration::ZERO).await;
             reports.extend(report.ok().map(|report| (member.member, report)));
         }
-        let Some(anchor) = self.anchor(inner, configs, &reports) else { return };
+        let Some(anchor) = self.anchor(local, &poll.configs, &reports) else { return };
         let journals = anchor.journals.clone();
-        let proposed = inner.propose_internal(Command::AnchorAudit(anchor)).await;
+        let proposed = proposer.propose_internal(Command::AnchorAudit(anchor)).await;
         if let ProposalOutcome::Applied(Applied { outcome: Outcome::Done(_), .. }) = proposed {
             self.journals.extend(journals.iter().map(|end| ((end.member, end.worker), *end)));
         }
@@ -62,17 +65,17 @@ impl AuditAnchorWriter {
 
     fn anchor(
         &self,
-        inner: &RaftNodeState,
+        local: &LocalMember,
         configs: &[BTreeSet<u64>],
         reports: &BTreeMap<u64, NodeReport>,
     ) -> Option<AnchorAudit> {
-        let journals: Vec<JournalHead> = inner
+        let journals: Vec<JournalHead> = local
             .members()
             .iter()
             .flat_map(|member| own_journals(member, reports))
             .filter(|end| self.journals.get(&(end.member, end.worker)) != Some(end))
             .collect();
-        let newest = inner.applier.newest();
+        let newest = local.applier.newest();
         let state = State(newest.records());
         let have = |voter: &u64| Some(reports.get(voter)?.audit.as_ref()?.changes);
         let kept = kept(&state, configs, have, newest.time().at_ms);

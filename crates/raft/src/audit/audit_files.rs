@@ -1,7 +1,7 @@
 //! Maintains this member's control-plane audit log files: copies records from the state machine and fetches missing
 //! ones from peers. The state machine drops old records once enough members have them (see `Anchors`).
 
-use crate::node::RaftNodeState;
+use crate::local::LocalMember;
 use crate::transport::messages::{PeerRequest, PeerResponse};
 use conclave_core::audit::AuditRecord;
 use conclave_core::health::alarms::AlarmKind;
@@ -33,6 +33,13 @@ const PAGE: u64 = 1_000;
 /// Maximum number of fetched audit records written to one file.
 const FILE: usize = 50_000;
 
+/// Keeps this member's control-plane audit files complete, and reads them for peers.
+pub(crate) struct AuditArchiver {
+    pub(crate) local: Arc<LocalMember>,
+    /// Held while reading records for a peer, so that only one such read runs at a time.
+    pub(crate) reads_changes: tokio::sync::Mutex<()>,
+}
+
 /// State of the audit file check: the files seen so far, and when tampering was last detected.
 #[derive(Default)]
 struct AuditFileCheckState {
@@ -41,49 +48,53 @@ struct AuditFileCheckState {
 }
 
 /// Copies control-plane audit records from the state machine to files until the member stops.
-pub(crate) async fn run_audit_copier(inner: Arc<RaftNodeState>) {
+pub(crate) async fn run_audit_copier(archiver: Arc<AuditArchiver>) {
     let mut ahead: Option<Instant> = None;
-    while !inner.is_stopping() {
+    while !archiver.local.is_stopping() {
         sleep(COPY_INTERVAL).await;
-        let (files, next) = (&inner.seams.audit, inner.applier.newest().next_audit());
+        let (files, next) =
+            (&archiver.local.deps.audit, archiver.local.applier.newest().next_audit());
         // After a restart the files are ahead of the state until the log has been replayed.
         ahead = ahead.or(Some(Instant::now())).filter(|_| files.changes.next() > next);
         let copied = if ahead.is_some_and(|since| since.elapsed() >= DIVERGENCE_TIMEOUT) {
             let changes = files.changes.clone();
-            inner.on_disk(move || changes.end_before(next)).await
+            archiver.on_disk(move || changes.end_before(next)).await
         } else if files.changes.next() < next || files.uses.is_held_up() {
-            let this = inner.clone();
-            inner.on_disk(move || this.copy_changes()).await
+            let this = archiver.clone();
+            archiver.on_disk(move || this.copy_changes()).await
         } else {
             Some(Ok(()))
         };
         let Some(copied) = copied else { continue };
         files.uses.set_suspended(copied.is_err());
-        inner.update_audit_blocked_alarm(copied.err());
+        archiver.update_audit_blocked_alarm(copied.err());
     }
 }
 
 /// Detects missing or modified audit files and refetches their records, until the member stops.
-pub(crate) async fn run_audit_repair(inner: Arc<RaftNodeState>) {
+pub(crate) async fn run_audit_repair(archiver: Arc<AuditArchiver>) {
     let (mut found, mut nowhere, mut is_checked) = (AuditFileCheckState::default(), None, false);
-    let backlog = inner.backlog();
-    while !inner.is_stopping() {
+    let backlog = archiver.local.backlog();
+    while !archiver.local.is_stopping() {
         // Wait for the first records to be copied: the files start out empty.
         sleep(2 * COPY_INTERVAL).await;
-        inner.check_audit_files(&mut found).await;
-        inner.fill_gaps(&mut nowhere).await;
+        archiver.check_audit_files(&mut found).await;
+        archiver.fill_gaps(&mut nowhere).await;
         // Verify once, but not before there are records to verify against, and not while catching up.
-        if !is_checked && inner.seams.audit.changes.next() > 0 && !backlog.should_postpone_check() {
+        if !is_checked
+            && archiver.local.deps.audit.changes.next() > 0
+            && !backlog.should_postpone_check()
+        {
             is_checked = true;
             if found.changed.is_none() {
-                inner.check_once(&mut found).await;
+                archiver.check_once(&mut found).await;
             }
         }
         sleep(FILE_CHECK_INTERVAL).await;
     }
 }
 
-impl RaftNodeState {
+impl AuditArchiver {
     /// Runs blocking disk I/O on a background thread. Returns `None` if no thread can be spawned.
     async fn on_disk<T: Send + 'static>(
         &self,
@@ -94,7 +105,7 @@ impl RaftNodeState {
             // The receiver is gone if the member is stopping.
             let _ = done.send(work());
         });
-        self.seams.spawner.spawn("audit-files", ThreadPriority::Background, work).ok()?;
+        self.local.deps.spawner.spawn("audit-files", ThreadPriority::Background, work).ok()?;
         end.await.ok()
     }
 
@@ -102,16 +113,16 @@ impl RaftNodeState {
     pub(crate) async fn read_changes(&self, from: u64) -> io::Result<Vec<AuditRecord>> {
         // Allow one read at a time: each uses a thread and several megabytes.
         let _turn = self.reads_changes.lock().await;
-        let files = self.seams.audit.changes.clone();
+        let files = self.local.deps.audit.changes.clone();
         let read = self.on_disk(move || files.read(from)).await;
         read.ok_or_else(|| io::Error::other("there is no thread to be had"))?
     }
 
     /// Appends to the files all audit records that the state machine has added since the last call.
     fn copy_changes(&self) -> io::Result<()> {
-        let files = &self.seams.audit.changes;
+        let files = &self.local.deps.audit.changes;
         loop {
-            let newest = self.applier.newest();
+            let newest = self.local.applier.newest();
             let records = State(newest.records()).audit(files.next(), PAGE as usize);
             drop(newest);
             let Some(first) = records.first() else { return Ok(()) };
@@ -124,20 +135,20 @@ impl RaftNodeState {
 
     fn update_audit_blocked_alarm(&self, error: Option<io::Error>) {
         let why = error.map(|error| error.to_string());
-        let of_uses = self.seams.audit.uses.is_blocked().then(|| "see its log".to_owned());
+        let of_uses = self.local.deps.audit.uses.is_blocked().then(|| "see its log".to_owned());
         match why.or(of_uses) {
-            Some(why) => self.raise(
+            Some(why) => self.local.raise_alarm(
                 AlarmKind::AuditBlocked,
                 format!("the node cannot write its audit records, so it serves nobody: {why}"),
                 "make room on the disk of its data directory; the node then recovers by itself",
             ),
-            None => self.seams.alarms.clear(AlarmKind::AuditBlocked),
+            None => self.local.deps.alarms.clear(AlarmKind::AuditBlocked),
         }
     }
 
     /// Verifies the audit hash chains after startup: the files may have been modified while the node was down.
     async fn check_once(&self, found: &mut AuditFileCheckState) {
-        let files = self.seams.audit.clone();
+        let files = self.local.deps.audit.clone();
         if let Some(Err(broken @ AuditVerifyError::Chain { .. })) =
             self.on_disk(move || files.verify()).await
         {
@@ -150,7 +161,7 @@ impl RaftNodeState {
 
     /// Checks the audit files for tampering, and deletes those past the retention period.
     async fn check_audit_files(&self, found: &mut AuditFileCheckState) {
-        let (files, mut seen) = (self.seams.audit.clone(), std::mem::take(&mut found.seen));
+        let (files, mut seen) = (self.local.deps.audit.clone(), std::mem::take(&mut found.seen));
         let since_ms = self.changes_kept_since_ms();
         let looked = self.on_disk(move || {
             files.changes.forget_before(since_ms);
@@ -167,7 +178,7 @@ impl RaftNodeState {
                 ));
             }
             Ok(_) if found.changed.is_none_or(|at| at.elapsed() >= MIN_ALARM_DURATION) => {
-                self.seams.alarms.clear(AlarmKind::AuditChanged);
+                self.local.deps.alarms.clear(AlarmKind::AuditChanged);
             }
             Ok(_) => {}
             Err(error) => tracing::warn!(%error, "the files of audit records cannot be looked at"),
@@ -177,16 +188,16 @@ impl RaftNodeState {
     fn raise_audit_changed_alarm(&self, text: &str) {
         let next = "find out who can write there, or whether the machine has crashed; `conclave audit verify` shows what is lost, \
                     in a copy of the folder `audit`. This alarm ends after ten minutes";
-        self.raise(AlarmKind::AuditChanged, text.to_owned(), next);
+        self.local.raise_alarm(AlarmKind::AuditChanged, text, next);
     }
 
     /// Fills gaps in the audit files with records from the state machine or from a peer.
     async fn fill_gaps(&self, nowhere: &mut Option<(AuditGap, Instant)>) {
-        let files = &self.seams.audit.changes;
+        let files = &self.local.deps.audit.changes;
         while let Some(gap) = files.gap(self.changes_kept_since_ms()) {
             let is_nowhere =
                 |(what, at): &(AuditGap, Instant)| *what == gap && at.elapsed() < GAP_RETRY_DELAY;
-            if self.is_stopping() || nowhere.as_ref().is_some_and(is_nowhere) {
+            if self.local.is_stopping() || nowhere.as_ref().is_some_and(is_nowhere) {
                 return;
             }
             let (mut left, mut pages) = (gap.clone(), Vec::new());
@@ -221,12 +232,12 @@ impl RaftNodeState {
             records.retain(|record| record.seq < gap.records.end);
             gap.ends_with(records)
         };
-        let mut own = State(self.applier.newest().records()).audit(from, PAGE as usize);
+        let mut own = State(self.local.applier.newest().records()).audit(from, PAGE as usize);
         if are_good(&mut own) {
             return Some(own);
         }
-        let own = self.member_id().0;
-        for member in self.members().iter().filter(|member| member.member != own) {
+        let own = self.local.id();
+        for member in self.local.members().iter().filter(|member| member.member != own) {
             let mut records = self.changes_of(member, from..gap.records.end).await;
             if are_good(&mut records) {
                 return Some(records);
@@ -239,7 +250,7 @@ impl RaftNodeState {
     async fn changes_of(&self, member: &Member, wanted: Range<u64>) -> Vec<AuditRecord> {
         let (mut records, mut next) = (Vec::new(), wanted.start);
         while next < wanted.end {
-            let asked = self.ask(member, PeerRequest::Changes(next), FETCH_TIMEOUT).await;
+            let asked = self.local.ask(member, PeerRequest::Changes(next), FETCH_TIMEOUT).await;
             let Ok(PeerResponse::Changes(more)) = asked else { break };
             let Some(last) = more.last().filter(|last| last.seq >= next) else { break };
             next = last.seq + 1;
@@ -253,11 +264,7 @@ impl RaftNodeState {
 
     /// Returns the retention cutoff: control-plane audit records older than this time are deleted.
     fn changes_kept_since_ms(&self) -> u64 {
-        let kept = u64::try_from(self.config.keep_changes.as_millis()).unwrap_or(u64::MAX);
-        self.applier.newest().time().at_ms.saturating_sub(kept)
-    }
-
-    fn raise(&self, kind: AlarmKind, text: String, next: &str) {
-        self.seams.alarms.raise(kind, text, next, self.seams.clock.wall_ms());
+        let kept = u64::try_from(self.local.config.keep_changes.as_millis()).unwrap_or(u64::MAX);
+        self.local.applier.newest().time().at_ms.saturating_sub(kept)
     }
 }

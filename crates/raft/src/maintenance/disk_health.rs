@@ -6,12 +6,11 @@
 //! disk keeps hanging, the process exits, since a restart may help. A full disk never stops the process: writes wait
 //! for space.
 
-use crate::RaftNode;
+use super::MaintenanceTasks;
 use crate::apply::Raft;
-use crate::node::RaftNodeState;
+use crate::membership::leadership_transfer::transfer_leadership;
 use conclave_core::health::alarms::AlarmKind;
 use futures::future::join_all;
-use openraft::ServerState;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -25,22 +24,11 @@ const MAX_DISK_HANG: Duration = Duration::from_secs(30);
 /// How long a peer has to report that its disk is healthy.
 const PEER_REPORT_TIMEOUT: Duration = Duration::from_millis(200);
 
-impl RaftNodeState {
-    /// Returns whether this member cannot serve requests: its disk hangs, and it is the leader or knows no leader.
-    pub(crate) fn is_stuck(&self) -> bool {
-        let leads = || self.leader().is_none_or(|(leader, _)| leader == self.member_id().0);
-        self.disk_hangs.load(Ordering::Relaxed) && leads()
-    }
-
-    /// Returns whether this member may accept proposals: its disk is neither hung nor full.
-    pub(crate) fn accepts_proposals(&self) -> bool {
-        !self.disk_hangs.load(Ordering::Relaxed) && !self.disk_full.load(Ordering::Relaxed)
-    }
-
+impl MaintenanceTasks {
     /// Returns whether a majority of voters, not counting this member, have healthy disks. If not, exiting would not
     /// help the cluster, and the node would have to be unsealed again.
     async fn peers_have_healthy_quorum(&self) -> bool {
-        let (unfit, members) = (self.unfit().await, self.members());
+        let (unfit, members) = (self.unfit().await, self.local.members());
         let voters = members.iter().filter(|member| member.voter);
         let fit = voters.clone().filter(|member| !unfit.contains(&member.member)).count();
         fit * 2 > voters.count()
@@ -49,38 +37,43 @@ impl RaftNodeState {
     /// Returns the members that are unresponsive or have a hung or full disk. Always includes this member.
     async fn unfit(&self) -> BTreeSet<u64> {
         let others =
-            self.members().into_iter().filter(|member| member.member != self.member_id().0);
+            self.local.members().into_iter().filter(|member| member.member != self.local.id());
         let asked = others.map(async |member| {
-            let asked = self.report_of(&member, None, Duration::ZERO);
+            let asked = self.status.report_of(&member, None, Duration::ZERO);
             let report = tokio::time::timeout(PEER_REPORT_TIMEOUT, asked).await.ok()?.ok()?;
             let is_bad = |kind| matches!(kind, AlarmKind::DiskHangs | AlarmKind::DiskFull);
             (!report.alarms.iter().any(|alarm| is_bad(alarm.kind))).then_some(member.member)
         });
         let fit: BTreeSet<u64> = join_all(asked).await.into_iter().flatten().collect();
-        self.members().iter().map(|member| member.member).filter(|id| !fit.contains(id)).collect()
+        self.local
+            .members()
+            .iter()
+            .map(|member| member.member)
+            .filter(|id| !fit.contains(id))
+            .collect()
     }
 }
 
 /// Watches the writes to the log until the member stops.
-pub(crate) async fn watch_disk(inner: Arc<RaftNodeState>, raft: Raft) {
-    let patience = inner.config.election;
+pub(crate) async fn watch_disk(tasks: Arc<MaintenanceTasks>, raft: Raft) {
+    let patience = tasks.local.config.election;
     let (mut tried, mut looks): (Option<Instant>, u32) = (None, 0);
-    while !inner.is_stopping() {
+    while !tasks.local.is_stopping() {
         tokio::time::sleep(patience / CHECKS_PER_ELECTION_TIMEOUT).await;
-        let busy = inner.log.current_commit_duration().unwrap_or_default();
+        let busy = tasks.local.log.current_commit_duration().unwrap_or_default();
         let hangs = busy >= patience;
-        if inner.disk_hangs.swap(hangs, Ordering::Relaxed) != hangs {
-            changed(&inner, hangs);
+        if tasks.local.disk_hangs.swap(hangs, Ordering::Relaxed) != hangs {
+            changed(&tasks, hangs);
         }
-        let leads = inner.server(|now| now.state) == Some(ServerState::Leader);
+        let leads = tasks.local.is_leader();
         if leads
-            && !inner.accepts_proposals()
+            && !tasks.local.accepts_proposals()
             && tried.is_none_or(|tried| tried.elapsed() >= patience)
         {
             tried = Some(Instant::now());
-            let node = RaftNode { inner: inner.clone() };
+            let tasks = tasks.clone();
             tokio::spawn(async move {
-                node.release_buffered(&node.inner.unfit().await, patience).await
+                transfer_leadership(&tasks.local, &tasks.unfit().await, patience).await
             });
         }
         // Stop heartbeats so that the leader lease expires and the followers elect a new leader. Proposals are already
@@ -90,10 +83,10 @@ pub(crate) async fn watch_disk(inner: Arc<RaftNodeState>, raft: Raft) {
         looks = if hangs { looks + 1 } else { 0 };
         let is_given_up = patience / CHECKS_PER_ELECTION_TIMEOUT * looks >= MAX_DISK_HANG;
         if is_given_up
-            && !inner.disk_full.load(Ordering::Relaxed)
-            && inner.peers_have_healthy_quorum().await
+            && !tasks.local.disk_full.load(Ordering::Relaxed)
+            && tasks.peers_have_healthy_quorum().await
         {
-            inner.seams.fatal.raise(
+            tasks.local.deps.fatal.raise(
                 "DISK_HANGS: the disk has not finished a write for 30 seconds. The node ends; nothing \
                  acknowledged is lost. Check the disk of the data directory, then start the node again",
             );
@@ -101,12 +94,12 @@ pub(crate) async fn watch_disk(inner: Arc<RaftNodeState>, raft: Raft) {
     }
 }
 
-fn changed(inner: &RaftNodeState, hangs: bool) {
+fn changed(tasks: &MaintenanceTasks, hangs: bool) {
     if !hangs {
         tracing::info!("the disk writes again");
-        return inner.seams.alarms.clear(AlarmKind::DiskHangs);
+        return tasks.local.deps.alarms.clear(AlarmKind::DiskHangs);
     }
     tracing::error!("the disk does not finish a write: the node does not lead until it does");
     let (text, next) = ("the disk does not finish a write", "check the disk of the data directory");
-    inner.seams.alarms.raise(AlarmKind::DiskHangs, text, next, inner.seams.clock.wall_ms());
+    tasks.local.raise_alarm(AlarmKind::DiskHangs, text, next);
 }

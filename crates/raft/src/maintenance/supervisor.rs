@@ -1,17 +1,17 @@
 //! Supervises a running member: syncs and scrubs the state periodically, compares state digests across replicas,
 //! records the followers' progress for rollback detection, and stops the process if Raft stops unexpectedly.
 
+use super::MaintenanceTasks;
 use super::feature_level::raise_feature_level;
 use crate::adapter::types::{LogPayload, Metrics};
-use crate::apply::{self, Raft, ReceivedSnapshot, mismatch};
-use crate::node::RaftNodeState;
+use crate::apply::{self, Raft, mismatch};
 use conclave_core::mutants::Mutant;
-use conclave_core::ports::replica::NodeReport;
 use conclave_core::state::digest::StateDigest;
 use conclave_storage::DataLossKind;
 use futures::future::join_all;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
+use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::MissedTickBehavior;
@@ -35,79 +35,77 @@ const DIGEST_TIMEOUT: Duration = Duration::from_secs(2);
 const SCRUB_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
 
 /// Runs the periodic syncs, scrubs, digest checks and feature level checks until the member stops.
-pub(crate) async fn supervise_member(inner: Arc<RaftNodeState>, raft: Raft) {
+pub(crate) async fn supervise_member(tasks: Arc<MaintenanceTasks>, raft: Raft) {
     // Wait on the data metrics: the full metrics are republished after every message, changed or not.
     let mut news = raft.data_metrics();
-    let mut sync = tokio::time::interval(STATE_SYNC_INTERVAL);
-    sync.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut check = tokio::time::interval(CHECK_INTERVAL);
-    check.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut level = tokio::time::interval(LEVEL_INTERVAL);
-    level.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut scrub = tokio::time::interval(SCRUB_INTERVAL);
-    scrub.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let intervals = [STATE_SYNC_INTERVAL, CHECK_INTERVAL, LEVEL_INTERVAL, SCRUB_INTERVAL];
+    let [mut sync, mut check, mut level, mut scrub] = intervals.map(|period| {
+        let mut interval = tokio::time::interval(period);
+        interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        interval
+    });
     let mut checked = 0;
     let mut led = false;
     let mut pause = LEVEL_INTERVAL;
-    let mut doubted = inner.digests.doubted();
+    let mut doubted = tasks.local.applier.digests.doubted();
     loop {
         tokio::select! {
             Ok(()) = doubted.changed() => {
                 let index = *doubted.borrow_and_update();
-                tokio::spawn(verify_digest_mismatch(inner.clone(), index.unwrap_or_default()));
+                tokio::spawn(verify_digest_mismatch(tasks.clone(), index.unwrap_or_default()));
             }
             _ = sync.tick() => {
-                inner.applier.sync_soon();
-                if let Some(last) = inner.log.beyond(LOG_SEGMENTS).filter(|_| !inner.machine.snapshots().are_sent()) {
+                tasks.local.applier.sync_soon();
+                if let Some(last) = tasks.local.log.beyond(LOG_SEGMENTS).filter(|_| !tasks.local.machine.snapshots().are_sent()) {
                     // This fails only if Raft has stopped.
                     let _ = raft.trigger().purge_log(last).await;
                 }
             }
             _ = scrub.tick() => {
-                let (fatal, changes) = (inner.seams.fatal.clone(), inner.applier.changes());
-                apply::scrub(inner.state.clone(), changes, inner.backlog(), &*inner.seams.spawner, fatal);
+                let (fatal, changes) = (tasks.local.deps.fatal.clone(), tasks.local.applier.changes());
+                apply::scrub(tasks.local.state.clone(), changes, tasks.local.backlog(), &*tasks.local.deps.spawner, fatal);
             },
-            _ = check.tick() => check_digest(&inner, &raft, &mut checked, 1),
+            _ = check.tick() => check_digest(&tasks, &raft, &mut checked, 1),
             _ = level.tick() => {
-                inner.forget_suspicion();
-                tokio::spawn(raise_feature_level(inner.clone()));
+                tasks.validator.expire_suspect_alarm();
+                tokio::spawn(raise_feature_level(tasks.clone()));
                 level.reset_after(pause);
                 pause = LEVEL_INTERVAL.min(pause * 2);
             }
             changed = news.changed() => {
                 let now = raft.metrics().borrow_watched().clone();
-                if has_stopped(&inner, &now, changed.is_err()) {
+                if has_stopped(&tasks, &now, changed.is_err()) {
                     return;
                 }
-                inner.witness.saw_metrics(&now);
+                tasks.replication.rollback_detector.saw_metrics(&now);
                 let leads = now.state == ServerState::Leader;
                 if !std::mem::replace(&mut led, leads) && leads {
                     pause = FIRST_LEVEL_PAUSE;
                     level.reset_immediately();
                 }
-                check_digest(&inner, &raft, &mut checked, CHECK_AFTER_ENTRIES);
+                check_digest(&tasks, &raft, &mut checked, CHECK_AFTER_ENTRIES);
             }
         }
     }
 }
 
 /// On the leader, starts a digest comparison if at least `after` entries were applied since the last one.
-fn check_digest(inner: &Arc<RaftNodeState>, raft: &Raft, checked: &mut u64, after: u64) {
-    let applied = inner.applied.borrow().unwrap_or(0);
-    let leads = inner.server(|now| now.state == ServerState::Leader) == Some(true);
+fn check_digest(tasks: &Arc<MaintenanceTasks>, raft: &Raft, checked: &mut u64, after: u64) {
+    let applied = tasks.local.applied().unwrap_or(0);
+    let leads = tasks.local.is_leader();
     if !leads || applied < checked.saturating_add(after) {
         return;
     }
     // Do not count the check's own log entry, or it would trigger the next check.
     *checked = applied + 1;
-    tokio::spawn(compare_states(inner.clone(), raft.clone(), applied));
+    tokio::spawn(compare_states(tasks.clone(), raft.clone(), applied));
 }
 
 /// Collects the voters' digests at `index`, and proposes a `DigestCheck` only if a majority agrees. A diverged replica
 /// is therefore the only one to stop, even if it is the leader.
-async fn compare_states(inner: Arc<RaftNodeState>, raft: Raft, index: u64) {
-    let Some(digest) = inner.digests.at(index) else { return };
-    if inner.compare_digest_with_voters(index, digest).await == DigestComparison::Agreed {
+async fn compare_states(tasks: Arc<MaintenanceTasks>, raft: Raft, index: u64) {
+    let Some(digest) = tasks.local.applier.digests.at(index) else { return };
+    if tasks.compare_digest_with_voters(index, digest).await == DigestComparison::Agreed {
         let proposed = raft.client_write_ff(LogPayload::DigestCheck { index, digest }, None);
         if let Err(error) = proposed.await {
             tracing::debug!(%error, "a digest check was not proposed");
@@ -117,56 +115,25 @@ async fn compare_states(inner: Arc<RaftNodeState>, raft: Raft, index: u64) {
 
 /// Verifies the leader's claim that this member's state has diverged. The leader could be lying, so this member polls
 /// the voters until a majority agrees on a digest.
-async fn verify_digest_mismatch(inner: Arc<RaftNodeState>, index: u64) {
+async fn verify_digest_mismatch(tasks: Arc<MaintenanceTasks>, index: u64) {
     if Mutant::DigestsBelieved.active() {
-        return inner.seams.fatal.raise_lost(DataLossKind::State, "the leader says so");
+        return tasks.local.deps.fatal.raise_lost(DataLossKind::State, "the leader says so");
     }
-    let Some(digest) = inner.digests.at(index) else { return };
-    while !inner.is_stopping() {
-        match inner.compare_digest_with_voters(index, digest).await {
+    let Some(digest) = tasks.local.applier.digests.at(index) else { return };
+    while !tasks.local.is_stopping() {
+        match tasks.compare_digest_with_voters(index, digest).await {
             DigestComparison::TooFew => tokio::time::sleep(DIGEST_TIMEOUT).await,
             DigestComparison::Differs(_) => return,
             DigestComparison::Agreed => {
-                let Some((_, leader)) = inner.leader() else { return };
+                let Some((_, leader)) = tasks.local.leader() else { return };
                 let what = "leads, and calls a state wrong that most nodes have";
-                return inner.suspects(leader.node_id, what);
+                return tasks.validator.report_suspect(leader.node_id, what);
             }
         }
     }
 }
 
-impl RaftNodeState {
-    /// Checks a received snapshot against the other voters, since the sender could have forged it. No voter may have a
-    /// different digest at its index, a majority must be able to have that entry, and if any voters respond, one must
-    /// know that it is committed (a malicious leader could replicate the entry but withhold the commit).
-    pub(crate) async fn is_known(&self, arrived: &ReceivedSnapshot, sender: u32) -> bool {
-        let Some(index) = arrived.meta.last_log_id.map(|id| id.index) else { return true };
-        let own = self.member_id().0;
-        let voters: Vec<_> = self.members().into_iter().filter(|member| member.voter).collect();
-        let others = voters.iter().filter(|other| other.member != own && other.node_id != sender);
-        let asked = others.map(|other| self.report_of(other, Some(index), DIGEST_TIMEOUT));
-        let mut reports: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
-        // Ignore members that may have been rolled back: their digests can be stale.
-        reports.retain(|report| !report.has_old_data());
-        let digest = arrived.digest.to_string();
-        let differs =
-            |report: &NodeReport| report.state_digest.as_ref().is_some_and(|it| *it != digest);
-        let lacks = |report: &&NodeReport| report.last_log_index.max(report.commit_index) < index;
-        // Without a membership, `voters` comes from the configuration and wrongly includes this new member.
-        let has_membership =
-            self.membership().is_ok_and(|it| it.membership().nodes().next().is_some());
-        let is_voter = has_membership && voters.iter().any(|member| member.member == own);
-        let lacks_itself = is_voter && self.log.last_index() < Some(index);
-        let lacking = reports.iter().filter(lacks).count() + usize::from(lacks_itself);
-        let is_possible = lacking * 2 < voters.len().max(1);
-        // Ignore a commit index of 0, which comes from a member that has lost its own state.
-        let mut commits = reports.iter().map(|it| it.commit_index).filter(|it| *it > 0).peekable();
-        let is_committed = commits.peek().is_none() || commits.any(|commit| commit >= index);
-        let is_known = is_possible && is_committed && !reports.iter().any(differs);
-        let has_members = arrived.has_its_membership || Mutant::AnyMembershipCounts.active();
-        is_known && has_members || Mutant::AnyStateCounts.active()
-    }
-
+impl MaintenanceTasks {
     /// Compares `digest`, this member's digest at `index`, with those of the voters. Stops this member if a majority
     /// agrees on a different one.
     async fn compare_digest_with_voters(
@@ -174,14 +141,16 @@ impl RaftNodeState {
         index: u64,
         digest: StateDigest,
     ) -> DigestComparison {
-        let voters: Vec<_> = self.members().into_iter().filter(|member| member.voter).collect();
-        let asked = voters.iter().map(|member| self.report_of(member, Some(index), DIGEST_TIMEOUT));
+        let voters: Vec<_> =
+            self.local.members().into_iter().filter(|member| member.voter).collect();
+        let asked =
+            voters.iter().map(|member| self.status.report_of(member, Some(index), DIGEST_TIMEOUT));
         let answers: Vec<String> =
             join_all(asked).await.into_iter().flatten().filter_map(|r| r.state_digest).collect();
         let found = compare(&digest.to_string(), &answers, voters.len());
         if let DigestComparison::Differs(agreed) = &found {
             let what = mismatch(index, &digest.to_string(), agreed);
-            self.seams.fatal.raise_lost(DataLossKind::State, &what);
+            self.local.deps.fatal.raise_lost(DataLossKind::State, &what);
         }
         found
     }
@@ -209,14 +178,14 @@ fn compare(own: &str, answers: &[String], voters: usize) -> DigestComparison {
 }
 
 /// Returns whether Raft has stopped. Unless the member is shutting down, that also stops the process.
-fn has_stopped(inner: &RaftNodeState, now: &Metrics, gone: bool) -> bool {
+fn has_stopped(tasks: &MaintenanceTasks, now: &Metrics, gone: bool) -> bool {
     let why = match &now.running_state {
         Err(error) => format!("consensus has stopped: {error}"),
         Ok(()) if gone => "the consensus task has ended".to_owned(),
         Ok(()) => return false,
     };
-    if !inner.is_stopping() {
-        inner.seams.fatal.raise(&why);
+    if !tasks.local.is_stopping() {
+        tasks.local.deps.fatal.raise(&why);
     }
     true
 }

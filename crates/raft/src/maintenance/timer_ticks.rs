@@ -4,12 +4,11 @@
 //! does not depend on how promptly ticks come. Ticks ensure that keys are destroyed or purged even if no client touches
 //! them.
 
-use crate::node::RaftNodeState;
+use super::MaintenanceTasks;
 use crate::transport::messages::ProposalOutcome;
 use conclave_core::machine::command::{Command, Tick};
 use conclave_core::machine::outcome::{Applied, Effect, Outcome};
 use conclave_core::state::State;
-use openraft::ServerState;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -20,10 +19,10 @@ const TIMER_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// ticks then use at most a third of the cluster's capacity.
 const PAUSE: u32 = 2;
 /// While this member is the leader, proposes a tick whenever a timer is due. Runs until the member stops.
-pub(crate) async fn keep_ticking(inner: Arc<RaftNodeState>) {
-    while !inner.is_stopping() {
+pub(crate) async fn keep_ticking(tasks: Arc<MaintenanceTasks>) {
+    while !tasks.local.is_stopping() {
         let begun = Instant::now();
-        let pause = match is_due(&inner) && tick(&inner).await {
+        let pause = match is_due(&tasks) && tick(&tasks).await {
             true => (begun.elapsed() * PAUSE).min(TIMER_CHECK_INTERVAL),
             false => TIMER_CHECK_INTERVAL,
         };
@@ -31,16 +30,16 @@ pub(crate) async fn keep_ticking(inner: Arc<RaftNodeState>) {
     }
 }
 
-fn is_due(inner: &RaftNodeState) -> bool {
-    let leads = inner.server(|now| now.state == ServerState::Leader) == Some(true);
-    let has_due = |now| State(inner.applier.newest().records()).has_due(now);
-    leads && inner.now().is_some_and(has_due)
+fn is_due(tasks: &MaintenanceTasks) -> bool {
+    let leads = tasks.local.is_leader();
+    let has_due = |now| State(tasks.local.applier.newest().records()).has_due(now);
+    leads && tasks.clock.now().is_some_and(has_due)
 }
 
 /// Proposes a tick. Returns whether it fired any timers, in which case more may be due.
-async fn tick(inner: &Arc<RaftNodeState>) -> bool {
+async fn tick(tasks: &Arc<MaintenanceTasks>) -> bool {
     matches!(
-        inner.propose_internal(Command::Tick(Tick)).await,
+        tasks.proposer.propose_internal(Command::Tick(Tick)).await,
         ProposalOutcome::Applied(Applied { outcome: Outcome::Done(Effect::Ticked { keys, lapsed }), .. })
             if keys + lapsed > 0
     )

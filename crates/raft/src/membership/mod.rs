@@ -1,6 +1,68 @@
 //! Joining a cluster, reconciling its membership, and changing its leader.
 
+pub(crate) mod admission;
 mod fast_failover;
 pub(crate) mod join;
-mod leadership_transfer;
+pub(crate) mod leadership_transfer;
 pub(crate) mod reconciler;
+
+use crate::local::LocalMember;
+use crate::replication::Replication;
+use crate::status::StatusReporter;
+use crate::validate::PeerValidator;
+use crate::write::propose::Proposer;
+use fast_failover::FailoverState;
+use join::RollbackDisputes;
+use parking_lot::Mutex;
+use reconciler::JoinApplicants;
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+/// What this member knows of its peers beyond Raft's membership: introductions, disputes and the leader's liveness.
+pub(crate) struct MembershipManager {
+    local: Arc<LocalMember>,
+    replication: Arc<Replication>,
+    status: Arc<StatusReporter>,
+    validator: Arc<PeerValidator>,
+    proposer: Arc<Proposer>,
+    disputes: RollbackDisputes,
+    nodes: IntroducedNodes,
+    pub(crate) applicants: JoinApplicants,
+    pub(crate) failover: FailoverState,
+}
+
+/// What introductions have revealed about other nodes, by node id.
+#[derive(Default)]
+struct IntroducedNodes {
+    /// The member id with which each node last introduced itself. Used only until there is a membership.
+    member_ids: Mutex<BTreeMap<u32, u64>>,
+    /// Peer addresses learned from introductions and their responses.
+    addresses: Mutex<BTreeMap<u32, String>>,
+    /// The last logged reason why each node rejected this member's introduction.
+    rejections: Mutex<BTreeMap<u32, String>>,
+}
+
+impl MembershipManager {
+    pub(crate) fn open(
+        replication: Arc<Replication>,
+        status: Arc<StatusReporter>,
+        validator: Arc<PeerValidator>,
+        proposer: Arc<Proposer>,
+    ) -> io::Result<Self> {
+        let local = status.local.clone();
+        let disputes = RollbackDisputes::open(local.log.clone())?;
+        let (nodes, applicants, failover) = Default::default();
+        Ok(Self {
+            local,
+            replication,
+            status,
+            validator,
+            proposer,
+            disputes,
+            nodes,
+            applicants,
+            failover,
+        })
+    }
+}

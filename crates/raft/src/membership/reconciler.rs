@@ -1,18 +1,19 @@
 //! Reconciles Raft's actual membership with the desired membership (members, voters, leader) in the state machine. The
 //! leader takes one step at a time, each derived from the current membership, so a new leader can resume.
 
+use super::MembershipManager;
+use super::leadership_transfer::transfer_leadership;
 use crate::adapter::types::{Metrics, TypeConfig};
 use crate::apply::Raft;
-use crate::node::{RaftNode, RaftNodeState};
 use conclave_core::limits::JOINING_MEMBERS;
 use conclave_core::machine::command::{AdmitMember, Command, MemberChange, SettleMember};
 use conclave_core::membership::{JoinInvitation, MembersRecord};
 use conclave_core::ports::replica::Member;
-use conclave_core::state::State;
 use futures::future::join_all;
+use openraft::ChangeMembers;
 use openraft::raft::Precondition;
-use openraft::{ChangeMembers, ServerState};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -38,7 +39,7 @@ enum MembershipStep {
     Wait,
     Change(ChangeMembers<u64, Member>),
     /// This member must transfer leadership first, because it is the one being removed.
-    HandOn,
+    TransferLeadership,
     /// The change is complete or can never complete; clear it from the desired membership.
     Settle,
 }
@@ -51,95 +52,93 @@ struct MembershipView {
 }
 
 /// While this member is the leader, reconciles the membership with the desired one. Runs until the member stops.
-pub(crate) async fn reconcile_membership(inner: Arc<RaftNodeState>, raft: Raft) {
-    while !inner.is_stopping() {
+pub(crate) async fn reconcile_membership(manager: Arc<MembershipManager>, raft: Raft) {
+    while !manager.local.is_stopping() {
         tokio::time::sleep(RECONCILE_INTERVAL).await;
-        if inner.server(|now| now.state == ServerState::Leader) != Some(true) {
+        if !manager.local.is_leader() {
             continue;
         }
-        let wishes = inner.wishes();
-        inner.admit_invited(&wishes).await;
-        if wishes.coming.is_empty() && wishes.leaving.is_empty() && wishes.successor.is_none() {
+        let desired = manager.local.desired_members();
+        manager.admit_invited(&desired).await;
+        if desired.coming.is_empty() && desired.leaving.is_empty() && desired.successor.is_none() {
             continue;
         }
-        let answering = answering(&inner, &wishes).await;
-        let has_gone = inner.advance_removal(&raft, &wishes, &answering).await;
-        if let Some(successor) = wishes.successor.filter(|_| !has_gone)
-            && let Some(now) = inner.stands(&answering, |of| of.successor == Some(successor)).await
+        let answering = answering(&manager, &desired).await;
+        let has_gone = manager.advance_removal(&raft, &desired, &answering).await;
+        if let Some(successor) = desired.successor.filter(|_| !has_gone)
+            && let Some(now) =
+                manager.view_if_desired(&answering, |of| of.successor == Some(successor)).await
         {
-            inner.transfer_to_successor(&raft, &now, successor).await;
+            manager.transfer_to_successor(&raft, &now, successor).await;
         }
-        for coming in &wishes.coming {
-            let is_wished = |of: &MembersRecord| of.coming.contains(coming);
-            let Some(now) = inner.stands(&answering, is_wished).await else { continue };
+        for coming in &desired.coming {
+            let is_desired = |of: &MembersRecord| of.coming.contains(coming);
+            let Some(now) = manager.view_if_desired(&answering, is_desired).await else { continue };
             let step = now.next_join_step(coming);
             let was_to = coming.voter.then_some(MemberChange::Voter);
-            inner.carry_out(&raft, &now, step, coming, was_to).await;
+            manager.carry_out(&raft, &now, step, coming, was_to).await;
         }
     }
 }
 
 /// Probes current and joining members, and returns the ids of those that respond and are not rolled back. A last-seen
 /// time would not do, because a node can rejoin under a new member id within seconds.
-async fn answering(inner: &RaftNodeState, wishes: &MembersRecord) -> BTreeSet<u64> {
+async fn answering(manager: &MembershipManager, desired: &MembersRecord) -> BTreeSet<u64> {
     let mut all: BTreeMap<u64, Member> =
-        inner.members().into_iter().map(|member| (member.member, member)).collect();
-    all.extend(wishes.coming.iter().map(|member| (member.member, member.clone())));
+        manager.local.members().into_iter().map(|member| (member.member, member)).collect();
+    all.extend(desired.coming.iter().map(|member| (member.member, member.clone())));
     let asked = all.into_values().map(|member| async move {
-        let report = inner.report_of(&member, None, PROBE_TIMEOUT).await.ok()?;
+        let report = manager.status.report_of(&member, None, PROBE_TIMEOUT).await.ok()?;
         (!report.has_old_data()).then_some(member.member)
     });
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-impl RaftNodeState {
-    /// Returns the desired membership from the latest applied state.
-    pub(crate) fn wishes(&self) -> MembersRecord {
-        State(self.applier.newest().records()).members()
-    }
-
+impl MembershipManager {
     /// Proposes the admission of each node that has presented a valid join token.
-    async fn admit_invited(&self, wishes: &MembersRecord) {
-        let Some(now) = self.now() else { return };
+    async fn admit_invited(&self, desired: &MembersRecord) {
+        let Some(now) = self.status.clock.now() else { return };
         let is_good = |invited: &&JoinInvitation| {
             // Skip admissions that the state machine would reject, to avoid proposing them repeatedly.
-            let has_room = wishes.coming.len() < JOINING_MEMBERS;
+            let has_room = desired.coming.len() < JOINING_MEMBERS;
             invited.until_ms > now.rights_ms()
                 && has_room
-                && !wishes.removed.contains(&invited.node_id)
+                && !desired.removed.contains(&invited.node_id)
         };
-        for invited in wishes.invited.iter().filter(is_good) {
+        for invited in desired.invited.iter().filter(is_good) {
             let hash = invited.hash;
             if let Some(member) = self.applicants.with_token(invited.node_id, hash) {
-                self.propose_internal(Command::AdmitMember(AdmitMember { member, hash })).await;
+                self.proposer
+                    .propose_internal(Command::AdmitMember(AdmitMember { member, hash }))
+                    .await;
             }
         }
     }
 
     /// Returns the current membership view if the change is still desired. Applies the whole log first, because
     /// followers accept only changes that match the desired membership.
-    async fn stands(
+    async fn view_if_desired(
         &self,
         answering: &BTreeSet<u64>,
-        is_wished: impl Fn(&MembersRecord) -> bool,
+        is_desired: impl Fn(&MembersRecord) -> bool,
     ) -> Option<MembershipView> {
-        let metrics = self.metrics()?;
-        let applied = self.wait_applied(metrics.last_log_index?);
+        let metrics = self.local.metrics()?;
+        let applied = self.local.wait_applied(metrics.last_log_index?);
         let is_applied = tokio::time::timeout(PROBE_TIMEOUT, applied).await == Ok(true);
-        let stands = is_applied && is_wished(&self.wishes());
-        stands.then(|| MembershipView { metrics, answering: answering.clone() })
+        let is_valid = is_applied && is_desired(&self.local.desired_members());
+        is_valid.then(|| MembershipView { metrics, answering: answering.clone() })
     }
 
     /// Takes the next removal step for the first leaving node that can proceed. Returns false if none can.
     async fn advance_removal(
-        self: &Arc<Self>,
+        &self,
         raft: &Raft,
-        wishes: &MembersRecord,
+        desired: &MembersRecord,
         answering: &BTreeSet<u64>,
     ) -> bool {
-        for leaving in &wishes.leaving {
-            let is_wished = |of: &MembersRecord| of.leaving.contains(leaving);
-            let Some(now) = self.stands(answering, is_wished).await else { continue };
+        for leaving in &desired.leaving {
+            let is_desired = |of: &MembersRecord| of.leaving.contains(leaving);
+            let Some(now) = self.view_if_desired(answering, is_desired).await else { continue };
             let step = now.next_removal_step(leaving);
             if step != MembershipStep::Wait {
                 self.carry_out(raft, &now, step, leaving, Some(MemberChange::Removed)).await;
@@ -150,14 +149,14 @@ impl RaftNodeState {
     }
 
     async fn carry_out(
-        self: &Arc<Self>,
+        &self,
         raft: &Raft,
         now: &MembershipView,
         step: MembershipStep,
-        wished: &Member,
+        requested: &Member,
         was_to: Option<MemberChange>,
     ) {
-        let (member, node) = (wished.member, wished.node_id);
+        let (member, node) = (requested.member, requested.node_id);
         match step {
             MembershipStep::Wait => {}
             MembershipStep::Change(change) => {
@@ -168,13 +167,12 @@ impl RaftNodeState {
                     tracing::info!(node, %error, "the membership could not be changed; the leader tries again");
                 }
             }
-            MembershipStep::HandOn => {
-                let this = RaftNode { inner: self.clone() };
-                this.transfer_leadership_away(TRANSFER_TIMEOUT).await;
+            MembershipStep::TransferLeadership => {
+                transfer_leadership(&self.local, &BTreeSet::new(), TRANSFER_TIMEOUT).await;
             }
             MembershipStep::Settle => {
                 let settle = SettleMember { member, was_to };
-                self.propose_internal(Command::SettleMember(settle)).await;
+                self.proposer.propose_internal(Command::SettleMember(settle)).await;
                 tracing::info!(node, "the change of the membership is finished, or was dropped");
             }
         }
@@ -186,10 +184,10 @@ impl RaftNodeState {
         let can = now.voters().contains(&successor)
             && now.answering.contains(&successor)
             && now.is_nearly_caught_up(successor);
-        if successor == self.member_id().0 || !can {
+        if successor == self.local.id() || !can {
             let was_to = Some(MemberChange::Leader);
             let settle = SettleMember { member: successor, was_to };
-            self.propose_internal(Command::SettleMember(settle)).await;
+            self.proposer.propose_internal(Command::SettleMember(settle)).await;
         } else if let Err(error) = raft.trigger().transfer_leader(successor).await {
             tracing::info!(%error, "leadership could not be handed on; this node tries again");
         }
@@ -296,7 +294,7 @@ impl MembershipView {
             return MembershipStep::Wait;
         }
         match gone.contains(&self.metrics.id) {
-            true => MembershipStep::HandOn,
+            true => MembershipStep::TransferLeadership,
             false => MembershipStep::Change(ChangeMembers::ReplaceAllVoters(left)),
         }
     }
@@ -444,7 +442,7 @@ mod tests {
         ];
         check(&again, |now| now.next_removal_step(&member(30, 3)));
         let leader: [Case<'_>; 3] = [
-            (all, &nodes, None, &[1, 2, 31], MembershipStep::HandOn),
+            (all, &nodes, None, &[1, 2, 31], MembershipStep::TransferLeadership),
             (all, &nodes, None, &[1, 2], MembershipStep::Wait),
             (&[&[1]], &[(1, 1)], None, &[1], MembershipStep::Wait),
         ];

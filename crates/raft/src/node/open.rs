@@ -1,27 +1,29 @@
 //! Opens a data directory and starts the Raft member.
 
-use crate::adapter::types::{SeededRuntime, io_error};
-use crate::apply::{Applier, ApplierParts, Raft, StateMachineAdapter, read_applied};
-use crate::audit::audit_files::{run_audit_copier, run_audit_repair};
+use super::join::join;
+use super::{NodeParts, RaftNode};
+use crate::adapter::types::io_error;
+use crate::apply::{Applier, ApplierParts, StateMachineAdapter, read_applied};
+use crate::audit::audit_files::{AuditArchiver, run_audit_copier, run_audit_repair};
 use crate::config::{ClockRate, RaftConfig, RaftDependencies};
 use crate::error::StartError;
-use crate::membership::join::{self, RollbackDisputes};
-use crate::membership::reconciler::JoinApplicants;
-use crate::node::{RaftNode, RaftNodeState};
-use crate::read::barrier::BarrierQueues;
-use crate::replication::commit_notification::CommitNotifier;
-use crate::replication::last_vote::LastVote;
-use crate::replication::leader_state::LeaderStateCache;
-use crate::replication::log_store::{LogStore, stored_vote};
-use crate::replication::network::RaftClientFactory;
-use crate::replication::rollback_detection::RollbackDetector;
+use crate::forwarding::ProposalForwarder;
+use crate::local::LocalMember;
+use crate::maintenance::MaintenanceTasks;
+use crate::maintenance::clock_poller::run_clock_poller;
+use crate::membership::MembershipManager;
+use crate::membership::join::increment_incarnation;
+use crate::peer_handler::PeerRequestHandler;
+use crate::read::ReadBarrier;
+use crate::replication::Replication;
 use crate::restore::force_new_cluster::become_first_member;
-use crate::status::clock_poll::run_clock_poller;
+use crate::restore::rebuild_state::StateRebuilder;
+use crate::status::StatusReporter;
+use crate::time::clock::ClusterClock;
 use crate::time::{ClusterTime, newest_time};
 use crate::transport::PeerTransport;
-use crate::validate::peer_misbehaviour::LastPeerMisbehaviour;
-use crate::validate::snapshot::SnapshotConfirmation;
-use crate::write::batching::ProposalBatcher;
+use crate::validate::PeerValidator;
+use crate::write::propose::Proposer;
 use arc_swap::ArcSwapOption;
 use conclave_core::state::State;
 use conclave_storage::{LogFile, LogOptions, SnapshotStore, StateFile, ThreadPriority};
@@ -36,11 +38,11 @@ impl RaftNode {
     ///
     /// # Errors
     /// See [`StartError`].
-    pub async fn open(config: RaftConfig, seams: RaftDependencies) -> Result<RaftNode, StartError> {
-        let (disk, fatal) = (seams.disk.clone(), seams.fatal.clone());
+    pub async fn open(config: RaftConfig, deps: RaftDependencies) -> Result<RaftNode, StartError> {
+        let (disk, fatal) = (deps.disk.clone(), deps.fatal.clone());
         let options = LogOptions { salt: config.seed, ..config.log };
-        let log = LogFile::open(disk, &*seams.spawner, fatal, options)?;
-        let state = open_state(&seams).await?;
+        let log = LogFile::open(disk, &*deps.spawner, fatal, options)?;
+        let state = open_state(&deps).await?;
         let machine = State(&state.read()).machine();
         if config.clock_rate == ClockRate::Real && machine.was_scaled() {
             return Err(StartError::ScaledTime { rate: machine.clock_rate });
@@ -49,23 +51,23 @@ impl RaftNode {
         if needed > supported {
             return Err(StartError::NewerCluster { needed, supported });
         }
-        let cluster_id = become_first_member(&state, &config, &seams)?;
+        let cluster_id = become_first_member(&state, &config, &deps)?;
         let applied = read_applied(&state.read())?.last.map(|id| id.index);
         let newest_ms = newest_time(&log, applied, machine.unscaled_ms).await;
-        let time = ClusterTime::open(&log, &*seams.clock, newest_ms, &machine)?;
-        let snapshots = SnapshotStore::open(seams.disk.clone())?;
-        let incarnation = join::increment_incarnation(&log).await?;
+        let time = ClusterTime::open(&log, &*deps.clock, newest_ms, &machine)?;
+        let snapshots = SnapshotStore::open(deps.disk.clone())?;
+        let incarnation = increment_incarnation(&log).await?;
         let parts = ApplierParts {
             state: state.clone(),
             log: log.clone(),
-            observer: seams.observer.clone(),
-            spawner: seams.spawner.clone(),
-            fatal: seams.fatal.clone(),
+            observer: deps.observer.clone(),
+            spawner: deps.spawner.clone(),
+            fatal: deps.fatal.clone(),
             feature_level: config.feature_level,
         };
-        let (task, applier, applied, digests) = Applier::open(parts)?;
-        seams.spawner.spawn("state", ThreadPriority::Normal, Box::pin(task.run()))?;
-        let spawner = seams.spawner.clone();
+        let (task, applier) = Applier::open(parts)?;
+        deps.spawner.spawn("state", ThreadPriority::Normal, Box::pin(task.run()))?;
+        let spawner = deps.spawner.clone();
         let machine = StateMachineAdapter::new(
             state.clone(),
             applier.clone(),
@@ -73,105 +75,116 @@ impl RaftNode {
             spawner,
             log.clone(),
         );
-        let witness = Arc::new(RollbackDetector::open(log.clone())?);
-        let disputes = RollbackDisputes::open(log.clone())?;
-        let promise = LastVote::of(stored_vote(&log)?.as_ref());
-        let inner = Arc::new(RaftNodeState {
+        let local = Arc::new(LocalMember {
             cluster_id: ArcSwapOption::from_pointee(cluster_id),
             config,
-            seams,
+            deps,
             log,
             state,
             machine,
             applier,
-            applied,
-            digests,
-            witness,
-            disputes,
-            promise,
-            claim: LeaderStateCache::default(),
-            commit_news: CommitNotifier::default(),
-            confirmers: parking_lot::Mutex::default(),
             incarnation,
             transport: OnceLock::new(),
             raft: OnceLock::new(),
-            introduced: parking_lot::Mutex::default(),
-            applicants: JoinApplicants::default(),
-            met: parking_lot::Mutex::default(),
-            refusals: parking_lot::Mutex::default(),
-            asked_for_state: tokio::sync::Mutex::default(),
-            sends_state: Arc::default(),
-            reads_changes: tokio::sync::Mutex::default(),
             runtime: tokio::runtime::Handle::current(),
-            barrier_rounds: AtomicU64::new(0),
-            rounds_answered: AtomicU64::new(0),
             seeds: AtomicU64::new(0),
-            time,
-            is_worse: AtomicBool::new(false),
-            readers: BarrierQueues::default(),
-            groups: ProposalBatcher::default(),
-            disk_full: AtomicBool::new(false),
-            append_streams: AtomicU64::new(0),
             heard_commit: Arc::default(),
-            states_arriving: AtomicU64::new(0),
-            leader_start: AtomicU64::new(0),
-            suspicion: LastPeerMisbehaviour::default(),
-            unconfirmed: SnapshotConfirmation::default(),
+            disk_full: AtomicBool::new(false),
             disk_hangs: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             stopped: Notify::new(),
         });
-        inner.resume_snapshot_confirmation()?;
-        Ok(RaftNode { inner })
+        Ok(RaftNode { inner: Arc::new(assemble(local, time)?) })
     }
 
     /// Starts the member in the background: it introduces itself to its peers and starts Raft once enough of them have
     /// responded. If it cannot join, the fatal hook stops the process.
     pub fn run(&self, transport: Arc<dyn PeerTransport>) {
         let inner = self.inner.clone();
-        if inner.transport.set(transport).is_err() {
+        if inner.local.transport.set(transport).is_err() {
             return;
         }
-        tokio::spawn(run_clock_poller(inner.clone()));
-        tokio::spawn(run_audit_copier(inner.clone()));
-        tokio::spawn(run_audit_repair(inner.clone()));
+        tokio::spawn(run_clock_poller(inner.tasks.clone()));
+        tokio::spawn(run_audit_copier(inner.audit.clone()));
+        tokio::spawn(run_audit_repair(inner.audit.clone()));
         tokio::spawn(async move {
-            if let Err(error) = join::join(&inner).await
-                && !inner.is_stopping()
+            if let Err(error) = join(&inner).await
+                && !inner.local.is_stopping()
             {
-                error.raise(&inner.seams.fatal);
+                error.raise(&inner.local.deps.fatal);
             }
         });
     }
 }
 
 /// Opens the state file at background priority: verifying every page takes seconds of CPU with many keys.
-async fn open_state(seams: &RaftDependencies) -> Result<StateFile, StartError> {
-    let RaftDependencies { disk, clock, fatal, spawner, .. } = seams.clone();
+async fn open_state(deps: &RaftDependencies) -> Result<StateFile, StartError> {
+    let RaftDependencies { disk, clock, fatal, spawner, .. } = deps.clone();
     let (tell, opened) = tokio::sync::oneshot::channel();
     let open = async move { drop(tell.send(StateFile::open(disk, clock, fatal))) };
     spawner.spawn("state-open", ThreadPriority::Background, Box::pin(open))?;
     Ok(opened.await.map_err(io_error)??)
 }
 
-impl RaftNodeState {
-    /// Starts openraft on the opened log and state.
-    pub(crate) async fn start_openraft(
-        &self,
-        transport: Arc<dyn PeerTransport>,
-    ) -> io::Result<Raft> {
-        let library = Arc::new(self.config.library().validate().map_err(io_error)?);
-        let snapshots = self.machine.snapshots().clone();
-        let (witness, log) = (self.witness.clone(), self.log.clone());
-        let (claim, commit_news) = (self.claim.clone(), self.commit_news.clone());
-        let audit = self.snapshot_audit();
-        let network =
-            RaftClientFactory { transport, witness, snapshots, log, claim, commit_news, audit };
-        let (promise, claim) = (self.promise.clone(), self.claim.clone());
-        let store = LogStore::new(self.log.clone(), self.applier.clone(), promise, claim);
-        let machine = self.machine.clone();
-        let starting = Raft::new(self.member_id().0, library, network, store, machine);
-        let raft = SeededRuntime::scope(self.next_seed(), starting).await.map_err(io_error)?;
-        Ok(self.raft.get_or_init(|| raft).clone())
-    }
+/// Builds the parts of a member from the bottom up, so that each gets handles only to those below it.
+fn assemble(local: Arc<LocalMember>, estimate: ClusterTime) -> io::Result<NodeParts> {
+    let replication = Arc::new(Replication::open(&local.log)?);
+    let clock = Arc::new(ClusterClock { local: local.clone(), estimate });
+    let status = Arc::new(StatusReporter { local: local.clone(), clock: clock.clone() });
+    let validator = Arc::new(PeerValidator::new(status.clone()));
+    let proposer = Arc::new(Proposer::new(clock.clone()));
+    let reads = Arc::new(ReadBarrier::new(
+        clock.clone(),
+        replication.clone(),
+        validator.clone(),
+        proposer.clone(),
+    ));
+    let membership = Arc::new(MembershipManager::open(
+        replication.clone(),
+        status.clone(),
+        validator.clone(),
+        proposer.clone(),
+    )?);
+    let rebuilder = Arc::new(StateRebuilder::new(local.clone(), validator.clone()));
+    let audit = Arc::new(AuditArchiver { local: local.clone(), reads_changes: Default::default() });
+    validator.resume_snapshot_confirmation()?;
+    let forwarder = ProposalForwarder {
+        local: local.clone(),
+        validator: validator.clone(),
+        proposer: proposer.clone(),
+        reads: reads.clone(),
+    };
+    let tasks = Arc::new(MaintenanceTasks {
+        local: local.clone(),
+        clock: clock.clone(),
+        status: status.clone(),
+        replication: replication.clone(),
+        validator: validator.clone(),
+        proposer: proposer.clone(),
+        membership: membership.clone(),
+    });
+    let handler = PeerRequestHandler {
+        local: local.clone(),
+        status: status.clone(),
+        replication: replication.clone(),
+        validator,
+        proposer,
+        reads: reads.clone(),
+        membership: membership.clone(),
+        rebuilder: rebuilder.clone(),
+        audit: audit.clone(),
+    };
+    Ok(NodeParts {
+        local,
+        clock,
+        status,
+        replication,
+        reads,
+        forwarder,
+        membership,
+        rebuilder,
+        audit,
+        tasks,
+        handler,
+    })
 }

@@ -1,10 +1,9 @@
 //! Runs a member on a dedicated thread. Raft and the peer connections share one single-threaded runtime, so that
 //! handling a message needs no cross-thread wakeup.
 
+use super::RaftNode;
 use crate::config::{RaftConfig, RaftDependencies};
 use crate::error::StartError;
-use crate::node::RaftNode;
-use crate::peer_handler::PeerRequestHandler;
 use crate::transport::grpc::{self, GrpcTransport, PeerTls};
 use std::io;
 use std::sync::Arc;
@@ -27,7 +26,7 @@ impl RunningNode {
     /// See [`StartError`]. Later failures stop the process through the fatal hook.
     pub fn start(
         config: RaftConfig,
-        seams: RaftDependencies,
+        deps: RaftDependencies,
         tls: PeerTls,
         listener: std::net::TcpListener,
     ) -> Result<RunningNode, StartError> {
@@ -35,7 +34,7 @@ impl RunningNode {
         let (stop, stopping) = oneshot::channel();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let thread = std::thread::Builder::new().name("raft".to_owned()).spawn(move || {
-            runtime.block_on(live(config, seams, tls, listener, opened, stopping));
+            runtime.block_on(live(config, deps, tls, listener, opened, stopping));
         })?;
         let node = opening.recv().map_err(|_| io::Error::other("the raft thread ended"))??;
         Ok(RunningNode { node, stop, thread })
@@ -62,18 +61,18 @@ impl RunningNode {
 
 async fn live(
     config: RaftConfig,
-    seams: RaftDependencies,
+    deps: RaftDependencies,
     tls: PeerTls,
     listener: std::net::TcpListener,
     opened: std::sync::mpsc::Sender<Result<RaftNode, StartError>>,
     stopping: oneshot::Receiver<oneshot::Sender<io::Result<()>>>,
 ) {
     let cluster = config.cluster_name.clone();
-    let fatal = seams.fatal.clone();
+    let fatal = deps.fatal.clone();
     let started = async {
         listener.set_nonblocking(true)?;
         let listener = tokio::net::TcpListener::from_std(listener)?;
-        Ok::<_, StartError>((listener, RaftNode::open(config, seams).await?))
+        Ok::<_, StartError>((listener, RaftNode::open(config, deps).await?))
     };
     // `RunningNode::start` waits for exactly one message on `opened`.
     let (listener, node) = match started.await {
@@ -83,10 +82,10 @@ async fn live(
             return;
         }
     };
-    let handler = Arc::new(PeerRequestHandler(node.clone()));
+    let handler = Arc::new(node.peer_handler());
     let addresses = grpc::KnownPeerAddresses::default();
     let serving = grpc::serve(listener, tls.clone(), cluster, addresses.clone(), handler);
-    node.run(GrpcTransport::new(&node, tls, addresses));
+    node.run(GrpcTransport::new(&node.inner.local, tls, addresses));
     let _ = opened.send(Ok(node.clone()));
     tokio::select! {
         served = serving => {

@@ -6,55 +6,124 @@
 //!
 //! Each thread sends its own rounds, because waking another thread costs more than a round.
 
-use crate::node::RaftNodeState;
-use crate::thread_slots::{PerThreadSlots, ThreadSlot};
+use super::{ROUND_TIMEOUT, ReadBarrier};
+use crate::thread_slots::ThreadSlot;
+use crate::transport::messages::{PeerRequest, PeerResponse};
+use crate::transport::target_of;
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::replica::{Barrier, Unavailable};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 /// How often a round that is waiting for the applier checks whether all its readers have given up.
 const ABANDONED_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Delivers the read point to a waiting reader. Dropping the sender signals that the node is stopping.
-type BarrierWaiter = oneshot::Sender<Barrier>;
-
-/// Per-thread queues of readers waiting for the next read barrier round.
-#[derive(Default)]
-pub(crate) struct BarrierQueues(PerThreadSlots<Option<Vec<BarrierWaiter>>>);
+pub(super) type BarrierWaiter = oneshot::Sender<Barrier>;
 
 /// One thread's readers waiting for its next round. The slot holds `None` while no task is sending rounds.
 struct PendingReadBatch {
-    lane: ThreadSlot<Option<Vec<BarrierWaiter>>>,
+    slot: ThreadSlot<Option<Vec<BarrierWaiter>>>,
     has_ended: bool,
 }
 
-impl RaftNodeState {
+impl ReadBarrier {
+    /// Waits until a linearizable read is safe, by joining the next ReadIndex round.
+    pub(crate) async fn wait(self: &Arc<Self>, timeout: Duration) -> Result<Barrier, Unavailable> {
+        if self.local.is_stuck() {
+            return Err(Unavailable::Disk);
+        }
+        if !self.validator.is_confirmed_within(timeout).await {
+            return Err(Unavailable::CatchingUp);
+        }
+        let (begun, leader) = (Instant::now(), self.local.leader_id());
+        let answered = self.rounds_answered.load(Ordering::Relaxed);
+        match tokio::time::timeout(timeout, self.next_round()).await {
+            Ok(answer) => {
+                let barrier = answer?;
+                // An unconfirmed snapshot may have been installed during the wait.
+                match self
+                    .validator
+                    .is_confirmed_within(timeout.saturating_sub(begun.elapsed()))
+                    .await
+                {
+                    true => Ok(barrier),
+                    false => Err(Unavailable::CatchingUp),
+                }
+            }
+            Err(_) if self.local.is_stuck() => Err(Unavailable::Disk),
+            // A leader responded in the meantime, so the timeout was caused by this member's own apply lag.
+            Err(_) if self.rounds_answered.load(Ordering::Relaxed) != answered => {
+                Err(Unavailable::CatchingUp)
+            }
+            Err(_) => {
+                self.validator.report_unresponsive_leader(leader, begun);
+                Err(Unavailable::NoQuorum)
+            }
+        }
+    }
+
     /// Joins the next read barrier round that has not been sent yet, and waits for its result.
-    pub(crate) async fn next_round(self: &Arc<Self>) -> Result<Barrier, Unavailable> {
+    async fn next_round(self: &Arc<Self>) -> Result<Barrier, Unavailable> {
         let (waiter, waiting) = oneshot::channel();
-        let lane = self.readers.0.own();
+        let slot = self.readers.own();
         let is_first = {
-            let mut waiters = lane.lock();
+            let mut waiters = slot.lock();
             let is_first = waiters.is_none();
             waiters.get_or_insert_default().push(waiter);
             is_first
         };
         if is_first {
             // Use a separate task, so that cancelling this reader does not strand the others.
-            let filling = PendingReadBatch { lane: lane.clone(), has_ended: false };
+            let filling = PendingReadBatch { slot: slot.clone(), has_ended: false };
             tokio::spawn(send_rounds(self.clone(), filling));
         }
         waiting.await.map_err(|_| Unavailable::Stopping)
+    }
+
+    /// Runs one ReadIndex round against the leader. On failure, pauses briefly and returns `None`.
+    async fn read_index(&self) -> Option<Barrier> {
+        if Mutant::NoReadBarrier.active() {
+            return Some(Barrier {
+                index: self.local.applied().unwrap_or(0),
+                time: self.clock.time_here(),
+            });
+        }
+        self.rounds_sent.fetch_add(1, Ordering::Relaxed);
+        let round = match self.local.leader() {
+            None => None,
+            Some((leader, _)) if leader == self.local.id() => {
+                tokio::time::timeout(ROUND_TIMEOUT, self.read_index_here(None)).await.ok().flatten()
+            }
+            Some((leader, node)) => {
+                let transport = self.local.transport()?;
+                let to = target_of(leader, &node);
+                let request = PeerRequest::ReadIndex(self.replication.last_vote.newest());
+                let asked = transport.call(to, request, ROUND_TIMEOUT);
+                tokio::select! {
+                    biased;
+                    answer = asked => match answer {
+                        Ok(PeerResponse::ReadIndex(barrier)) => Some(self.validator.check_read_point(barrier).await),
+                        _ => None,
+                    },
+                    () = self.local.leader_other_than(leader) => None,
+                }
+            }
+        };
+        if round.is_none() {
+            self.local.pause_for_leader().await;
+        }
+        round
     }
 }
 
 impl PendingReadBatch {
     /// Moves the queued readers to `batch`. If `batch` is still empty, the next reader must start a new task.
     fn close(&mut self, batch: &mut Vec<BarrierWaiter>) {
-        let mut waiters = self.lane.lock();
+        let mut waiters = self.slot.lock();
         batch.append(waiters.get_or_insert_default());
         if batch.is_empty() {
             (*waiters, self.has_ended) = (None, true);
@@ -66,21 +135,21 @@ impl Drop for PendingReadBatch {
     /// Frees the slot if the task is dropped with its runtime, because another thread may share the slot.
     fn drop(&mut self) {
         if !self.has_ended {
-            let _unanswered = self.lane.lock().take();
+            let _unanswered = self.slot.lock().take();
         }
     }
 }
 
 /// Sends ReadIndex rounds while readers are waiting: one round is in flight while the next batch fills.
-async fn send_rounds(node: Arc<RaftNodeState>, mut filling: PendingReadBatch) {
+async fn send_rounds(reads: Arc<ReadBarrier>, mut filling: PendingReadBatch) {
     let mut batch = Vec::new();
-    while !node.is_stopping() {
+    while !reads.local.is_stopping() {
         filling.close(&mut batch);
         if batch.is_empty() {
             return;
         }
         // The batch is closed: no reader may join this round from here on.
-        let round = node.read_index().await;
+        let round = reads.read_index().await;
         if Mutant::JoinSentRound.active() {
             // Yield so that reads that arrived together with the response have time to be queued.
             for _ in 0..32 {
@@ -93,12 +162,12 @@ async fn send_rounds(node: Arc<RaftNodeState>, mut filling: PendingReadBatch) {
             batch.retain(|waiter| !waiter.is_closed());
             continue;
         };
-        node.rounds_answered.fetch_add(1, Ordering::Relaxed);
-        if *node.applied.borrow() >= Some(barrier.index) {
-            tell(batch.drain(..), barrier);
+        reads.rounds_answered.fetch_add(1, Ordering::Relaxed);
+        if reads.local.applied() >= Some(barrier.index) {
+            wake(batch.drain(..), barrier);
         } else {
-            let node = node.clone();
-            let applied = async move { node.wait_applied(barrier.index).await };
+            let reads = reads.clone();
+            let applied = async move { reads.local.wait_applied(barrier.index).await };
             tokio::spawn(release(applied, barrier, std::mem::take(&mut batch)));
         }
     }
@@ -114,14 +183,14 @@ async fn release(
     let mut applied = std::pin::pin!(applied);
     while !batch.is_empty() {
         match tokio::time::timeout(ABANDONED_CHECK_INTERVAL, &mut applied).await {
-            Ok(true) => return tell(batch, barrier),
+            Ok(true) => return wake(batch, barrier),
             Ok(false) => return,
             Err(_) => batch.retain(|waiter| !waiter.is_closed()),
         }
     }
 }
 
-fn tell(batch: impl IntoIterator<Item = BarrierWaiter>, barrier: Barrier) {
+fn wake(batch: impl IntoIterator<Item = BarrierWaiter>, barrier: Barrier) {
     for waiter in batch {
         // A waiter may have given up.
         let _ = waiter.send(barrier);
@@ -150,10 +219,10 @@ mod tests {
 
     #[test]
     fn a_task_that_is_dropped_leaves_its_lane_to_the_next_one() {
-        let (lane, (waiter, mut reader)) = (ThreadSlot::default(), oneshot::channel());
-        *lane.lock() = Some(vec![waiter]);
-        drop(PendingReadBatch { lane: lane.clone(), has_ended: false });
+        let (slot, (waiter, mut reader)) = (ThreadSlot::default(), oneshot::channel());
+        *slot.lock() = Some(vec![waiter]);
+        drop(PendingReadBatch { slot: slot.clone(), has_ended: false });
         assert_eq!(reader.try_recv(), Err(oneshot::error::TryRecvError::Closed));
-        assert!(lane.lock().is_none());
+        assert!(slot.lock().is_none());
     }
 }

@@ -1,4 +1,57 @@
 //! Linearizable reads: the read barrier and the ReadIndex protocol behind it.
 
-pub(crate) mod barrier;
+mod barrier;
 pub(crate) mod read_index;
+
+use crate::local::LocalMember;
+use crate::replication::Replication;
+use crate::thread_slots::PerThreadSlots;
+use crate::time::clock::ClusterClock;
+use crate::validate::PeerValidator;
+use crate::write::propose::Proposer;
+use barrier::BarrierWaiter;
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+/// Timeout for one read barrier round. The round is then retried, since the leader may have failed.
+const ROUND_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Both sides of the read barrier: the readers waiting on this member, and the leader's confirmation rounds.
+pub(crate) struct ReadBarrier {
+    local: Arc<LocalMember>,
+    clock: Arc<ClusterClock>,
+    replication: Arc<Replication>,
+    validator: Arc<PeerValidator>,
+    proposer: Arc<Proposer>,
+    /// Per-thread queues of readers waiting for the next round.
+    readers: PerThreadSlots<Option<Vec<BarrierWaiter>>>,
+    /// The voters that confirmed this member's leadership in the last round.
+    confirmers: Mutex<BTreeSet<u64>>,
+    pub(crate) rounds_sent: AtomicU64,
+    /// Number of rounds that obtained a read index from a leader.
+    rounds_answered: AtomicU64,
+}
+
+impl ReadBarrier {
+    pub(crate) fn new(
+        clock: Arc<ClusterClock>,
+        replication: Arc<Replication>,
+        validator: Arc<PeerValidator>,
+        proposer: Arc<Proposer>,
+    ) -> Self {
+        Self {
+            local: clock.local.clone(),
+            clock,
+            replication,
+            validator,
+            proposer,
+            readers: PerThreadSlots::default(),
+            confirmers: Mutex::default(),
+            rounds_sent: AtomicU64::new(0),
+            rounds_answered: AtomicU64::new(0),
+        }
+    }
+}

@@ -14,18 +14,16 @@
 //! *Why not openraft's ReadIndex.* That sends each follower a heartbeat on a separate stream, through the Raft task on
 //! both sides; see `docs/adr/0019-barrier-rounds.md`.
 
-use crate::node::RaftNodeState;
+use super::{ROUND_TIMEOUT, ReadBarrier};
 use crate::replication::leader_state::LeaderState;
 use crate::transport::messages::{LeaderTerm, PeerRequest, PeerResponse, ProposalOutcome};
 use crate::transport::target_of;
-use crate::write::propose::ROUND_TIMEOUT;
 use conclave_core::machine::command::{Command, Tick};
 use conclave_core::machine::entry::EntryTime;
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::replica::Barrier;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -42,42 +40,48 @@ pub(crate) struct VoterConfirmation {
     pub(crate) newest: Option<LeaderTerm>,
 }
 
-impl RaftNodeState {
-    /// On the leader, returns a fresh read index, or `None` if a majority does not confirm the leadership. `word` is
+impl ReadBarrier {
+    /// On the leader, returns a fresh read index, or `None` if a majority does not confirm the leadership. `confirmation` is
     /// the requesting voter's latest vote, which saves a confirmation request to that voter.
-    pub(crate) async fn read_index_here(&self, word: Option<VoterConfirmation>) -> Option<Barrier> {
-        let claim = self.claim().await?;
-        let mut confirmed = BTreeSet::from([claim.leadership.leader]);
-        confirmed
-            .extend(word.filter(|word| stands(claim.leadership, word.newest)).map(|w| w.voter));
-        if !claim.is_majority(&confirmed) && !self.confirm(&claim, confirmed).await {
+    pub(crate) async fn read_index_here(
+        &self,
+        confirmation: Option<VoterConfirmation>,
+    ) -> Option<Barrier> {
+        let leader = self.leader_state().await?;
+        let mut confirmed = BTreeSet::from([leader.leadership.leader]);
+        confirmed.extend(
+            confirmation
+                .filter(|confirmation| is_still_valid(leader.leadership, confirmation.newest))
+                .map(|w| w.voter),
+        );
+        if !leader.is_majority(&confirmed) && !self.confirm(&leader, confirmed).await {
             return None;
         }
         // Apply first, so that due timers are evaluated on all of the state that the reader will see.
-        if !self.wait_applied(claim.index).await {
+        if !self.local.wait_applied(leader.index).await {
             return None;
         }
-        self.told(claim.index).await
+        self.read_point(leader.index).await
     }
 
-    async fn claim(&self) -> Option<LeaderState> {
-        let raft = self.consensus()?;
-        if let Some(claim) = self.claim.get() {
-            return Some(claim);
+    async fn leader_state(&self) -> Option<LeaderState> {
+        let raft = self.local.consensus()?;
+        if let Some(leader) = self.replication.leader_cache.get() {
+            return Some(leader);
         }
-        let (kept, own) = (self.claim.clone(), self.member_id().0);
-        raft.with_raft_state(move |state| kept.renew(state, own)).await.ok()?
+        let (cache, own) = (self.replication.leader_cache.clone(), self.local.id());
+        raft.with_raft_state(move |state| cache.renew(state, own)).await.ok()?
     }
 
     /// Returns a read point at or above `index`. Due key timers are committed before a reader can observe their effect,
     /// so that the effect also holds under the next leader, whose clock may differ.
-    async fn told(&self, index: u64) -> Option<Barrier> {
-        let (time, newest) = (self.now()?, self.applier.newest());
+    async fn read_point(&self, index: u64) -> Option<Barrier> {
+        let (time, newest) = (self.clock.now()?, self.local.applier.newest());
         if Mutant::ToldAhead.active() || !newest.has_deadline(time.at_ms) {
             return Some(Barrier { index, time });
         }
         // Boxed: few rounds get here, and this large future would otherwise enlarge every round's future.
-        let ticked = Box::pin(self.propose_internal(Command::Tick(Tick)));
+        let ticked = Box::pin(self.proposer.propose_internal(Command::Tick(Tick)));
         match tokio::time::timeout(TICK_TIMEOUT, ticked).await {
             Ok(ProposalOutcome::Applied(ticked)) => Some(Barrier { index: ticked.index, time }),
             // The tick failed (a full disk, say): use the last entry's time, so the timers have not fired yet.
@@ -87,26 +91,26 @@ impl RaftNodeState {
 
     /// Requests confirmations until they form a majority with `confirmed`. Starts with only as many voters as needed,
     /// preferring those that confirmed last time, and adds the rest if these are slow or refuse.
-    async fn confirm(&self, claim: &LeaderState, mut confirmed: BTreeSet<u64>) -> bool {
-        let mut left = self.in_turn(claim, &confirmed);
+    async fn confirm(&self, leader: &LeaderState, mut confirmed: BTreeSet<u64>) -> bool {
+        let mut left = self.in_turn(leader, &confirmed);
         let mut hopes = confirmed.clone();
         let mut asked = FuturesUnordered::new();
         let mut patience = std::pin::pin!(tokio::time::sleep(CONFIRM_FANOUT_DELAY));
         let mut is_patient = true;
         loop {
-            while !(is_patient && claim.is_majority(&hopes))
+            while !(is_patient && leader.is_majority(&hopes))
                 && let Some(voter) = left.pop_front()
             {
                 hopes.insert(voter);
-                asked.push(self.ask_to_confirm(claim, voter));
+                asked.push(self.ask_to_confirm(leader, voter));
             }
             tokio::select! {
                 biased;
                 answered = asked.next() => match answered {
                     Some((voter, true)) => {
                         confirmed.insert(voter);
-                        if claim.is_majority(&confirmed) {
-                            *lock(&self.confirmers) = confirmed;
+                        if leader.is_majority(&confirmed) {
+                            *self.confirmers.lock() = confirmed;
                             return true;
                         }
                     }
@@ -121,37 +125,33 @@ impl RaftNodeState {
     }
 
     /// Returns the voters that have not confirmed yet, starting with those that confirmed in the last round.
-    fn in_turn(&self, claim: &LeaderState, confirmed: &BTreeSet<u64>) -> VecDeque<u64> {
-        let last = lock(&self.confirmers).clone();
-        let voters: BTreeSet<u64> = claim.membership.membership().voter_ids().collect();
+    fn in_turn(&self, leader: &LeaderState, confirmed: &BTreeSet<u64>) -> VecDeque<u64> {
+        let last = self.confirmers.lock().clone();
+        let voters: BTreeSet<u64> = leader.membership.membership().voter_ids().collect();
         let (first, others): (Vec<u64>, Vec<u64>) =
             voters.difference(confirmed).partition(|voter| last.contains(voter));
         first.into_iter().chain(others).collect()
     }
 
-    async fn ask_to_confirm(&self, claim: &LeaderState, voter: u64) -> (u64, bool) {
-        let node = claim.membership.membership().get_node(&voter);
-        let (Some(node), Some(transport)) = (node, self.transport()) else {
+    async fn ask_to_confirm(&self, leader: &LeaderState, voter: u64) -> (u64, bool) {
+        let node = leader.membership.membership().get_node(&voter);
+        let (Some(node), Some(transport)) = (node, self.local.transport()) else {
             return (voter, false);
         };
-        let request = PeerRequest::Confirm(claim.leadership);
+        let request = PeerRequest::Confirm(leader.leadership);
         let answer = transport.call(target_of(voter, node), request, ROUND_TIMEOUT).await;
         (voter, matches!(answer, Ok(PeerResponse::Confirmed(true))))
     }
 
     /// Returns whether this member can confirm `leadership`: it has granted no vote that supersedes it.
     pub(crate) fn confirms(&self, leadership: LeaderTerm) -> bool {
-        stands(leadership, self.promise.newest())
+        is_still_valid(leadership, self.replication.last_vote.newest())
     }
 }
 
 /// Returns whether `leadership` is still valid for a voter whose latest vote is `newest`.
-fn stands(leadership: LeaderTerm, newest: Option<LeaderTerm>) -> bool {
+fn is_still_valid(leadership: LeaderTerm, newest: Option<LeaderTerm>) -> bool {
     Mutant::ConfirmBlindly.active() || !leadership.is_surpassed(newest)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock()
 }
 
 #[cfg(test)]
@@ -160,7 +160,7 @@ mod tests {
 
     #[test]
     fn only_a_vote_for_another_in_the_same_term_or_later_surpasses() {
-        let claim = LeaderTerm { term: 5, leader: 1 };
+        let leader = LeaderTerm { term: 5, leader: 1 };
         for (newest, surpassed) in [
             (None, false),
             (Some((4, 1)), false),
@@ -171,7 +171,7 @@ mod tests {
             (Some((6, 2)), true),
         ] {
             let newest = newest.map(|(term, leader)| LeaderTerm { term, leader });
-            assert_eq!(claim.is_surpassed(newest), surpassed, "{newest:?}");
+            assert_eq!(leader.is_surpassed(newest), surpassed, "{newest:?}");
         }
     }
 }

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep_until};
 const NO_DELAY_PERIOD: Duration = Duration::from_millis(100);
 
 /// Holds the deadline until which commit notifications are sent to followers without delay.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub(crate) struct CommitNotifier(watch::Sender<Option<Instant>>);
 
 impl CommitNotifier {
@@ -24,10 +24,10 @@ impl CommitNotifier {
     }
 
     /// Delays append requests without entries. A later request, whose commit index is no lower, replaces them.
-    pub(crate) fn with_entries(
-        self,
-        requests: impl Stream<Item = AppendRequest> + Send + 'static,
-    ) -> impl Stream<Item = AppendRequest> + Send + 'static {
+    pub(crate) fn with_entries<S: Stream<Item = AppendRequest> + Send + 'static>(
+        &self,
+        requests: S,
+    ) -> impl Stream<Item = AppendRequest> + Send + use<S> {
         let state = (requests.boxed().fuse(), self.0.subscribe(), None);
         stream::unfold(state, |(mut requests, mut wanted, mut last)| async move {
             let mut request = requests.next().await?;
@@ -68,10 +68,10 @@ mod tests {
     enum LeaderEvent {
         Commit(u64),
         Entries,
-        Question,
+        FollowerRequest,
         End,
     }
-    use LeaderEvent::{Commit, End, Entries, Question};
+    use LeaderEvent::{Commit, End, Entries, FollowerRequest};
 
     /// Every scenario starts with this commit, which is sent without delay.
     const FIRST: (u64, LeaderEvent) = (0, Commit(1));
@@ -81,7 +81,7 @@ mod tests {
         let (news, begun) = (CommitNotifier::default(), Instant::now());
         let (library, requests) = tokio::sync::mpsc::unbounded_channel();
         let requests = tokio_stream::wrappers::UnboundedReceiverStream::new(requests);
-        let sent = news.clone().with_entries(requests);
+        let sent = news.with_entries(requests);
         let commit = |request: AppendRequest| request.leader_commit.unwrap().index;
         let sent = sent.map(|request| (begun.elapsed().as_millis(), commit(request))).collect();
         let play = async {
@@ -92,7 +92,7 @@ mod tests {
                 match event {
                     Commit(index) => committed = *index,
                     Entries => entries.push(blank_ent::<TypeConfig>(1, 1, 9)),
-                    Question => {
+                    FollowerRequest => {
                         news.is_wanted();
                         continue;
                     }
@@ -115,10 +115,18 @@ mod tests {
         assert_eq!(sent(&[(1, Commit(2)), (2, Entries)]).await, [(2, 2)], "one request");
         assert_eq!(sent(&[(1, Commit(50)), (6, Commit(60))]).await, [(20, 60)], "no entries come");
         assert_eq!(sent(&[(3, Commit(2))]).await, [(3, 2)], "commits come slowly");
-        assert_eq!(sent(&[(1, Commit(50)), (2, Question)]).await, [(2, 50)], "a reader waits");
-        assert_eq!(sent(&[(1, Question), (5, Commit(50))]).await, [(5, 50)], "a command waits");
+        assert_eq!(
+            sent(&[(1, Commit(50)), (2, FollowerRequest)]).await,
+            [(2, 50)],
+            "a reader waits"
+        );
+        assert_eq!(
+            sent(&[(1, FollowerRequest), (5, Commit(50))]).await,
+            [(5, 50)],
+            "a command waits"
+        );
         assert_eq!(sent(&[(1, Commit(50)), (2, End)]).await, [(2, 50)], "the stream ends");
-        let later = sent(&[(1, Question), (200, Commit(2)), (201, Commit(50))]).await;
+        let later = sent(&[(1, FollowerRequest), (200, Commit(2)), (201, Commit(50))]).await;
         assert_eq!(later, [(200, 2), (220, 50)], "the question was long ago");
     }
 }

@@ -11,7 +11,7 @@ use crate::adapter::types::{LogId, Membership, TypeConfig};
 use crate::transport::messages::LeaderTerm;
 use conclave_core::mutants::Mutant;
 use openraft::{RaftState, ServerState};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ pub struct LeaderStateCache(Arc<Mutex<Option<LeaderState>>>);
 impl LeaderStateCache {
     /// Returns the cached leader state, or `None` if the Raft task must be queried.
     pub(crate) fn get(&self) -> Option<LeaderState> {
-        self.lock().clone()
+        self.0.lock().clone()
     }
 
     /// Refreshes the cache from openraft's state; returns `None` if this member is not the leader. Must run in the Raft
@@ -59,28 +59,24 @@ impl LeaderStateCache {
         // the last log index instead and do not cache it.
         let index = own.or_else(|| state.log_ids.last())?.index;
         let membership = state.membership_state.effective().clone();
-        let claim = LeaderState { leadership, index, membership };
-        *self.lock() = own.map(|_| claim.clone());
-        Some(claim)
+        let leader = LeaderState { leadership, index, membership };
+        *self.0.lock() = own.map(|_| leader.clone());
+        Some(leader)
     }
 
     /// Raises the cached commit index. Must be called before a client or peer can learn of the commit.
     pub(crate) fn committed(&self, committed: Option<LogId>) {
-        if let (Some(claim), Some(id)) = (&mut *self.lock(), committed)
+        if let (Some(leader), Some(id)) = (&mut *self.0.lock(), committed)
             && !Mutant::ClaimLagsBehind.active()
         {
-            claim.index = claim.index.max(id.index);
+            leader.index = leader.index.max(id.index);
         }
     }
 
     /// Clears the cache. Must be called before this member grants a vote or stores a new membership.
     pub(crate) fn end(&self) {
         if !Mutant::ClaimNeverEnds.active() {
-            *self.lock() = None;
+            *self.0.lock() = None;
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<LeaderState>> {
-        self.0.lock()
     }
 }

@@ -10,7 +10,7 @@ use conclave_core::codec::Encodable;
 use conclave_storage::{LogFile, MetaKey};
 use openraft::EntryPayload;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::io;
@@ -29,8 +29,8 @@ pub struct LogStore {
     log: LogFile,
     recent: Arc<Mutex<RecentEntryCache>>,
     state: ApplierHandle,
-    promise: LastVote,
-    claim: LeaderStateCache,
+    last_vote: LastVote,
+    leader_cache: LeaderStateCache,
 }
 
 /// Cache of the most recently appended entries, so that replication and apply need not decode them again.
@@ -101,19 +101,15 @@ fn size_of_entry(entry: &LogEntry) -> usize {
 }
 
 impl LogStore {
-    /// Wraps a log file. `state` is checked for durability before a purge, `promise` is updated before each vote is
-    /// granted, and `claim` is updated on every vote, commit and membership change.
+    /// Wraps a log file. `state` is checked for durability before a purge, `last_vote` is updated before each vote is
+    /// granted, and `leader_cache` is updated on every vote, commit and membership change.
     pub fn new(
         log: LogFile,
         state: ApplierHandle,
-        promise: LastVote,
-        claim: LeaderStateCache,
+        last_vote: LastVote,
+        leader_cache: LeaderStateCache,
     ) -> Self {
-        Self { log, recent: Arc::default(), state, promise, claim }
-    }
-
-    fn recent(&self) -> MutexGuard<'_, RecentEntryCache> {
-        self.recent.lock()
+        Self { log, recent: Arc::default(), state, last_vote, leader_cache }
     }
 }
 
@@ -170,7 +166,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
             Bound::Excluded(end) => Some(*end),
             Bound::Unbounded => None,
         };
-        if let Some(recent) = self.recent().read(start, end, usize::MAX) {
+        if let Some(recent) = self.recent.lock().read(start, end, usize::MAX) {
             return Ok(recent);
         }
         let entries = self.log.read(range, usize::MAX).await;
@@ -182,7 +178,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         start: u64,
         end: u64,
     ) -> Result<Vec<LogEntry>, io::Error> {
-        if let Some(recent) = self.recent().read(start, Some(end), BYTES_PER_APPEND) {
+        if let Some(recent) = self.recent.lock().read(start, Some(end), BYTES_PER_APPEND) {
             return Ok(recent);
         }
         let entries = self.log.read(start..end, BYTES_PER_APPEND).await;
@@ -214,13 +210,13 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        self.promise.raise(vote);
-        self.claim.end();
+        self.last_vote.raise(vote);
+        self.leader_cache.end();
         self.log.write_meta(vec![(VOTE, Some(codec::encode(vote)))]).await.map_err(io_error)
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        self.claim.committed(committed);
+        self.leader_cache.committed(committed);
         let Some(id) = committed else {
             return Ok(());
         };
@@ -246,12 +242,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I: IntoIterator<Item = LogEntry> + Send,
         I::IntoIter: Send,
     {
-        let mut recent = self.recent();
+        let mut recent = self.recent.lock();
         let encoded = entries
             .into_iter()
             .map(|entry| {
                 if changes_members(&entry) {
-                    self.claim.end();
+                    self.leader_cache.end();
                 }
                 recent.append(&entry);
                 (entry.log_id.index, Arc::from(codec::encode(&entry)))
@@ -265,7 +261,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
-        self.recent().truncate(last.map_or(0, |id| id.index + 1));
+        self.recent.lock().truncate(last.map_or(0, |id| id.index + 1));
         self.log.truncate_after(last.map(|id| id.index)).await.map_err(io_error)
     }
 
@@ -279,7 +275,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if conclave_core::mutants::Mutant::WaitForState.active() {
             self.state.durable_to(log_id.index).await;
         }
-        self.recent().purge(log_id.index);
+        self.recent.lock().purge(log_id.index);
         if self.state.is_durable(log_id.index) {
             purge(&self.log, log_id);
             return Ok(());

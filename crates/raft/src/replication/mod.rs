@@ -8,3 +8,70 @@ pub mod log_store;
 pub(crate) mod network;
 pub(crate) mod rollback_detection;
 pub(crate) mod snapshot_audit;
+
+use crate::adapter::types::{SeededRuntime, io_error};
+use crate::apply::{Raft, read_applied};
+use crate::local::LocalMember;
+use crate::transport::PeerTransport;
+use commit_notification::CommitNotifier;
+use conclave_storage::LogFile;
+use last_vote::LastVote;
+use leader_state::LeaderStateCache;
+use log_store::LogStore;
+use network::RaftClientFactory;
+use rollback_detection::RollbackDetector;
+use snapshot_audit::SnapshotAudit;
+use std::io;
+use std::sync::Arc;
+
+/// The state that openraft's log store and network share with the rest of the member.
+pub(crate) struct Replication {
+    pub(crate) last_vote: LastVote,
+    pub(crate) leader_cache: LeaderStateCache,
+    pub(crate) commit_notifier: CommitNotifier,
+    pub(crate) rollback_detector: RollbackDetector,
+}
+
+impl Replication {
+    pub(crate) fn open(log: &LogFile) -> io::Result<Replication> {
+        Ok(Replication {
+            rollback_detector: RollbackDetector::open(log.clone())?,
+            last_vote: LastVote::of(log_store::stored_vote(log)?.as_ref()),
+            leader_cache: LeaderStateCache::default(),
+            commit_notifier: CommitNotifier::default(),
+        })
+    }
+
+    /// Starts openraft on the opened log and state.
+    pub(crate) async fn start(
+        self: &Arc<Self>,
+        local: &LocalMember,
+        transport: Arc<dyn PeerTransport>,
+    ) -> io::Result<Raft> {
+        drop_overtaken_entries(local).await?;
+        let library = Arc::new(local.config.library().validate().map_err(io_error)?);
+        let (snapshots, log) = (local.machine.snapshots().clone(), local.log.clone());
+        let (shared, audit) = (self.clone(), SnapshotAudit::new(&local.deps));
+        let network = RaftClientFactory { transport, shared, snapshots, log, audit };
+        let (last_vote, leader_cache) = (self.last_vote.clone(), self.leader_cache.clone());
+        let store =
+            LogStore::new(local.log.clone(), local.applier.clone(), last_vote, leader_cache);
+        let starting = Raft::new(local.id(), library, network, store, local.machine.clone());
+        let raft = SeededRuntime::scope(local.next_seed(), starting).await.map_err(io_error)?;
+        Ok(local.raft.get_or_init(|| raft).clone())
+    }
+}
+
+/// Truncates log entries that the state has superseded with entries of a later term. They were never committed, and
+/// openraft would refuse to start with them.
+async fn drop_overtaken_entries(local: &LocalMember) -> io::Result<()> {
+    let applied = read_applied(&local.state.read())?.last;
+    let last = log_store::last_log_id(&local.log)?;
+    if let (Some(applied), Some(last)) = (applied, last)
+        && last < applied
+        && last.index >= applied.index
+    {
+        local.log.truncate_after(applied.index.checked_sub(1)).await.map_err(io_error)?;
+    }
+    Ok(())
+}

@@ -1,10 +1,8 @@
 //! Implements openraft's network traits on top of a [`PeerTransport`].
 
+use super::Replication;
 use super::catch_up_throttle::throttle_catch_up;
-use super::commit_notification::CommitNotifier;
-use super::leader_state::LeaderStateCache;
 use super::log_store::{is_plausible_term, noted_commit, stored_vote};
-use super::rollback_detection::RollbackDetector;
 use super::snapshot_audit::SnapshotAudit;
 use crate::adapter::codec;
 use crate::adapter::types::{
@@ -19,7 +17,8 @@ use conclave_storage::LogFile;
 use futures::stream::BoxStream;
 use futures::{FutureExt, Stream, StreamExt, TryFutureExt};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{RPCOption, RaftNetworkFactory, v2::RaftNetworkV2};
+use openraft::network::v2::RaftNetworkV2;
+use openraft::network::{RPCOption, RaftNetworkFactory};
 use openraft::raft::{
     SnapshotResponse, StreamAppendError, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
@@ -54,11 +53,9 @@ type RpcError = RPCError<TypeConfig>;
 #[derive(Clone)]
 pub struct RaftClientFactory {
     pub(crate) transport: Arc<dyn PeerTransport>,
-    pub(crate) witness: Arc<RollbackDetector>,
+    pub(crate) shared: Arc<Replication>,
     pub(crate) snapshots: SnapshotTransfers,
     pub(crate) log: LogFile,
-    pub(crate) claim: LeaderStateCache,
-    pub(crate) commit_news: CommitNotifier,
     pub(crate) audit: SnapshotAudit,
 }
 
@@ -104,7 +101,7 @@ impl RaftPeerClient {
     /// after applying the command that requested it. A restarted leader would otherwise send no commit index until a
     /// majority had its first entry, which comes after the change.
     fn with_commit(&self) -> impl Fn(AppendRequest) -> AppendRequest + Send + 'static {
-        let RaftClientFactory { log, snapshots, claim, .. } = self.network.clone();
+        let RaftClientFactory { log, snapshots, shared, .. } = self.network.clone();
         move |mut request| {
             if request.entries.iter().any(changes_members) {
                 // Ignore errors: an unreadable log or state stops the node elsewhere.
@@ -112,7 +109,7 @@ impl RaftPeerClient {
                 let applied = snapshots.applied().ok().flatten();
                 request.leader_commit = request.leader_commit.max(noted).max(applied);
             }
-            claim.committed(request.leader_commit);
+            shared.leader_cache.committed(request.leader_commit);
             request
         }
     }
@@ -164,7 +161,7 @@ impl RaftNetworkV2<TypeConfig> for RaftPeerClient {
     {
         // openraft backs off inside its request stream, so take the first request before anything can fail. Otherwise a
         // peer that is down would be retried in a tight loop.
-        let RaftClientFactory { transport, log, commit_news, .. } = self.network.clone();
+        let RaftClientFactory { transport, log, shared, .. } = self.network.clone();
         let (target, own, with_commit) = (self.target.clone(), log.clone(), self.with_commit());
         let opened = async move {
             let Some(first) = input.next().await else {
@@ -175,7 +172,7 @@ impl RaftNetworkV2<TypeConfig> for RaftPeerClient {
             let (listening, given_up) = oneshot::channel::<()>();
             let requests = futures::stream::once(std::future::ready(first)).chain(input);
             let requests = requests.take_while(unless_stale(log)).map(with_commit);
-            let requests = commit_news.with_entries(throttle_catch_up(requests));
+            let requests = shared.commit_notifier.with_entries(throttle_catch_up(requests));
             let answered = Arc::<ReplicationWindow>::default();
             let encoded = encode_within_window(requests, answered.clone(), given_up);
             let patience = option.soft_ttl().max(MIN_APPEND_TIMEOUT);
@@ -199,7 +196,7 @@ impl RaftNetworkV2<TypeConfig> for RaftPeerClient {
         match self.ask(PeerRequest::Vote(rpc), &option).await? {
             PeerResponse::Vote(answer) if is_possible(&self.network.log, &answer.vote) => {
                 if let Some(member) = self.target.member {
-                    self.network.witness.saw_vote(member, &answer.vote);
+                    self.network.shared.rollback_detector.saw_vote(member, &answer.vote);
                 }
                 Ok(answer)
             }

@@ -52,7 +52,7 @@ impl RollbackDetector {
 
     /// Returns the highest progress observed from `member`.
     pub fn of(&self, member: u64) -> Option<ObservedPeerProgress> {
-        self.lock().0.get(&member).copied()
+        self.seen.lock().0.get(&member).copied()
     }
 
     /// Durably records the progress in a member's introduction. Must complete before the response is sent.
@@ -66,7 +66,7 @@ impl RollbackDetector {
         knowledge: RaftProgress,
     ) -> io::Result<()> {
         let bytes = {
-            let mut seen = self.lock();
+            let mut seen = self.seen.lock();
             let entry = seen.0.entry(member).or_default();
             if incarnation > entry.incarnation {
                 (entry.incarnation, entry.start) = (incarnation, start);
@@ -94,20 +94,16 @@ impl RollbackDetector {
 
     /// Forgets a member whose node has returned under a different member id before the cluster was bootstrapped.
     pub fn forget(&self, member: u64) {
-        self.lock().0.remove(&member);
+        self.seen.lock().0.remove(&member);
     }
 
     fn raise(&self, member: u64, knowledge: RaftProgress) {
-        let mut seen = self.lock();
+        let mut seen = self.seen.lock();
         let entry = seen.0.entry(member).or_default();
         if knowledge > entry.knowledge {
             entry.knowledge = knowledge;
             // Ignore the error: a log write failure already stops the node.
             let _ = self.log.note_meta(NOTED, codec::encode(&*seen));
         }
-    }
-
-    fn lock(&self) -> parking_lot::MutexGuard<'_, PeerProgressTable> {
-        self.seen.lock()
     }
 }

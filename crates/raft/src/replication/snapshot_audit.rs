@@ -1,7 +1,7 @@
 //! Audit records of the snapshots that this member sends.
 
 use crate::adapter::types::SnapshotMeta;
-use crate::node::RaftNodeState;
+use crate::config::RaftDependencies;
 use conclave_core::audit::journal::{AuditJournal, JournalRecord, Operation};
 use conclave_core::ports::platform::Clock;
 use conclave_storage::SnapshotFile;
@@ -14,14 +14,12 @@ pub(crate) struct SnapshotAudit {
     clock: Arc<dyn Clock>,
 }
 
-impl RaftNodeState {
-    pub(crate) fn snapshot_audit(&self) -> SnapshotAudit {
-        let journal = self.seams.audit.uses.copies().map(|it| it.clone() as Arc<dyn AuditJournal>);
-        SnapshotAudit { journal, clock: self.seams.clock.clone() }
-    }
-}
-
 impl SnapshotAudit {
+    pub(crate) fn new(deps: &RaftDependencies) -> SnapshotAudit {
+        let journal = deps.audit.uses.copies().map(|it| it.clone() as Arc<dyn AuditJournal>);
+        SnapshotAudit { journal, clock: deps.clock.clone() }
+    }
+
     /// Records a snapshot before its first byte is sent. If the journal cannot be written, the snapshot is logged and
     /// sent anyway: the quorum may depend on it.
     pub(crate) fn record(&self, node: u32, meta: &SnapshotMeta, file: &SnapshotFile) {

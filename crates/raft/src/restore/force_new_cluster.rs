@@ -23,6 +23,7 @@ use conclave_storage::{
 };
 use openraft::vote::leader_id_std::CommittedLeaderId;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 use std::io;
 use std::sync::Arc;
 
@@ -140,7 +141,7 @@ impl OfflineNodeFiles {
             fatal: self.fatal.clone(),
             feature_level: feature_levels::SUPPORTED,
         };
-        let (applier, handle, ..) = Applier::open(parts)?;
+        let (applier, handle) = Applier::open(parts)?;
         self.spawner.spawn("state", ThreadPriority::Normal, Box::pin(applier.run()))?;
         let mut next = applied.map_or(0, |index| index + 1);
         loop {
@@ -149,7 +150,7 @@ impl OfflineNodeFiles {
             next = last + 1;
             let decoded = entries.iter().map(|(_, bytes)| log_store::decode_entry(bytes));
             let work: io::Result<Vec<_>> = decoded.map(|entry| Ok((entry?, None))).collect();
-            handle.replay(work?).await?;
+            handle.apply(work?).await?;
         }
         handle.close().await
     }
@@ -171,8 +172,8 @@ impl OfflineNodeFiles {
         let term =
             vote.map_or(0, |vote| vote.leader_id.term).max(last.map_or(0, |id| id.leader_id.term));
         let index = last.map_or(0, |id| id.index) + 1;
-        let anew = ForcedNewCluster { action, index, lineage };
-        let mut restore = Restore::new(anew, &State(&self.state.read()), ledgers, unknown);
+        let forced = ForcedNewCluster { action, index, lineage };
+        let mut restore = Restore::new(forced, &State(&self.state.read()), ledgers, unknown);
         let mut has_more = true;
         while has_more {
             let mut records = self.state.begin();
@@ -182,7 +183,7 @@ impl OfflineNodeFiles {
                 self.state.sync();
             }
         }
-        self.finish(anew, term, meta).await?;
+        self.finish(forced, term, meta).await?;
         Ok(NewClusterStart { index, report: restore.report() })
     }
 
@@ -208,16 +209,16 @@ impl OfflineNodeFiles {
         self.finish(ForcedNewCluster { action, index: last_index + 1, lineage }, term, meta).await
     }
 
-    /// Removes all members, and restarts the log after the index of `anew`.
+    /// Removes all members, and restarts the log after the index of `forced`.
     async fn finish(
         self,
-        anew: ForcedNewCluster,
+        forced: ForcedNewCluster,
         term: u64,
         mut meta: AppliedMeta,
     ) -> io::Result<()> {
-        let id = LogId::new(CommittedLeaderId { term }, anew.index);
+        let id = LogId::new(CommittedLeaderId { term }, forced.index);
         let mut records = self.state.begin();
-        anew.finish(&mut records, &mut meta.digest);
+        forced.finish(&mut records, &mut meta.digest);
         (meta.last, meta.membership) = (Some(id), Membership::default());
         records.commit(&[(APPLIED, codec::encode(&meta))]);
         self.state.sync();
@@ -230,7 +231,7 @@ impl OfflineNodeFiles {
 pub(crate) fn become_first_member(
     state: &StateFile,
     config: &RaftConfig,
-    seams: &RaftDependencies,
+    deps: &RaftDependencies,
 ) -> io::Result<Option<uuid::Uuid>> {
     let meta = read_applied(&state.read())?;
     if !config.begins_anew {
@@ -250,7 +251,7 @@ pub(crate) fn become_first_member(
     }
     let cluster = config.cluster_id.unwrap_or(config.new_cluster_id);
     if config.cluster_id.is_none() {
-        (seams.on_cluster_id)(cluster)?;
+        (deps.on_cluster_id)(cluster)?;
     }
     Ok(Some(cluster))
 }

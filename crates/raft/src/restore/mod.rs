@@ -2,4 +2,4 @@
 
 pub mod bulk_load;
 pub mod force_new_cluster;
-mod rebuild_state;
+pub(crate) mod rebuild_state;

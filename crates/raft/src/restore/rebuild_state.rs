@@ -3,20 +3,23 @@
 
 use crate::adapter::types::{Vote, io_error};
 use crate::apply::{SnapshotData, read_applied};
+use crate::local::LocalMember;
+use crate::membership::MembershipManager;
 use crate::membership::join::peers;
-use crate::node::RaftNodeState;
-use crate::peer_handler::UNKNOWN_STATE;
 use crate::replication::log_store::stored_vote;
 use crate::replication::network::SNAPSHOT_IDLE;
+use crate::replication::snapshot_audit::SnapshotAudit;
 use crate::transport::messages::{PeerHeader, PeerRequest, PeerResponse, SnapshotHead};
 use crate::transport::{PeerRejection, PeerTarget, TransportError, target_of};
+use crate::validate::PeerValidator;
+use crate::validate::snapshot::UNKNOWN_STATE;
 use conclave_core::mutants::Mutant;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use openraft::storage::RaftStateMachine;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -27,20 +30,37 @@ const SEND_STATE_TIMEOUT: Duration = Duration::from_secs(2);
 const ARRIVAL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const TRANSFER_START_TIMEOUT: Duration = Duration::from_secs(2);
 
-impl RaftNodeState {
+/// Both sides of rebuilding a lost state: requests a snapshot from a peer, and sends one to a peer.
+pub(crate) struct StateRebuilder {
+    local: Arc<LocalMember>,
+    validator: Arc<PeerValidator>,
+    /// The node from which a snapshot was requested. Locked during the installation.
+    asked_for_state: tokio::sync::Mutex<Option<u32>>,
+    /// Number of snapshots currently being received.
+    states_arriving: AtomicU64,
+    /// Held while this member sends a snapshot to a peer that has lost its state.
+    pub(crate) sends_state: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl StateRebuilder {
+    pub(crate) fn new(local: Arc<LocalMember>, validator: Arc<PeerValidator>) -> Self {
+        let (asked_for_state, states_arriving, sends_state) = Default::default();
+        Self { local, validator, asked_for_state, states_arriving, sends_state }
+    }
+
     /// Whether the state lacks entries that the log no longer has.
     pub(crate) fn lacks_state(&self) -> io::Result<bool> {
-        let applied = read_applied(&self.state.read())?.index();
-        let is_old = applied < self.log.purged_index();
+        let applied = read_applied(&self.local.state.read())?.index();
+        let is_old = applied < self.local.log.purged_index();
         Ok(is_old && !(applied.is_some() && Mutant::StateOfAnyAge.active()))
     }
 
     /// Requests a snapshot from each peer in turn, until one is installed that the local log can continue from.
-    pub(crate) async fn rebuild_state(&self) -> io::Result<()> {
+    pub(crate) async fn rebuild_state(&self, membership: &MembershipManager) -> io::Result<()> {
         tracing::warn!("the state of this node is lost; the node gets it from another one");
-        while !self.is_stopping() {
+        while !self.local.is_stopping() {
             // Without a state there is no membership, so peers come from the configuration and introductions.
-            for target in peers(self)? {
+            for target in peers(membership)? {
                 let node = target.node_id;
                 if self.fetch_state_from(target).await? {
                     tracing::info!(node, "the state of this node was rebuilt from another one");
@@ -54,7 +74,7 @@ impl RaftNodeState {
 
     /// Requests a snapshot from a peer and waits while the transfer runs. Returns whether the state was rebuilt.
     async fn fetch_state_from(&self, target: PeerTarget) -> io::Result<bool> {
-        let Some(transport) = self.transport() else { return Ok(false) };
+        let Some(transport) = self.local.transport() else { return Ok(false) };
         let node = target.node_id;
         *self.asked_for_state.lock().await = Some(node);
         match transport.call(target, PeerRequest::SendState, SEND_STATE_TIMEOUT).await {
@@ -65,7 +85,7 @@ impl RaftNodeState {
             }
         }
         let mut idle_since = Instant::now();
-        while idle_since.elapsed() < TRANSFER_START_TIMEOUT && !self.is_stopping() {
+        while idle_since.elapsed() < TRANSFER_START_TIMEOUT && !self.local.is_stopping() {
             tokio::time::sleep(ARRIVAL_CHECK_INTERVAL).await;
             if !self.lacks_state()? {
                 return Ok(true);
@@ -80,18 +100,19 @@ impl RaftNodeState {
     /// Sends a snapshot to a member that has lost its state.
     pub(crate) async fn send_state(&self, to: &PeerHeader) -> Result<(), TransportError> {
         let lost = |error: &dyn std::fmt::Display| TransportError::NotSent(error.to_string());
-        let member = self.members().into_iter().find(|member| member.member == to.member);
+        let member = self.local.members().into_iter().find(|member| member.member == to.member);
         let member = member.ok_or_else(|| lost(&"it is no member"))?;
-        let transport = self.transport().ok_or_else(|| lost(&"this member is starting"))?;
-        let current = self.machine.clone().get_current_snapshot().await;
+        let transport = self.local.transport().ok_or_else(|| lost(&"this member is starting"))?;
+        let current = self.local.machine.clone().get_current_snapshot().await;
         let snapshot = current.map_err(|error| lost(&error))?;
         let snapshot = snapshot.ok_or_else(|| lost(&"this member has no state"))?;
-        let vote = stored_vote(&self.log).map_err(|error| lost(&error))?.unwrap_or_else(nobody);
+        let vote =
+            stored_vote(&self.local.log).map_err(|error| lost(&error))?.unwrap_or_else(nobody);
         let head = SnapshotHead { vote, meta: snapshot.meta };
-        let out = self.machine.snapshots().prepare(snapshot.snapshot).await;
+        let out = self.local.machine.snapshots().prepare(snapshot.snapshot).await;
         let out = out.map_err(|error| lost(&error))?;
         let target = target_of(member.member, &member);
-        self.snapshot_audit().record(member.node_id, &head.meta, &out.file);
+        SnapshotAudit::new(&self.local.deps).record(member.node_id, &head.meta, &out.file);
         // Ignore the result: the receiver always responds that it is starting, and logs the outcome itself.
         let _ = transport.snapshot(target, head, out.file.clone(), SNAPSHOT_IDLE).await;
         Ok(())
@@ -99,7 +120,7 @@ impl RaftNodeState {
 
     /// Installs a snapshot requested to rebuild a lost state. The sender gets no response that Raft could count.
     pub(crate) async fn take_state(
-        self: &Arc<Self>,
+        &self,
         from: u32,
         head: &SnapshotHead,
         mut chunks: BoxStream<'static, Result<Vec<u8>, PeerRejection>>,
@@ -114,29 +135,29 @@ impl RaftNodeState {
     }
 
     async fn take(
-        self: &Arc<Self>,
+        &self,
         from: u32,
         head: &SnapshotHead,
         chunks: &mut BoxStream<'static, Result<Vec<u8>, PeerRejection>>,
     ) -> io::Result<()> {
-        let receiver = self.machine.snapshots().receive()?;
+        let receiver = self.local.machine.snapshots().receive()?;
         while let Some(chunk) = chunks.next().await {
             receiver.write(chunk.map_err(io_error)?).await?;
         }
         let arrived = receiver.finish().await?;
-        if !self.is_known(&arrived, from).await {
+        if !self.validator.is_known(&arrived, from).await {
             return Err(io_error(UNKNOWN_STATE));
         }
         let covers = arrived.meta.last_log_id.map(|id| id.index);
-        let is_old = covers < self.log.purged_index() && !Mutant::StateOfAnyAge.active();
+        let is_old = covers < self.local.log.purged_index() && !Mutant::StateOfAnyAge.active();
         // Hold the lock throughout: another peer's snapshot may have been installed and Raft started meanwhile.
         let asked = self.asked_for_state.lock().await;
         if *asked != Some(from) || !self.lacks_state()? || arrived.meta != head.meta || is_old {
             return Err(io_error("the state is not the one that is needed"));
         }
         let state = SnapshotData::New(arrived.state);
-        self.mark_snapshot_unconfirmed(from, covers).await?;
-        self.machine.clone().install_snapshot(&arrived.meta, state).await
+        self.validator.mark_snapshot_unconfirmed(from, covers).await?;
+        self.local.machine.clone().install_snapshot(&arrived.meta, state).await
     }
 }
 

@@ -1,47 +1,32 @@
 //! Polls the voters' wall clocks. The results determine cluster time, which members are fit to lead, and whether a
 //! large forward clock jump is accepted.
 
-use crate::RaftNode;
-use crate::audit::anchors::AuditAnchorWriter;
-use crate::node::RaftNodeState;
-use crate::time::LEADER_POLL_INTERVAL;
+use super::StatusReporter;
+use crate::time::clock::ClusterClock;
 use conclave_core::health::alarms::{AlarmKind, CLOCK_DIFFERENCE};
 use conclave_core::limits::TIME_STEP_MS;
-use conclave_core::machine::command::{Command, SettleTime};
 use conclave_core::machine::entry::reached_by_majority;
 use conclave_core::machine::model::UnconfirmedClockJump;
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::replica::{Member, NodeReport};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use openraft::ServerState;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::time::Instant;
 
-/// How often a non-leader polls the voters' clocks, since it may become leader at any moment.
-const FOLLOWER_POLL_INTERVAL: Duration = Duration::from_secs(60);
-/// How often to check whether a clock poll is due. `STARTUP_CHECK_INTERVAL` applies until a majority has responded once.
-const POLL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
-const STARTUP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// Polls in a row that must show a fitter voter before a leadership transfer: nodes are unsealed one by one.
-const POLLS_BEFORE_TRANSFER: u32 = 5;
-
+/// Minimum interval between extra clock polls triggered by a leader whose timestamps appear to be ahead.
+const MIN_REPOLL_INTERVAL_MS: u64 = 1_000;
 /// Upper bound assumed for the time until a leader's entry is stored in a member's log.
 const MAX_REPLICATION_DELAY_MS: u64 = 10_000;
-/// Maximum delay before noted cluster time is persisted on an idle cluster, which has no log write to carry it.
-const TIME_FLUSH_INTERVAL: Duration = Duration::from_secs(30 * 60);
 
-impl RaftNodeState {
+impl StatusReporter {
     /// Polls all voters' clocks, and returns the results if a majority responded. A reading is dated at its arrival,
     /// and an unresponsive voter counts as not having reached any time.
     pub(crate) async fn poll_clocks(&self) -> Option<ClockPoll> {
-        let known = self.server(|now| now.membership_config.clone())?;
+        let known = self.local.server(|now| now.membership_config.clone())?;
         let configs = known.membership().get_joint_config();
         let votes = |member: &Member| configs.iter().any(|all| all.contains(&member.member));
-        let voters = self.members().into_iter().filter(votes);
+        let voters = self.local.members().into_iter().filter(votes);
         let mut asked: FuturesUnordered<_> = voters
             .map(async |member| {
                 (member.member, self.report_of(&member, None, Duration::ZERO).await)
@@ -52,32 +37,43 @@ impl RaftNodeState {
             let Ok(report) = report else { continue };
             clocks.insert(
                 voter,
-                i128::from(report.wall_ms) - i128::from(self.seams.clock.elapsed_ms()),
+                i128::from(report.wall_ms) - i128::from(self.local.deps.clock.elapsed_ms()),
             );
             reports.insert(voter, report);
-            ahead_ms = reached(self.member_id().0, &clocks, configs);
-            if let Some(ahead_ms) = ahead_ms.filter(|_| self.time.wall_ms(0).is_none()) {
-                self.time.observed(ahead_ms, false, self.seams.clock.elapsed_ms());
+            ahead_ms = reached(self.local.id(), &clocks, configs);
+            if let Some(ahead_ms) = ahead_ms.filter(|_| self.clock.estimate.wall_ms(0).is_none()) {
+                self.clock.estimate.observed(ahead_ms, false, self.local.deps.clock.elapsed_ms());
             }
         }
         let all_answered = configs.iter().flatten().all(|voter| clocks.contains_key(voter));
-        self.time.observed(ahead_ms?, all_answered, self.seams.clock.elapsed_ms());
+        self.clock.estimate.observed(ahead_ms?, all_answered, self.local.deps.clock.elapsed_ms());
         let committed = |voter| Some(reports.get(voter)?.commit_index);
         let by_most = configs.iter().map(|voters| {
             let shown = voters.iter().filter_map(committed);
             reached_by_majority(shown, voters.len()).unwrap_or_default()
         });
-        self.time.committed_by_most(by_most.min().unwrap_or_default());
+        self.clock.estimate.committed_by_most(by_most.min().unwrap_or_default());
         Some(ClockPoll { configs: configs.clone(), clocks, reports, ahead_ms: ahead_ms? })
+    }
+
+    /// Polls the clocks again before a timestamp is rejected, unless they were polled very recently.
+    pub(crate) async fn repoll_clocks(&self) {
+        if !self
+            .clock
+            .estimate
+            .was_asked_within(self.local.deps.clock.elapsed_ms(), MIN_REPOLL_INTERVAL_MS)
+        {
+            self.poll_clocks().await;
+        }
     }
 }
 
 /// The result of one poll of the voters' clocks and status reports.
 pub(crate) struct ClockPoll {
-    configs: Vec<BTreeSet<u64>>,
+    pub(crate) configs: Vec<BTreeSet<u64>>,
     /// Per voter, the offset in milliseconds of its wall clock from this member's monotonic clock.
     clocks: BTreeMap<u64, i128>,
-    reports: BTreeMap<u64, NodeReport>,
+    pub(crate) reports: BTreeMap<u64, NodeReport>,
     /// Offset from this member's monotonic clock of the latest time that a majority of wall clocks has reached.
     ahead_ms: i128,
 }
@@ -85,19 +81,19 @@ pub(crate) struct ClockPoll {
 impl ClockPoll {
     /// Adopts the latest cluster time known to any voter, unless a majority of wall clocks has not reached it. One
     /// voter may have kept counting while the others were powered off.
-    fn learn(&self, inner: &RaftNodeState) {
-        let Some(observed_ms) = inner.time.wall_ms(inner.seams.clock.elapsed_ms()) else {
+    pub(crate) fn learn(&self, clock: &ClusterClock) {
+        let Some(observed_ms) = clock.estimate.wall_ms(clock.local.deps.clock.elapsed_ms()) else {
             return;
         };
         let told = self.reports.values().filter_map(|report| Some(report.time?.latest));
         let told = told.filter(|time| time.unscaled_ms <= observed_ms);
         if let Some(time) = told.max_by_key(|time| time.unscaled_ms) {
-            inner.saw_time(time);
+            clock.saw_time(time);
         }
     }
 
     /// Returns whether a majority of voters booted during the clock jump, so that they could not measure the gap.
-    fn were_off(&self, held: UnconfirmedClockJump) -> bool {
+    pub(crate) fn were_off(&self, held: UnconfirmedClockJump) -> bool {
         let was_off = |voter: &&u64| {
             let time = self.reports.get(voter).and_then(|report| report.time);
             let started_ms = time.map_or(0, |time| time.started_after_ms);
@@ -112,7 +108,7 @@ impl ClockPoll {
 
     /// Returns the voters that should not lead: those that are sealed or unresponsive, have a skewed clock, or have a
     /// hung or full disk.
-    fn unfit(&self) -> BTreeSet<u64> {
+    pub(crate) fn unfit(&self) -> BTreeSet<u64> {
         let is_fit = |voter: &u64| {
             let (Some(report), Some(clock)) = (self.reports.get(voter), self.clocks.get(voter))
             else {
@@ -146,66 +142,6 @@ fn reached(own: u64, clocks: &BTreeMap<u64, i128>, configs: &[BTreeSet<u64>]) ->
         reached_by_majority(shown, voters.len())
     });
     of_each.min().flatten()
-}
-
-/// Polls the voters' clocks until the member stops. On the leader, also proposes audit anchors.
-pub(crate) async fn run_clock_poller(inner: Arc<RaftNodeState>) {
-    let mut asked: Option<Instant> = None;
-    let (mut better, mut noted, mut anchors) = (0, Instant::now(), AuditAnchorWriter::default());
-    while !inner.is_stopping() {
-        let leads = inner.server(|now| now.state == ServerState::Leader) == Some(true);
-        let is_in_doubt = inner.time.is_in_doubt();
-        let every =
-            if leads || is_in_doubt { LEADER_POLL_INTERVAL } else { FOLLOWER_POLL_INTERVAL };
-        if asked.is_none_or(|asked| asked.elapsed() >= every)
-            && let Some(answers) = inner.poll_clocks().await
-        {
-            asked = Some(Instant::now());
-            answers.learn(&inner);
-            inner.time.note(&inner.log, &*inner.seams.clock);
-            if noted.elapsed() >= TIME_FLUSH_INTERVAL {
-                noted = Instant::now();
-                // Ignore the error: a log write failure already stops the node.
-                let _ = inner.log.write_meta(Vec::new()).await;
-            }
-            let (own, unfit) = (inner.member_id().0, answers.unfit());
-            let is_worse =
-                unfit.contains(&own) && answers.reports.keys().any(|it| !unfit.contains(it));
-            inner.is_worse.store(is_worse, Ordering::Relaxed);
-            if leads {
-                inner.settle(&answers).await;
-                anchors.write(&inner, &answers.configs, &answers.reports).await;
-                better = if is_worse { better + 1 } else { 0 };
-                if better >= POLLS_BEFORE_TRANSFER {
-                    better = 0;
-                    tracing::warn!(
-                        "another node leads from now on: this one is sealed, or its clock is wrong"
-                    );
-                    let (node, patience) =
-                        (RaftNode { inner: inner.clone() }, inner.config.election);
-                    tokio::spawn(async move { node.release_buffered(&unfit, patience).await });
-                }
-            }
-        }
-        tokio::time::sleep(if asked.is_some() {
-            POLL_CHECK_INTERVAL
-        } else {
-            STARTUP_CHECK_INTERVAL
-        })
-        .await;
-    }
-}
-
-impl RaftNodeState {
-    /// On the leader, accepts a forward clock jump once the clocks have agreed long enough, if most voters were off.
-    async fn settle(&self, answers: &ClockPoll) {
-        let held = self.applier.newest().held();
-        let (Some(held), Some(now)) = (held, self.now()) else { return };
-        let settled_ms = u64::try_from(self.config.settle.as_millis()).unwrap_or(u64::MAX);
-        if now.unscaled_ms >= held.since_ms.saturating_add(settled_ms) && answers.were_off(held) {
-            self.propose_internal(Command::SettleTime(SettleTime)).await;
-        }
-    }
 }
 
 #[cfg(test)]

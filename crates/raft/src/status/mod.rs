@@ -1,3 +1,85 @@
 //! Status reports of this member and its peers.
 
 pub(crate) mod clock_poll;
+
+use crate::local::LocalMember;
+use crate::time::clock::ClusterClock;
+use crate::transport::messages::{PeerRequest, PeerResponse};
+use conclave_core::ports::replica::{Member, NodeReport, NodeRole, Unavailable};
+use openraft::ServerState;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// Timeout for a peer's status report, on top of any time spent waiting for a log index.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Builds this member's status report and collects those of its peers.
+pub(crate) struct StatusReporter {
+    pub(crate) local: Arc<LocalMember>,
+    pub(crate) clock: Arc<ClusterClock>,
+}
+
+impl StatusReporter {
+    /// Builds this member's status report, waiting up to `timeout` for `at_index` to be applied.
+    pub(crate) async fn report(&self, at_index: Option<u64>, timeout: Duration) -> NodeReport {
+        if let Some(index) = at_index {
+            // On timeout the report simply has no state digest.
+            let _ = tokio::time::timeout(timeout, self.local.wait_applied(index)).await;
+        }
+        let applied = self.local.applied();
+        let asked = at_index.or(applied);
+        let metrics = self.local.metrics();
+        let last_log = self.local.log.last_index().or_else(|| self.local.log.purged_index());
+        let role = match metrics.as_ref().map(|metrics| metrics.state) {
+            Some(ServerState::Leader) => NodeRole::Leader,
+            Some(ServerState::Follower) => NodeRole::Follower,
+            Some(ServerState::Learner) => NodeRole::Learner,
+            _ => NodeRole::Candidate,
+        };
+        NodeReport {
+            cluster_id: self.local.cluster_id(),
+            role,
+            leader: self.local.leader().map(|(_, node)| node.node_id),
+            term: metrics.as_ref().map_or(0, |metrics| metrics.current_term),
+            sealed: self.local.deps.seal.is_sealed(),
+            version: self.local.config.version.clone(),
+            last_log_index: last_log.unwrap_or(0),
+            commit_index: metrics
+                .and_then(|metrics| metrics.local_committed)
+                .map_or(0, |id| id.index)
+                .max(applied.unwrap_or(0)),
+            applied_index: asked.unwrap_or(0),
+            state_digest: asked
+                .filter(|index| Some(*index) <= applied)
+                .and_then(|index| self.local.applier.digests.at(index))
+                .map(|digest| digest.to_string()),
+            wall_ms: self.local.deps.clock.wall_ms(),
+            alarms: self.local.deps.alarms.list(),
+            feature_level: Some(self.local.config.feature_level),
+            certificate_over_ms: Some(self.local.deps.certificate_over_ms.load(Ordering::Relaxed))
+                .filter(|over_ms| *over_ms > 0),
+            time: Some(self.clock.known_time()),
+            // Omit until Raft has started: the audit files may be an old copy that contradicts the newest anchor.
+            audit: self.local.consensus().map(|_| self.local.deps.audit.ends()),
+        }
+    }
+
+    pub(crate) async fn report_of(
+        &self,
+        member: &Member,
+        at_index: Option<u64>,
+        timeout: Duration,
+    ) -> Result<NodeReport, Unavailable> {
+        if member.member == self.local.id() {
+            return Ok(self.report(at_index, timeout).await);
+        }
+        let wait = if at_index.is_some() { timeout } else { timeout.min(REPORT_TIMEOUT) };
+        let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
+        let request = PeerRequest::Report(at_index, wait_ms);
+        match self.local.ask(member, request, wait + REPORT_TIMEOUT).await? {
+            PeerResponse::Report(report) => Ok(*report),
+            other => Err(Unavailable::Unreachable(format!("{other:?}"))),
+        }
+    }
+}

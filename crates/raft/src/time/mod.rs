@@ -4,9 +4,9 @@
 //! The leader stamps entries with cluster time. Followers track it too, so that any of them can take over, and it is
 //! saved in the log metadata, so that a restarted process continues from where the previous one stopped.
 
+pub(crate) mod clock;
+
 use crate::adapter::types::{LogEntry, LogPayload, io_error};
-use crate::config::ClockRate;
-use crate::node::RaftNodeState;
 use conclave_core::codec::{self, Encodable};
 use conclave_core::feature_levels::WALL_CLOCKS;
 use conclave_core::health::alarms::CLOCK_DIFFERENCE;
@@ -15,11 +15,12 @@ use conclave_core::machine::entry::EntryTime;
 use conclave_core::machine::model::{MachineRecord, UnconfirmedClockJump};
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::platform::Clock;
-use conclave_core::ports::replica::{Barrier, ClusterTimeReport};
+use conclave_core::ports::replica::ClusterTimeReport;
 use conclave_storage::{LogFile, MetaKey};
 use minicbor::{Decode, Encode};
 use openraft::EntryPayload;
 use parking_lot::{Mutex, MutexGuard};
+use std::fmt::Debug;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,8 +30,8 @@ use uuid::Uuid;
 const POLLS_TO_ACCEPT_STEP_BACK: u32 = 3;
 /// How far a leader's timestamp may be ahead of this member's estimate, since their clock readings differ.
 const SLACK_MS: u64 = CLOCK_DIFFERENCE.as_millis() as u64;
-/// Minimum interval between extra clock polls triggered by a leader whose timestamps appear to be ahead.
-const MIN_REPOLL_INTERVAL_MS: u64 = 1_000;
+/// How often the leader polls the voters' clocks.
+pub(crate) const LEADER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Log metadata key under which cluster time is saved.
 const TIME: MetaKey = MetaKey::new("time");
 
@@ -192,7 +193,12 @@ impl ClusterTime {
         known.committed_by_most = known.committed_by_most.max(index);
     }
 
-    fn was_asked_within(&self, elapsed_ms: u64, ms: u64) -> bool {
+    /// Returns the highest index that a majority of the voters has reported as committed.
+    pub(crate) fn majority_commit(&self) -> u64 {
+        self.known().committed_by_most
+    }
+
+    pub(crate) fn was_asked_within(&self, elapsed_ms: u64, ms: u64) -> bool {
         let known = self.known();
         known.ahead_ms.is_some() && elapsed_ms.saturating_sub(known.asked_ms) < ms
     }
@@ -259,105 +265,6 @@ pub(crate) async fn newest_time(log: &LogFile, applied: Option<u64>, of_state_ms
     let waiting = log.read(applied.map_or(0, |index| index + 1).., usize::MAX).await;
     waiting.into_iter().filter_map(stamp).fold(of_state_ms, u64::max)
 }
-
-impl RaftNodeState {
-    /// Returns the cluster time used to stamp entries and evaluate deadlines, or `None` if it is not known yet.
-    ///
-    /// This is the only place where the development clock rate takes effect. The rate may change across restarts.
-    pub(crate) fn now(&self) -> Option<EntryTime> {
-        let (newest, rate) = (self.applier.newest(), self.config.clock_rate.number());
-        let elapsed_ms = self.seams.clock.elapsed_ms();
-        let mut now = self.time.now(newest.time(), newest.has_had_keys(), elapsed_ms, rate)?;
-        // The clock jump recorded by the last leader applies until this member has polled the clocks again.
-        if let Some(held) = newest.held().filter(|_| self.time.is_old(elapsed_ms)) {
-            now = now.seen_at(now.rights_ms().max(now.unscaled_ms.saturating_add(held.ahead_ms)));
-        }
-        let has_all = newest.feature_level() >= WALL_CLOCKS;
-        Some(if has_all { now } else { EntryTime { ahead_ms: None, ..now } })
-    }
-
-    /// Returns cluster time or, if that is unknown, the last entry's time. For checks that are repeated later.
-    pub(crate) fn time_here(&self) -> EntryTime {
-        self.now().unwrap_or_else(|| self.applier.newest().time())
-    }
-
-    /// Returns whether no entry is stamped in the future, by the local clock or (as that may be slow) the majority's.
-    /// Committing needs a majority, so a leader cannot advance time beyond most clocks. Before rejecting, polls the
-    /// clocks again in case they have been corrected.
-    pub(crate) async fn timestamps_are_past(&self, entries: &[LogEntry]) -> bool {
-        let stamps = entries.iter().filter_map(|entry| match &entry.payload {
-            EntryPayload::Normal(LogPayload::Command(command)) => {
-                Some((entry.log_id.index, command.stamp))
-            }
-            _ => None,
-        });
-        // Accept entries that a majority reports as committed, whatever the clocks showed at the time.
-        let committed = || self.time.known().committed_by_most;
-        let are_past =
-            || stamps.clone().all(|(index, stamp)| self.has_come(stamp) || index <= committed());
-        if are_past() || Mutant::AnyTimeCounts.active() {
-            return true;
-        }
-        if !self.members().iter().any(|member| member.voter) {
-            // This member has just joined and knows no voters whose clocks it could poll.
-            return true;
-        }
-        self.repoll_clocks().await;
-        are_past()
-    }
-
-    /// Polls the clocks again before a timestamp is rejected, unless they were polled very recently.
-    async fn repoll_clocks(&self) {
-        if !self.time.was_asked_within(self.seams.clock.elapsed_ms(), MIN_REPOLL_INTERVAL_MS) {
-            self.poll_clocks().await;
-        }
-    }
-
-    /// Validates a read point from the leader. If its time is in the future, substitutes the last applied entry's time;
-    /// otherwise readers would see permissions and keys expire early.
-    pub(crate) async fn believed(&self, barrier: Barrier) -> Barrier {
-        if self.saw_time(barrier.time) {
-            return barrier;
-        }
-        self.repoll_clocks().await;
-        match self.saw_time(barrier.time) {
-            true => barrier,
-            false => Barrier { time: self.applier.newest().time(), ..barrier },
-        }
-    }
-
-    fn has_come(&self, stamp: EntryTime) -> bool {
-        // `at_ms` may exceed `unscaled_ms` only with a development clock rate.
-        let is_real = self.config.clock_rate == ClockRate::Real;
-        stamp.rights_ms() <= self.latest_ms() && (!is_real || stamp.at_ms <= stamp.unscaled_ms)
-    }
-
-    fn latest_ms(&self) -> u64 {
-        let clock = &self.seams.clock;
-        self.time.latest(clock.wall_ms(), clock.elapsed_ms())
-    }
-
-    /// Adopts a cluster time reported by another member. Returns false, ignoring it, if it is in the future.
-    pub(crate) fn saw_time(&self, time: EntryTime) -> bool {
-        let _ = self.now();
-        let has_come = self.has_come(time) || Mutant::AnyTimeCounts.active();
-        if has_come {
-            self.time.saw(time);
-        }
-        has_come
-    }
-
-    /// Returns this member's latest cluster time and boot time, for its status report.
-    pub(crate) fn known_time(&self) -> ClusterTimeReport {
-        // Refresh the local time estimate too; the leader's poll triggers this every second.
-        let (_, _) = (self.now(), self.latest_ms());
-        let known = self.time.known();
-        ClusterTimeReport { latest: known.latest, started_after_ms: known.started_after_ms }
-    }
-}
-
-/// How often the leader polls the voters' clocks.
-pub(crate) const LEADER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
 mod tests {

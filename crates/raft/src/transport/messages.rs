@@ -13,6 +13,7 @@ use openraft::raft::{
     SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use std::collections::BTreeSet;
+use std::fmt::Debug;
 use uuid::Uuid;
 
 /// Version of the protocol between members.
@@ -213,7 +214,7 @@ pub struct PeerIntroduction {
     pub secret: Option<JoinSecret>,
     /// Set while the sender is reported as rolled back: the new member id under which an Operator can let it rejoin.
     #[n(3)]
-    pub anew: Option<u64>,
+    pub rejoin_id: Option<u64>,
 }
 
 /// The secret of a join token.

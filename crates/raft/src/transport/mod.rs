@@ -8,6 +8,7 @@ use conclave_core::ports::replica::{BoxFuture, Member};
 use conclave_storage::SnapshotFile;
 use futures::stream::BoxStream;
 use messages::{InstallSnapshotResponse, PeerHeader, PeerRequest, PeerResponse, SnapshotHead};
+use std::fmt::Debug;
 use std::time::Duration;
 
 /// The identity and address of the peer that a request is sent to.
@@ -123,4 +124,9 @@ pub struct PeerRejection(pub String);
 /// Builds the transport target (node id, member id and peer address) for a member.
 pub(crate) fn target_of(member: u64, node: &Member) -> PeerTarget {
     PeerTarget { node_id: node.node_id, member: Some(member), address: node.peer.clone() }
+}
+
+/// Rejects a request with the text of `why`.
+pub(crate) fn rejection(why: impl ToString) -> PeerRejection {
+    PeerRejection(why.to_string())
 }

@@ -1,18 +1,77 @@
 //! Rejects entries and snapshots that no correct leader would send. openraft trusts peers and would crash on some.
 
+use super::PeerValidator;
 use crate::adapter::types::{AppendRequest, LogId, Vote};
-use crate::node::RaftNodeState;
+use crate::apply::Raft;
+use crate::replication::log_store::is_plausible_term;
 use crate::transport::PeerRejection;
+use crate::transport::messages::{PeerHeader, PeerRequest};
 use openraft::async_runtime::watch::WatchReceiver;
+use std::sync::atomic::Ordering;
 
 /// The last log id that this member knows to be committed. No leader may overwrite entries up to it.
 pub(crate) struct CommittedLogId(Option<LogId>);
 
-impl RaftNodeState {
+impl PeerValidator {
     pub(crate) fn committed(&self) -> CommittedLogId {
         CommittedLogId(
-            self.raft.get().and_then(|raft| raft.metrics().borrow_watched().local_committed),
+            self.local.raft.get().and_then(|raft| raft.metrics().borrow_watched().local_committed),
         )
+    }
+
+    /// Validates an append request, and returns the part of it that may be passed to Raft now.
+    pub(crate) async fn check_append(
+        &self,
+        raft: &Raft,
+        from: &PeerHeader,
+        append: AppendRequest,
+    ) -> Result<AppendRequest, PeerRejection> {
+        self.committed().check_entries(&append)?;
+        let committed = append.leader_commit.map_or(0, |id| id.index);
+        self.local.heard_commit.store(committed, Ordering::Relaxed);
+        if !self.timestamps_are_past(&append.entries).await {
+            self.report_suspect(
+                from.node_id,
+                "leads, but its time is ahead of the clocks of most nodes",
+            );
+            return Err(PeerRejection("the time of the leader has not come".to_owned()));
+        }
+        self.validate_membership_changes(raft, from.node_id, append).await
+    }
+
+    /// Checks that a Raft request carries a valid vote for the sender itself, not for another member.
+    pub(crate) fn check_request_vote(
+        &self,
+        from: &PeerHeader,
+        request: &PeerRequest,
+    ) -> Result<(), PeerRejection> {
+        let (vote, leads) = match request {
+            PeerRequest::Append(request) => (&request.vote, true),
+            PeerRequest::Vote(request) | PeerRequest::PreVote(request) => (&request.vote, false),
+            PeerRequest::TransferLeader(request) => (request.from_leader(), true),
+            _ => return Ok(()),
+        };
+        self.check_sender_vote(from, vote, leads)
+    }
+
+    /// Checks that `vote` names the sender, has a plausible term, and is committed exactly if the sender `leads`.
+    pub(crate) fn check_sender_vote(
+        &self,
+        from: &PeerHeader,
+        vote: &Vote,
+        leads: bool,
+    ) -> Result<(), PeerRejection> {
+        if vote.committed != leads {
+            return Err(PeerRejection("leaders append, and candidates ask for votes".to_owned()));
+        }
+        if vote.leader_id.voted_for != from.member {
+            return Err(PeerRejection("the message carries the vote of another member".to_owned()));
+        }
+        let own = self.local.server(|now| now.vote.leader_id.term).unwrap_or_default();
+        if !is_plausible_term(own, vote) {
+            return Err(PeerRejection("there was no such term".to_owned()));
+        }
+        Ok(())
     }
 }
 

@@ -1,11 +1,11 @@
 //! Membership change validation: a follower accepts a change only if it matches the desired membership in the
 //! replicated state. The leader merely carries out what operators requested; see [`crate::membership::reconciler`].
 
+use super::PeerValidator;
 use crate::adapter::types::{
     AppendRequest, AppendResponse, LogEntry, LogId, changes_members, last_of,
 };
 use crate::apply::Raft;
-use crate::node::RaftNodeState;
 use crate::transport::PeerRejection;
 use conclave_core::membership::MembersRecord;
 use conclave_core::mutants::Mutant;
@@ -20,7 +20,7 @@ const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Membership = openraft::Membership<u64, Member>;
 
-impl RaftNodeState {
+impl PeerValidator {
     /// Appends the entries before each membership change and validates the change against the resulting state (a leader
     /// changes the membership only after applying the request for it). Returns the entries still to be appended or, if
     /// appending those before a change fails, that prefix.
@@ -62,18 +62,18 @@ impl RaftNodeState {
         };
         let Some(before) = membership_before(raft, *log_id).await? else { return Ok(()) };
         let change = ProposedMembershipChange { before: &before, after, index: log_id.index };
-        if change.is_explained(&self.wishes()) {
+        if change.is_explained(&self.local.desired_members()) {
             return Ok(());
         }
         let committed = append.leader_commit.min(append.prev_log_id).map_or(0, |id| id.index);
-        let applied = tokio::time::timeout(APPLY_TIMEOUT, self.wait_applied(committed)).await;
+        let applied = tokio::time::timeout(APPLY_TIMEOUT, self.local.wait_applied(committed)).await;
         if applied != Ok(true) {
             return Err(PeerRejection("the node has not applied what was wished yet".to_owned()));
         }
-        if change.is_explained(&self.wishes()) {
+        if change.is_explained(&self.local.desired_members()) {
             return Ok(());
         }
-        self.suspects(
+        self.report_suspect(
             leader,
             "leads, and tries to change the members, though nobody has asked for that",
         );
@@ -115,7 +115,7 @@ pub(crate) struct ProposedMembershipChange<'a> {
 
 impl ProposedMembershipChange<'_> {
     /// Returns whether the change does nothing beyond what the desired membership calls for.
-    pub(crate) fn is_explained(&self, wishes: &MembersRecord) -> bool {
+    pub(crate) fn is_explained(&self, desired: &MembersRecord) -> bool {
         if self.before.nodes().next().is_none() {
             // No previous membership: the cluster is bootstrapping, or this new member is at the first entry.
             return true;
@@ -131,9 +131,10 @@ impl ProposedMembershipChange<'_> {
             }
             // Entering joint consensus.
             ([before], [same, after]) if before == same => {
-                self.nodes_match_desired(wishes) && self.voters_match_desired(wishes, before, after)
+                self.nodes_match_desired(desired)
+                    && self.voters_match_desired(desired, before, after)
             }
-            (before, after) => before == after && self.nodes_match_desired(wishes),
+            (before, after) => before == after && self.nodes_match_desired(desired),
         }
     }
 
@@ -152,27 +153,31 @@ impl ProposedMembershipChange<'_> {
         self.after.nodes().all(is_as_before)
     }
 
-    fn nodes_match_desired(&self, wishes: &MembersRecord) -> bool {
+    fn nodes_match_desired(&self, desired: &MembersRecord) -> bool {
         let (came, went) = self.nodes();
-        let is_wished = |node: &&Member| {
+        let is_desired = |node: &&Member| {
             let learner = |of: &Member| Member { voter: false, ..of.clone() };
-            wishes.allowed_joins_at(self.index).any(|wished| learner(wished) == learner(node))
+            desired
+                .allowed_joins_at(self.index)
+                .any(|requested| learner(requested) == learner(node))
         };
         // A node that rejoins under a new member id drops its old id, or the new one if its old data returns.
         let is_replaced = |node: &Member| {
             let stays = self.after.nodes().any(|(_, other)| other.node_id == node.node_id);
             stays
-                && wishes.allowed_joins_at(self.index).any(|wished| wished.node_id == node.node_id)
+                && desired
+                    .allowed_joins_at(self.index)
+                    .any(|requested| requested.node_id == node.node_id)
         };
         let may_go = |node: &&Member| {
-            wishes.allows_removal_at(self.index, node.node_id) || is_replaced(node)
+            desired.allows_removal_at(self.index, node.node_id) || is_replaced(node)
         };
-        self.remaining_members_unchanged() && came.iter().all(is_wished) && went.iter().all(may_go)
+        self.remaining_members_unchanged() && came.iter().all(is_desired) && went.iter().all(may_go)
     }
 
     fn voters_match_desired(
         &self,
-        wishes: &MembersRecord,
+        desired: &MembersRecord,
         before: &BTreeSet<u64>,
         after: &BTreeSet<u64>,
     ) -> bool {
@@ -182,13 +187,14 @@ impl ProposedMembershipChange<'_> {
         };
         let may_vote = |id: &u64| {
             let had_a_vote = of_node(before, node_of(id)) > 0;
-            let is_it = |wished: &Member| wished.member == *id && (wished.voter || had_a_vote);
-            of_node(after, node_of(id)) == 1 && wishes.allowed_joins_at(self.index).any(is_it)
+            let is_it =
+                |requested: &Member| requested.member == *id && (requested.voter || had_a_vote);
+            of_node(after, node_of(id)) == 1 && desired.allowed_joins_at(self.index).any(is_it)
         };
         let may_go = |id: &u64| {
             let has_another = of_node(after, node_of(id)) > 0;
             has_another
-                || node_of(id).is_some_and(|node| wishes.allows_removal_at(self.index, node))
+                || node_of(id).is_some_and(|node| desired.allows_removal_at(self.index, node))
         };
         after.difference(before).all(may_vote) && before.difference(after).all(may_go)
     }
@@ -218,20 +224,20 @@ mod tests {
     }
 
     /// Parses a desired membership. `"+31 ^40 -20"` means add 31, promote 40 to voter and remove 20.
-    fn wishes(text: &str) -> MembersRecord {
-        let mut wishes = MembersRecord::default();
-        for wish in text.split_whitespace() {
-            let (what, id) = wish.split_at(1);
+    fn desired(text: &str) -> MembersRecord {
+        let mut desired = MembersRecord::default();
+        for item in text.split_whitespace() {
+            let (what, id) = item.split_at(1);
             let member = Member { voter: what != "+", ..member(id.parse().unwrap()) };
-            let all = if what == "-" { &mut wishes.leaving } else { &mut wishes.coming };
+            let all = if what == "-" { &mut desired.leaving } else { &mut desired.coming };
             all.push(member);
         }
-        wishes
+        desired
     }
 
-    fn matches_desired_membership(wishes: &MembersRecord, before: &str, after: &str) -> bool {
+    fn matches_desired_membership(desired: &MembersRecord, before: &str, after: &str) -> bool {
         let (before, after) = (&membership(before), &membership(after));
-        ProposedMembershipChange { before, after, index: 7 }.is_explained(wishes)
+        ProposedMembershipChange { before, after, index: 7 }.is_explained(desired)
     }
 
     /// Valid changes, each as (desired membership, membership before, membership after).
@@ -282,16 +288,16 @@ mod tests {
 
     #[test]
     fn only_what_was_wished_explains_a_change() {
-        for (wished, before, after) in VALID_CHANGES {
+        for (requested, before, after) in VALID_CHANGES {
             assert!(
-                matches_desired_membership(&wishes(wished), before, after),
-                "{wished}: {before} -> {after}"
+                matches_desired_membership(&desired(requested), before, after),
+                "{requested}: {before} -> {after}"
             );
         }
-        for (wished, before, after) in INVALID_CHANGES {
+        for (requested, before, after) in INVALID_CHANGES {
             assert!(
-                !matches_desired_membership(&wishes(wished), before, after),
-                "{wished}: {before} -> {after}"
+                !matches_desired_membership(&desired(requested), before, after),
+                "{requested}: {before} -> {after}"
             );
         }
     }
@@ -306,7 +312,7 @@ mod tests {
         let nodes: std::collections::BTreeMap<_, _> = nodes.collect();
         let after = Membership::new(before.get_joint_config().clone(), nodes).unwrap();
         let change = ProposedMembershipChange { before: &before, after: &after, index: 7 };
-        assert!(!change.is_explained(&wishes("+20 -20")));
+        assert!(!change.is_explained(&desired("+20 -20")));
     }
 
     /// The leader may have started the membership change before the request was withdrawn.
@@ -332,9 +338,9 @@ mod tests {
 
     #[test]
     fn a_number_that_was_removed_does_not_come_back() {
-        let mut wishes = wishes("+40");
-        wishes.removed.insert(4);
-        assert!(!matches_desired_membership(&wishes, "10 20 30", "10 20 30 + 40"));
-        assert!(matches_desired_membership(&wishes, "10 20 30 + 40", "10 20 30"));
+        let mut desired = desired("+40");
+        desired.removed.insert(4);
+        assert!(!matches_desired_membership(&desired, "10 20 30", "10 20 30 + 40"));
+        assert!(matches_desired_membership(&desired, "10 20 30 + 40", "10 20 30"));
     }
 }

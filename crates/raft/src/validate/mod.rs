@@ -1,6 +1,35 @@
 //! Checks on what peers send, since openraft trusts every member.
 
 mod append_request;
-pub(crate) mod membership_change;
-pub(crate) mod peer_misbehaviour;
+mod membership_change;
+mod peer_misbehaviour;
 pub(crate) mod snapshot;
+mod timestamps;
+
+use crate::local::LocalMember;
+use crate::status::StatusReporter;
+use crate::time::clock::ClusterClock;
+use parking_lot::Mutex;
+use snapshot::UnconfirmedSnapshot;
+use std::sync::Arc;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// Validates the entries, timestamps and snapshots that peers send, and reports peers that misbehave.
+pub(crate) struct PeerValidator {
+    pub(crate) local: Arc<LocalMember>,
+    clock: Arc<ClusterClock>,
+    status: Arc<StatusReporter>,
+    /// The description and time of the most recently observed peer misbehaviour.
+    last_misbehaviour: Mutex<Option<(String, Instant)>>,
+    /// The newest snapshot received from a peer that no third member has confirmed yet.
+    unconfirmed: watch::Sender<Option<UnconfirmedSnapshot>>,
+}
+
+impl PeerValidator {
+    pub(crate) fn new(status: Arc<StatusReporter>) -> Self {
+        let (local, clock) = (status.local.clone(), status.clock.clone());
+        let (last_misbehaviour, unconfirmed) = Default::default();
+        Self { local, clock, status, last_misbehaviour, unconfirmed }
+    }
+}

@@ -2,18 +2,19 @@
 //! `is_known` compares its digest with those that the other voters still have. This member then serves no requests from
 //! that state until a third member reports the same digest.
 
+use super::PeerValidator;
 use crate::adapter::types::io_error;
-use crate::node::RaftNodeState;
+use crate::apply::ReceivedSnapshot;
 use conclave_core::codec::{self, Encodable};
 use conclave_core::mutants::Mutant;
-use conclave_core::ports::replica::Member;
+use conclave_core::ports::replica::{Member, NodeReport};
 use conclave_storage::MetaKey;
 use futures::future::join_all;
 use minicbor::{Decode, Encode};
+use std::fmt::Debug;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
 
 /// Log metadata key that persists an unconfirmed snapshot across restarts.
 const UNCONFIRMED_SNAPSHOT_KEY: MetaKey = MetaKey::new("foreign-state");
@@ -22,10 +23,14 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// How long a peer may take to apply up to the same log index and report its state digest.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Error message for a snapshot that the other voters do not corroborate.
+pub(crate) const UNKNOWN_STATE: &str =
+    "other voters have not come to this state, or have another one";
+
 /// An unconfirmed snapshot's last log index, and the voters that may confirm it. The voters are taken from before the
 /// installation, because a forged snapshot could list any members.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-struct UnconfirmedSnapshot {
+pub(super) struct UnconfirmedSnapshot {
     #[n(0)]
     index: u64,
     #[n(1)]
@@ -34,24 +39,50 @@ struct UnconfirmedSnapshot {
 
 impl Encodable for UnconfirmedSnapshot {}
 
-/// Tracks the newest snapshot received from a peer that no third member has confirmed yet.
-#[derive(Default)]
-pub(crate) struct SnapshotConfirmation(watch::Sender<Option<UnconfirmedSnapshot>>);
-
-impl SnapshotConfirmation {
-    /// Returns whether a snapshot is unconfirmed. If so, this member serves no reads and proposes no client commands.
-    pub(crate) fn is_there(&self) -> bool {
-        self.0.borrow().is_some()
+impl PeerValidator {
+    /// Checks a received snapshot against the other voters, since the sender could have forged it. No voter may have a
+    /// different digest at its index, a majority must be able to have that entry, and if any voters respond, one must
+    /// know that it is committed (a malicious leader could replicate the entry but withhold the commit).
+    pub(crate) async fn is_known(&self, arrived: &ReceivedSnapshot, sender: u32) -> bool {
+        let Some(index) = arrived.meta.last_log_id.map(|id| id.index) else { return true };
+        let own = self.local.id();
+        let voters: Vec<_> =
+            self.local.members().into_iter().filter(|member| member.voter).collect();
+        let others = voters.iter().filter(|other| other.member != own && other.node_id != sender);
+        let asked = others.map(|other| self.status.report_of(other, Some(index), CONFIRM_TIMEOUT));
+        let mut reports: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
+        // Ignore members that may have been rolled back: their digests can be stale.
+        reports.retain(|report| !report.has_old_data());
+        let digest = arrived.digest.to_string();
+        let differs =
+            |report: &NodeReport| report.state_digest.as_ref().is_some_and(|it| *it != digest);
+        let lacks = |report: &&NodeReport| report.last_log_index.max(report.commit_index) < index;
+        // Without a membership, `voters` comes from the configuration and wrongly includes this new member.
+        let has_membership =
+            self.local.membership().is_ok_and(|it| it.membership().nodes().next().is_some());
+        let is_voter = has_membership && voters.iter().any(|member| member.member == own);
+        let lacks_itself = is_voter && self.local.log.last_index() < Some(index);
+        let lacking = reports.iter().filter(lacks).count() + usize::from(lacks_itself);
+        let is_possible = lacking * 2 < voters.len().max(1);
+        // Ignore a commit index of 0, which comes from a member that has lost its own state.
+        let mut commits = reports.iter().map(|it| it.commit_index).filter(|it| *it > 0).peekable();
+        let is_committed = commits.peek().is_none() || commits.any(|commit| commit >= index);
+        let is_known = is_possible && is_committed && !reports.iter().any(differs);
+        let has_members = arrived.has_its_membership || Mutant::AnyMembershipCounts.active();
+        is_known && has_members || Mutant::AnyStateCounts.active()
     }
-}
 
-impl RaftNodeState {
+    /// Returns whether a snapshot is unconfirmed. If so, this member serves no reads and proposes no client commands.
+    pub(crate) fn has_unconfirmed_snapshot(&self) -> bool {
+        self.unconfirmed.borrow().is_some()
+    }
+
     /// Waits until any snapshot received from a peer is confirmed. Returns false on timeout.
     pub(crate) async fn is_confirmed_within(&self, timeout: Duration) -> bool {
-        if !self.unconfirmed.is_there() {
+        if !self.has_unconfirmed_snapshot() {
             return true;
         }
-        let mut newest = self.unconfirmed.0.subscribe();
+        let mut newest = self.unconfirmed.subscribe();
         tokio::time::timeout(timeout, newest.wait_for(Option::is_none)).await.is_ok()
     }
 
@@ -64,13 +95,13 @@ impl RaftNodeState {
         if Mutant::AnyStateCounts.active() {
             return Ok(());
         }
-        let own = self.member_id().0;
-        let mut others = self.members();
+        let own = self.local.id();
+        let mut others = self.local.members();
         others.retain(|it| it.voter && it.member != own && it.node_id != sender);
         let foreign = UnconfirmedSnapshot { index: index.unwrap_or(0), others };
-        let before = self.unconfirmed.0.send_replace(Some(foreign.clone()));
+        let before = self.unconfirmed.send_replace(Some(foreign.clone()));
         let noted = vec![(UNCONFIRMED_SNAPSHOT_KEY, Some(codec::encode(&foreign)))];
-        self.log.write_meta(noted).await.map_err(io_error)?;
+        self.local.log.write_meta(noted).await.map_err(io_error)?;
         if before.is_none() {
             tokio::spawn(confirm(self.clone()));
         }
@@ -79,8 +110,8 @@ impl RaftNodeState {
 
     /// Resumes confirming a snapshot that was still unconfirmed before a restart.
     pub(crate) fn resume_snapshot_confirmation(self: &Arc<Self>) -> io::Result<()> {
-        if let Some(noted) = self.log.meta(UNCONFIRMED_SNAPSHOT_KEY) {
-            self.unconfirmed.0.send_replace(Some(codec::decode(&noted).map_err(io_error)?));
+        if let Some(noted) = self.local.log.meta(UNCONFIRMED_SNAPSHOT_KEY) {
+            self.unconfirmed.send_replace(Some(codec::decode(&noted).map_err(io_error)?));
             tokio::spawn(confirm(self.clone()));
         }
         Ok(())
@@ -89,11 +120,11 @@ impl RaftNodeState {
     /// Returns whether a voter other than this member and the sender has the same state digest, at or after the
     /// snapshot's index. Also true if no such voter responds, because the cluster must stay available.
     async fn is_confirmed(&self, foreign: &UnconfirmedSnapshot) -> bool {
-        let applied = *self.applied.borrow();
+        let applied = self.local.applied();
         let Some(index) = applied.filter(|applied| *applied >= foreign.index) else { return false };
-        let Some(digest) = self.digests.at(index) else { return false };
+        let Some(digest) = self.local.applier.digests.at(index) else { return false };
         let asked =
-            foreign.others.iter().map(|it| self.report_of(it, Some(index), CONFIRM_TIMEOUT));
+            foreign.others.iter().map(|it| self.status.report_of(it, Some(index), CONFIRM_TIMEOUT));
         let mut reports: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
         // Ignore members that may have been rolled back: they wait, and apply no further entries.
         reports.retain(|report| !report.has_old_data());
@@ -102,16 +133,16 @@ impl RaftNodeState {
     }
 }
 
-async fn confirm(inner: Arc<RaftNodeState>) {
-    while !inner.is_stopping() {
-        let Some(foreign) = inner.unconfirmed.0.borrow().clone() else { return };
-        if inner.is_confirmed(&foreign).await {
+async fn confirm(validator: Arc<PeerValidator>) {
+    while !validator.local.is_stopping() {
+        let Some(foreign) = validator.unconfirmed.borrow().clone() else { return };
+        if validator.is_confirmed(&foreign).await {
             // If this write is lost, the next start merely repeats the confirmation.
-            let _ = inner.log.write_meta(vec![(UNCONFIRMED_SNAPSHOT_KEY, None)]).await;
+            let _ = validator.local.log.write_meta(vec![(UNCONFIRMED_SNAPSHOT_KEY, None)]).await;
             let is_newest = |newest: &mut Option<UnconfirmedSnapshot>| {
                 newest.take_if(|newest| *newest == foreign).is_some()
             };
-            if inner.unconfirmed.0.send_if_modified(is_newest) {
+            if validator.unconfirmed.send_if_modified(is_newest) {
                 return;
             }
         }

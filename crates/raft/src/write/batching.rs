@@ -23,7 +23,7 @@ pub(crate) struct ProposalBatcher(PerThreadSlots<ProposalQueue>);
 struct ProposalQueue {
     waiting: Vec<QueuedProposal>,
     /// Whether a batch is in flight. If so, the task that submitted it also submits the next one.
-    is_carried: bool,
+    is_in_flight: bool,
 }
 
 struct QueuedProposal {
@@ -35,15 +35,15 @@ impl ProposalBatcher {
     /// Proposes a command as part of the current thread's next batch.
     pub(crate) async fn propose(&self, raft: &Raft, payload: LogPayload) -> ProposalOutcome {
         let (answer, answered) = oneshot::channel();
-        let lane = self.0.own();
-        let is_carried = {
-            let mut queue = lane.lock();
+        let slot = self.0.own();
+        let is_in_flight = {
+            let mut queue = slot.lock();
             queue.add(QueuedProposal { payload, answer });
-            std::mem::replace(&mut queue.is_carried, true)
+            std::mem::replace(&mut queue.is_in_flight, true)
         };
-        if !is_carried {
+        if !is_in_flight {
             // Use a separate task, so that cancelling this caller does not strand the others.
-            tokio::spawn(carry(raft.clone(), lane.clone()));
+            tokio::spawn(submit_batches(raft.clone(), slot.clone()));
         }
         answered.await.unwrap_or(ProposalOutcome::Unknown)
     }
@@ -67,22 +67,22 @@ impl ProposalQueue {
         };
         let count = self.waiting.iter().take(MAX_BATCH_COMMANDS).take_while(fits).count();
         let count = count.max(1).min(self.waiting.len());
-        self.is_carried = count > 0;
+        self.is_in_flight = count > 0;
         self.waiting.drain(..count).collect()
     }
 }
 
 /// Submits batches of proposals to Raft, one at a time, until the queue is empty.
-async fn carry(raft: Raft, lane: ThreadSlot<ProposalQueue>) {
+async fn submit_batches(raft: Raft, slot: ThreadSlot<ProposalQueue>) {
     loop {
         // Yield so that other ready tasks on this thread can add their proposals to the batch.
         tokio::task::yield_now().await;
-        let group = lane.lock().take();
-        if group.is_empty() {
+        let batch = slot.lock().take();
+        if batch.is_empty() {
             return;
         }
         let (payloads, waiting): (Vec<_>, Vec<_>) =
-            group.into_iter().map(|it| (it.payload, it.answer)).unzip();
+            batch.into_iter().map(|it| (it.payload, it.answer)).unzip();
         // Raft has stopped, perhaps after accepting the batch. Dropping the senders reports an unknown outcome.
         let Ok(mut answers) = raft.client_write_many(payloads).await else { continue };
         for waits in waiting {

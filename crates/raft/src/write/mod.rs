@@ -1,4 +1,4 @@
-//! The write path: proposals, their batching, and the pacing of replication.
+//! The write path on the leader: proposals and their batching.
 
-pub(crate) mod batching;
+mod batching;
 pub(crate) mod propose;

@@ -57,13 +57,13 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachineAdapter> for TestStoreBuilde
             fatal,
             feature_level: 1,
         };
-        let (applier, handle, _, _) = Applier::open(parts).unwrap();
+        let (applier, handle) = Applier::open(parts).unwrap();
         tokio::spawn(applier.run());
         let spawner = Arc::new(TaskSpawner);
         let machine =
             StateMachineAdapter::new(state, handle.clone(), snapshots, spawner, log.clone());
-        let promise = LastVote::of(None);
-        Ok(((), LogStore::new(log, handle, promise, LeaderStateCache::default()), machine))
+        let last_vote = LastVote::of(None);
+        Ok(((), LogStore::new(log, handle, last_vote, LeaderStateCache::default()), machine))
     }
 }
 

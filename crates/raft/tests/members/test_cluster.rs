@@ -237,7 +237,7 @@ impl RaftTestCluster {
             on_cluster_id: Arc::new(|_| Ok(())),
         };
         let node = RaftNode::open(config, seams).await?;
-        let side = Arc::new(PeerRequestHandler(node.clone()));
+        let side = Arc::new(node.peer_handler());
         let incarnation = 0;
         let header = PeerHeader {
             protocol: PROTOCOL,

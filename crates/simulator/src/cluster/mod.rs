@@ -23,7 +23,7 @@ use conclave_core::ports::replica::{ApplyObserver, Replica};
 use conclave_core::seal::model::SealRecord;
 use conclave_core::state::State;
 use conclave_raft::transport::messages::JoinSecret;
-use conclave_raft::{ClockRate, PeerRequestHandler, RaftConfig, RaftDependencies, RaftNode};
+use conclave_raft::{ClockRate, RaftConfig, RaftDependencies, RaftNode};
 use conclave_service::config::ApiConfig;
 use conclave_service::node::{NodeComponents, Services};
 use conclave_storage::{
@@ -267,7 +267,7 @@ impl SimCluster {
         keep_rotating(&life);
         self.seat(node, |seat| seat.life = Some(Arc::new(life)));
         let lies = self.seat(node, |seat| seat.lies.clone());
-        let side = Arc::new(ByzantinePeerHandler { side: PeerRequestHandler(raft.clone()), lies });
+        let side = Arc::new(ByzantinePeerHandler { side: raft.peer_handler(), lies });
         self.0.net.attach(node, peer_address(node), raft.clone(), side, alive.clone());
         raft.run(self.0.net.transport(node, alive));
     }

@@ -4,7 +4,7 @@ use super::introductions::{introduce, peers};
 use super::{DISPUTE_PAUSE, HELLO_PAUSE, JoinError};
 use crate::adapter::types::io_error;
 use crate::apply::Raft;
-use crate::node::RaftNodeState;
+use crate::membership::MembershipManager;
 use crate::transport::messages::{HelloResponse, PeerIntroduction};
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::replica::Member;
@@ -12,28 +12,34 @@ use std::collections::BTreeMap;
 
 /// Handles a first start. On the member with the lowest node id, returns the initial membership to bootstrap with. On
 /// the others, returns `None` once the cluster id is known.
-pub(super) async fn form_cluster(
-    inner: &RaftNodeState,
+pub(crate) async fn form_cluster(
+    manager: &MembershipManager,
 ) -> Result<Option<BTreeMap<u64, Member>>, JoinError> {
-    let joins = inner.config.joins;
+    let joins = manager.local.config.joins;
     let forgets = Mutant::ForgetsItsWord.active();
-    if inner.cluster_id.load().is_some() && inner.incarnation == 1 && !joins && !forgets {
+    if manager.local.cluster_id.load().is_some()
+        && manager.local.incarnation == 1
+        && !joins
+        && !forgets
+    {
         return Err(JoinError::LostLog);
     }
-    let configured = peers(inner)?;
-    let first = inner.config.member.node_id;
+    let configured = peers(manager)?;
+    let first = manager.local.config.member.node_id;
     let founder = !joins && configured.iter().all(|peer| first < peer.node_id);
     let (mut has_asked, mut has_waited) = (false, false);
-    while !inner.is_stopping() {
-        let own = inner.introduction()?;
-        let peers = peers(inner)?;
-        let answered = introduce(inner, &own, &peers, &BTreeMap::new()).await;
+    while !manager.local.is_stopping() {
+        let own = manager.introduction()?;
+        let peers = peers(manager)?;
+        let answered = introduce(manager, &own, &peers, &BTreeMap::new()).await;
         let elsewhere =
-            answered.iter().find_map(|(peer, it)| Some((*peer, inner.other_cluster(it)?)));
-        if let (Some((peer, theirs)), Some(own)) = (elsewhere, inner.cluster_id.load().as_deref()) {
+            answered.iter().find_map(|(peer, it)| Some((*peer, manager.other_cluster(it)?)));
+        if let (Some((peer, theirs)), Some(own)) =
+            (elsewhere, manager.local.cluster_id.load().as_deref())
+        {
             return Err(JoinError::OtherCluster { own: *own, theirs, peer });
         }
-        if inner.is_disputed(&own, &answered).await? {
+        if manager.is_disputed(&own, &answered).await? {
             tokio::time::sleep(DISPUTE_PAUSE).await;
             continue;
         }
@@ -42,7 +48,7 @@ pub(super) async fn form_cluster(
         let unaware = answered.iter().find(|(_, it)| it.has_members && !it.knows_caller);
         if let Some((peer, _)) = unaware.filter(|_| !is_known) {
             let is_first = !std::mem::replace(&mut has_asked, true);
-            if is_first && inner.config.join_secret.is_some() {
+            if is_first && manager.local.config.join_secret.is_some() {
                 tracing::info!(
                     "the node shows its join token. If it is not let in within seconds, that is used up or too \
                      old: conclave operator members add {} --token-out FILE makes another",
@@ -71,7 +77,7 @@ pub(super) async fn form_cluster(
             (Some(_), Some(id))
                 if answered.len() == peers.len() || has_no_vote(own.member.member, &answered) =>
             {
-                return inner.adopt(id).map(|()| None).map_err(Into::into);
+                return manager.adopt(id).map(|()| None).map_err(Into::into);
             }
             (Some(_), _) => {
                 if !std::mem::replace(&mut has_waited, true) {
@@ -86,10 +92,10 @@ pub(super) async fn form_cluster(
                 tokio::time::sleep(HELLO_PAUSE).await;
             }
             (None, Some(id)) if !founder && !has_asked && !joins => {
-                return inner.adopt(id).map(|()| None).map_err(Into::into);
+                return manager.adopt(id).map(|()| None).map_err(Into::into);
             }
             _ if founder && answered.len() == peers.len() => {
-                return found(inner, &own, &answered).map(Some);
+                return found(manager, &own, &answered).map(Some);
             }
             _ => tokio::time::sleep(HELLO_PAUSE).await,
         }
@@ -111,7 +117,7 @@ fn has_no_vote(own: u64, answered: &[(u32, HelloResponse)]) -> bool {
 
 /// Stores the cluster id and builds the initial membership, once all initial members responded in one round.
 fn found(
-    inner: &RaftNodeState,
+    manager: &MembershipManager,
     own: &PeerIntroduction,
     answered: &[(u32, HelloResponse)],
 ) -> Result<BTreeMap<u64, Member>, JoinError> {
@@ -121,11 +127,11 @@ fn found(
     if members.len() != answered.len() + 1 {
         return Err(JoinError::SameMember);
     }
-    inner.adopt(inner.config.new_cluster_id)?;
+    manager.adopt(manager.local.config.new_cluster_id)?;
     Ok(members)
 }
 
-pub(super) async fn initialize(
+pub(crate) async fn initialize(
     raft: &Raft,
     members: BTreeMap<u64, Member>,
 ) -> Result<(), JoinError> {

@@ -1,7 +1,8 @@
 //! Discovers peers and exchanges introductions (`Hello` requests) with them.
 
-use crate::node::RaftNodeState;
+use crate::membership::MembershipManager;
 use crate::transport::messages::{HelloResponse, PeerIntroduction, PeerRequest, PeerResponse};
+use crate::transport::target_of;
 use crate::transport::{PeerTarget, TransportError};
 use conclave_core::ports::replica::Member;
 use futures::future::join_all;
@@ -16,25 +17,25 @@ const MAX_LEARNED_PEERS: usize = 64;
 
 /// Sends the introduction concurrently to all `peers` that are not in `answered`, and returns the responses.
 pub(super) async fn introduce(
-    inner: &RaftNodeState,
+    manager: &MembershipManager,
     own: &PeerIntroduction,
     peers: &[PeerTarget],
     answered: &BTreeMap<u32, HelloResponse>,
 ) -> Vec<(u32, HelloResponse)> {
-    let Some(transport) = inner.transport() else {
+    let Some(transport) = manager.local.transport() else {
         return Vec::new();
     };
     let open = peers.iter().filter(|peer| !answered.contains_key(&peer.node_id));
     let asked = open.map(|peer| async move {
         let request = PeerRequest::Hello(own.clone());
         match transport.call(peer.clone(), request, HELLO_TIMEOUT).await {
-            Ok(PeerResponse::Hello(answer)) => inner.meet(peer.node_id, *answer),
+            Ok(PeerResponse::Hello(answer)) => manager.meet(peer.node_id, *answer),
             Ok(other) => {
                 tracing::warn!(peer = peer.node_id, ?other, "an introduction was not answered");
                 None
             }
             Err(error) => {
-                inner.log_peer_rejection(peer.node_id, &error);
+                manager.log_peer_rejection(peer.node_id, &error);
                 None
             }
         }
@@ -43,9 +44,10 @@ pub(super) async fn introduce(
 }
 
 /// Returns the peers from the membership (or the configuration if there is none), plus those learned from others.
-pub(crate) fn peers(inner: &RaftNodeState) -> io::Result<Vec<PeerTarget>> {
-    let mut peers = known_peers(inner)?;
-    for (node_id, address) in inner.met() {
+pub(crate) fn peers(manager: &MembershipManager) -> io::Result<Vec<PeerTarget>> {
+    let mut peers = known_peers(manager)?;
+    let learned = manager.nodes.addresses.lock().clone();
+    for (node_id, address) in learned {
         if !peers.iter().any(|peer| peer.node_id == node_id && peer.address == address) {
             peers.push(PeerTarget { node_id, member: None, address });
         }
@@ -53,20 +55,20 @@ pub(crate) fn peers(inner: &RaftNodeState) -> io::Result<Vec<PeerTarget>> {
     Ok(peers)
 }
 
-fn known_peers(inner: &RaftNodeState) -> io::Result<Vec<PeerTarget>> {
-    let own = &inner.config.member;
-    let membership = inner.membership()?;
+fn known_peers(manager: &MembershipManager) -> io::Result<Vec<PeerTarget>> {
+    let own = &manager.local.config.member;
+    let membership = manager.local.membership()?;
     let known: Vec<PeerTarget> = membership
         .membership()
         .nodes()
         .filter(|(id, node)| **id != own.member && node.node_id != own.node_id)
         // Address the node, not the member id: the node may have rejoined under a new one.
-        .map(|(id, node)| PeerTarget { member: None, ..crate::transport::target_of(*id, node) })
+        .map(|(id, node)| PeerTarget { member: None, ..target_of(*id, node) })
         .collect();
     if !known.is_empty() {
         return Ok(known);
     }
-    let configured = inner.config.initial_members.iter().filter(|m| m.id != own.node_id);
+    let configured = manager.local.config.initial_members.iter().filter(|m| m.id != own.node_id);
     Ok(configured
         .map(|m| PeerTarget { node_id: m.id, member: None, address: m.peer.clone() })
         .collect())
@@ -74,18 +76,21 @@ fn known_peers(inner: &RaftNodeState) -> io::Result<Vec<PeerTarget>> {
 
 /// Returns the peers whose configured address differs from that in the membership. Contacting them reveals a data
 /// directory moved here from another cluster, whose own members are unreachable. No node is counted twice.
-pub(super) fn configured_elsewhere(inner: &RaftNodeState, peers: &[PeerTarget]) -> Vec<PeerTarget> {
+pub(super) fn configured_elsewhere(
+    manager: &MembershipManager,
+    peers: &[PeerTarget],
+) -> Vec<PeerTarget> {
     let is_known =
         |id, address: &str| peers.iter().any(|p| p.node_id == id && p.address == address);
     let is_peer = |id| peers.iter().any(|p| p.node_id == id);
-    let configured = inner.config.initial_members.iter();
+    let configured = manager.local.config.initial_members.iter();
     configured
         .filter(|m| is_peer(m.id) && !is_known(m.id, &m.peer))
         .map(|m| PeerTarget { node_id: m.id, member: None, address: m.peer.clone() })
         .collect()
 }
 
-impl RaftNodeState {
+impl MembershipManager {
     /// Validates and records a peer's response to an introduction. `node_id` comes from the peer's certificate.
     fn meet(&self, node_id: u32, answer: HelloResponse) -> Option<(u32, HelloResponse)> {
         if answer.member.node_id != node_id {
@@ -97,7 +102,7 @@ impl RaftNodeState {
             tracing::warn!(node_id, %error, "a peer's answer was not taken");
             return None;
         }
-        let own = self.cluster_id.load().as_deref().copied();
+        let own = self.local.cluster_id();
         if answer.cluster_id.is_some() && (own.is_none() || own == answer.cluster_id) {
             answer.members.iter().flatten().for_each(|member| self.meets(member));
         }
@@ -106,8 +111,8 @@ impl RaftNodeState {
 
     /// Remembers the peer address of a node of this cluster, learned from an introduction or its response.
     pub(crate) fn meets(&self, member: &Member) {
-        if member.node_id != self.config.member.node_id && !member.peer.is_empty() {
-            let mut met = self.met.lock();
+        if member.node_id != self.local.config.member.node_id && !member.peer.is_empty() {
+            let mut met = self.nodes.addresses.lock();
             if met.len() < MAX_LEARNED_PEERS || met.contains_key(&member.node_id) {
                 met.insert(member.node_id, member.peer.clone());
             }
@@ -118,13 +123,9 @@ impl RaftNodeState {
     /// logged by the transport.
     fn log_peer_rejection(&self, node: u32, error: &TransportError) {
         let TransportError::Lost(why) = error else { return };
-        let mut told = self.refusals.lock();
+        let mut told = self.nodes.rejections.lock();
         if told.insert(node, why.clone()).as_ref() != Some(why) {
             tracing::warn!(node, why, "another node does not accept this one");
         }
-    }
-
-    fn met(&self) -> BTreeMap<u32, String> {
-        self.met.lock().clone()
     }
 }

@@ -5,36 +5,31 @@
 //! introduced themselves (member ids are random and not in the configuration), picks the cluster id and initializes
 //! Raft. The others adopt that cluster id.
 
-mod bootstrap;
+pub(crate) mod bootstrap;
 mod introductions;
 mod rollback_disputes;
 
-pub(crate) use introductions::peers;
-pub(crate) use rollback_disputes::RollbackDisputes;
-
-use bootstrap::{form_cluster, initialize};
-use introductions::{configured_elsewhere, introduce};
-
-use super::reconciler::reconcile_membership;
-use crate::adapter::types::{Membership, io_error};
+use super::MembershipManager;
+use crate::adapter::types::io_error;
 use crate::apply::read_applied;
-use crate::maintenance::disk_health::watch_disk;
-use crate::maintenance::supervisor::supervise_member;
-use crate::maintenance::timer_ticks::keep_ticking;
-use crate::node::RaftNodeState;
 use crate::replication::log_store;
 use crate::transport::PeerTarget;
 use crate::transport::messages::{HelloResponse, PeerIntroduction, RaftProgress};
 use conclave_core::codec;
 use conclave_core::mutants::Mutant;
 use conclave_storage::{DataLossKind, FatalHook, LOST_NODE, LogFile, MetaKey};
+use introductions::{configured_elsewhere, introduce};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
+
+pub(crate) use introductions::peers;
+pub(crate) use rollback_disputes::RollbackDisputes;
 
 const INCARNATION: MetaKey = MetaKey::new("incarnation");
 
@@ -109,73 +104,30 @@ pub(crate) async fn increment_incarnation(log: &LogFile) -> io::Result<u64> {
     Ok(now)
 }
 
-/// Runs the startup handshake with the peers, then starts Raft and its background tasks.
-pub(crate) async fn join(inner: &Arc<RaftNodeState>) -> Result<(), JoinError> {
-    let transport = inner.transport().cloned().ok_or_else(|| io_error("no transport"))?;
-    let (agreed, first) = if inner.has_state()? {
-        (ask_majority(inner).await?, None)
-    } else {
-        (BTreeSet::new(), form_cluster(inner).await?)
-    };
-    if inner.is_stopping() {
-        return Ok(());
-    }
-    let (later, fatal) = (inner.clone(), inner.seams.fatal.clone());
-    tokio::spawn(async move {
-        if let Err(error) = keep_introducing(later, agreed).await {
-            error.raise(&fatal);
-        }
-    });
-    if inner.lacks_state()? {
-        if !inner.config.lost_state {
-            return Err(JoinError::OldState);
-        }
-        inner.rebuild_state().await?;
-    }
-    inner.drop_overtaken_entries().await?;
-    let raft = inner.start_openraft(transport).await?;
-    tokio::spawn(supervise_member(inner.clone(), raft.clone()));
-    tokio::spawn(watch_disk(inner.clone(), raft.clone()));
-    tokio::spawn(keep_ticking(inner.clone()));
-    tokio::spawn(reconcile_membership(inner.clone(), raft.clone()));
-    if let Some(members) = first {
-        initialize(&raft, members).await?;
-    }
-    tracing::info!(incarnation = inner.incarnation, "the member takes part");
-    Ok(())
-}
-
-impl RaftNodeState {
+impl MembershipManager {
     /// Returns whether this member has participated in Raft before: it has stored a vote or a log entry.
     pub(crate) fn has_state(&self) -> io::Result<bool> {
-        let vote = log_store::stored_vote(&self.log)?;
-        Ok(vote.is_some() || log_store::last_log_id(&self.log)?.is_some())
+        let vote = log_store::stored_vote(&self.local.log)?;
+        Ok(vote.is_some() || log_store::last_log_id(&self.local.log)?.is_some())
     }
 
     /// Builds the introduction that this member sends to peers: its identity, vote and last log id.
     pub(crate) fn introduction(&self) -> io::Result<PeerIntroduction> {
-        let vote = log_store::stored_vote(&self.log)?;
+        let vote = log_store::stored_vote(&self.local.log)?;
         // After a snapshot the state can be durable before the log has moved there.
-        let applied = read_applied(&self.state.read())?.last;
-        let last = log_store::last_log_id(&self.log)?.max(applied);
-        let (member, secret) = (self.config.member.clone(), self.config.join_secret.clone());
-        let anew = self.disputes.anew();
-        Ok(PeerIntroduction { member, knowledge: RaftProgress::new(vote, last), secret, anew })
-    }
-
-    /// Returns the membership from the running Raft instance or, before that has started, from the state file.
-    pub(crate) fn membership(&self) -> io::Result<Arc<Membership>> {
-        match self.server(|server| server.membership_config.clone()) {
-            Some(membership) => Ok(membership),
-            None => Ok(Arc::new(read_applied(&self.state.read())?.membership)),
-        }
+        let applied = read_applied(&self.local.state.read())?.last;
+        let last = log_store::last_log_id(&self.local.log)?.max(applied);
+        let (member, secret) =
+            (self.local.config.member.clone(), self.local.config.join_secret.clone());
+        let rejoin_id = self.disputes.rejoin_id();
+        Ok(PeerIntroduction { member, knowledge: RaftProgress::new(vote, last), secret, rejoin_id })
     }
 }
 
 /// Returns the node ids of all voters, including this member if it is one. Uses the configured initial members if there
 /// is no membership yet.
-fn voters(inner: &RaftNodeState) -> io::Result<BTreeSet<u32>> {
-    let stored = inner.membership()?;
+fn voters(manager: &MembershipManager) -> io::Result<BTreeSet<u32>> {
+    let stored = manager.local.membership()?;
     let membership = stored.membership();
     let voting: BTreeSet<u64> = membership.voter_ids().collect();
     let counts = |id| voting.contains(id) || Mutant::LearnerCountsAsVoter.active();
@@ -184,28 +136,28 @@ fn voters(inner: &RaftNodeState) -> io::Result<BTreeSet<u32>> {
     if !known.is_empty() {
         return Ok(known);
     }
-    Ok(inner.config.initial_members.iter().map(|m| m.id).collect())
+    Ok(manager.local.config.initial_members.iter().map(|m| m.id).collect())
 }
 
 /// On restart, waits for a majority of voters (counting this member, if it votes) to respond, with no peer, not even a
 /// learner, reporting it as rolled back. Returns the member ids of the peers that accepted it.
-async fn ask_majority(inner: &RaftNodeState) -> Result<BTreeSet<u64>, JoinError> {
-    let voters = voters(inner)?;
+pub(crate) async fn ask_majority(manager: &MembershipManager) -> Result<BTreeSet<u64>, JoinError> {
+    let voters = voters(manager)?;
     let majority = voters.len() / 2 + 1;
     let is_voter = |node_id: &&u32| voters.contains(*node_id);
     let mut answered: BTreeMap<u32, HelloResponse> = BTreeMap::new();
     loop {
-        let own = inner.introduction()?;
-        let peers = peers(inner)?;
-        let asked = [&peers[..], &configured_elsewhere(inner, &peers)].concat();
+        let own = manager.introduction()?;
+        let peers = peers(manager)?;
+        let asked = [&peers[..], &configured_elsewhere(manager, &peers)].concat();
         let mut foreign: BTreeMap<u32, Uuid> = BTreeMap::new();
-        let mut answers = introduce(inner, &own, &asked, &answered).await;
-        answers.retain(|(node_id, answer)| match inner.other_cluster(answer) {
+        let mut answers = introduce(manager, &own, &asked, &answered).await;
+        answers.retain(|(node_id, answer)| match manager.other_cluster(answer) {
             Some(theirs) => foreign.insert(*node_id, theirs).is_some(),
             None => true,
         });
-        if inner.is_disputed(&own, &answers).await? {
-            if inner.is_stopping() {
+        if manager.is_disputed(&own, &answers).await? {
+            if manager.local.is_stopping() {
                 return Ok(BTreeSet::new());
             }
             // Discard the earlier responses: after a dispute only fresh ones count.
@@ -233,11 +185,11 @@ async fn ask_majority(inner: &RaftNodeState) -> Result<BTreeSet<u64>, JoinError>
         if let (true, Some((peer, theirs)), Some(own)) = (
             voters.len() - foreign.keys().filter(is_voter).count() < majority,
             foreign.pop_first(),
-            inner.cluster_id.load().as_deref().copied(),
+            manager.local.cluster_id(),
         ) {
             return Err(JoinError::OtherCluster { own, theirs, peer });
         }
-        if inner.is_stopping() {
+        if manager.local.is_stopping() {
             return Ok(BTreeSet::new());
         }
         tokio::time::sleep(HELLO_PAUSE).await;
@@ -258,33 +210,33 @@ fn is_majority_now(own: u64, answered: &BTreeMap<u32, HelloResponse>) -> bool {
 ///
 /// A peer that `agreed` since this start and objects later has either met another node with the same data or is lying.
 /// All other peers would know of such a newer start and reject this one, so one such peer alone cannot stop the member.
-async fn keep_introducing(
-    inner: Arc<RaftNodeState>,
+pub(crate) async fn keep_introducing(
+    manager: Arc<MembershipManager>,
     mut agreed: BTreeSet<u64>,
 ) -> Result<(), JoinError> {
     let mut heard: BTreeMap<u32, u64> = BTreeMap::new();
     let mut all_since = Instant::now();
-    while !inner.is_stopping() {
+    while !manager.local.is_stopping() {
         tokio::time::sleep(REINTRODUCE_INTERVAL).await;
-        let leads = inner.leader().is_some_and(|(leader, _)| leader == inner.member_id().0);
-        let is_led = inner.append_streams.load(Ordering::Relaxed) > 0;
+        let leads = manager.local.leader().is_some_and(|(leader, _)| leader == manager.local.id());
+        let is_led = manager.failover.append_streams.load(Ordering::Relaxed) > 0;
         if !is_led && (!leads || all_since.elapsed() > LEADER_REINTRODUCE_INTERVAL) {
             heard.clear();
             all_since = Instant::now();
         }
-        let members = inner.members();
+        let members = manager.local.members();
         let has_heard = |peer: &PeerTarget| {
             let now = members.iter().find(|member| member.node_id == peer.node_id);
             heard.get(&peer.node_id).is_some_and(|it| now.is_none_or(|now| now.member == *it))
         };
         let open: Vec<PeerTarget> =
-            peers(&inner)?.into_iter().filter(|it| !has_heard(it)).collect();
+            peers(&manager)?.into_iter().filter(|it| !has_heard(it)).collect();
         if open.is_empty() {
             continue;
         }
-        let answers = introduce(&inner, &inner.introduction()?, &open, &BTreeMap::new()).await;
+        let answers = introduce(&manager, &manager.introduction()?, &open, &BTreeMap::new()).await;
         // Compare against the current vote and log, which may have advanced during the request.
-        let own = inner.introduction()?;
+        let own = manager.introduction()?;
         heard.extend(answers.iter().map(|(peer, answer)| (*peer, answer.member.member)));
         // Ignore non-members: a node that lost its data has a new member id and no record of this member.
         let is_member = |(_, answer): &(u32, HelloResponse)| {
@@ -292,15 +244,16 @@ async fn keep_introducing(
         };
         let of_members = answers.into_iter().filter(is_member);
         let (turned, others): (Vec<_>, Vec<_>) = of_members.partition(|(_, answer)| {
-            agreed.contains(&answer.member.member) && inner.reports_rollback(&own, answer)
+            agreed.contains(&answer.member.member) && manager.reports_rollback(&own, answer)
         });
         for (peer, _) in &turned {
-            inner.suspects(
+            manager.validator.report_suspect(
                 *peer,
                 "has begun to say that the data directory of this node is an old copy",
             );
         }
-        if inner.is_disputed(&own, &others).await? || inner.majority_reports(&turned, |_| true) {
+        if manager.is_disputed(&own, &others).await? || manager.majority_reports(&turned, |_| true)
+        {
             return Err(JoinError::Disputed);
         }
         let agreeing = others.iter().filter(|(_, answer)| answer.knows_caller);
@@ -309,31 +262,17 @@ async fn keep_introducing(
     Ok(())
 }
 
-impl RaftNodeState {
+impl MembershipManager {
     /// Returns the responding peer's cluster id if it differs from this member's.
     fn other_cluster(&self, answer: &HelloResponse) -> Option<Uuid> {
-        let own = self.cluster_id.load().as_deref().copied()?;
+        let own = self.local.cluster_id()?;
         answer.cluster_id.filter(|theirs| *theirs != own)
     }
 
-    /// Truncates log entries that the state has superseded with entries of a later term. They were never committed, and
-    /// openraft would refuse to start with them.
-    async fn drop_overtaken_entries(&self) -> io::Result<()> {
-        let applied = read_applied(&self.state.read())?.last;
-        let last = log_store::last_log_id(&self.log)?;
-        if let (Some(applied), Some(last)) = (applied, last)
-            && last < applied
-            && last.index >= applied.index
-        {
-            self.log.truncate_after(applied.index.checked_sub(1)).await.map_err(io_error)?;
-        }
-        Ok(())
-    }
-
     fn adopt(&self, id: Uuid) -> io::Result<()> {
-        if self.cluster_id.load().is_none() {
-            (self.seams.on_cluster_id)(id)?;
-            self.cluster_id.store(Some(Arc::new(id)));
+        if self.local.cluster_id.load().is_none() {
+            (self.local.deps.on_cluster_id)(id)?;
+            self.local.cluster_id.store(Some(Arc::new(id)));
         }
         Ok(())
     }

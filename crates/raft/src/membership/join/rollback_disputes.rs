@@ -4,7 +4,7 @@
 
 use super::JoinError;
 use crate::adapter::types::io_error;
-use crate::node::RaftNodeState;
+use crate::membership::MembershipManager;
 use crate::replication::log_store::DISPUTES;
 use crate::transport::messages::{HelloResponse, PeerIntroduction};
 use conclave_core::codec::{self, Encodable};
@@ -12,8 +12,9 @@ use conclave_core::health::alarms::{Alarm, AlarmKind};
 use conclave_core::mutants::Mutant;
 use conclave_storage::{DataLossKind, LogFile};
 use minicbor::{Decode, Encode};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
+use std::fmt::Debug;
 use std::io;
 
 /// The peers that report this member as rolled back. Persisted, because they may be down at the next start.
@@ -29,7 +30,7 @@ struct RollbackDisputeRecord {
     by: BTreeSet<u32>,
     /// The new member id that this node would use if an Operator lets it rejoin with empty data.
     #[n(1)]
-    anew: u64,
+    rejoin_id: u64,
 }
 
 impl Encodable for RollbackDisputeRecord {}
@@ -42,24 +43,20 @@ impl RollbackDisputes {
     }
 
     /// While a rollback dispute is open, returns the new member id under which this node would rejoin.
-    pub(crate) fn anew(&self) -> Option<u64> {
-        let record = self.lock();
-        (!record.by.is_empty()).then_some(record.anew)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, RollbackDisputeRecord> {
-        self.record.lock()
+    pub(crate) fn rejoin_id(&self) -> Option<u64> {
+        let record = self.record.lock();
+        (!record.by.is_empty()).then_some(record.rejoin_id)
     }
 }
 
-impl RaftNodeState {
+impl MembershipManager {
     /// Updates the stored disputes from `answers`. Returns whether any peer still reports this member as rolled back.
     pub(super) async fn is_disputed(
         &self,
         own: &PeerIntroduction,
         answers: &[(u32, HelloResponse)],
     ) -> Result<bool, JoinError> {
-        let before = self.disputes.lock().clone();
+        let before = self.disputes.record.lock().clone();
         let mut now = before.clone();
         for (peer, answer) in answers {
             if self.reports_rollback(own, answer) {
@@ -70,32 +67,33 @@ impl RaftNodeState {
             }
         }
         now.by.retain(|peer| !self.has_left(*peer, answers));
-        if now.anew == 0 && !now.by.is_empty() {
-            now.anew = self.next_seed().max(1);
+        if now.rejoin_id == 0 && !now.by.is_empty() {
+            now.rejoin_id = self.local.next_seed().max(1);
         }
-        let anew = now.anew;
+        let rejoin_id = now.rejoin_id;
         let is_let_in = |answer: &HelloResponse| {
-            answer.members.iter().flatten().any(|member| member.member == anew)
+            answer.members.iter().flatten().any(|member| member.member == rejoin_id)
         };
         if !now.by.is_empty() && self.majority_reports(answers, is_let_in) {
             let why = "an Operator lets this node begin anew";
-            self.seams.fatal.raise_lost(DataLossKind::Place(anew), why);
+            self.local.deps.fatal.raise_lost(DataLossKind::Place(rejoin_id), why);
         }
         if now != before {
             let record = vec![(DISPUTES, Some(codec::encode(&now)))];
             self.disputes.log.write_meta(record).await.map_err(io_error)?;
-            *self.disputes.lock() = now.clone();
+            *self.disputes.record.lock() = now.clone();
         }
         // Raise the alarm only once the peers have received the new member id that it mentions.
-        if own.anew.is_some() || now.by.is_empty() {
-            self.tell(&now);
+        if own.rejoin_id.is_some() || now.by.is_empty() {
+            self.update_alarm(&now);
         }
         Ok(!now.by.is_empty())
     }
 
     pub(super) fn reports_rollback(&self, own: &PeerIntroduction, answer: &HelloResponse) -> bool {
         let outdates = answer.seen.is_some_and(|seen| {
-            seen.outdates(self.incarnation, self.config.seed) || seen.knowledge > own.knowledge
+            seen.outdates(self.local.incarnation, self.local.config.seed)
+                || seen.knowledge > own.knowledge
         });
         outdates && !Mutant::ForgetsItsWord.active()
     }
@@ -106,7 +104,7 @@ impl RaftNodeState {
             let members = answer.members.as_ref();
             members.is_some_and(|members| members.iter().all(|member| member.node_id != node))
         };
-        self.seams.seal.refuses(node, &[0; 32]) || self.majority_reports(answers, is_without)
+        self.local.deps.seal.refuses(node, &[0; 32]) || self.majority_reports(answers, is_without)
     }
 
     /// Returns whether `says` holds for the responses of a majority of the voters known to this member.
@@ -115,20 +113,20 @@ impl RaftNodeState {
         answers: &[(u32, HelloResponse)],
         says: impl Fn(&HelloResponse) -> bool,
     ) -> bool {
-        let members = self.members();
+        let members = self.local.members();
         let voters: BTreeSet<u32> =
             members.iter().filter(|member| member.voter).map(|member| member.node_id).collect();
         let agreeing = answers.iter().filter(|(node, it)| voters.contains(node) && says(it));
         agreeing.count() * 2 > voters.len()
     }
 
-    fn tell(&self, record: &RollbackDisputeRecord) {
+    fn update_alarm(&self, record: &RollbackDisputeRecord) {
         if record.by.is_empty() {
-            return self.seams.alarms.clear(AlarmKind::OldData);
+            return self.local.deps.alarms.clear(AlarmKind::OldData);
         }
         let ids: Vec<u32> = record.by.iter().copied().collect();
         let by: Vec<String> = ids.iter().map(|node| format!("node {node}")).collect();
-        let (by, own) = (by.join(" and "), self.config.member.node_id);
+        let (by, own) = (by.join(" and "), self.local.config.member.node_id);
         let text = format!(
             "according to {by}, the data directory of the node is an old copy. The node waits: it neither votes nor \
              stores changes"
@@ -137,12 +135,12 @@ impl RaftNodeState {
             "if you have the newest data directory, stop the node, put that in its place, and start the node; if it is \
              lost, let the node begin anew: conclave operator members add {own} --member {:016x}; if this one is the \
              newest, write refuse = {ids:?} under [peer] in the configuration of node {own}, and reload that node",
-            record.anew
+            record.rejoin_id
         );
         let is_known = |alarm: &Alarm| alarm.kind == AlarmKind::OldData && alarm.text == text;
-        if !self.seams.alarms.list().iter().any(is_known) {
+        if !self.local.deps.alarms.list().iter().any(is_known) {
             tracing::error!("OLD_DATA_DIRECTORY: {text}. Next: {next}");
         }
-        self.seams.alarms.raise(AlarmKind::OldData, text, next, self.seams.clock.wall_ms());
+        self.local.raise_alarm(AlarmKind::OldData, text, &next);
     }
 }

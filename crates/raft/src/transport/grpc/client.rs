@@ -7,21 +7,21 @@ use super::direct_connection::{
 use super::multiplex::{InFlightRequest, MultiplexedStream};
 use super::server::KnownPeerAddresses;
 use super::tls::PeerTls;
-use super::{FRAME_LIMIT, frame, put_header, unframe};
-use crate::RaftNode;
-use crate::node::RaftNodeState;
-use crate::transport::messages;
+use super::{frame, put_header, unframe};
+use crate::local::LocalMember;
 use crate::transport::messages::{
-    InstallSnapshotResponse, PeerHeader, PeerRequest, PeerResponse, SnapshotHead,
+    self, InstallSnapshotResponse, MAX_FRAME_BYTES, PeerHeader, PeerRequest, PeerResponse,
+    SnapshotHead,
 };
 use crate::transport::{AppendResponseStream, PeerTarget, PeerTransport, TransportError};
 use conclave_core::codec;
 use conclave_core::ports::replica::BoxFuture;
-use conclave_proto::peer::{Frame, peer_client::PeerClient};
+use conclave_proto::peer::Frame;
+use conclave_proto::peer::peer_client::PeerClient;
 use conclave_storage::SnapshotFile;
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use rustls::sign::CertifiedKey;
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -39,7 +39,7 @@ const SNAPSHOT_CHUNK: usize = 256 * 1024;
 /// The transport over gRPC and mutual TLS. One connection for each member, kept open.
 pub struct GrpcTransport {
     this: Weak<GrpcTransport>,
-    node: Weak<RaftNodeState>,
+    node: Weak<LocalMember>,
     tls: PeerTls,
     addresses: KnownPeerAddresses,
     dialer: Arc<DirectDialer>,
@@ -50,9 +50,9 @@ pub struct GrpcTransport {
 struct PeerConnections {
     channel: Channel,
     /// The multiplexed stream for small requests, opened on first use.
-    lane: Option<MultiplexedStream>,
+    multiplexed: Option<MultiplexedStream>,
     directs: DirectConnectionPool,
-    judge: Arc<PeerRevocationCheck>,
+    revocation: Arc<PeerRevocationCheck>,
     /// This node's own certificate at the time the connection was created.
     own: Option<Arc<CertifiedKey>>,
 }
@@ -60,7 +60,7 @@ struct PeerConnections {
 impl PeerConnections {
     /// Returns whether to reconnect: the peer's certificate is revoked, or ours was replaced and may be revoked soon.
     fn is_outdated(&self, own: Option<&Arc<CertifiedKey>>) -> bool {
-        self.judge.refuses() || self.own.as_ref().map(Arc::as_ptr) != own.map(Arc::as_ptr)
+        self.revocation.refuses() || self.own.as_ref().map(Arc::as_ptr) != own.map(Arc::as_ptr)
     }
 }
 
@@ -69,8 +69,12 @@ type PeerClientParts = (PeerClient<Channel>, PeerHeader, Arc<PeerRevocationCheck
 
 impl GrpcTransport {
     /// Creates the transport for `node`, usable while the node lives. Records the peers' IPs in `addresses`.
-    pub fn new(node: &RaftNode, tls: PeerTls, addresses: KnownPeerAddresses) -> Arc<GrpcTransport> {
-        let node = Arc::downgrade(&node.inner);
+    pub(crate) fn new(
+        node: &Arc<LocalMember>,
+        tls: PeerTls,
+        addresses: KnownPeerAddresses,
+    ) -> Arc<GrpcTransport> {
+        let node = Arc::downgrade(node);
         let dialer = DirectDialer::new(node.clone(), &tls, addresses.clone());
         let peers = Mutex::default();
         Arc::new_cyclic(|this| GrpcTransport {
@@ -85,15 +89,15 @@ impl GrpcTransport {
 
     fn client(&self, to: &PeerTarget) -> Result<PeerClientParts, TransportError> {
         let node = self.node()?;
-        let mut peers = self.lock();
+        let mut peers = self.peers.lock();
         let peer = self.peer(&mut peers, to, &node)?;
-        Ok((client(peer.channel.clone()), node.header(to.member), peer.judge.clone()))
+        Ok((client(peer.channel.clone()), node.header(to.member), peer.revocation.clone()))
     }
 
     /// Borrows this thread's direct connection to the peer, if one is ready, along with the request header.
     fn direct(&self, to: &PeerTarget) -> Option<(BorrowedConnection, PeerHeader)> {
         let node = self.node().ok()?;
-        let mut peers = self.lock();
+        let mut peers = self.peers.lock();
         let direct = self.peer(&mut peers, to, &node).ok()?.directs.borrow(to, &self.dialer)?;
         Some((direct, node.header(to.member)))
     }
@@ -104,23 +108,26 @@ impl GrpcTransport {
         request: &PeerRequest,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<PeerResponse, TransportError>> {
-        let question = self.ask(to, codec::encode(request));
-        Box::pin(async move { unframe(&question?.answer(timeout).await?).map_err(failure) })
+        let pending = self.ask(to, codec::encode(request));
+        Box::pin(async move { unframe(&pending?.answer(timeout).await?).map_err(failure) })
     }
 
     /// Sends a request on the multiplexed stream, opening a new stream if the previous one has closed.
     fn ask(&self, to: &PeerTarget, body: Vec<u8>) -> Result<InFlightRequest, TransportError> {
         let node = self.node()?;
-        let mut peers = self.lock();
+        let mut peers = self.peers.lock();
         let peer = self.peer(&mut peers, to, &node)?;
-        if let Some(question) = peer.lane.as_ref().and_then(|lane| lane.ask(body.clone())) {
-            return Ok(question);
+        if let Some(pending) =
+            peer.multiplexed.as_ref().and_then(|multiplexed| multiplexed.ask(body.clone()))
+        {
+            return Ok(pending);
         }
-        let _entered = node.inner.runtime.enter();
+        let _entered = node.runtime.enter();
         let header = node.header(to.member);
         let open = |letters| with_header(letters, &header);
-        let lane = peer.lane.insert(MultiplexedStream::open(client(peer.channel.clone()), open));
-        lane.ask(body).ok_or_else(|| lost("the stream has ended"))
+        let multiplexed =
+            peer.multiplexed.insert(MultiplexedStream::open(client(peer.channel.clone()), open));
+        multiplexed.ask(body).ok_or_else(|| lost("the stream has ended"))
     }
 
     /// Returns the connection to a peer, creating it on the Raft thread's runtime whichever thread calls.
@@ -128,35 +135,33 @@ impl GrpcTransport {
         &self,
         peers: &'p mut BTreeMap<PeerTarget, PeerConnections>,
         to: &PeerTarget,
-        node: &RaftNode,
+        node: &LocalMember,
     ) -> Result<&'p mut PeerConnections, TransportError> {
         let own = self.tls.own();
         if peers.get(to).is_none_or(|peer| peer.is_outdated(own.as_ref())) {
-            let _entered = node.inner.runtime.enter();
-            let cluster = node.inner.config.cluster_name.clone();
-            let judge = Arc::new(PeerRevocationCheck::new(self.node.clone()));
+            let _entered = node.runtime.enter();
+            let cluster = node.config.cluster_name.clone();
+            let revocation = Arc::new(PeerRevocationCheck::new(self.node.clone()));
             let (tls, addresses) = (self.tls.clone(), &self.addresses);
-            let channel = open(to.clone(), cluster, tls, addresses, judge.clone())?;
+            let channel = open(to.clone(), cluster, tls, addresses, revocation.clone())?;
             let directs = DirectConnectionPool::default();
-            peers.insert(to.clone(), PeerConnections { channel, lane: None, directs, judge, own });
+            peers.insert(
+                to.clone(),
+                PeerConnections { channel, multiplexed: None, directs, revocation, own },
+            );
         }
         peers.get_mut(to).ok_or_else(|| not_sent("the node is stopping"))
     }
 
-    fn node(&self) -> Result<RaftNode, TransportError> {
-        let inner = self.node.upgrade().ok_or_else(|| not_sent("the node is stopping"))?;
-        Ok(RaftNode { inner })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<PeerTarget, PeerConnections>> {
-        self.peers.lock()
+    fn node(&self) -> Result<Arc<LocalMember>, TransportError> {
+        self.node.upgrade().ok_or_else(|| not_sent("the node is stopping"))
     }
 }
 
 fn client(channel: Channel) -> PeerClient<Channel> {
     PeerClient::new(channel)
-        .max_decoding_message_size(FRAME_LIMIT)
-        .max_encoding_message_size(FRAME_LIMIT)
+        .max_decoding_message_size(MAX_FRAME_BYTES)
+        .max_encoding_message_size(MAX_FRAME_BYTES)
 }
 
 /// Returns whether the request is frequent and has a small response, and so needs no gRPC call of its own.
@@ -174,14 +179,14 @@ impl PeerTransport for GrpcTransport {
         if is_barrier_request(&request)
             && let Some((direct, header)) = self.direct(&to)
         {
-            let (this, question) = (self.this.clone(), messages::DirectRequest { header, request });
+            let (this, pending) = (self.this.clone(), messages::DirectRequest { header, request });
             let asked = async move {
-                if let Ok(answer) = direct.ask(&question).await {
+                if let Ok(answer) = direct.ask(&pending).await {
                     return Ok(answer);
                 }
                 // The peer may have restarted or closed the connection. The request is safe to retry.
                 let this = this.upgrade().ok_or_else(|| not_sent("the node is stopping"))?;
-                this.call_short(&to, &question.request, timeout).await
+                this.call_short(&to, &pending.request, timeout).await
             };
             let asked = tokio::time::timeout(timeout, asked);
             return Box::pin(async move { asked.await.map_err(|_| lost("no answer in time"))? });
@@ -209,9 +214,9 @@ impl PeerTransport for GrpcTransport {
     ) -> BoxFuture<'static, Result<AppendResponseStream, TransportError>> {
         let client = self.client(&to);
         Box::pin(async move {
-            let (client, header, judge) = client?;
+            let (client, header, revocation) = client?;
             // Stop sending entries once the peer's certificate is revoked: it may have been stolen.
-            let stands = move |_: &Vec<u8>| std::future::ready(!judge.refuses());
+            let stands = move |_: &Vec<u8>| std::future::ready(!revocation.refuses());
             let requests = requests.take_while(stands).boxed();
             open_append(client, header, requests, idle).await
         })

@@ -2,11 +2,12 @@
 
 use super::server::KnownPeerAddresses;
 use super::tls::PeerTls;
-use crate::node::RaftNodeState;
+use crate::local::LocalMember;
 use crate::transport::{PeerCertIdentity, PeerTarget, TransportError};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use rustls::pki_types::ServerName;
+use std::fmt::Debug;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -32,12 +33,12 @@ struct ConnectError {
 
 /// Remembers the certificate that a peer presented on a connection, and checks whether it has been revoked.
 pub(super) struct PeerRevocationCheck {
-    node: Weak<RaftNodeState>,
+    node: Weak<LocalMember>,
     shown: Mutex<Option<PeerCertIdentity>>,
 }
 
 impl PeerRevocationCheck {
-    pub(super) fn new(node: Weak<RaftNodeState>) -> PeerRevocationCheck {
+    pub(super) fn new(node: Weak<LocalMember>) -> PeerRevocationCheck {
         PeerRevocationCheck { node, shown: Mutex::default() }
     }
 
@@ -50,8 +51,8 @@ impl PeerRevocationCheck {
     /// Returns whether the certificate that the peer last presented has been revoked.
     pub(super) fn refuses(&self) -> bool {
         let shown = *self.shown.lock();
-        let refuses = |shown: PeerCertIdentity, node: Arc<RaftNodeState>| {
-            node.seams.seal.refuses(shown.node_id, &shown.key_sha256)
+        let refuses = |shown: PeerCertIdentity, node: Arc<LocalMember>| {
+            node.deps.seal.refuses(shown.node_id, &shown.key_sha256)
         };
         shown.zip(self.node.upgrade()).is_some_and(|(shown, node)| refuses(shown, node))
     }
@@ -63,7 +64,7 @@ pub(super) fn open(
     cluster: String,
     tls: PeerTls,
     addresses: &KnownPeerAddresses,
-    judge: Arc<PeerRevocationCheck>,
+    revocation: Arc<PeerRevocationCheck>,
 ) -> Result<Channel, TransportError> {
     let endpoint = Endpoint::from_shared(format!("http://{}", to.address))
         .map_err(|error| not_sent(&format!("{}: {error}", to.address)))?
@@ -76,9 +77,9 @@ pub(super) fn open(
     let addresses = addresses.clone();
     let connector = service_fn(move |_: http::Uri| {
         let (to, cluster, tls) = (to.clone(), cluster.clone(), tls.clone());
-        let (lost, addresses, judge) = (lost.clone(), addresses.clone(), judge.clone());
+        let (lost, addresses, revocation) = (lost.clone(), addresses.clone(), revocation.clone());
         async move {
-            let connecting = connect(&to, &cluster, tls, &addresses, &judge);
+            let connecting = connect(&to, &cluster, tls, &addresses, &revocation);
             let connected = match tokio::time::timeout(CONNECT_TIMEOUT, connecting).await {
                 Ok(Ok(stream)) => Ok(TokioIo::new(stream)),
                 Ok(Err(error)) => Err(ConnectError {
@@ -114,7 +115,7 @@ pub(super) async fn connect(
     cluster: &str,
     tls: PeerTls,
     addresses: &KnownPeerAddresses,
-    judge: &PeerRevocationCheck,
+    revocation: &PeerRevocationCheck,
 ) -> io::Result<tokio_rustls::client::TlsStream<TcpStream>> {
     let socket = TcpStream::connect(&to.address).await?;
     socket.set_nodelay(true)?;
@@ -125,7 +126,7 @@ pub(super) async fn connect(
     let stream = TlsConnector::from(tls.client.clone()).connect(name, socket).await?;
     let shown = tls.shown(stream.get_ref().1.peer_certificates(), cluster);
     match shown.filter(|shown| shown.node_id == to.node_id) {
-        Some(shown) if judge.accepts(shown) => Ok(stream),
+        Some(shown) if revocation.accepts(shown) => Ok(stream),
         Some(_) => Err(io::Error::other("the certificate there was revoked")),
         None => Err(io::Error::other(format!(
             "the certificate there names {}, not node {} of cluster {cluster:?}",

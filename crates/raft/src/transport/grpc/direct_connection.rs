@@ -10,7 +10,7 @@
 use super::connect::{CONNECT_TIMEOUT, PeerRevocationCheck, connect};
 use super::server::{InboundPeer, KnownPeerAddresses};
 use super::tls::PeerTls;
-use crate::node::RaftNodeState;
+use crate::local::LocalMember;
 use crate::thread_slots::{PerThreadSlots, ThreadSlot};
 use crate::transport::messages::{DirectRequest, PeerRequest, PeerResponse};
 use crate::transport::{PeerHandler, PeerTarget};
@@ -44,14 +44,14 @@ pub(super) fn is_barrier_request(request: &PeerRequest) -> bool {
 
 /// Opens direct connections to peers.
 pub(super) struct DirectDialer {
-    node: Weak<RaftNodeState>,
+    node: Weak<LocalMember>,
     tls: PeerTls,
     addresses: KnownPeerAddresses,
 }
 
 impl DirectDialer {
     pub(super) fn new(
-        node: Weak<RaftNodeState>,
+        node: Weak<LocalMember>,
         tls: &PeerTls,
         addresses: KnownPeerAddresses,
     ) -> Arc<DirectDialer> {
@@ -61,12 +61,13 @@ impl DirectDialer {
     /// Opens a connection and stores it in `slot`. Errors are ignored: the gRPC path reports unreachable peers.
     async fn open(&self, to: &PeerTarget, slot: &ThreadSlot<DirectConnectionSlot>) -> Option<()> {
         let cluster = self.node.upgrade()?.config.cluster_name.clone();
-        let judge = PeerRevocationCheck::new(self.node.clone());
-        let connecting = connect(to, &cluster, self.tls.clone(), &self.addresses, &judge);
+        let revocation = PeerRevocationCheck::new(self.node.clone());
+        let connecting = connect(to, &cluster, self.tls.clone(), &self.addresses, &revocation);
         let stream = timeout(CONNECT_TIMEOUT, connecting).await.ok()?.ok()?;
         let (mut slot, now) = (slot.lock(), Instant::now());
         if stream.get_ref().1.alpn_protocol() == Some(DIRECT) {
-            slot.connection = Some(DirectConnection { stream: Box::new(stream), judge, used: now });
+            slot.connection =
+                Some(DirectConnection { stream: Box::new(stream), revocation, used: now });
         } else {
             slot.opens_from = Some(now + OLD_RELEASE_RETRY_DELAY);
         }
@@ -88,7 +89,7 @@ struct DirectConnectionSlot {
 
 struct DirectConnection {
     stream: Box<TlsStream<TcpStream>>,
-    judge: PeerRevocationCheck,
+    revocation: PeerRevocationCheck,
     used: Instant,
 }
 
@@ -107,7 +108,8 @@ impl DirectConnectionPool {
     ) -> Option<BorrowedConnection> {
         let (slot, now) = (self.0.own(), Instant::now());
         let mut own = slot.lock();
-        let is_good = |it: &DirectConnection| now < it.used + STALE_AFTER && !it.judge.refuses();
+        let is_good =
+            |it: &DirectConnection| now < it.used + STALE_AFTER && !it.revocation.refuses();
         if let Some(connection) = own.connection.take().filter(is_good) {
             own.opens_from = Some(now + RECONNECT_INTERVAL);
             let connection = DirectConnection { used: now, ..connection };

@@ -8,16 +8,16 @@ mod peer_quota;
 mod server;
 mod tls;
 
-pub use client::GrpcTransport;
-pub use direct_connection::DIRECT;
-pub use server::{KnownPeerAddresses, serve};
-pub use tls::{PeerTls, node_named};
-
-use super::messages::{MAX_FRAME_BYTES, PeerHeader};
+use super::messages::PeerHeader;
 use conclave_core::codec::{self, Encodable};
 use conclave_proto::peer::Frame;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Status};
+
+pub use client::GrpcTransport;
+pub use direct_connection::DIRECT;
+pub use server::{KnownPeerAddresses, serve};
+pub use tls::{PeerTls, node_named};
 
 /// Metadata entry that carries the [`PeerHeader`].
 const HEADER: &str = "conclave-peer-bin";
@@ -40,5 +40,3 @@ fn frame<T: Encodable>(message: &T) -> Frame {
 fn unframe<T: Encodable>(body: &[u8]) -> Result<T, Status> {
     codec::decode(body).map_err(|error| Status::new(Code::DataLoss, error.to_string()))
 }
-
-const FRAME_LIMIT: usize = MAX_FRAME_BYTES;

@@ -1,8 +1,8 @@
 //! Per-peer resource limits on connections, requests, buffered bytes and snapshots. They keep a compromised node from
 //! exhausting the memory and disks of the others.
 
-use super::FRAME_LIMIT;
 use crate::thread_slots::THREAD_SLOTS;
+use crate::transport::messages::MAX_FRAME_BYTES;
 use conclave_proto::MemoryBudget;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ const CONNECTIONS: usize = 8;
 /// Maximum direct connections per peer: one per thread, and as many again while those are being replaced.
 const DIRECT_CONNECTIONS: usize = 2 * THREAD_SLOTS;
 /// Per-peer limit on bytes arriving or queued, and separately on bytes being processed: a few maximal frames.
-const MAX_BYTES_PER_PEER: usize = 4 * FRAME_LIMIT;
+const MAX_BYTES_PER_PEER: usize = 4 * MAX_FRAME_BYTES;
 /// Minimum number of bytes charged for a request.
 const MIN_REQUEST_BYTES: usize = 4 * 1_024;
 
@@ -137,14 +137,14 @@ mod tests {
         visits.push(all.connect(3, false).expect("one has ended"));
 
         let work: Vec<_> = (0..4)
-            .map(|at| visits[at].question(FRAME_LIMIT).now_or_never().unwrap().unwrap())
+            .map(|at| visits[at].question(MAX_FRAME_BYTES).now_or_never().unwrap().unwrap())
             .collect();
         // Further requests are queued, up to the byte limit.
         let mut waiting: Vec<_> =
-            (0..4).map(|at| Box::pin(visits[at].question(FRAME_LIMIT))).collect();
+            (0..4).map(|at| Box::pin(visits[at].question(MAX_FRAME_BYTES))).collect();
         assert!(waiting.iter_mut().all(|it| it.now_or_never().is_none()));
         assert!(visits[0].question(1).now_or_never().unwrap().is_err());
-        assert!(other.question(FRAME_LIMIT).now_or_never().unwrap().is_ok());
+        assert!(other.question(MAX_FRAME_BYTES).now_or_never().unwrap().is_ok());
         drop(work);
         assert!(waiting.iter_mut().all(|it| it.now_or_never().unwrap().is_ok()));
         drop(waiting);

@@ -3,8 +3,8 @@
 use super::direct_connection::{self, DIRECT};
 use super::peer_quota::{PeerConnectionPermit, PeerQuotas};
 use super::tls::PeerTls;
-use super::{FRAME_LIMIT, frame, take_header, unframe};
-use crate::transport::messages::{PeerHeader, PeerRequest};
+use super::{frame, take_header, unframe};
+use crate::transport::messages::{MAX_FRAME_BYTES, PeerHeader, PeerRequest};
 use crate::transport::{PeerCertIdentity, PeerHandler, PeerRejection};
 use conclave_core::codec;
 use conclave_proto::peer::peer_server::{Peer, PeerServer};
@@ -96,8 +96,8 @@ pub async fn serve(
     };
     let accepting = accept(listener, Arc::new(door), ready);
     let service = PeerServer::new(PeerGrpcService { handler })
-        .max_decoding_message_size(FRAME_LIMIT)
-        .max_encoding_message_size(FRAME_LIMIT);
+        .max_decoding_message_size(MAX_FRAME_BYTES)
+        .max_encoding_message_size(MAX_FRAME_BYTES);
     let serving = tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(KEEP_ALIVE))
         .http2_keepalive_timeout(Some(KEEP_ALIVE))
@@ -110,7 +110,7 @@ pub async fn serve(
                     body,
                     BufferingUnit::Message,
                     visit,
-                    FRAME_LIMIT,
+                    MAX_FRAME_BYTES,
                     MESSAGE_TIMEOUT,
                 )),
                 None => Body::empty(),
