@@ -34,3 +34,8 @@ pub enum StartError {
     #[error("the data directory cannot be used: {0}")]
     Io(#[from] io::Error),
 }
+
+/// Fails if a cluster at feature level `needed` is too new for a release that supports `supported`.
+pub(crate) fn check_feature_level(needed: u32, supported: u32) -> Result<(), StartError> {
+    if needed > supported { Err(StartError::NewerCluster { needed, supported }) } else { Ok(()) }
+}

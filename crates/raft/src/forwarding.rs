@@ -38,15 +38,16 @@ impl ProposalForwarder {
         proposal: Proposal,
         timeout: Duration,
     ) -> Result<Applied, ProposeError> {
+        let local = &self.local;
         // The caller was authenticated against an unconfirmed snapshot, which may be forged: do not propose.
         if self.validator.has_unconfirmed_snapshot() {
             return Err(Unavailable::CatchingUp.into());
         }
-        let (begun, leader) = (Instant::now(), self.local.leader_id());
+        let (begun, leader) = (Instant::now(), local.leader_id());
         let deadline = begun + timeout;
         let mut may_have_entered = false;
         loop {
-            if self.local.is_stuck() {
+            if local.is_stuck() {
                 return Err(match may_have_entered {
                     true => ProposeError::Unknown,
                     false => Unavailable::Disk.into(),
@@ -62,19 +63,16 @@ impl ProposalForwarder {
                 ProposalOutcome::NotEntered => {}
                 ProposalOutcome::Unknown => may_have_entered = true,
             }
-            if self.local.is_stopping()
-                || Instant::now() + RETRY_PAUSE + MIN_TIME_FOR_RETRY >= deadline
+            if local.is_stopping() || Instant::now() + RETRY_PAUSE + MIN_TIME_FOR_RETRY >= deadline
             {
                 self.validator.report_unresponsive_leader(leader, begun);
                 return Err(match may_have_entered {
                     true => ProposeError::Unknown,
-                    false if self.local.disk_full.load(Ordering::Relaxed) => {
-                        Unavailable::Disk.into()
-                    }
+                    false if local.disk_full.load(Ordering::Relaxed) => Unavailable::Disk.into(),
                     false => Unavailable::NoQuorum.into(),
                 });
             }
-            self.local.pause_for_leader().await;
+            local.pause_for_leader().await;
         }
     }
 

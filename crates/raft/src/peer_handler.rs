@@ -82,7 +82,7 @@ impl PeerHandler for PeerRequestHandler {
         requests: BoxStream<'static, Vec<u8>>,
     ) -> Result<BoxStream<'static, Result<Vec<u8>, PeerRejection>>, PeerRejection> {
         self.membership.admit(&from, PeerAuthLevel::Node)?;
-        let raft = self.local.consensus().ok_or_else(|| PeerRejection(STARTING.to_owned()))?;
+        let raft = self.local.consensus().ok_or_else(|| rejection(STARTING))?;
         let (answered, answers) = mpsc::channel(MAX_QUEUED_RESPONSES);
         let (this, sender) = (self.membership.clone(), from.member);
         self.membership.failover.append_streams.fetch_add(1, Ordering::Relaxed);
@@ -120,33 +120,27 @@ impl PeerHandler for PeerRequestHandler {
                 // Reject a stale leader now; openraft would do so only after the whole snapshot was processed.
                 return Ok(InstallSnapshotResponse { vote: newer });
             }
-            let receiver = self.local.machine.snapshots().receive().map_err(rejection)?;
+            let receiver = self.local.machine.snapshots.receive().map_err(rejection)?;
             while let Some(chunk) = chunks.next().await {
                 if self.local.disk_full.load(Ordering::Relaxed) {
-                    return Err(PeerRejection("the disk is full".to_owned()));
+                    return Err(rejection("the disk is full"));
                 }
                 receiver.write(chunk?).await.map_err(rejection)?;
             }
             let arrived = receiver.finish().await.map_err(rejection)?;
             if arrived.meta != head.meta {
-                return Err(PeerRejection(
-                    "the snapshot is not the one it was said to be".to_owned(),
-                ));
+                return Err(rejection("the snapshot is not the one it was said to be"));
             }
             if !self.validator.is_known(&arrived, from.node_id).await {
-                self.validator.report_suspect(
-                    from.node_id,
-                    "has sent a state that is not that of the cluster",
-                );
-                return Err(PeerRejection(UNKNOWN_STATE.to_owned()));
+                let what = "has sent a state that is not that of the cluster";
+                self.validator.report_suspect(from.node_id, what);
+                return Err(rejection(UNKNOWN_STATE));
             }
             self.validator.committed().check_last(&head.vote, head.meta.last_log_id)?;
             let index = head.meta.last_log_id.map(|id| id.index);
             let snapshot = Snapshot { meta: head.meta, snapshot: SnapshotData::New(arrived.state) };
-            self.validator
-                .mark_snapshot_unconfirmed(from.node_id, index)
-                .await
-                .map_err(rejection)?;
+            let marked = self.validator.mark_snapshot_unconfirmed(from.node_id, index).await;
+            marked.map_err(rejection)?;
             raft.install_full_snapshot(head.vote, snapshot).await.map_err(rejection)
         })
     }
@@ -176,14 +170,14 @@ impl PeerRequestHandler {
             }
             PeerRequest::ReadIndex(newest) => {
                 self.replication.commit_notifier.is_wanted();
-                let word = VoterConfirmation { voter: from.member, newest };
-                Ok(match self.reads.read_index_here(Some(word)).await {
+                let confirmation = VoterConfirmation { voter: from.member, newest };
+                Ok(match self.reads.read_index_here(Some(confirmation)).await {
                     Some(barrier) => PeerResponse::ReadIndex(barrier),
                     None => PeerResponse::NotNow("this member does not lead".to_owned()),
                 })
             }
             PeerRequest::Confirm(leadership) if leadership.leader != from.member => {
-                Err(PeerRejection("a member asks for its own leadership only".to_owned()))
+                Err(rejection("a member asks for its own leadership only"))
             }
             PeerRequest::Confirm(_) if self.local.consensus().is_none() => {
                 Ok(PeerResponse::NotNow(STARTING.to_owned()))
@@ -192,7 +186,7 @@ impl PeerRequestHandler {
                 Ok(PeerResponse::Confirmed(self.reads.confirms(leadership)))
             }
             PeerRequest::Propose(proposal) if !may_be_forwarded(&proposal) => {
-                Err(PeerRejection("only the leader itself proposes this".to_owned()))
+                Err(rejection("only the leader itself proposes this"))
             }
             PeerRequest::Propose(proposal) => {
                 self.replication.commit_notifier.is_wanted();
@@ -252,13 +246,10 @@ impl PeerRequestHandler {
         let asked = last_of(&append);
         let append = self.validator.check_append(raft, from, append).await?;
         let taken = last_of(&append);
-        let answer = raft.append_entries(append).await;
-        Ok(PeerResponse::Append(
-            match answer.map_err(|error| PeerRejection(error.to_string()))? {
-                AppendResponse::Success if taken != asked => AppendResponse::PartialSuccess(taken),
-                answer => answer,
-            },
-        ))
+        Ok(PeerResponse::Append(match raft.append_entries(append).await.map_err(rejection)? {
+            AppendResponse::Success if taken != asked => AppendResponse::PartialSuccess(taken),
+            answer => answer,
+        }))
     }
 }
 
@@ -289,24 +280,21 @@ async fn answer_appends(
     answered: mpsc::Sender<Result<Vec<u8>, PeerRejection>>,
 ) {
     let (local, consensus) = (validator.local.clone(), raft.clone());
-    let requests = requests.map(|bytes| codec::decode::<AppendRequest>(&bytes)).scan(
-        (),
-        move |(), request| {
-            let is_believed = |request: &AppendRequest| {
-                !validator.local.is_stopping()
-                    && validator.check_sender_vote(&from, &request.vote, true).is_ok()
-            };
-            let known = request.inspect_err(|error| {
-                validator.report_suspect(
-                    from.node_id,
-                    format_args!("sends what the node cannot read: {error}"),
-                );
-            });
-            let own = known.ok().filter(is_believed);
-            let (validator, from, raft) = (validator.clone(), from.clone(), consensus.clone());
-            async move { validator.check_append(&raft, &from, own?).await.ok() }
-        },
-    );
+    let requests = requests.scan((), move |(), bytes| {
+        let is_believed = |request: &AppendRequest| {
+            !validator.local.is_stopping()
+                && validator.check_sender_vote(&from, &request.vote, true).is_ok()
+        };
+        let known = codec::decode(&bytes).inspect_err(|error| {
+            validator.report_suspect(
+                from.node_id,
+                format_args!("sends what the node cannot read: {error}"),
+            );
+        });
+        let own = known.ok().filter(is_believed);
+        let (validator, from, raft) = (validator.clone(), from.clone(), consensus.clone());
+        async move { validator.check_append(&raft, &from, own?).await.ok() }
+    });
     let stops = async move { local.stops().await };
     let mut answers = std::pin::pin!(raft.stream_append(requests).take_until(stops));
     while let Some(answer) = answers.next().await {
@@ -319,18 +307,14 @@ async fn answer_appends(
 
 /// Passes a vote, pre-vote or leadership transfer request to openraft.
 async fn consensus(raft: &Raft, request: PeerRequest) -> Result<PeerResponse, PeerRejection> {
-    match request {
-        PeerRequest::Vote(request) => {
-            raft.vote(request).await.map(PeerResponse::Vote).map_err(rejection)
+    let answer = match request {
+        PeerRequest::Vote(request) => raft.vote(request).await.map(PeerResponse::Vote),
+        PeerRequest::PreVote(request) => raft.pre_vote(request).await.map(PeerResponse::Vote),
+        PeerRequest::TransferLeader(request) => {
+            let answer = raft.handle_transfer_leader(request).await;
+            return answer.map(PeerResponse::TransferLeader).map_err(rejection);
         }
-        PeerRequest::PreVote(request) => {
-            raft.pre_vote(request).await.map(PeerResponse::Vote).map_err(rejection)
-        }
-        PeerRequest::TransferLeader(request) => raft
-            .handle_transfer_leader(request)
-            .await
-            .map(PeerResponse::TransferLeader)
-            .map_err(rejection),
-        other => Err(PeerRejection(format!("not a message of consensus: {other:?}"))),
-    }
+        other => return Err(PeerRejection(format!("not a message of consensus: {other:?}"))),
+    };
+    answer.map_err(rejection)
 }

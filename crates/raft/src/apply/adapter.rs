@@ -20,7 +20,7 @@ const MAX_EXTRA_ENTRIES_FOR_SNAPSHOT: u64 = 200_000;
 pub struct StateMachineAdapter {
     state: StateFile,
     applier: ApplierHandle,
-    snapshots: SnapshotTransfers,
+    pub(crate) snapshots: SnapshotTransfers,
     log: LogFile,
     /// Index of the latest snapshot (purge point) given to openraft, or of the first attempt if there is none yet.
     marked: Option<u64>,
@@ -37,10 +37,6 @@ impl StateMachineAdapter {
     ) -> StateMachineAdapter {
         let snapshots = SnapshotTransfers::new(state.clone(), snapshots, spawner);
         StateMachineAdapter { state, applier, snapshots, log, marked: None }
-    }
-
-    pub(crate) fn snapshots(&self) -> &SnapshotTransfers {
-        &self.snapshots
     }
 
     /// Returns whether log purging should be postponed because a snapshot is being sent to a peer.

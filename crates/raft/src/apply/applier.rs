@@ -97,7 +97,8 @@ pub struct ApplierHandle {
     wanted: AwaitedIndex,
     newest: LatestAppliedState,
     durable: watch::Receiver<Option<u64>>,
-    changes: Arc<ScrubChangeTracker>,
+    /// Tells the scrub which records the applier has changed.
+    pub(crate) changes: Arc<ScrubChangeTracker>,
     /// The applied index, published once the caches have been notified.
     pub(crate) applied: watch::Receiver<Option<u64>>,
     pub(crate) digests: Arc<StateDigestHistory>,
@@ -375,11 +376,6 @@ impl Applier {
 }
 
 impl ApplierHandle {
-    /// Returns the tracker through which the scrub learns which records the applier has changed.
-    pub(crate) fn changes(&self) -> Arc<ScrubChangeTracker> {
-        self.changes.clone()
-    }
-
     /// Returns a read-only view of the most recently applied state.
     pub(crate) fn newest(&self) -> Arc<AppliedState> {
         self.newest.load()

@@ -1,5 +1,5 @@
 //! Maintains this member's control-plane audit log files: copies records from the state machine and fetches missing
-//! ones from peers. The state machine drops old records once enough members have them (see `Anchors`).
+//! ones from peers. The state machine drops old records once enough members have them (see `anchors`).
 
 use crate::local::LocalMember;
 use crate::transport::messages::{PeerRequest, PeerResponse};
@@ -49,11 +49,11 @@ struct AuditFileCheckState {
 
 /// Copies control-plane audit records from the state machine to files until the member stops.
 pub(crate) async fn run_audit_copier(archiver: Arc<AuditArchiver>) {
+    let local = &archiver.local;
     let mut ahead: Option<Instant> = None;
-    while !archiver.local.is_stopping() {
+    while !local.is_stopping() {
         sleep(COPY_INTERVAL).await;
-        let (files, next) =
-            (&archiver.local.deps.audit, archiver.local.applier.newest().next_audit());
+        let (files, next) = (&local.deps.audit, local.applier.newest().next_audit());
         // After a restart the files are ahead of the state until the log has been replayed.
         ahead = ahead.or(Some(Instant::now())).filter(|_| files.changes.next() > next);
         let copied = if ahead.is_some_and(|since| since.elapsed() >= DIVERGENCE_TIMEOUT) {
@@ -73,18 +73,16 @@ pub(crate) async fn run_audit_copier(archiver: Arc<AuditArchiver>) {
 
 /// Detects missing or modified audit files and refetches their records, until the member stops.
 pub(crate) async fn run_audit_repair(archiver: Arc<AuditArchiver>) {
+    let local = &archiver.local;
     let (mut found, mut nowhere, mut is_checked) = (AuditFileCheckState::default(), None, false);
-    let backlog = archiver.local.backlog();
-    while !archiver.local.is_stopping() {
+    let backlog = local.backlog();
+    while !local.is_stopping() {
         // Wait for the first records to be copied: the files start out empty.
         sleep(2 * COPY_INTERVAL).await;
         archiver.check_audit_files(&mut found).await;
         archiver.fill_gaps(&mut nowhere).await;
         // Verify once, but not before there are records to verify against, and not while catching up.
-        if !is_checked
-            && archiver.local.deps.audit.changes.next() > 0
-            && !backlog.should_postpone_check()
-        {
+        if !is_checked && local.deps.audit.changes.next() > 0 && !backlog.should_postpone_check() {
             is_checked = true;
             if found.changed.is_none() {
                 archiver.check_once(&mut found).await;

@@ -101,6 +101,11 @@ impl LocalMember {
         members
     }
 
+    /// The voting members, ascending by node id.
+    pub(crate) fn voters(&self) -> Vec<Member> {
+        self.members().into_iter().filter(|member| member.voter).collect()
+    }
+
     /// Returns the configured initial members, for use before there is a membership. Peers get member id 0.
     fn configured_members(&self) -> Vec<Member> {
         let own = &self.config.member;

@@ -28,16 +28,14 @@ impl MaintenanceTasks {
     /// Returns whether a majority of voters, not counting this member, have healthy disks. If not, exiting would not
     /// help the cluster, and the node would have to be unsealed again.
     async fn peers_have_healthy_quorum(&self) -> bool {
-        let (unfit, members) = (self.unfit().await, self.local.members());
-        let voters = members.iter().filter(|member| member.voter);
-        let fit = voters.clone().filter(|member| !unfit.contains(&member.member)).count();
-        fit * 2 > voters.count()
+        let (unfit, voters) = (self.unfit().await, self.local.voters());
+        voters.iter().filter(|voter| !unfit.contains(&voter.member)).count() * 2 > voters.len()
     }
 
     /// Returns the members that are unresponsive or have a hung or full disk. Always includes this member.
     async fn unfit(&self) -> BTreeSet<u64> {
-        let others =
-            self.local.members().into_iter().filter(|member| member.member != self.local.id());
+        let local = &self.local;
+        let others = local.members().into_iter().filter(|member| member.member != local.id());
         let asked = others.map(async |member| {
             let asked = self.status.report_of(&member, None, Duration::ZERO);
             let report = tokio::time::timeout(PEER_REPORT_TIMEOUT, asked).await.ok()?.ok()?;
@@ -45,29 +43,25 @@ impl MaintenanceTasks {
             (!report.alarms.iter().any(|alarm| is_bad(alarm.kind))).then_some(member.member)
         });
         let fit: BTreeSet<u64> = join_all(asked).await.into_iter().flatten().collect();
-        self.local
-            .members()
-            .iter()
-            .map(|member| member.member)
-            .filter(|id| !fit.contains(id))
-            .collect()
+        local.members().iter().map(|member| member.member).filter(|id| !fit.contains(id)).collect()
     }
 }
 
 /// Watches the writes to the log until the member stops.
 pub(crate) async fn watch_disk(tasks: Arc<MaintenanceTasks>, raft: Raft) {
-    let patience = tasks.local.config.election;
+    let local = &tasks.local;
+    let patience = local.config.election;
     let (mut tried, mut looks): (Option<Instant>, u32) = (None, 0);
-    while !tasks.local.is_stopping() {
+    while !local.is_stopping() {
         tokio::time::sleep(patience / CHECKS_PER_ELECTION_TIMEOUT).await;
-        let busy = tasks.local.log.current_commit_duration().unwrap_or_default();
+        let busy = local.log.current_commit_duration().unwrap_or_default();
         let hangs = busy >= patience;
-        if tasks.local.disk_hangs.swap(hangs, Ordering::Relaxed) != hangs {
+        if local.disk_hangs.swap(hangs, Ordering::Relaxed) != hangs {
             changed(&tasks, hangs);
         }
-        let leads = tasks.local.is_leader();
+        let leads = local.is_leader();
         if leads
-            && !tasks.local.accepts_proposals()
+            && !local.accepts_proposals()
             && tried.is_none_or(|tried| tried.elapsed() >= patience)
         {
             tried = Some(Instant::now());
@@ -83,10 +77,10 @@ pub(crate) async fn watch_disk(tasks: Arc<MaintenanceTasks>, raft: Raft) {
         looks = if hangs { looks + 1 } else { 0 };
         let is_given_up = patience / CHECKS_PER_ELECTION_TIMEOUT * looks >= MAX_DISK_HANG;
         if is_given_up
-            && !tasks.local.disk_full.load(Ordering::Relaxed)
+            && !local.disk_full.load(Ordering::Relaxed)
             && tasks.peers_have_healthy_quorum().await
         {
-            tasks.local.deps.fatal.raise(
+            local.deps.fatal.raise(
                 "DISK_HANGS: the disk has not finished a write for 30 seconds. The node ends; nothing \
                  acknowledged is lost. Check the disk of the data directory, then start the node again",
             );

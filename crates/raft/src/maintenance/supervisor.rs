@@ -36,6 +36,7 @@ const SCRUB_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
 
 /// Runs the periodic syncs, scrubs, digest checks and feature level checks until the member stops.
 pub(crate) async fn supervise_member(tasks: Arc<MaintenanceTasks>, raft: Raft) {
+    let local = &tasks.local;
     // Wait on the data metrics: the full metrics are republished after every message, changed or not.
     let mut news = raft.data_metrics();
     let intervals = [STATE_SYNC_INTERVAL, CHECK_INTERVAL, LEVEL_INTERVAL, SCRUB_INTERVAL];
@@ -47,7 +48,7 @@ pub(crate) async fn supervise_member(tasks: Arc<MaintenanceTasks>, raft: Raft) {
     let mut checked = 0;
     let mut led = false;
     let mut pause = LEVEL_INTERVAL;
-    let mut doubted = tasks.local.applier.digests.doubted();
+    let mut doubted = local.applier.digests.doubted();
     loop {
         tokio::select! {
             Ok(()) = doubted.changed() => {
@@ -55,15 +56,15 @@ pub(crate) async fn supervise_member(tasks: Arc<MaintenanceTasks>, raft: Raft) {
                 tokio::spawn(verify_digest_mismatch(tasks.clone(), index.unwrap_or_default()));
             }
             _ = sync.tick() => {
-                tasks.local.applier.sync_soon();
-                if let Some(last) = tasks.local.log.beyond(LOG_SEGMENTS).filter(|_| !tasks.local.machine.snapshots().are_sent()) {
+                local.applier.sync_soon();
+                if let Some(last) = local.log.beyond(LOG_SEGMENTS).filter(|_| !local.machine.snapshots.are_sent()) {
                     // This fails only if Raft has stopped.
                     let _ = raft.trigger().purge_log(last).await;
                 }
             }
             _ = scrub.tick() => {
-                let (fatal, changes) = (tasks.local.deps.fatal.clone(), tasks.local.applier.changes());
-                apply::scrub(tasks.local.state.clone(), changes, tasks.local.backlog(), &*tasks.local.deps.spawner, fatal);
+                let (fatal, changes) = (local.deps.fatal.clone(), local.applier.changes.clone());
+                apply::scrub(local.state.clone(), changes, local.backlog(), &*local.deps.spawner, fatal);
             },
             _ = check.tick() => check_digest(&tasks, &raft, &mut checked, 1),
             _ = level.tick() => {
@@ -141,8 +142,7 @@ impl MaintenanceTasks {
         index: u64,
         digest: StateDigest,
     ) -> DigestComparison {
-        let voters: Vec<_> =
-            self.local.members().into_iter().filter(|member| member.voter).collect();
+        let voters = self.local.voters();
         let asked =
             voters.iter().map(|member| self.status.report_of(member, Some(index), DIGEST_TIMEOUT));
         let answers: Vec<String> =

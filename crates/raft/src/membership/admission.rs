@@ -138,7 +138,7 @@ impl MembershipManager {
     ) -> Result<PeerResponse, PeerRejection> {
         let PeerIntroduction { member, knowledge, secret, rejoin_id } = introduction;
         if member.member != from.member || member.node_id != from.node_id {
-            return Err(PeerRejection("the introduction is of another member".to_owned()));
+            return Err(rejection("the introduction is of another member"));
         }
 
         let membership = self.local.membership().map_err(rejection)?;
@@ -154,7 +154,7 @@ impl MembershipManager {
             )));
         }
         if member.peer.len().max(member.api.len()) > MAX_ADDRESS_BYTES {
-            return Err(PeerRejection("an address is too long".to_owned()));
+            return Err(rejection("an address is too long"));
         }
         if is_of_this_cluster {
             self.meets(&member);
@@ -172,15 +172,13 @@ impl MembershipManager {
         if !has_members {
             self.introduce_first(id, from.member)?;
         }
-        let seen = self.replication.rollback_detector.of(from.member);
+        let detector = &self.replication.rollback_detector;
+        let seen = detector.of(from.member);
         // Respond to a rolled-back member, but do not record its stale incarnation and vote.
         if !self.is_outdated(&from) && (known.is_some() || !has_members) {
             let start = (from.incarnation, from.start);
-            self.replication
-                .rollback_detector
-                .saw_introduction(from.member, start, knowledge.vote_only())
-                .await
-                .map_err(rejection)?;
+            let saved = detector.saw_introduction(from.member, start, knowledge.vote_only());
+            saved.await.map_err(rejection)?;
             // A running leader also sends `Hello`; only a higher incarnation means that it restarted.
             let is_new =
                 from.incarnation > self.failover.leader_incarnation.load(Ordering::Relaxed);

@@ -6,7 +6,6 @@
 //! signal, and cost a full election timeout.
 
 use super::MembershipManager;
-use crate::apply::Raft;
 use crate::transport::messages::PeerRequest;
 use crate::transport::{TransportError, target_of};
 use openraft::raft::TransferLeaderRequest;
@@ -37,17 +36,16 @@ pub(crate) struct FailoverState {
 impl MembershipManager {
     /// Called when the last append stream from `member` has closed. Starts a failover if that leader is dead.
     pub(crate) async fn on_append_streams_closed(&self, member: u64) {
+        let local = &self.local;
         for _ in 0..TRIES {
             tokio::time::sleep(PAUSE).await;
-            if self.failover.append_streams.load(Ordering::Relaxed) > 0 || self.local.is_stopping()
-            {
+            if self.failover.append_streams.load(Ordering::Relaxed) > 0 || local.is_stopping() {
                 return;
             }
-            let Some((_, node)) = self.local.leader().filter(|(leader, _)| *leader == member)
-            else {
+            let Some((_, node)) = local.leader().filter(|(leader, _)| *leader == member) else {
                 return;
             };
-            let Some(transport) = self.local.transport() else { return };
+            let Some(transport) = local.transport() else { return };
             let asked =
                 transport.call(target_of(member, &node), PeerRequest::Report(None, 0), TURN);
             match asked.await {
@@ -61,11 +59,10 @@ impl MembershipManager {
 
     /// Campaigns, taking turns with the other voters, to replace the leader `gone` whose process has exited.
     pub(crate) async fn replace_leader(&self, gone: u64) {
-        let Some(raft) = self.local.consensus() else { return };
-        let led = self
-            .local
-            .server(|now| (now.current_leader == Some(gone)).then_some(now.vote))
-            .flatten();
+        let local = &self.local;
+        let Some(raft) = local.consensus() else { return };
+        let led =
+            local.server(|now| (now.current_leader == Some(gone)).then_some(now.vote)).flatten();
         let Some(vote) = led else { return };
         // A transfer to the dead leader itself elects no member; it only expires the leader lease.
         let end_of_lease = TransferLeaderRequest::new(vote, gone, None);
@@ -82,8 +79,8 @@ impl MembershipManager {
         );
         tokio::time::sleep(TURN * turn).await;
         for _ in 0..CAMPAIGNS {
-            let is_open = self.local.server(|now| now.vote == vote) == Some(true);
-            if !is_open || self.local.is_stopping() || campaign(raft).await.is_none() {
+            let is_open = local.server(|now| now.vote == vote) == Some(true);
+            if !is_open || local.is_stopping() || raft.trigger().elect(true).await.is_err() {
                 return;
             }
             tokio::time::sleep(TURN * voters).await;
@@ -99,8 +96,4 @@ impl MembershipManager {
         let turn = left.iter().position(|voter| *voter == self.local.id())?;
         Some((u32::try_from(turn).ok()?, u32::try_from(left.len()).ok()?))
     }
-}
-
-async fn campaign(raft: &Raft) -> Option<()> {
-    raft.trigger().elect(true).await.ok()
 }

@@ -46,11 +46,10 @@ struct IntroducedNodes {
 impl MembershipManager {
     pub(crate) fn open(
         replication: Arc<Replication>,
-        status: Arc<StatusReporter>,
         validator: Arc<PeerValidator>,
         proposer: Arc<Proposer>,
     ) -> io::Result<Self> {
-        let local = status.local.clone();
+        let (local, status) = (validator.local.clone(), validator.status.clone());
         let disputes = RollbackDisputes::open(local.log.clone())?;
         let (nodes, applicants, failover) = Default::default();
         Ok(Self {

@@ -108,9 +108,8 @@ impl MembershipManager {
         for invited in desired.invited.iter().filter(is_good) {
             let hash = invited.hash;
             if let Some(member) = self.applicants.with_token(invited.node_id, hash) {
-                self.proposer
-                    .propose_internal(Command::AdmitMember(AdmitMember { member, hash }))
-                    .await;
+                let admit = Command::AdmitMember(AdmitMember { member, hash });
+                self.proposer.propose_internal(admit).await;
             }
         }
     }

@@ -19,7 +19,6 @@ use crate::read::ReadBarrier;
 use crate::replication::Replication;
 use crate::restore::rebuild_state::StateRebuilder;
 use crate::status::StatusReporter;
-use crate::time::clock::ClusterClock;
 use crate::transport::messages::PeerHeader;
 use std::collections::BTreeSet;
 use std::io;
@@ -36,7 +35,6 @@ pub struct RaftNode {
 /// The parts of a member. None holds a handle to this struct, so all are dropped once their tasks have ended.
 struct NodeParts {
     local: Arc<LocalMember>,
-    clock: Arc<ClusterClock>,
     status: Arc<StatusReporter>,
     replication: Arc<Replication>,
     reads: Arc<ReadBarrier>,
@@ -109,10 +107,5 @@ impl RaftNode {
     /// Returns the duration of the slowest durable log write since the previous call, or `None` if there were no writes.
     pub fn slowest_commit(&self) -> Option<Duration> {
         self.inner.local.log.slowest_commit()
-    }
-
-    /// Returns the number of read barrier (ReadIndex) rounds sent since startup.
-    pub fn barrier_rounds(&self) -> u64 {
-        self.inner.reads.rounds_sent.load(Ordering::Relaxed)
     }
 }

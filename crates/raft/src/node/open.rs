@@ -6,7 +6,7 @@ use crate::adapter::types::io_error;
 use crate::apply::{Applier, ApplierParts, StateMachineAdapter, read_applied};
 use crate::audit::audit_files::{AuditArchiver, run_audit_copier, run_audit_repair};
 use crate::config::{ClockRate, RaftConfig, RaftDependencies};
-use crate::error::StartError;
+use crate::error::{StartError, check_feature_level};
 use crate::forwarding::ProposalForwarder;
 use crate::local::LocalMember;
 use crate::maintenance::MaintenanceTasks;
@@ -47,10 +47,7 @@ impl RaftNode {
         if config.clock_rate == ClockRate::Real && machine.was_scaled() {
             return Err(StartError::ScaledTime { rate: machine.clock_rate });
         }
-        let (needed, supported) = (machine.feature_level(), config.feature_level);
-        if needed > supported {
-            return Err(StartError::NewerCluster { needed, supported });
-        }
+        check_feature_level(machine.feature_level(), config.feature_level)?;
         let cluster_id = become_first_member(&state, &config, &deps)?;
         let applied = read_applied(&state.read())?.last.map(|id| id.index);
         let newest_ms = newest_time(&log, applied, machine.unscaled_ms).await;
@@ -67,14 +64,9 @@ impl RaftNode {
         };
         let (task, applier) = Applier::open(parts)?;
         deps.spawner.spawn("state", ThreadPriority::Normal, Box::pin(task.run()))?;
-        let spawner = deps.spawner.clone();
-        let machine = StateMachineAdapter::new(
-            state.clone(),
-            applier.clone(),
-            snapshots,
-            spawner,
-            log.clone(),
-        );
+        let (handle, spawner) = (applier.clone(), deps.spawner.clone());
+        let machine =
+            StateMachineAdapter::new(state.clone(), handle, snapshots, spawner, log.clone());
         let local = Arc::new(LocalMember {
             cluster_id: ArcSwapOption::from_pointee(cluster_id),
             config,
@@ -133,19 +125,14 @@ fn assemble(local: Arc<LocalMember>, estimate: ClusterTime) -> io::Result<NodePa
     let status = Arc::new(StatusReporter { local: local.clone(), clock: clock.clone() });
     let validator = Arc::new(PeerValidator::new(status.clone()));
     let proposer = Arc::new(Proposer::new(clock.clone()));
-    let reads = Arc::new(ReadBarrier::new(
-        clock.clone(),
-        replication.clone(),
-        validator.clone(),
-        proposer.clone(),
-    ));
+    let reads =
+        Arc::new(ReadBarrier::new(replication.clone(), validator.clone(), proposer.clone()));
     let membership = Arc::new(MembershipManager::open(
         replication.clone(),
-        status.clone(),
         validator.clone(),
         proposer.clone(),
     )?);
-    let rebuilder = Arc::new(StateRebuilder::new(local.clone(), validator.clone()));
+    let rebuilder = Arc::new(StateRebuilder::new(validator.clone()));
     let audit = Arc::new(AuditArchiver { local: local.clone(), reads_changes: Default::default() });
     validator.resume_snapshot_confirmation()?;
     let forwarder = ProposalForwarder {
@@ -156,7 +143,7 @@ fn assemble(local: Arc<LocalMember>, estimate: ClusterTime) -> io::Result<NodePa
     };
     let tasks = Arc::new(MaintenanceTasks {
         local: local.clone(),
-        clock: clock.clone(),
+        clock,
         status: status.clone(),
         replication: replication.clone(),
         validator: validator.clone(),
@@ -176,7 +163,6 @@ fn assemble(local: Arc<LocalMember>, estimate: ClusterTime) -> io::Result<NodePa
     };
     Ok(NodeParts {
         local,
-        clock,
         status,
         replication,
         reads,

@@ -67,7 +67,7 @@ impl Replica for RaftNode {
     }
 
     fn time(&self) -> EntryTime {
-        self.inner.clock.time_here()
+        self.inner.status.clock.time_here()
     }
 
     fn state(&self) -> Box<dyn StateRead> {
@@ -109,7 +109,7 @@ impl Replica for RaftNode {
 
     fn copy_state(&self) -> BoxFuture<'_, io::Result<Arc<dyn StateSnapshotFile>>> {
         Box::pin(async {
-            let (index, file) = self.inner.local.machine.snapshots().copy().await?;
+            let (index, file) = self.inner.local.machine.snapshots.copy().await?;
             Ok(Arc::new(StateSnapshotCopy { index, file }) as Arc<dyn StateSnapshotFile>)
         })
     }

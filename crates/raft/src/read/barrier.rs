@@ -45,11 +45,8 @@ impl ReadBarrier {
             Ok(answer) => {
                 let barrier = answer?;
                 // An unconfirmed snapshot may have been installed during the wait.
-                match self
-                    .validator
-                    .is_confirmed_within(timeout.saturating_sub(begun.elapsed()))
-                    .await
-                {
+                let left = timeout.saturating_sub(begun.elapsed());
+                match self.validator.is_confirmed_within(left).await {
                     true => Ok(barrier),
                     false => Err(Unavailable::CatchingUp),
                 }
@@ -87,12 +84,9 @@ impl ReadBarrier {
     /// Runs one ReadIndex round against the leader. On failure, pauses briefly and returns `None`.
     async fn read_index(&self) -> Option<Barrier> {
         if Mutant::NoReadBarrier.active() {
-            return Some(Barrier {
-                index: self.local.applied().unwrap_or(0),
-                time: self.clock.time_here(),
-            });
+            let index = self.local.applied().unwrap_or(0);
+            return Some(Barrier { index, time: self.clock.time_here() });
         }
-        self.rounds_sent.fetch_add(1, Ordering::Relaxed);
         let round = match self.local.leader() {
             None => None,
             Some((leader, _)) if leader == self.local.id() => {
@@ -218,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_that_is_dropped_leaves_its_lane_to_the_next_one() {
+    fn a_task_that_is_dropped_leaves_its_slot_to_the_next_one() {
         let (slot, (waiter, mut reader)) = (ThreadSlot::default(), oneshot::channel());
         *slot.lock() = Some(vec![waiter]);
         drop(PendingReadBatch { slot: slot.clone(), has_ended: false });

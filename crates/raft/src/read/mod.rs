@@ -30,28 +30,27 @@ pub(crate) struct ReadBarrier {
     readers: PerThreadSlots<Option<Vec<BarrierWaiter>>>,
     /// The voters that confirmed this member's leadership in the last round.
     confirmers: Mutex<BTreeSet<u64>>,
-    pub(crate) rounds_sent: AtomicU64,
     /// Number of rounds that obtained a read index from a leader.
     rounds_answered: AtomicU64,
 }
 
 impl ReadBarrier {
     pub(crate) fn new(
-        clock: Arc<ClusterClock>,
         replication: Arc<Replication>,
         validator: Arc<PeerValidator>,
         proposer: Arc<Proposer>,
     ) -> Self {
+        let (local, clock) = (validator.local.clone(), validator.clock.clone());
+        let (readers, confirmers, rounds_answered) = Default::default();
         Self {
-            local: clock.local.clone(),
+            local,
             clock,
             replication,
             validator,
             proposer,
-            readers: PerThreadSlots::default(),
-            confirmers: Mutex::default(),
-            rounds_sent: AtomicU64::new(0),
-            rounds_answered: AtomicU64::new(0),
+            readers,
+            confirmers,
+            rounds_answered,
         }
     }
 }

@@ -49,11 +49,8 @@ impl ReadBarrier {
     ) -> Option<Barrier> {
         let leader = self.leader_state().await?;
         let mut confirmed = BTreeSet::from([leader.leadership.leader]);
-        confirmed.extend(
-            confirmation
-                .filter(|confirmation| is_still_valid(leader.leadership, confirmation.newest))
-                .map(|w| w.voter),
-        );
+        let valid = confirmation.filter(|it| is_still_valid(leader.leadership, it.newest));
+        confirmed.extend(valid.map(|it| it.voter));
         if !leader.is_majority(&confirmed) && !self.confirm(&leader, confirmed).await {
             return None;
         }

@@ -50,7 +50,7 @@ impl Replication {
     ) -> io::Result<Raft> {
         drop_overtaken_entries(local).await?;
         let library = Arc::new(local.config.library().validate().map_err(io_error)?);
-        let (snapshots, log) = (local.machine.snapshots().clone(), local.log.clone());
+        let (snapshots, log) = (local.machine.snapshots.clone(), local.log.clone());
         let (shared, audit) = (self.clone(), SnapshotAudit::new(&local.deps));
         let network = RaftClientFactory { transport, shared, snapshots, log, audit };
         let (last_vote, leader_cache) = (self.last_vote.clone(), self.leader_cache.clone());

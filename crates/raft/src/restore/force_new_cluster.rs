@@ -5,7 +5,7 @@ use super::bulk_load::BulkRecords;
 use crate::adapter::types::{LogId, Membership, io_error};
 use crate::apply::{APPLIED, AppliedMeta, Applier, ApplierParts, membership_hash, read_applied};
 use crate::config::{RaftConfig, RaftDependencies};
-use crate::error::StartError;
+use crate::error::{StartError, check_feature_level};
 use crate::replication::log_store;
 use crate::time::newest_time;
 use conclave_core::machine::apply;
@@ -70,12 +70,9 @@ impl OfflineNodeFiles {
     ) -> Result<OfflineNodeFiles, StartError> {
         let log = LogFile::open(disk.clone(), &*spawner, fatal.clone(), LogOptions::default())?;
         let state = StateFile::open(disk, clock, fatal.clone())?;
-        let (needed, supported) =
-            (State(&state.read()).machine().feature_level(), feature_levels::SUPPORTED);
-        match needed > supported {
-            true => Err(StartError::NewerCluster { needed, supported }),
-            false => Ok(OfflineNodeFiles { state, log, spawner, fatal }),
-        }
+        let needed = State(&state.read()).machine().feature_level();
+        check_feature_level(needed, feature_levels::SUPPORTED)?;
+        Ok(OfflineNodeFiles { state, log, spawner, fatal })
     }
 
     /// Begins a read transaction on the state file.
@@ -114,11 +111,8 @@ impl OfflineNodeFiles {
     /// # Errors
     /// The state is empty or requires a higher feature level, or an entry cannot be read or written.
     pub async fn go_on(&self, entries: Vec<EncodedLogEntry>) -> io::Result<()> {
-        let (needed, supported) =
-            (State(&self.state.read()).machine().feature_level(), feature_levels::SUPPORTED);
-        if needed > supported {
-            return Err(io_error(StartError::NewerCluster { needed, supported }));
-        }
+        let needed = State(&self.state.read()).machine().feature_level();
+        check_feature_level(needed, feature_levels::SUPPORTED).map_err(io_error)?;
         if self.log.last_index().is_none() {
             let last = read_applied(&self.state.read())?.last;
             let last = last.ok_or_else(|| io_error("there is nothing that they could follow"))?;

@@ -43,9 +43,15 @@ pub(crate) struct StateRebuilder {
 }
 
 impl StateRebuilder {
-    pub(crate) fn new(local: Arc<LocalMember>, validator: Arc<PeerValidator>) -> Self {
+    pub(crate) fn new(validator: Arc<PeerValidator>) -> Self {
         let (asked_for_state, states_arriving, sends_state) = Default::default();
-        Self { local, validator, asked_for_state, states_arriving, sends_state }
+        Self {
+            local: validator.local.clone(),
+            validator,
+            asked_for_state,
+            states_arriving,
+            sends_state,
+        }
     }
 
     /// Whether the state lacks entries that the log no longer has.
@@ -106,10 +112,10 @@ impl StateRebuilder {
         let current = self.local.machine.clone().get_current_snapshot().await;
         let snapshot = current.map_err(|error| lost(&error))?;
         let snapshot = snapshot.ok_or_else(|| lost(&"this member has no state"))?;
-        let vote =
-            stored_vote(&self.local.log).map_err(|error| lost(&error))?.unwrap_or_else(nobody);
-        let head = SnapshotHead { vote, meta: snapshot.meta };
-        let out = self.local.machine.snapshots().prepare(snapshot.snapshot).await;
+        let vote = stored_vote(&self.local.log).map_err(|error| lost(&error))?;
+        let head =
+            SnapshotHead { vote: vote.unwrap_or_else(|| Vote::new(0, 0)), meta: snapshot.meta };
+        let out = self.local.machine.snapshots.prepare(snapshot.snapshot).await;
         let out = out.map_err(|error| lost(&error))?;
         let target = target_of(member.member, &member);
         SnapshotAudit::new(&self.local.deps).record(member.node_id, &head.meta, &out.file);
@@ -140,7 +146,7 @@ impl StateRebuilder {
         head: &SnapshotHead,
         chunks: &mut BoxStream<'static, Result<Vec<u8>, PeerRejection>>,
     ) -> io::Result<()> {
-        let receiver = self.local.machine.snapshots().receive()?;
+        let receiver = self.local.machine.snapshots.receive()?;
         while let Some(chunk) = chunks.next().await {
             receiver.write(chunk.map_err(io_error)?).await?;
         }
@@ -159,9 +165,4 @@ impl StateRebuilder {
         self.validator.mark_snapshot_unconfirmed(from, covers).await?;
         self.local.machine.clone().install_snapshot(&arrived.meta, state).await
     }
-}
-
-/// Returns the placeholder vote of a member that has never voted.
-fn nobody() -> Vote {
-    Vote::new(0, 0)
 }

@@ -32,21 +32,19 @@ impl StatusReporter {
                 (member.member, self.report_of(&member, None, Duration::ZERO).await)
             })
             .collect();
+        let elapsed_ms = || self.local.deps.clock.elapsed_ms();
         let (mut clocks, mut reports, mut ahead_ms) = (BTreeMap::new(), BTreeMap::new(), None);
         while let Some((voter, report)) = asked.next().await {
             let Ok(report) = report else { continue };
-            clocks.insert(
-                voter,
-                i128::from(report.wall_ms) - i128::from(self.local.deps.clock.elapsed_ms()),
-            );
+            clocks.insert(voter, i128::from(report.wall_ms) - i128::from(elapsed_ms()));
             reports.insert(voter, report);
             ahead_ms = reached(self.local.id(), &clocks, configs);
             if let Some(ahead_ms) = ahead_ms.filter(|_| self.clock.estimate.wall_ms(0).is_none()) {
-                self.clock.estimate.observed(ahead_ms, false, self.local.deps.clock.elapsed_ms());
+                self.clock.estimate.observed(ahead_ms, false, elapsed_ms());
             }
         }
         let all_answered = configs.iter().flatten().all(|voter| clocks.contains_key(voter));
-        self.clock.estimate.observed(ahead_ms?, all_answered, self.local.deps.clock.elapsed_ms());
+        self.clock.estimate.observed(ahead_ms?, all_answered, elapsed_ms());
         let committed = |voter| Some(reports.get(voter)?.commit_index);
         let by_most = configs.iter().map(|voters| {
             let shown = voters.iter().filter_map(committed);
@@ -58,11 +56,8 @@ impl StatusReporter {
 
     /// Polls the clocks again before a timestamp is rejected, unless they were polled very recently.
     pub(crate) async fn repoll_clocks(&self) {
-        if !self
-            .clock
-            .estimate
-            .was_asked_within(self.local.deps.clock.elapsed_ms(), MIN_REPOLL_INTERVAL_MS)
-        {
+        let elapsed_ms = self.local.deps.clock.elapsed_ms();
+        if !self.clock.estimate.was_asked_within(elapsed_ms, MIN_REPOLL_INTERVAL_MS) {
             self.poll_clocks().await;
         }
     }

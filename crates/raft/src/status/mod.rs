@@ -23,14 +23,15 @@ pub(crate) struct StatusReporter {
 impl StatusReporter {
     /// Builds this member's status report, waiting up to `timeout` for `at_index` to be applied.
     pub(crate) async fn report(&self, at_index: Option<u64>, timeout: Duration) -> NodeReport {
+        let local = &self.local;
         if let Some(index) = at_index {
             // On timeout the report simply has no state digest.
-            let _ = tokio::time::timeout(timeout, self.local.wait_applied(index)).await;
+            let _ = tokio::time::timeout(timeout, local.wait_applied(index)).await;
         }
-        let applied = self.local.applied();
+        let applied = local.applied();
         let asked = at_index.or(applied);
-        let metrics = self.local.metrics();
-        let last_log = self.local.log.last_index().or_else(|| self.local.log.purged_index());
+        let metrics = local.metrics();
+        let last_log = local.log.last_index().or_else(|| local.log.purged_index());
         let role = match metrics.as_ref().map(|metrics| metrics.state) {
             Some(ServerState::Leader) => NodeRole::Leader,
             Some(ServerState::Follower) => NodeRole::Follower,
@@ -38,12 +39,12 @@ impl StatusReporter {
             _ => NodeRole::Candidate,
         };
         NodeReport {
-            cluster_id: self.local.cluster_id(),
+            cluster_id: local.cluster_id(),
             role,
-            leader: self.local.leader().map(|(_, node)| node.node_id),
+            leader: local.leader().map(|(_, node)| node.node_id),
             term: metrics.as_ref().map_or(0, |metrics| metrics.current_term),
-            sealed: self.local.deps.seal.is_sealed(),
-            version: self.local.config.version.clone(),
+            sealed: local.deps.seal.is_sealed(),
+            version: local.config.version.clone(),
             last_log_index: last_log.unwrap_or(0),
             commit_index: metrics
                 .and_then(|metrics| metrics.local_committed)
@@ -52,16 +53,16 @@ impl StatusReporter {
             applied_index: asked.unwrap_or(0),
             state_digest: asked
                 .filter(|index| Some(*index) <= applied)
-                .and_then(|index| self.local.applier.digests.at(index))
+                .and_then(|index| local.applier.digests.at(index))
                 .map(|digest| digest.to_string()),
-            wall_ms: self.local.deps.clock.wall_ms(),
-            alarms: self.local.deps.alarms.list(),
-            feature_level: Some(self.local.config.feature_level),
-            certificate_over_ms: Some(self.local.deps.certificate_over_ms.load(Ordering::Relaxed))
+            wall_ms: local.deps.clock.wall_ms(),
+            alarms: local.deps.alarms.list(),
+            feature_level: Some(local.config.feature_level),
+            certificate_over_ms: Some(local.deps.certificate_over_ms.load(Ordering::Relaxed))
                 .filter(|over_ms| *over_ms > 0),
             time: Some(self.clock.known_time()),
             // Omit until Raft has started: the audit files may be an old copy that contradicts the newest anchor.
-            audit: self.local.consensus().map(|_| self.local.deps.audit.ends()),
+            audit: local.consensus().map(|_| local.deps.audit.ends()),
         }
     }
 

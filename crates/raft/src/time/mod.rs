@@ -6,6 +6,7 @@
 
 pub(crate) mod clock;
 
+use crate::adapter::codec::decode;
 use crate::adapter::types::{LogEntry, LogPayload, io_error};
 use conclave_core::codec::{self, Encodable};
 use conclave_core::feature_levels::WALL_CLOCKS;
@@ -254,14 +255,10 @@ impl ClusterTimeState {
 
 /// Returns the latest timestamp among the state and the log entries that are not applied yet.
 pub(crate) async fn newest_time(log: &LogFile, applied: Option<u64>, of_state_ms: u64) -> u64 {
-    let stamp =
-        |(_, bytes): (u64, Arc<[u8]>)| match crate::adapter::codec::decode::<LogEntry>(&bytes)
-            .ok()?
-            .payload
-        {
-            EntryPayload::Normal(LogPayload::Command(entry)) => Some(entry.stamp.unscaled_ms),
-            _ => None,
-        };
+    let stamp = |(_, bytes): (u64, Arc<[u8]>)| match decode::<LogEntry>(&bytes).ok()?.payload {
+        EntryPayload::Normal(LogPayload::Command(entry)) => Some(entry.stamp.unscaled_ms),
+        _ => None,
+    };
     let waiting = log.read(applied.map_or(0, |index| index + 1).., usize::MAX).await;
     waiting.into_iter().filter_map(stamp).fold(of_state_ms, u64::max)
 }

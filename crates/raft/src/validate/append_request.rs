@@ -4,8 +4,8 @@ use super::PeerValidator;
 use crate::adapter::types::{AppendRequest, LogId, Vote};
 use crate::apply::Raft;
 use crate::replication::log_store::is_plausible_term;
-use crate::transport::PeerRejection;
 use crate::transport::messages::{PeerHeader, PeerRequest};
+use crate::transport::{PeerRejection, rejection};
 use openraft::async_runtime::watch::WatchReceiver;
 use std::sync::atomic::Ordering;
 
@@ -14,9 +14,8 @@ pub(crate) struct CommittedLogId(Option<LogId>);
 
 impl PeerValidator {
     pub(crate) fn committed(&self) -> CommittedLogId {
-        CommittedLogId(
-            self.local.raft.get().and_then(|raft| raft.metrics().borrow_watched().local_committed),
-        )
+        let raft = self.local.raft.get();
+        CommittedLogId(raft.and_then(|raft| raft.metrics().borrow_watched().local_committed))
     }
 
     /// Validates an append request, and returns the part of it that may be passed to Raft now.
@@ -30,11 +29,9 @@ impl PeerValidator {
         let committed = append.leader_commit.map_or(0, |id| id.index);
         self.local.heard_commit.store(committed, Ordering::Relaxed);
         if !self.timestamps_are_past(&append.entries).await {
-            self.report_suspect(
-                from.node_id,
-                "leads, but its time is ahead of the clocks of most nodes",
-            );
-            return Err(PeerRejection("the time of the leader has not come".to_owned()));
+            let what = "leads, but its time is ahead of the clocks of most nodes";
+            self.report_suspect(from.node_id, what);
+            return Err(rejection("the time of the leader has not come"));
         }
         self.validate_membership_changes(raft, from.node_id, append).await
     }
@@ -62,14 +59,14 @@ impl PeerValidator {
         leads: bool,
     ) -> Result<(), PeerRejection> {
         if vote.committed != leads {
-            return Err(PeerRejection("leaders append, and candidates ask for votes".to_owned()));
+            return Err(rejection("leaders append, and candidates ask for votes"));
         }
         if vote.leader_id.voted_for != from.member {
-            return Err(PeerRejection("the message carries the vote of another member".to_owned()));
+            return Err(rejection("the message carries the vote of another member"));
         }
         let own = self.local.server(|now| now.vote.leader_id.term).unwrap_or_default();
         if !is_plausible_term(own, vote) {
-            return Err(PeerRejection("there was no such term".to_owned()));
+            return Err(rejection("there was no such term"));
         }
         Ok(())
     }
@@ -83,7 +80,7 @@ impl CommittedLogId {
         for entry in &append.entries {
             let (id, next) = (entry.log_id, last.map_or(0, |last| last.index.saturating_add(1)));
             if id.index != next || Some(id) < last {
-                return Err(PeerRejection("the entries do not follow each other".to_owned()));
+                return Err(rejection("the entries do not follow each other"));
             }
             self.check_last(&append.vote, Some(id))?;
             last = Some(id);
@@ -97,7 +94,7 @@ impl CommittedLogId {
         let Some(last) = last else { return Ok(()) };
         let replaces = |own: LogId| last > own && last.index <= own.index;
         if last.leader_id.term > vote.leader_id.term || self.0.is_some_and(replaces) {
-            return Err(PeerRejection("there can be no such entry".to_owned()));
+            return Err(rejection("there can be no such entry"));
         }
         Ok(())
     }

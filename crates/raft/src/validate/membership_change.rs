@@ -6,7 +6,7 @@ use crate::adapter::types::{
     AppendRequest, AppendResponse, LogEntry, LogId, changes_members, last_of,
 };
 use crate::apply::Raft;
-use crate::transport::PeerRejection;
+use crate::transport::{PeerRejection, rejection};
 use conclave_core::membership::MembersRecord;
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::replica::Member;
@@ -68,7 +68,7 @@ impl PeerValidator {
         let committed = append.leader_commit.min(append.prev_log_id).map_or(0, |id| id.index);
         let applied = tokio::time::timeout(APPLY_TIMEOUT, self.local.wait_applied(committed)).await;
         if applied != Ok(true) {
-            return Err(PeerRejection("the node has not applied what was wished yet".to_owned()));
+            return Err(rejection("the node has not applied what was wished yet"));
         }
         if change.is_explained(&self.local.desired_members()) {
             return Ok(());
@@ -77,7 +77,7 @@ impl PeerValidator {
             leader,
             "leads, and tries to change the members, though nobody has asked for that",
         );
-        Err(PeerRejection("nobody has wished this change of the membership".to_owned()))
+        Err(rejection("nobody has wished this change of the membership"))
     }
 }
 
@@ -102,7 +102,7 @@ async fn membership_before(
         Some(before.membership().clone())
     };
     let looked = raft.with_raft_state(look).await;
-    looked.map_err(|error| PeerRejection(error.to_string()))
+    looked.map_err(rejection)
 }
 
 /// A membership change proposed by a leader, to be validated against the desired membership.

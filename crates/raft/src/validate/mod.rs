@@ -18,8 +18,8 @@ use tokio::time::Instant;
 /// Validates the entries, timestamps and snapshots that peers send, and reports peers that misbehave.
 pub(crate) struct PeerValidator {
     pub(crate) local: Arc<LocalMember>,
-    clock: Arc<ClusterClock>,
-    status: Arc<StatusReporter>,
+    pub(crate) clock: Arc<ClusterClock>,
+    pub(crate) status: Arc<StatusReporter>,
     /// The description and time of the most recently observed peer misbehaviour.
     last_misbehaviour: Mutex<Option<(String, Instant)>>,
     /// The newest snapshot received from a peer that no third member has confirmed yet.

@@ -46,8 +46,7 @@ impl PeerValidator {
     pub(crate) async fn is_known(&self, arrived: &ReceivedSnapshot, sender: u32) -> bool {
         let Some(index) = arrived.meta.last_log_id.map(|id| id.index) else { return true };
         let own = self.local.id();
-        let voters: Vec<_> =
-            self.local.members().into_iter().filter(|member| member.voter).collect();
+        let voters = self.local.voters();
         let others = voters.iter().filter(|other| other.member != own && other.node_id != sender);
         let asked = others.map(|other| self.status.report_of(other, Some(index), CONFIRM_TIMEOUT));
         let mut reports: Vec<_> = join_all(asked).await.into_iter().flatten().collect();

@@ -25,7 +25,7 @@ impl PeerValidator {
         if are_past() || Mutant::AnyTimeCounts.active() {
             return true;
         }
-        if !self.local.members().iter().any(|member| member.voter) {
+        if self.local.voters().is_empty() {
             // This member has just joined and knows no voters whose clocks it could poll.
             return true;
         }

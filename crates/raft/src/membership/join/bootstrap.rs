@@ -15,29 +15,24 @@ use std::collections::BTreeMap;
 pub(crate) async fn form_cluster(
     manager: &MembershipManager,
 ) -> Result<Option<BTreeMap<u64, Member>>, JoinError> {
-    let joins = manager.local.config.joins;
+    let local = &manager.local;
+    let joins = local.config.joins;
     let forgets = Mutant::ForgetsItsWord.active();
-    if manager.local.cluster_id.load().is_some()
-        && manager.local.incarnation == 1
-        && !joins
-        && !forgets
-    {
+    if local.cluster_id.load().is_some() && local.incarnation == 1 && !joins && !forgets {
         return Err(JoinError::LostLog);
     }
     let configured = peers(manager)?;
-    let first = manager.local.config.member.node_id;
+    let first = local.config.member.node_id;
     let founder = !joins && configured.iter().all(|peer| first < peer.node_id);
     let (mut has_asked, mut has_waited) = (false, false);
-    while !manager.local.is_stopping() {
+    while !local.is_stopping() {
         let own = manager.introduction()?;
         let peers = peers(manager)?;
         let answered = introduce(manager, &own, &peers, &BTreeMap::new()).await;
         let elsewhere =
             answered.iter().find_map(|(peer, it)| Some((*peer, manager.other_cluster(it)?)));
-        if let (Some((peer, theirs)), Some(own)) =
-            (elsewhere, manager.local.cluster_id.load().as_deref())
-        {
-            return Err(JoinError::OtherCluster { own: *own, theirs, peer });
+        if let (Some((peer, theirs)), Some(own)) = (elsewhere, local.cluster_id()) {
+            return Err(JoinError::OtherCluster { own, theirs, peer });
         }
         if manager.is_disputed(&own, &answered).await? {
             tokio::time::sleep(DISPUTE_PAUSE).await;
@@ -48,7 +43,7 @@ pub(crate) async fn form_cluster(
         let unaware = answered.iter().find(|(_, it)| it.has_members && !it.knows_caller);
         if let Some((peer, _)) = unaware.filter(|_| !is_known) {
             let is_first = !std::mem::replace(&mut has_asked, true);
-            if is_first && manager.local.config.join_secret.is_some() {
+            if is_first && local.config.join_secret.is_some() {
                 tracing::info!(
                     "the node shows its join token. If it is not let in within seconds, that is used up or too \
                      old: conclave operator members add {} --token-out FILE makes another",

@@ -113,12 +113,12 @@ impl MembershipManager {
 
     /// Builds the introduction that this member sends to peers: its identity, vote and last log id.
     pub(crate) fn introduction(&self) -> io::Result<PeerIntroduction> {
-        let vote = log_store::stored_vote(&self.local.log)?;
+        let local = &self.local;
+        let vote = log_store::stored_vote(&local.log)?;
         // After a snapshot the state can be durable before the log has moved there.
-        let applied = read_applied(&self.local.state.read())?.last;
-        let last = log_store::last_log_id(&self.local.log)?.max(applied);
-        let (member, secret) =
-            (self.local.config.member.clone(), self.local.config.join_secret.clone());
+        let applied = read_applied(&local.state.read())?.last;
+        let last = log_store::last_log_id(&local.log)?.max(applied);
+        let (member, secret) = (local.config.member.clone(), local.config.join_secret.clone());
         let rejoin_id = self.disputes.rejoin_id();
         Ok(PeerIntroduction { member, knowledge: RaftProgress::new(vote, last), secret, rejoin_id })
     }

@@ -113,9 +113,7 @@ impl MembershipManager {
         answers: &[(u32, HelloResponse)],
         says: impl Fn(&HelloResponse) -> bool,
     ) -> bool {
-        let members = self.local.members();
-        let voters: BTreeSet<u32> =
-            members.iter().filter(|member| member.voter).map(|member| member.node_id).collect();
+        let voters: BTreeSet<u32> = self.local.voters().iter().map(|it| it.node_id).collect();
         let agreeing = answers.iter().filter(|(node, it)| voters.contains(node) && says(it));
         agreeing.count() * 2 > voters.len()
     }

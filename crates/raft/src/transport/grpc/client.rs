@@ -216,8 +216,8 @@ impl PeerTransport for GrpcTransport {
         Box::pin(async move {
             let (client, header, revocation) = client?;
             // Stop sending entries once the peer's certificate is revoked: it may have been stolen.
-            let stands = move |_: &Vec<u8>| std::future::ready(!revocation.refuses());
-            let requests = requests.take_while(stands).boxed();
+            let is_trusted = move |_: &Vec<u8>| std::future::ready(!revocation.refuses());
+            let requests = requests.take_while(is_trusted).boxed();
             open_append(client, header, requests, idle).await
         })
     }

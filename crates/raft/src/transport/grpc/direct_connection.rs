@@ -126,8 +126,8 @@ impl DirectConnectionPool {
 
 impl BorrowedConnection {
     /// Sends a request, waits for the response, and returns the connection to its slot.
-    pub(super) async fn ask(mut self, question: &DirectRequest) -> io::Result<PeerResponse> {
-        send(&mut self.connection.stream, question).await?;
+    pub(super) async fn ask(mut self, request: &DirectRequest) -> io::Result<PeerResponse> {
+        send(&mut self.connection.stream, request).await?;
         let answer = receive(&mut self.connection.stream).await?;
         self.slot.lock().connection = Some(self.connection);
         Ok(answer)

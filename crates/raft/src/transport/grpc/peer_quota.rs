@@ -74,7 +74,7 @@ impl PeerConnectionPermit {
     ///
     /// # Errors
     /// The peer already has too many bytes queued.
-    pub(super) async fn question(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Status> {
+    pub(super) async fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Status> {
         let bytes = bytes.clamp(MIN_REQUEST_BYTES, MAX_BYTES_PER_PEER);
         let permits = u32::try_from(bytes).unwrap_or(u32::MAX);
         let work = &self.allowance.work;
@@ -137,14 +137,14 @@ mod tests {
         visits.push(all.connect(3, false).expect("one has ended"));
 
         let work: Vec<_> = (0..4)
-            .map(|at| visits[at].question(MAX_FRAME_BYTES).now_or_never().unwrap().unwrap())
+            .map(|at| visits[at].reserve(MAX_FRAME_BYTES).now_or_never().unwrap().unwrap())
             .collect();
         // Further requests are queued, up to the byte limit.
         let mut waiting: Vec<_> =
-            (0..4).map(|at| Box::pin(visits[at].question(MAX_FRAME_BYTES))).collect();
+            (0..4).map(|at| Box::pin(visits[at].reserve(MAX_FRAME_BYTES))).collect();
         assert!(waiting.iter_mut().all(|it| it.now_or_never().is_none()));
-        assert!(visits[0].question(1).now_or_never().unwrap().is_err());
-        assert!(other.question(MAX_FRAME_BYTES).now_or_never().unwrap().is_ok());
+        assert!(visits[0].reserve(1).now_or_never().unwrap().is_err());
+        assert!(other.reserve(MAX_FRAME_BYTES).now_or_never().unwrap().is_ok());
         drop(work);
         assert!(waiting.iter_mut().all(|it| it.now_or_never().unwrap().is_ok()));
         drop(waiting);

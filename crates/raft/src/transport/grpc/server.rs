@@ -12,7 +12,7 @@ use conclave_proto::peer::{Frame, Letter};
 use conclave_proto::{BufferedBody, BufferingUnit};
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use rustls::server::Acceptor;
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -59,18 +59,14 @@ pub struct KnownPeerAddresses(Arc<Mutex<BTreeSet<IpAddr>>>);
 impl KnownPeerAddresses {
     /// Records an IP address that belongs to a member, unless the set is full.
     pub(super) fn remember(&self, address: IpAddr) {
-        let mut addresses = self.lock();
+        let mut addresses = self.0.lock();
         if addresses.len() < ADDRESSES {
             addresses.insert(address);
         }
     }
 
     fn contain(&self, address: IpAddr) -> bool {
-        self.lock().contains(&address)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeSet<IpAddr>> {
-        self.0.lock()
+        self.0.lock().contains(&address)
     }
 }
 
@@ -340,7 +336,7 @@ impl Peer for PeerGrpcService {
     async fn call(&self, call: Call<Frame>) -> Result<Response<Frame>, Status> {
         let from = caller(&call, &self.handler)?;
         let body = &call.get_ref().body;
-        let _at_work = from.visit.question(body.len()).await?;
+        let _at_work = from.visit.reserve(body.len()).await?;
         let request: PeerRequest = unframe(body)?;
         let answer = self.handler.call(from.header, request).await.map_err(rejection_status)?;
         Ok(Response::new(frame(&answer)))
@@ -358,7 +354,7 @@ impl Peer for PeerGrpcService {
         // Backpressure: the next frame is not read until the current one fits the peer's quota.
         let letters = letters.then(move |letter| {
             let visit = visit.clone();
-            async move { (visit.question(letter.body.len()).await, letter) }
+            async move { (visit.reserve(letter.body.len()).await, letter) }
         });
         // A rejected request closes the stream, since the caller's later requests would be rejected too.
         let answers = letters.map(move |(at_work, Letter { number, body })| {
@@ -389,10 +385,8 @@ impl Peer for PeerGrpcService {
             std::future::ready(received.map(|frame| frame.body))
         });
         let answers = self.handler.append(header, requests.boxed()).map_err(rejection_status)?;
-        let frames = answers.map(|answer| match answer {
-            Ok(body) => Ok(Frame { body }),
-            Err(why) => Err(rejection_status(why)),
-        });
+        let frames =
+            answers.map(|answer| answer.map(|body| Frame { body }).map_err(rejection_status));
         Ok(Response::new(frames.boxed()))
     }
 

@@ -5,7 +5,7 @@ use super::connect::{failure, lost, not_sent};
 use crate::transport::TransportError;
 use conclave_proto::peer::{Letter, peer_client::PeerClient};
 use futures::Stream;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -60,7 +60,7 @@ impl MultiplexedStream {
     pub(super) fn ask(&self, body: Vec<u8>) -> Option<InFlightRequest> {
         let (answered, answer) = oneshot::channel();
         let number = {
-            let mut asked = lock(&self.asked);
+            let mut asked = self.asked.lock();
             if asked.ended {
                 return None;
             }
@@ -69,8 +69,8 @@ impl MultiplexedStream {
             asked.waiting.insert(number, ResponseWaiter { answered, sent: false });
             number
         };
-        let question = InFlightRequest { number, asked: self.asked.clone(), answer };
-        self.letters.send(Letter { number, body }).is_ok().then_some(question)
+        let request = InFlightRequest { number, asked: self.asked.clone(), answer };
+        self.letters.send(Letter { number, body }).is_ok().then_some(request)
     }
 }
 
@@ -88,7 +88,7 @@ impl InFlightRequest {
 impl InFlightRequest {
     /// Abandons the request after a timeout. If it is still queued, it is withdrawn and will never be sent.
     fn given_up(&self) -> TransportError {
-        match lock(&self.asked).waiting.remove(&self.number) {
+        match self.asked.lock().waiting.remove(&self.number) {
             Some(ResponseWaiter { sent: false, .. }) => {
                 not_sent("the stream could not be opened in time")
             }
@@ -99,7 +99,7 @@ impl InFlightRequest {
 
 impl Drop for InFlightRequest {
     fn drop(&mut self) {
-        lock(&self.asked).waiting.remove(&self.number);
+        self.asked.lock().waiting.remove(&self.number);
     }
 }
 
@@ -117,7 +117,7 @@ impl Stream for OutgoingFrames {
             let Some(letter) = ready!(self.letters.poll_recv(context)) else {
                 return Poll::Ready(None);
             };
-            if let Some(waiter) = lock(&self.asked).waiting.get_mut(&letter.number) {
+            if let Some(waiter) = self.asked.lock().waiting.get_mut(&letter.number) {
                 waiter.sent = true;
                 return Poll::Ready(Some(letter));
             }
@@ -139,7 +139,7 @@ async fn carry(
             loop {
                 match answers.message().await {
                     Ok(Some(Letter { number, body })) => {
-                        if let Some(waiter) = lock(&asked).waiting.remove(&number) {
+                        if let Some(waiter) = asked.lock().waiting.remove(&number) {
                             // The caller may just have given up waiting.
                             let _ = waiter.answered.send(Ok(body));
                         }
@@ -150,16 +150,12 @@ async fn carry(
             }
         }
     };
-    let mut asked = lock(&asked);
+    let mut asked = asked.lock();
     asked.ended = true;
     for waiter in std::mem::take(&mut asked.waiting).into_values() {
         let error = if waiter.sent { ended.clone() } else { not_sent("the stream has ended") };
         let _ = waiter.answered.send(Err(error));
     }
-}
-
-fn lock(asked: &Mutex<PendingRequestTable>) -> MutexGuard<'_, PendingRequestTable> {
-    asked.lock()
 }
 
 #[cfg(test)]

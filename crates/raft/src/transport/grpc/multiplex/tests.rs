@@ -52,7 +52,7 @@ impl Peer for ReverseOrderPeer {
 }
 
 /// Opens an in-memory multiplexed stream to [`ReverseOrderPeer`].
-fn lane() -> MultiplexedStream {
+fn multiplexed() -> MultiplexedStream {
     let connector = service_fn(|_: http::Uri| async {
         let (ours, theirs) = tokio::io::duplex(64 * 1024);
         let incoming = futures::stream::iter([Ok::<_, io::Error>(theirs)]);
@@ -71,23 +71,23 @@ fn open(channel: Channel) -> MultiplexedStream {
 
 #[tokio::test]
 async fn an_answer_finds_its_question_in_whatever_order_it_comes() {
-    let lane = lane();
-    let ask = |body: &[u8]| lane.ask(body.to_vec()).unwrap().answer(PATIENCE);
+    let multiplexed = multiplexed();
+    let ask = |body: &[u8]| multiplexed.ask(body.to_vec()).unwrap().answer(PATIENCE);
     for _ in 0..10 {
         let answers = tokio::join!(ask(b"first"), ask(b"second"));
         assert_eq!(answers, (Ok(b"first".to_vec()), Ok(b"second".to_vec())));
     }
-    assert!(lock(&lane.asked).waiting.is_empty());
+    assert!(multiplexed.asked.lock().waiting.is_empty());
 }
 
 #[tokio::test]
 async fn who_waits_learns_of_the_end_and_another_lane_is_needed() {
-    let lane = lane();
-    let ask = |body: &[u8]| lane.ask(body.to_vec()).unwrap().answer(PATIENCE);
+    let multiplexed = multiplexed();
+    let ask = |body: &[u8]| multiplexed.ask(body.to_vec()).unwrap().answer(PATIENCE);
     let (ended, waiting) = tokio::join!(ask(b""), ask(b""));
     assert!(matches!(ended, Err(TransportError::Lost(_))), "{ended:?}");
     assert!(matches!(waiting, Err(TransportError::Lost(_))), "{waiting:?}");
-    assert!(lane.ask(b"more".to_vec()).is_none());
+    assert!(multiplexed.ask(b"more".to_vec()).is_none());
 }
 
 /// A request reported as not sent must never be sent later: the proposal may be retried on another member.
@@ -96,13 +96,14 @@ async fn a_question_that_waits_for_the_stream_is_withdrawn() {
     let never = service_fn(|_: http::Uri| {
         std::future::pending::<Result<TokioIo<tokio::io::DuplexStream>, io::Error>>()
     });
-    let lane = open(Endpoint::from_static("http://nowhere").connect_with_connector_lazy(never));
-    let answer = lane.ask(b"question".to_vec()).unwrap().answer(PATIENCE).await;
+    let multiplexed =
+        open(Endpoint::from_static("http://nowhere").connect_with_connector_lazy(never));
+    let answer = multiplexed.ask(b"question".to_vec()).unwrap().answer(PATIENCE).await;
     assert!(matches!(answer, Err(TransportError::NotSent(_))), "{answer:?}");
-    assert!(lock(&lane.asked).waiting.is_empty());
+    assert!(multiplexed.asked.lock().waiting.is_empty());
     // The stream must not carry the withdrawn request even if it opens later.
     let (letters, outgoing) = mpsc::unbounded_channel();
-    let mut wanted = OutgoingFrames { letters: outgoing, asked: lane.asked.clone() };
+    let mut wanted = OutgoingFrames { letters: outgoing, asked: multiplexed.asked.clone() };
     letters.send(Letter { number: 1, body: Vec::new() }).unwrap();
     drop(letters);
     assert_eq!(wanted.next().await, None);
