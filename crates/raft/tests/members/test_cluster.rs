@@ -2,6 +2,7 @@
 //! comes from tokio's paused clock.
 
 use conclave_core::health::alarms::AlarmKind;
+use conclave_core::health::alarms::Alarms;
 use conclave_core::ids::{CeremonyId, MemberId, RequestId};
 use conclave_core::machine::command::{Command, RecordShare};
 use conclave_core::machine::entry::{Caller, EntryTime, Proposal};
@@ -29,7 +30,7 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use uuid::Uuid;
@@ -185,8 +186,40 @@ impl RaftTestCluster {
         disk: SimDisk,
         cluster: Option<Uuid>,
     ) -> Result<TestMember, StartError> {
-        let fatal = FatalLog::default();
         let seed = self.next_start(member);
+        let (opened, _) = self.open(id, member, seed, disk, cluster).await?;
+        let node = &opened.node;
+        let side = Arc::new(node.peer_handler());
+        let incarnation = 0;
+        let header = PeerHeader {
+            protocol: PROTOCOL,
+            cluster_name: "test".to_owned(),
+            cluster_id: None,
+            node_id: id,
+            member,
+            incarnation,
+            start: seed,
+            to: None,
+        };
+        self.net.lock().members.insert(id, (header, side));
+        node.run(Arc::new(InProcessTransport {
+            world: self.clone(),
+            from: id,
+            node: node.clone(),
+        }));
+        Ok(opened)
+    }
+
+    /// Opens a member without running it. Also returns its alarms, which live exactly as long as the member.
+    async fn open(
+        &self,
+        id: u32,
+        member: u64,
+        seed: u64,
+        disk: SimDisk,
+        cluster: Option<Uuid>,
+    ) -> Result<(TestMember, Weak<Alarms>), StartError> {
+        let fatal = FatalLog::default();
         let initial_members = (1..=self.size)
             .map(|id| InitialMember { id, peer: self.address(id), api: format!("api-{id}:1") })
             .collect();
@@ -224,7 +257,7 @@ impl RaftTestCluster {
         };
         let files = Arc::new(disk.clone());
         let audit = AuditLogFiles::open(files, clock.clone(), journals, fatal.hook()).unwrap();
-        let seams = RaftDependencies {
+        let deps = RaftDependencies {
             disk: Arc::new(disk.clone()),
             spawner: Arc::new(TaskSpawner),
             fatal: fatal.hook(),
@@ -236,26 +269,9 @@ impl RaftTestCluster {
             audit: audit.clone(),
             on_cluster_id: Arc::new(|_| Ok(())),
         };
-        let node = RaftNode::open(config, seams).await?;
-        let side = Arc::new(node.peer_handler());
-        let incarnation = 0;
-        let header = PeerHeader {
-            protocol: PROTOCOL,
-            cluster_name: "test".to_owned(),
-            cluster_id: None,
-            node_id: id,
-            member,
-            incarnation,
-            start: seed,
-            to: None,
-        };
-        self.net.lock().members.insert(id, (header, side));
-        node.run(Arc::new(InProcessTransport {
-            world: self.clone(),
-            from: id,
-            node: node.clone(),
-        }));
-        Ok(TestMember { node, disk, fatal, audit })
+        let alarms = Arc::downgrade(&deps.alarms);
+        let node = RaftNode::open(config, deps).await?;
+        Ok((TestMember { node, disk, fatal, audit }, alarms))
     }
 
     /// Takes a member off the network, or puts it back.
@@ -694,4 +710,23 @@ impl PeerSealHandler for NoopNodeHooks {
     fn refuses(&self, _: u32, _: &[u8; 32]) -> bool {
         false
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stopped_member_is_dropped() {
+    let world = RaftTestCluster::new(1);
+    let (member, alarms) = world.open(1, 111, 1, SimDisk::default(), None).await.unwrap();
+    // The test transport keeps its node alive, so give it another one. A single member sends nothing.
+    let (other, _) = world.open(2, 222, 2, SimDisk::default(), None).await.unwrap();
+    member.node.run(Arc::new(InProcessTransport { world, from: 1, node: other.node }));
+    barrier(&member.node).await;
+    member.node.shutdown().await.unwrap();
+    assert!(alarms.strong_count() > 0);
+    drop(member);
+    let dropped = async {
+        while alarms.strong_count() > 0 {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(120), dropped).await.expect("a part is still held");
 }
