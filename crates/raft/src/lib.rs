@@ -1,8 +1,9 @@
 //! Binds openraft to `core` and `storage`: replication, the read barrier and membership.
 //!
-//! Reading order: [`types`] (openraft's type parameters), [`node`] (a member), [`transport`] (the network interface)
-//! and `grpc` (its implementation), `join` (the startup handshake), `machine` (the applier), then `barrier`,
-//! [`leadership`] and `propose` (reads and writes).
+//! The modules form layers, and each holds handles only to those before it: [`adapter`] (openraft's types),
+//! [`transport`], [`apply`], `local` (what all parts share), [`replication`], `time`, `status`, `validate`, `write`,
+//! `read`, `forwarding`, `membership`, [`restore`], `audit`, `maintenance` and `peer_handler`. [`node`] assembles them.
+//! The one exception is the gRPC transport, which has a weak handle to `local`.
 //!
 //! Deliberately absent: command semantics, cryptography and the client API.
 
@@ -12,10 +13,17 @@ pub mod adapter;
 pub mod apply;
 mod audit;
 mod config;
+mod error;
+mod forwarding;
+mod local;
+mod maintenance;
 mod membership;
 pub mod node;
-pub mod read;
+mod peer_handler;
+mod read;
+pub mod replication;
 pub mod restore;
+mod status;
 mod thread_slots;
 mod time;
 pub mod transport;
@@ -23,7 +31,7 @@ mod validate;
 mod write;
 
 pub use config::{ClockRate, InitialMember, LOG_KEPT, RaftConfig, RaftDependencies};
+pub use error::StartError;
 pub use node::RaftNode;
-pub use node::open::StartError;
 pub use node::start::RunningNode;
-pub use transport::handler::PeerRequestHandler;
+pub use peer_handler::PeerRequestHandler;

@@ -1,7 +1,5 @@
-//! The implementations of openraft's storage, network and type traits.
+//! openraft's type parameters, and the encoding of its types.
 
 pub mod codec;
 pub mod encoded_entry;
-pub mod log_store;
-pub(crate) mod network;
 pub mod types;

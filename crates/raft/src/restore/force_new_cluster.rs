@@ -2,11 +2,11 @@
 //! offline; on startup the node finds no members in its state and becomes the first one.
 
 use super::bulk_load::BulkRecords;
-use crate::adapter::log_store;
 use crate::adapter::types::{LogId, Membership, io_error};
 use crate::apply::{APPLIED, AppliedMeta, Applier, ApplierParts, membership_hash, read_applied};
 use crate::config::{RaftConfig, RaftDependencies};
-use crate::node::open::StartError;
+use crate::error::{StartError, check_feature_level};
+use crate::replication::log_store;
 use crate::time::newest_time;
 use conclave_core::machine::apply;
 use conclave_core::ports::replica::{ApplyObserver, EncodedLogEntry};
@@ -23,6 +23,7 @@ use conclave_storage::{
 };
 use openraft::vote::leader_id_std::CommittedLeaderId;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 use std::io;
 use std::sync::Arc;
 
@@ -69,12 +70,9 @@ impl OfflineNodeFiles {
     ) -> Result<OfflineNodeFiles, StartError> {
         let log = LogFile::open(disk.clone(), &*spawner, fatal.clone(), LogOptions::default())?;
         let state = StateFile::open(disk, clock, fatal.clone())?;
-        let (needed, supported) =
-            (State(&state.read()).machine().feature_level(), feature_levels::SUPPORTED);
-        match needed > supported {
-            true => Err(StartError::NewerCluster { needed, supported }),
-            false => Ok(OfflineNodeFiles { state, log, spawner, fatal }),
-        }
+        let needed = State(&state.read()).machine().feature_level();
+        check_feature_level(needed, feature_levels::SUPPORTED)?;
+        Ok(OfflineNodeFiles { state, log, spawner, fatal })
     }
 
     /// Begins a read transaction on the state file.
@@ -113,11 +111,8 @@ impl OfflineNodeFiles {
     /// # Errors
     /// The state is empty or requires a higher feature level, or an entry cannot be read or written.
     pub async fn go_on(&self, entries: Vec<EncodedLogEntry>) -> io::Result<()> {
-        let (needed, supported) =
-            (State(&self.state.read()).machine().feature_level(), feature_levels::SUPPORTED);
-        if needed > supported {
-            return Err(io_error(StartError::NewerCluster { needed, supported }));
-        }
+        let needed = State(&self.state.read()).machine().feature_level();
+        check_feature_level(needed, feature_levels::SUPPORTED).map_err(io_error)?;
         if self.log.last_index().is_none() {
             let last = read_applied(&self.state.read())?.last;
             let last = last.ok_or_else(|| io_error("there is nothing that they could follow"))?;
@@ -140,7 +135,7 @@ impl OfflineNodeFiles {
             fatal: self.fatal.clone(),
             feature_level: feature_levels::SUPPORTED,
         };
-        let (applier, handle, ..) = Applier::open(parts)?;
+        let (applier, handle) = Applier::open(parts)?;
         self.spawner.spawn("state", ThreadPriority::Normal, Box::pin(applier.run()))?;
         let mut next = applied.map_or(0, |index| index + 1);
         loop {
@@ -149,7 +144,7 @@ impl OfflineNodeFiles {
             next = last + 1;
             let decoded = entries.iter().map(|(_, bytes)| log_store::decode_entry(bytes));
             let work: io::Result<Vec<_>> = decoded.map(|entry| Ok((entry?, None))).collect();
-            handle.replay(work?).await?;
+            handle.apply(work?).await?;
         }
         handle.close().await
     }
@@ -171,8 +166,8 @@ impl OfflineNodeFiles {
         let term =
             vote.map_or(0, |vote| vote.leader_id.term).max(last.map_or(0, |id| id.leader_id.term));
         let index = last.map_or(0, |id| id.index) + 1;
-        let anew = ForcedNewCluster { action, index, lineage };
-        let mut restore = Restore::new(anew, &State(&self.state.read()), ledgers, unknown);
+        let forced = ForcedNewCluster { action, index, lineage };
+        let mut restore = Restore::new(forced, &State(&self.state.read()), ledgers, unknown);
         let mut has_more = true;
         while has_more {
             let mut records = self.state.begin();
@@ -182,7 +177,7 @@ impl OfflineNodeFiles {
                 self.state.sync();
             }
         }
-        self.finish(anew, term, meta).await?;
+        self.finish(forced, term, meta).await?;
         Ok(NewClusterStart { index, report: restore.report() })
     }
 
@@ -208,16 +203,16 @@ impl OfflineNodeFiles {
         self.finish(ForcedNewCluster { action, index: last_index + 1, lineage }, term, meta).await
     }
 
-    /// Removes all members, and restarts the log after the index of `anew`.
+    /// Removes all members, and restarts the log after the index of `forced`.
     async fn finish(
         self,
-        anew: ForcedNewCluster,
+        forced: ForcedNewCluster,
         term: u64,
         mut meta: AppliedMeta,
     ) -> io::Result<()> {
-        let id = LogId::new(CommittedLeaderId { term }, anew.index);
+        let id = LogId::new(CommittedLeaderId { term }, forced.index);
         let mut records = self.state.begin();
-        anew.finish(&mut records, &mut meta.digest);
+        forced.finish(&mut records, &mut meta.digest);
         (meta.last, meta.membership) = (Some(id), Membership::default());
         records.commit(&[(APPLIED, codec::encode(&meta))]);
         self.state.sync();
@@ -230,7 +225,7 @@ impl OfflineNodeFiles {
 pub(crate) fn become_first_member(
     state: &StateFile,
     config: &RaftConfig,
-    seams: &RaftDependencies,
+    deps: &RaftDependencies,
 ) -> io::Result<Option<uuid::Uuid>> {
     let meta = read_applied(&state.read())?;
     if !config.begins_anew {
@@ -250,7 +245,7 @@ pub(crate) fn become_first_member(
     }
     let cluster = config.cluster_id.unwrap_or(config.new_cluster_id);
     if config.cluster_id.is_none() {
-        (seams.on_cluster_id)(cluster)?;
+        (deps.on_cluster_id)(cluster)?;
     }
     Ok(Some(cluster))
 }

@@ -22,11 +22,11 @@ mod upgrade;
 
 use conclave_core::ports::replica::{NodeRole, ProposeError, Replica, Unavailable};
 use conclave_core::state::records::{Records, Table};
-use conclave_raft::adapter::log_store::LogStore;
 use conclave_raft::adapter::types::{SeededRuntime, TypeConfig};
 use conclave_raft::apply::{Applier, ApplierParts, StateMachineAdapter};
-use conclave_raft::read::last_vote::LastVote;
-use conclave_raft::read::leader_state::LeaderStateCache;
+use conclave_raft::replication::last_vote::LastVote;
+use conclave_raft::replication::leader_state::LeaderStateCache;
+use conclave_raft::replication::log_store::LogStore;
 use conclave_storage::{LogFile, SnapshotStore, StateFile};
 use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
 use openraft::storage::{IOFlushed, RaftLogStorage};
@@ -57,13 +57,13 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachineAdapter> for TestStoreBuilde
             fatal,
             feature_level: 1,
         };
-        let (applier, handle, _, _) = Applier::open(parts).unwrap();
+        let (applier, handle) = Applier::open(parts).unwrap();
         tokio::spawn(applier.run());
         let spawner = Arc::new(TaskSpawner);
         let machine =
             StateMachineAdapter::new(state, handle.clone(), snapshots, spawner, log.clone());
-        let promise = LastVote::of(None);
-        Ok(((), LogStore::new(log, handle, promise, LeaderStateCache::default()), machine))
+        let last_vote = LastVote::of(None);
+        Ok(((), LogStore::new(log, handle, last_vote, LeaderStateCache::default()), machine))
     }
 }
 

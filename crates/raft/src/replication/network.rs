@@ -1,23 +1,24 @@
 //! Implements openraft's network traits on top of a [`PeerTransport`].
 
-use super::codec;
+use super::Replication;
+use super::catch_up_throttle::throttle_catch_up;
 use super::log_store::{is_plausible_term, noted_commit, stored_vote};
-use super::types::{AppendRequest, AppendResponse, AppendStreamResult, TypeConfig, Vote};
+use super::snapshot_audit::SnapshotAudit;
+use crate::adapter::codec;
+use crate::adapter::types::{
+    AppendRequest, AppendResponse, AppendStreamResult, TypeConfig, Vote, changes_members,
+};
 use crate::apply::{SnapshotData, SnapshotTransfers};
-use crate::audit::sent_snapshots::SnapshotAudit;
-use crate::membership::rollback_detection::RollbackDetector;
-use crate::read::leader_state::LeaderStateCache;
+use crate::config::MAX_ENTRIES_IN_FLIGHT;
 use crate::transport::messages::{PeerRequest, PeerResponse, SnapshotHead};
-use crate::transport::{PeerTarget, PeerTransport, TransportError};
-use crate::validate::membership_change::changes_members;
-use crate::write::catch_up_throttle::throttle_catch_up;
-use crate::write::commit_notification::CommitNotifier;
+use crate::transport::{PeerTarget, PeerTransport, TransportError, target_of};
 use conclave_core::ports::replica::Member;
 use conclave_storage::LogFile;
 use futures::stream::BoxStream;
 use futures::{FutureExt, Stream, StreamExt, TryFutureExt};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{RPCOption, RaftNetworkFactory, v2::RaftNetworkV2};
+use openraft::network::v2::RaftNetworkV2;
+use openraft::network::{RPCOption, RaftNetworkFactory};
 use openraft::raft::{
     SnapshotResponse, StreamAppendError, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
@@ -40,9 +41,6 @@ const SNAPSHOT_PAUSE: Duration = Duration::from_secs(1);
 /// busy machine, and a retry costs more than waiting. This is still shorter than any sensible election timeout.
 const MIN_APPEND_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Maximum unacknowledged entries in flight to one peer: four full append requests.
-pub(crate) const MAX_ENTRIES_IN_FLIGHT: usize = 1_024;
-
 /// After a request with at least this many entries, which is slow to encode, the sender yields to other tasks.
 const MANY_ENTRIES: usize = 64;
 
@@ -55,11 +53,9 @@ type RpcError = RPCError<TypeConfig>;
 #[derive(Clone)]
 pub struct RaftClientFactory {
     pub(crate) transport: Arc<dyn PeerTransport>,
-    pub(crate) witness: Arc<RollbackDetector>,
+    pub(crate) shared: Arc<Replication>,
     pub(crate) snapshots: SnapshotTransfers,
     pub(crate) log: LogFile,
-    pub(crate) claim: LeaderStateCache,
-    pub(crate) commit_news: CommitNotifier,
     pub(crate) audit: SnapshotAudit,
 }
 
@@ -69,11 +65,6 @@ impl RaftNetworkFactory<TypeConfig> for RaftClientFactory {
     async fn new_client(&mut self, target: u64, node: &Member) -> RaftPeerClient {
         RaftPeerClient { target: target_of(target, node), network: self.clone() }
     }
-}
-
-/// Builds the transport target (node id, member id and peer address) for a member.
-pub(crate) fn target_of(member: u64, node: &Member) -> PeerTarget {
-    PeerTarget { node_id: node.node_id, member: Some(member), address: node.peer.clone() }
 }
 
 /// The client through which openraft sends RPCs to one peer.
@@ -110,7 +101,7 @@ impl RaftPeerClient {
     /// after applying the command that requested it. A restarted leader would otherwise send no commit index until a
     /// majority had its first entry, which comes after the change.
     fn with_commit(&self) -> impl Fn(AppendRequest) -> AppendRequest + Send + 'static {
-        let RaftClientFactory { log, snapshots, claim, .. } = self.network.clone();
+        let RaftClientFactory { log, snapshots, shared, .. } = self.network.clone();
         move |mut request| {
             if request.entries.iter().any(changes_members) {
                 // Ignore errors: an unreadable log or state stops the node elsewhere.
@@ -118,7 +109,7 @@ impl RaftPeerClient {
                 let applied = snapshots.applied().ok().flatten();
                 request.leader_commit = request.leader_commit.max(noted).max(applied);
             }
-            claim.committed(request.leader_commit);
+            shared.leader_cache.committed(request.leader_commit);
             request
         }
     }
@@ -170,7 +161,7 @@ impl RaftNetworkV2<TypeConfig> for RaftPeerClient {
     {
         // openraft backs off inside its request stream, so take the first request before anything can fail. Otherwise a
         // peer that is down would be retried in a tight loop.
-        let RaftClientFactory { transport, log, commit_news, .. } = self.network.clone();
+        let RaftClientFactory { transport, log, shared, .. } = self.network.clone();
         let (target, own, with_commit) = (self.target.clone(), log.clone(), self.with_commit());
         let opened = async move {
             let Some(first) = input.next().await else {
@@ -181,7 +172,7 @@ impl RaftNetworkV2<TypeConfig> for RaftPeerClient {
             let (listening, given_up) = oneshot::channel::<()>();
             let requests = futures::stream::once(std::future::ready(first)).chain(input);
             let requests = requests.take_while(unless_stale(log)).map(with_commit);
-            let requests = commit_news.with_entries(throttle_catch_up(requests));
+            let requests = shared.commit_notifier.with_entries(throttle_catch_up(requests));
             let answered = Arc::<ReplicationWindow>::default();
             let encoded = encode_within_window(requests, answered.clone(), given_up);
             let patience = option.soft_ttl().max(MIN_APPEND_TIMEOUT);
@@ -205,7 +196,7 @@ impl RaftNetworkV2<TypeConfig> for RaftPeerClient {
         match self.ask(PeerRequest::Vote(rpc), &option).await? {
             PeerResponse::Vote(answer) if is_possible(&self.network.log, &answer.vote) => {
                 if let Some(member) = self.target.member {
-                    self.network.witness.saw_vote(member, &answer.vote);
+                    self.network.shared.rollback_detector.saw_vote(member, &answer.vote);
                 }
                 Ok(answer)
             }
