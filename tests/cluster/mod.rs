@@ -14,6 +14,7 @@ mod data_plane_audit;
 mod dev;
 mod enable_all;
 mod file_encryption;
+mod front_ends;
 mod health;
 pub mod hierarchy;
 mod identity;

@@ -5,7 +5,6 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
-pub mod json;
 mod middleware;
 mod pagination;
 
@@ -22,8 +21,8 @@ mod keys;
 mod operator;
 pub mod routes;
 
-#[cfg(test)]
-mod testing;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 
 pub use routes::routes;
 

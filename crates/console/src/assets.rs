@@ -1,10 +1,10 @@
 //! Static assets (CSS, JavaScript, icon), embedded in the binary.
 
-use crate::request::ROOT;
-use http::header::{CACHE_CONTROL, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
+use crate::response::ROOT;
+use conclave_front::messages::response;
+use http::header::{CACHE_CONTROL, X_CONTENT_TYPE_OPTIONS};
 use http::request::Parts;
-use http::{HeaderValue, Response};
-use http_body_util::Full;
+use http::{HeaderValue, Response, StatusCode};
 use tonic::body::Body;
 
 /// Cache-busting suffix for asset URLs. Changes with every release, so new pages never use stale assets.
@@ -22,9 +22,8 @@ const FILES: [(&str, &str, &str); 4] = [
 pub(crate) fn find(asked: &Parts) -> Option<Response<Body>> {
     let name = asked.uri.path().strip_prefix(ROOT)?.strip_prefix("/assets/")?;
     let (_, kind, content) = FILES.iter().find(|(known, ..)| *known == name)?;
-    let mut response = Response::new(Body::new(Full::from(*content)));
+    let mut response = response(StatusCode::OK, kind, *content);
     let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("public, max-age=86400"));
     Some(response)

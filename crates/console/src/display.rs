@@ -1,6 +1,5 @@
-//! Formats times, durations and key states for display.
+//! Formats times, durations, key states and API messages for display.
 
-use crate::error::sentence;
 use askama::filters::{Html, HtmlSafe};
 use conclave_proto::v1::{Key, KeyState};
 use jiff::tz::TimeZone;
@@ -16,15 +15,8 @@ const DAY: u64 = 24 * HOUR;
 pub(crate) struct HtmlTime(jiff::Timestamp);
 
 impl HtmlTime {
-    pub(crate) fn of(at: &Timestamp) -> Option<HtmlTime> {
-        jiff::Timestamp::new(at.seconds, at.nanos).ok().map(HtmlTime)
-    }
-
     pub(crate) fn ms(at_ms: u64) -> Option<HtmlTime> {
-        i64::try_from(at_ms)
-            .ok()
-            .and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok())
-            .map(HtmlTime)
+        jiff::Timestamp::from_millisecond(at_ms.try_into().ok()?).ok().map(HtmlTime)
     }
 
     /// Formats the time relative to `now_ms`, such as "in 3 days" or "2 hours ago".
@@ -56,7 +48,7 @@ impl fmt::Display for HtmlTime {
 impl HtmlSafe for HtmlTime {}
 
 pub(crate) fn time(at: Option<&Timestamp>) -> Option<HtmlTime> {
-    at.and_then(HtmlTime::of)
+    jiff::Timestamp::new(at?.seconds, at?.nanos).ok().map(HtmlTime)
 }
 
 /// Formats a count with a singular or plural unit: "1 key", "2 keys".
@@ -179,9 +171,41 @@ pub(crate) fn name_of(key: &Key) -> &str {
     key.aliases.first().unwrap_or(&key.id)
 }
 
-/// Encodes a string for use as a value in a URL query.
-pub(crate) fn urlencoded(text: &str) -> String {
-    form_urlencoded::byte_serialize(text.as_bytes()).collect()
+/// Encodes the fields that are not empty as a URL query.
+pub(crate) fn query_string(fields: &[(&str, &str)]) -> String {
+    let given = fields.iter().filter(|(_, value)| !value.is_empty());
+    form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish()
+}
+
+/// Replaces backticked API names in advice with readable labels: `EnableKey` becomes "Enable key".
+pub(crate) fn in_words(advice: &str) -> String {
+    let parts = advice.split('`').enumerate();
+    parts.map(|(at, part)| if at % 2 == 0 { part.to_owned() } else { words(part) }).collect()
+}
+
+/// Converts an API name to a readable label: `DisableKey` becomes "Disable key".
+pub(crate) fn words(name: &str) -> String {
+    let mut words = String::new();
+    for letter in name.chars() {
+        if letter.is_uppercase() && !words.is_empty() {
+            words.push(' ');
+            words.extend(letter.to_lowercase());
+        } else {
+            words.push(letter);
+        }
+    }
+    words
+}
+
+/// Capitalizes an API message and adds a full stop, since API messages have neither.
+pub(crate) fn sentence(text: &str) -> String {
+    let mut letters = text.chars();
+    let Some(first) = letters.next() else { return String::new() };
+    let mut text: String = first.to_uppercase().chain(letters).collect();
+    if !text.ends_with(['.', '!', '?']) {
+        text.push('.');
+    }
+    text
 }
 
 #[cfg(test)]
@@ -224,6 +248,18 @@ mod tests {
             (90, "90 seconds"),
         ] {
             assert_eq!(span(seconds), expected);
+        }
+    }
+
+    #[test]
+    fn messages_of_the_api_become_sentences() {
+        for (text, expected) in [
+            ("", ""),
+            ("enable it: `EnableKey`", "Enable it: Enable key."),
+            ("wait, or use `force`", "Wait, or use force."),
+            ("Is it?", "Is it?"),
+        ] {
+            assert_eq!(sentence(&in_words(text)), expected);
         }
     }
 }

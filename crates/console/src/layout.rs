@@ -25,14 +25,10 @@ impl PageLayout {
         visit: &ConsoleRequest,
         place: &'static str,
     ) -> Result<PageLayout, ConsoleError> {
-        let (person, may, _) = permissions(visit, "cluster").await?;
-        Ok(PageLayout {
-            place,
-            person,
-            may,
-            said: FlashMessage::of(visit),
-            ..PageLayout::empty(visit)
-        })
+        let request = v1::ListPermissionsRequest { scope: "cluster".to_owned() };
+        let answer = visit.call::<rpc::ListPermissions>(request).await?;
+        let (may, said) = (Permissions::of(&answer), FlashMessage::of(visit));
+        Ok(PageLayout { place, person: answer.principal, may, said, ..PageLayout::empty(visit) })
     }
 
     /// Returns a layout without user or permissions, for when the caller's identity cannot be determined.
@@ -54,6 +50,10 @@ impl PageLayout {
 pub(crate) struct Permissions(BTreeMap<String, u32>);
 
 impl Permissions {
+    pub(crate) fn of(answer: &v1::ListPermissionsAnswer) -> Permissions {
+        Permissions(answer.permissions.iter().map(|it| (it.action.clone(), it.approvers)).collect())
+    }
+
     pub(crate) fn has(&self, action: &str) -> bool {
         self.0.contains_key(action)
     }
@@ -61,17 +61,6 @@ impl Permissions {
     pub(crate) fn approvers(&self, action: &str) -> u32 {
         self.0.get(action).copied().unwrap_or_default()
     }
-}
-
-/// Returns the caller's name, its permissions in `scope` and, for a key, the actions that its state allows.
-pub(crate) async fn permissions(
-    visit: &ConsoleRequest,
-    scope: &str,
-) -> Result<(String, Permissions, Vec<String>), ConsoleError> {
-    let request = v1::ListPermissionsRequest { scope: scope.to_owned() };
-    let answer = visit.call::<rpc::ListPermissions>(request).await?;
-    let each = answer.permissions.into_iter().map(|it| (it.action, it.approvers));
-    Ok((answer.principal, Permissions(each.collect()), answer.allowed))
 }
 
 /// The hidden fields of every form: the session id (a CSRF check) and the request id (idempotency key).

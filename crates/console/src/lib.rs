@@ -13,131 +13,66 @@ mod request;
 mod response;
 mod session;
 
-use conclave_core::ports::platform::{Clock, Entropy};
-use conclave_proto::Services;
-use error::ConsoleError;
+use conclave_core::ports::platform::Clock;
+use conclave_front::{FrontEnd, InProcessClient, ResponseFuture};
 use futures::FutureExt;
-use futures::future::BoxFuture;
-use http::header::{ACCEPT, CONTENT_TYPE};
-use http::{HeaderValue, Method, Request, Response};
+use http::header::ACCEPT;
+use http::request::Parts;
+use http::{Method, Response};
 use http_body_util::{BodyExt, Limited};
 use request::ConsoleRequest;
-use response::ConsoleResponse;
-use std::convert::Infallible;
+use response::{ConsoleResponse, ROOT};
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use tonic::body::Body;
-use tonic::codegen::{Bytes, StdError};
-use tower::Service;
+
+pub use session::ConsoleTransport;
 
 /// Maximum size of a form body in bytes. The largest form has a description and a few names.
 const FORM_BYTES: usize = 64 * 1024;
 
-/// How browsers reach the console.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ConsoleTransport {
-    /// Over TLS, like all other API traffic.
-    Tls,
-    /// On the same machine, without TLS: for development.
-    Loopback,
-}
-
-/// A middleware that serves the web console and passes all other requests to the inner service.
-#[derive(Clone)]
-pub struct Console<S> {
-    services: S,
+/// The web console front end.
+pub struct Console {
     transport: ConsoleTransport,
     clock: Arc<dyn Clock>,
-    entropy: Arc<dyn Entropy>,
 }
 
-impl<S> Console<S> {
-    /// Creates a console that wraps the API `services`.
-    pub fn new(
-        services: S,
-        transport: ConsoleTransport,
-        clock: Arc<dyn Clock>,
-        entropy: Arc<dyn Entropy>,
-    ) -> Console<S> {
-        Console { services, transport, clock, entropy }
-    }
-}
-
-impl Console<Services> {
-    /// Serves one console request. Not generic, so that it is compiled in this crate.
-    fn serve(
-        self,
-        request: Request<Body>,
-    ) -> BoxFuture<'static, Result<Response<Body>, Infallible>> {
-        self.answer(request).map(Ok).boxed()
+impl Console {
+    /// Creates the front end.
+    pub fn new(transport: ConsoleTransport, clock: Arc<dyn Clock>) -> Console {
+        Console { transport, clock }
     }
 
-    async fn answer(self, request: Request<Body>) -> Response<Body> {
-        let (parts, body) = request.into_parts();
+    async fn answer(&self, parts: Parts, body: Body, client: InProcessClient) -> Response<Body> {
+        if is_browser_at_root(&parts) {
+            return ConsoleResponse::go(ROOT).into_http();
+        }
         if let Some(asset) = assets::find(&parts) {
             return asset;
         }
-        let body = match Limited::new(body, FORM_BYTES).collect().await {
-            Ok(body) => body.to_bytes(),
-            Err(_) => return ConsoleResponse::too_long().into_http(),
+        let Ok(body) = Limited::new(body, FORM_BYTES).collect().await else {
+            return ConsoleResponse::too_long().into_http();
         };
-        let mut visit = ConsoleRequest::new(self, parts, &body);
-        let answered = pages::answer(&visit).await;
-        // If a form submission is rejected, show the form's page again with the error.
-        let answered = match answered {
-            Err(ConsoleError::Refused(refused)) if visit.is_change() => {
-                visit.refused(refused.clone());
-                let page = pages::answer(&visit).await;
-                let page = page.map(|page| page.with_status(refused.status));
-                page.map_err(|_| ConsoleError::Refused(refused))
-            }
-            answered => answered,
-        };
-        match answered {
-            Ok(answer) => answer.into_http(),
-            Err(trouble) => trouble.into_answer(&visit).await.into_http(),
-        }
+        let (form, clock) = (body.to_bytes(), self.clock.clone());
+        let visit = ConsoleRequest::new(parts, &form, client, self.transport, clock);
+        pages::respond(visit).await.into_http()
     }
 }
 
-impl<S, B> Service<Request<B>> for Console<S>
-where
-    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible, Future: Send>,
-    S: Clone + Send + Sync + 'static,
-    B: http_body::Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<StdError>,
-{
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<'static, Result<Response<Body>, Infallible>>;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        self.services.poll_ready(context)
+impl FrontEnd for Console {
+    fn matches(&self, request: &Parts) -> bool {
+        let rest = request.uri.path().strip_prefix(ROOT);
+        rest.is_some_and(|it| it.is_empty() || it.starts_with('/')) || is_browser_at_root(request)
     }
 
-    fn call(&mut self, request: Request<B>) -> Self::Future {
-        let request = request.map(Body::new);
-        let path = request.uri().path();
-        if is_browser_at_root(&request) {
-            return async { Ok(ConsoleResponse::go(request::ROOT.to_owned()).into_http()) }.boxed();
-        }
-        let is_ours =
-            path.strip_prefix(request::ROOT).is_some_and(|it| it.is_empty() || it.starts_with('/'));
-        // Requests with a gRPC content type are metered as gRPC while they arrive, so never treat them as forms.
-        let kind = request.headers().get(CONTENT_TYPE).map_or(&[][..], HeaderValue::as_bytes);
-        if is_ours && !kind.starts_with(b"application/grpc") {
-            let Console { services, transport, clock, entropy } = self.clone();
-            let services = Services::new(services);
-            return Console { services, transport, clock, entropy }.serve(request);
-        }
-        self.services.call(request).boxed()
+    fn serve(&self, request: Parts, body: Body, client: InProcessClient) -> ResponseFuture<'_> {
+        self.answer(request, body, client).boxed()
     }
 }
 
 /// Whether the request is a browser navigating to `/`, which is redirected to the console.
-fn is_browser_at_root(request: &Request<Body>) -> bool {
-    let accepts = request.headers().get(ACCEPT).and_then(|value| value.to_str().ok());
-    request.method() == Method::GET
-        && request.uri().path() == "/"
+fn is_browser_at_root(request: &Parts) -> bool {
+    let accepts = request.headers.get(ACCEPT).and_then(|value| value.to_str().ok());
+    request.method == Method::GET
+        && request.uri.path() == "/"
         && accepts.is_some_and(|accepts| accepts.contains("text/html"))
 }

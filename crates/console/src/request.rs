@@ -1,11 +1,14 @@
 //! Parses browser requests and makes API calls on the user's behalf.
 
-use crate::error::{ConsoleError, PageError};
-use crate::{Console, ConsoleTransport, session};
-use conclave_core::ports::platform::{Clock, random_uuid};
+use crate::error::{ConsoleError, PageError, if_permitted};
+use crate::response::ROOT;
+use crate::session::ConsoleTransport;
+use conclave_core::ports::platform::Clock;
 use conclave_formats::approval_reason;
+use conclave_formats::token::Token;
+use conclave_front::InProcessClient;
+use conclave_front::messages::{fields, path_segments};
 use conclave_proto::rpc::{Change, Rpc};
-use conclave_proto::{InProcessClient, Services};
 use http::header::{HOST, ORIGIN};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Uri};
@@ -13,8 +16,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The URL path prefix of the console.
-pub(crate) const ROOT: &str = "/console";
 /// The header in which browsers report whether a request is same-origin or cross-site.
 const SITE: &str = "sec-fetch-site";
 
@@ -25,8 +26,8 @@ pub(crate) struct ConsoleRequest {
     pub(crate) path: Vec<String>,
     /// The original path and query string of the request.
     pub(crate) address: String,
-    query: UrlEncodedFields,
-    form: UrlEncodedFields,
+    query: BTreeMap<String, String>,
+    form: BTreeMap<String, String>,
     /// Makes API calls with the user's session.
     pub(crate) caller: InProcessClient,
     /// Makes API calls without the session, authenticated only by the browser's client certificate, if any.
@@ -38,44 +39,38 @@ pub(crate) struct ConsoleRequest {
     is_from_here: bool,
     /// Whether the request is cross-site, in which case the browser withholds the session cookie.
     pub(crate) is_from_elsewhere: bool,
-    /// The error from a rejected form submission, set when the form's page is rendered again.
+    /// The error to show, once the request has been rejected.
     pub(crate) refused: Option<PageError>,
     pub(crate) clock: Arc<dyn Clock>,
     /// A new request id (idempotency key), embedded in the forms of the response for the next change.
     pub(crate) request_id: Uuid,
 }
 
-type UrlEncodedFields = BTreeMap<String, String>;
-
 impl ConsoleRequest {
-    pub(crate) fn new(console: Console<Services>, parts: Parts, body: &[u8]) -> ConsoleRequest {
-        let Console { services, transport, clock, entropy } = console;
-        let Parts { method, uri, headers, extensions, .. } = parts;
-        let path = uri.path().strip_prefix(ROOT).unwrap_or_default();
-        let path = path.split('/').filter(|part| !part.is_empty()).map(decoded).collect();
-        let secret = session::shown(&headers, transport);
-        let session = secret.as_deref().and_then(session::id_of);
-        let mut as_caller = HeaderMap::new();
-        if let Some(secret) = &secret {
-            as_caller.insert(http::header::AUTHORIZATION, session::bearer(secret));
-        }
-        let without_session =
-            InProcessClient::new(services.clone(), HeaderMap::new(), extensions.clone());
+    pub(crate) fn new(
+        parts: Parts,
+        body: &[u8],
+        client: InProcessClient,
+        transport: ConsoleTransport,
+        clock: Arc<dyn Clock>,
+    ) -> ConsoleRequest {
+        let Parts { method, uri, headers, .. } = parts;
+        let secret = transport.secret(&headers);
         ConsoleRequest {
             method,
-            path,
+            path: path_segments(uri.path().strip_prefix(ROOT).unwrap_or_default()),
             address: uri.path_and_query().map_or(ROOT, |it| it.as_str()).to_owned(),
             query: fields(uri.query().unwrap_or_default().as_bytes()),
             form: fields(body),
-            caller: InProcessClient::new(services, as_caller, extensions),
-            without_session,
-            session,
+            caller: secret.map_or_else(|| client.clone(), |it| client.clone().with_token(it)),
+            request_id: client.new_request_id(),
+            without_session: client,
+            session: secret.and_then(|it| Token::parse(it).ok()).map(|token| token.token_id()),
             transport,
             is_from_here: is_from_here(&headers, &uri),
             is_from_elsewhere: headers.get(SITE).is_some_and(|site| site == "cross-site"),
             refused: None,
             clock,
-            request_id: random_uuid(&*entropy),
         }
     }
 
@@ -84,8 +79,8 @@ impl ConsoleRequest {
         self.method == Method::POST
     }
 
-    /// Turns a rejected `POST` into a `GET`, so that the form's page is shown again with the error.
-    pub(crate) fn refused(&mut self, refused: PageError) {
+    /// Records the error to show. A `POST` becomes a `GET`, so that the form's page can be shown again.
+    pub(crate) fn refuse(&mut self, refused: PageError) {
         self.method = Method::GET;
         self.refused = Some(refused);
     }
@@ -124,6 +119,14 @@ impl ConsoleRequest {
         Ok(self.caller.call::<R>(request).await?)
     }
 
+    /// Like [`ConsoleRequest::call`], but returns an empty response if the user may not see the resource.
+    pub(crate) async fn peek<R: Rpc>(
+        &self,
+        request: R::Request,
+    ) -> Result<R::Answer, ConsoleError> {
+        if_permitted(self.caller.call::<R>(request).await)
+    }
+
     /// Runs a mutation as the user. The request id comes from the form, so submitting it twice has only one effect. The
     /// form's `reason` field is passed to the approvers if the mutation needs approval.
     pub(crate) async fn change<R: Rpc<Request: Change>>(
@@ -131,14 +134,14 @@ impl ConsoleRequest {
         mut request: R::Request,
     ) -> Result<R::Answer, ConsoleError> {
         *request.request_id() = self.form("request_id").to_owned();
-        Ok(self.with_reason(&self.caller)?.call::<R>(request).await?)
+        Ok(self.with_reason(self.caller.clone())?.call::<R>(request).await?)
     }
 
-    /// Returns a copy of `caller` that sends the form's `reason` field as the approval reason.
+    /// Returns `caller` with the form's `reason` field as its approval reason.
     pub(crate) fn with_reason(
         &self,
-        caller: &InProcessClient,
-    ) -> Result<InProcessClient, ConsoleError> {
+        caller: InProcessClient,
+    ) -> Result<InProcessClient, PageError> {
         let value = approval_reason::encode(self.form("reason"));
         let value =
             value.map_err(|error| PageError::field(&format!("Nothing was changed: {error}.")))?;
@@ -149,12 +152,8 @@ impl ConsoleRequest {
     /// Returns a caller whose calls are scoped to `instance`.
     pub(crate) fn within(&self, instance: &str) -> Result<InProcessClient, ConsoleError> {
         let value = HeaderValue::from_str(instance).map_err(|_| PageError::nothing_here())?;
-        Ok(self.caller.with("x-conclave-instance", value))
+        Ok(self.caller.clone().in_instance(value))
     }
-}
-
-fn fields(encoded: &[u8]) -> UrlEncodedFields {
-    form_urlencoded::parse(encoded).into_owned().filter(|(_, value)| !value.is_empty()).collect()
 }
 
 /// Whether the request is same-origin, per the unforgeable `Sec-Fetch-Site` or, in old browsers, `Origin`.
@@ -167,10 +166,4 @@ fn is_from_here(headers: &HeaderMap, uri: &Uri) -> bool {
     let origin = headers.get(ORIGIN).and_then(|origin| origin.to_str().ok());
     let origin = origin.and_then(|origin| origin.split_once("://")).map(|(_, host)| host);
     origin.is_some() && origin == host
-}
-
-fn decoded(part: &str) -> String {
-    // These characters are special to the form decoder but literal in a path, so escape them first.
-    let part = part.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
-    form_urlencoded::parse(part.as_bytes()).map(|(name, _)| name.into_owned()).collect()
 }

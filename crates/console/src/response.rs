@@ -1,15 +1,17 @@
 //! HTTP responses of the console, with their security headers.
 
 use askama::Template;
+use conclave_front::messages::response;
 use http::header::{
-    CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, LOCATION, REFERRER_POLICY, SET_COOKIE,
+    CACHE_CONTROL, CONTENT_DISPOSITION, LOCATION, REFERRER_POLICY, SET_COOKIE,
     X_CONTENT_TYPE_OPTIONS,
 };
-use http::{HeaderName, HeaderValue, Response, StatusCode};
-use http_body_util::Full;
+use http::{HeaderValue, Response, StatusCode};
 use tonic::body::Body;
 
-const HTML: HeaderValue = HeaderValue::from_static("text/html; charset=utf-8");
+/// The URL path prefix of the console.
+pub(crate) const ROOT: &str = "/console";
+const HTML: &str = "text/html; charset=utf-8";
 /// The Content Security Policy: only same-origin resources, no inline scripts, and no framing by other pages.
 const POLICY: HeaderValue = HeaderValue::from_static(
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
@@ -23,23 +25,21 @@ impl ConsoleResponse {
     /// Renders a template as an HTML response.
     pub(crate) fn page(page: &impl Template) -> ConsoleResponse {
         // Writing into a String cannot fail.
-        let text = page.render().unwrap_or_default();
-        ConsoleResponse::new(HTML, Body::new(Full::from(text)))
+        ConsoleResponse::new(StatusCode::OK, HTML, page.render().unwrap_or_default())
     }
 
     /// Returns a redirect (303 See Other) to the URL `to`.
-    pub(crate) fn go(to: String) -> ConsoleResponse {
-        let mut answer = ConsoleResponse::new(HTML, Body::empty());
-        *answer.0.status_mut() = StatusCode::SEE_OTHER;
-        let to =
-            HeaderValue::try_from(to).unwrap_or(HeaderValue::from_static(crate::request::ROOT));
+    pub(crate) fn go(to: &str) -> ConsoleResponse {
+        let mut answer = ConsoleResponse::new(StatusCode::SEE_OTHER, HTML, String::new());
+        let to = HeaderValue::try_from(to).unwrap_or(HeaderValue::from_static(ROOT));
         answer.0.headers_mut().insert(LOCATION, to);
         answer
     }
 
     /// Returns a file download with this file name and content type.
     pub(crate) fn file(name: &str, kind: &'static str, body: Body) -> ConsoleResponse {
-        let mut answer = ConsoleResponse::new(HeaderValue::from_static(kind), body);
+        let mut answer = ConsoleResponse::new(StatusCode::OK, kind, String::new());
+        *answer.0.body_mut() = body;
         let name = HeaderValue::try_from(format!("attachment; filename=\"{name}\""));
         if let Ok(name) = name {
             answer.0.headers_mut().insert(CONTENT_DISPOSITION, name);
@@ -49,21 +49,19 @@ impl ConsoleResponse {
 
     pub(crate) fn too_long() -> ConsoleResponse {
         let text = "The form is too long. Go back, and shorten the texts in it.";
-        let text_plain = HeaderValue::from_static("text/plain; charset=utf-8");
-        ConsoleResponse::new(text_plain, Body::new(Full::from(text)))
-            .with_status(StatusCode::PAYLOAD_TOO_LARGE)
+        let kind = "text/plain; charset=utf-8";
+        ConsoleResponse::new(StatusCode::PAYLOAD_TOO_LARGE, kind, text.to_owned())
     }
 
-    fn new(kind: HeaderValue, body: Body) -> ConsoleResponse {
-        let mut response = Response::new(body);
+    fn new(status: StatusCode, kind: &'static str, body: String) -> ConsoleResponse {
+        let mut response = response(status, kind, body);
         let headers = response.headers_mut();
-        headers.insert(CONTENT_TYPE, kind);
         headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-        headers.insert(HeaderName::from_static("content-security-policy"), POLICY);
+        headers.insert("content-security-policy", POLICY);
         headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
         headers.insert(REFERRER_POLICY, HeaderValue::from_static("same-origin"));
         for name in ["cross-origin-opener-policy", "cross-origin-resource-policy"] {
-            headers.insert(HeaderName::from_static(name), HeaderValue::from_static("same-origin"));
+            headers.insert(name, HeaderValue::from_static("same-origin"));
         }
         ConsoleResponse(response)
     }

@@ -1,85 +1,88 @@
 //! In-process gRPC calls that a front end makes on behalf of its client.
 
-use crate::codec;
-use crate::rpc::{self, Rpc};
+use crate::error::CallError;
+use conclave_proto::codec;
+use conclave_proto::rpc::{self, Change, Rpc};
 use http::header::AUTHORIZATION;
 use http::{Extensions, HeaderMap, HeaderValue, Request, Response, Uri};
 use prost::Message;
-use std::convert::Infallible;
-use std::fmt;
-use std::task::{Context, Poll};
-use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Bytes};
+use tonic::metadata::MetadataMap;
+use tonic::service::Routes;
 use tower::Service;
-use tower::util::BoxCloneSyncService;
+use uuid::Uuid;
 
-/// A node's gRPC services as one type-erased tower service.
-pub type Services = BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>;
-
-/// An in-process gRPC client that forwards a request's credential, instance and connection info with each call.
+/// An in-process gRPC client that sends its headers and the identity of a request's connection with each call.
 #[derive(Clone)]
 pub struct InProcessClient {
-    services: Services,
+    routes: Routes,
     headers: HeaderMap,
-    extensions: Extensions,
-}
-
-impl fmt::Debug for InProcessClient {
-    /// Omits all fields, because the headers contain credentials.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Caller")
-    }
+    connection: Extensions,
+    new_id: fn() -> Uuid,
 }
 
 impl InProcessClient {
-    /// Creates a client that adds `headers` and the connection info in `extensions` to every call.
-    pub fn new(services: Services, headers: HeaderMap, extensions: Extensions) -> InProcessClient {
-        InProcessClient { services, headers, extensions }
+    pub(crate) fn new(routes: Routes, connection: Extensions, new_id: fn() -> Uuid) -> Self {
+        InProcessClient { routes, headers: HeaderMap::new(), connection, new_id }
     }
 
-    /// Returns a copy that authenticates with `credential`.
+    /// Returns this client with the header `name` set to `value`.
     #[must_use]
-    pub fn showing(&self, credential: HeaderValue) -> InProcessClient {
-        self.with(AUTHORIZATION.as_str(), credential)
+    pub fn with(mut self, name: &'static str, value: HeaderValue) -> InProcessClient {
+        self.headers.insert(name, value);
+        self
     }
 
-    /// Returns a copy with the header `name` set to `value`.
+    /// Returns this client with `token` as its credential. A token that is no valid header value fails to authenticate.
     #[must_use]
-    pub fn with(&self, name: &'static str, value: HeaderValue) -> InProcessClient {
-        let mut caller = self.clone();
-        caller.headers.insert(name, value);
-        caller
+    pub fn with_token(mut self, token: &str) -> InProcessClient {
+        let value = HeaderValue::try_from(format!("Bearer {token}"));
+        let mut value = value.unwrap_or(HeaderValue::from_static("Bearer"));
+        value.set_sensitive(true);
+        self.headers.insert(AUTHORIZATION, value);
+        self
     }
 
-    /// Calls the RPC `R` in this process.
-    ///
-    /// # Errors
-    /// The status that the service returns.
-    pub async fn call<R: Rpc>(&self, request: R::Request) -> Result<R::Answer, Status> {
-        codec::decode(self.call_encoded(R::PATH, request.encode_to_vec()).await?)
+    /// Returns this client with its calls scoped to an instance, given by name or id.
+    #[must_use]
+    pub fn in_instance(self, instance: HeaderValue) -> InProcessClient {
+        self.with("x-conclave-instance", instance)
+    }
+
+    /// Generates a request id, the idempotency key of a mutation.
+    pub fn new_request_id(&self) -> Uuid {
+        (self.new_id)()
+    }
+
+    /// Calls the RPC `R`.
+    pub async fn call<R: Rpc>(&self, request: R::Request) -> Result<R::Answer, CallError> {
+        Ok(codec::decode(self.call_encoded(R::PATH, request.encode_to_vec()).await?)?)
+    }
+
+    /// Runs the mutation `R` under a new request id, so a repeated request is executed again.
+    pub async fn change<R: Rpc<Request: Change>>(
+        &self,
+        mut request: R::Request,
+    ) -> Result<R::Answer, CallError> {
+        *request.request_id() = self.new_request_id().to_string();
+        self.call::<R>(request).await
     }
 
     /// Returns a boxed future, so that its code is compiled in this crate and not in each front end.
-    fn call_encoded(&self, path: &'static str, request: Vec<u8>) -> BoxFuture<Bytes, Status> {
-        let (origin, request) = (Uri::from_static("http://localhost"), Bytes::from(request));
-        let answer = rpc::unary_encoded(self.clone(), origin, path, tonic::Request::new(request));
-        Box::pin(async move { answer.await.map(tonic::Response::into_inner) })
-    }
-}
-
-impl Service<Request<Body>> for InProcessClient {
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = <Services as Service<Request<Body>>>::Future;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        self.services.poll_ready(context)
+    fn call_encoded(&self, path: &'static str, message: Vec<u8>) -> BoxFuture<Bytes, CallError> {
+        let InProcessClient { routes, headers, connection, .. } = self.clone();
+        let metadata = MetadataMap::from_headers(headers);
+        let request = tonic::Request::from_parts(metadata, connection, message.into());
+        let answer =
+            rpc::unary_encoded(routes, Uri::from_static("http://localhost"), path, request);
+        Box::pin(async move { Ok(answer.await?.into_inner()) })
     }
 
-    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        request.headers_mut().extend(self.headers.clone());
-        request.extensions_mut().extend(self.extensions.clone());
-        self.services.call(request)
+    /// Sends a complete gRPC request, which has its own headers.
+    pub(crate) async fn forward(mut self, mut request: Request<Body>) -> Response<Body> {
+        *request.extensions_mut() = self.connection;
+        let Ok(response) = self.routes.call(request).await;
+        response
     }
 }

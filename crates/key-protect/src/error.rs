@@ -1,25 +1,28 @@
 //! Error responses with Key Protect's error codes.
 
-use crate::response::{RestResponse, collection};
+use crate::response;
 use conclave_formats::Reason;
 use conclave_formats::limits::MAX_MESSAGE;
-use http::{HeaderValue, Response, StatusCode};
+use conclave_front::{CallError, parse_reason};
+use conclave_proto::v1::{KeyOrigin, KeyState};
+use http::{Response, StatusCode};
 use http_body_util::LengthLimitError;
 use serde_json::json;
-use std::collections::HashMap;
 use tonic::body::Body;
 use tonic::codegen::StdError;
 use tonic::{Code, Status};
-use tonic_types::{ErrorInfo, StatusExt};
 
 const ERROR: &str = "application/vnd.ibm.kms.error+json";
+
+/// The outcome of an endpoint.
+pub(crate) type RestResult = Result<Response<Body>, RestError>;
 
 /// An error to return to the client, with its HTTP status and Key Protect error code.
 #[derive(Debug)]
 pub(crate) struct RestError {
     status: StatusCode,
     /// The Key Protect error code. Empty for access errors, whose cause is not disclosed.
-    pub(crate) code: String,
+    code: &'static str,
     message: String,
     /// Advice on what to do next, returned as `moreInfo`.
     next: String,
@@ -28,16 +31,19 @@ pub(crate) struct RestError {
 }
 
 impl RestError {
-    pub(crate) fn new(status: StatusCode, code: &str, message: impl Into<String>) -> RestError {
-        let (code, message) = (code.to_owned(), message.into());
-        RestError { status, code, message, next: String::new(), target: None }
+    pub(crate) fn new(
+        status: StatusCode,
+        code: &'static str,
+        message: impl Into<String>,
+    ) -> RestError {
+        RestError { status, code, message: message.into(), next: String::new(), target: None }
     }
 
-    pub(crate) fn bad(code: &str, message: &str) -> RestError {
+    pub(crate) fn bad(code: &'static str, message: &str) -> RestError {
         RestError::new(StatusCode::BAD_REQUEST, code, message)
     }
 
-    pub(crate) fn conflict(code: &str, message: &str) -> RestError {
+    pub(crate) fn conflict(code: &'static str, message: &str) -> RestError {
         RestError::new(StatusCode::CONFLICT, code, message)
     }
 
@@ -69,8 +75,7 @@ impl RestError {
 
     /// Creates the error for the Conclave reason with this name, such as `KEY_STATE`.
     pub(crate) fn because(name: &str) -> RestError {
-        let reason = Reason::ALL.iter().find(|reason| reason.as_str() == name);
-        let known = reason.map(|reason| of_reason(*reason, &HashMap::new()));
+        let known = parse_reason(name).map(of_reason);
         let (status, code) = known.unwrap_or((StatusCode::CONFLICT, "REQUEST_ERR"));
         RestError::new(status, code, format!("Conclave has refused it: {name}"))
     }
@@ -87,9 +92,9 @@ impl RestError {
     }
 
     /// Builds the HTTP error response. `about` summarizes the operation that failed.
-    pub(crate) fn into_http(self, about: &str, correlation: Option<HeaderValue>) -> Response<Body> {
+    pub(crate) fn into_http(self, about: &str) -> Response<Body> {
         let title = self.status.canonical_reason().unwrap_or("Error");
-        let resource = match self.code.as_str() {
+        let resource = match self.code {
             "" => json!({ "errorMsg": format!("{title}: {}", self.message) }),
             code => {
                 let mut reason = json!({
@@ -106,8 +111,7 @@ impl RestError {
                 json!({ "errorMsg": error, "reasons": [reason] })
             }
         };
-        let body = collection(ERROR, &[resource], None);
-        RestResponse::new(self.status, ERROR, body).into_http(correlation)
+        response::one(self.status, ERROR, resource)
     }
 }
 
@@ -117,18 +121,15 @@ impl From<StdError> for RestError {
         if error.is::<LengthLimitError>() {
             return too_long();
         }
-        Status::from_error(error).into()
+        CallError::from(Status::from_error(error)).into()
     }
 }
 
 /// Converts an error from Conclave's gRPC services.
-impl From<Status> for RestError {
-    fn from(status: Status) -> RestError {
-        let info = status.get_details_error_info();
-        let reason = |info: &ErrorInfo| Reason::ALL.iter().find(|it| it.as_str() == info.reason);
-        let known = info.and_then(|info| Some((reason(&info)?, info)));
-        let Some((reason, info)) = known else {
-            let code = match status.code() {
+impl From<CallError> for RestError {
+    fn from(error: CallError) -> RestError {
+        let Some(reason) = error.reason() else {
+            let code = match error.code() {
                 Code::Unauthenticated | Code::PermissionDenied => return denied(),
                 Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
                 Code::InvalidArgument => StatusCode::BAD_REQUEST,
@@ -136,23 +137,25 @@ impl From<Status> for RestError {
                 Code::OutOfRange => return too_long(),
                 _ => StatusCode::INTERNAL_SERVER_ERROR,
             };
-            return RestError::new(code, "REQUEST_ERR", status.message());
+            return RestError::new(code, "REQUEST_ERR", error.message());
         };
-        let (http, code) = of_reason(*reason, &info.metadata);
-        if code.is_empty() {
-            return denied();
-        }
-        let field = info.metadata.get("field");
-        let next = info.metadata.get("next").cloned().unwrap_or_default();
-        let target = field.map(|name| ("field", name.clone()));
-        let message = match code {
-            "KEY_NOT_FOUND_ERR" => "key does not exist",
-            "KEY_ROTATION_NOT_PERMITTED" => {
-                "This root key has been rotated within the last hour: Only one 'rotate' action per hour is permitted"
+        let message = error.message();
+        let refused = match (of_reason(reason), error.key_origin()) {
+            ((_, ""), _) => return denied(),
+            (_, Some(KeyOrigin::Imported)) => RestError::bad("KEY_PAYLOAD_REQ_ERR", message),
+            (_, Some(_)) => RestError::bad("INVALID_QUERY_PARAM_ERR", message),
+            _ if reason == Reason::NotFound => RestError::no_key(),
+            _ if error.key_state() == Some(KeyState::Destroyed) => {
+                RestError::new(StatusCode::GONE, "KEY_DELETED_ERR", message)
             }
-            _ => status.message(),
+            _ if error.is_rotation_too_early() => RestError::conflict(
+                "KEY_ROTATION_NOT_PERMITTED",
+                "This root key has been rotated within the last hour: Only one 'rotate' action per hour is permitted",
+            ),
+            ((status, code), None) => RestError::new(status, code, message),
         };
-        RestError { next, target, ..RestError::new(http, code, message) }
+        let target = error.field().map(|name| ("field", name.to_owned()));
+        RestError { next: error.next().to_owned(), target, ..refused }
     }
 }
 
@@ -167,8 +170,7 @@ fn denied() -> RestError {
 }
 
 /// Maps a Conclave reason to an HTTP status and Key Protect code. An empty code hides the cause from the client.
-fn of_reason(reason: Reason, facts: &HashMap<String, String>) -> (StatusCode, &'static str) {
-    let fact = |name: &str| facts.get(name).map_or("", String::as_str);
+fn of_reason(reason: Reason) -> (StatusCode, &'static str) {
     let conflict = |code| (StatusCode::CONFLICT, code);
     let bad = |code| (StatusCode::BAD_REQUEST, code);
     let away = |code| (StatusCode::SERVICE_UNAVAILABLE, code);
@@ -177,14 +179,8 @@ fn of_reason(reason: Reason, facts: &HashMap<String, String>) -> (StatusCode, &'
             (StatusCode::UNAUTHORIZED, "")
         }
         Reason::NotFound => (StatusCode::NOT_FOUND, "KEY_NOT_FOUND_ERR"),
-        Reason::KeyState if fact("state") == "Destroyed" => (StatusCode::GONE, "KEY_DELETED_ERR"),
         Reason::KeyState | Reason::VersionState => conflict("KEY_ACTION_INVALID_STATE_ERR"),
-        Reason::KeyKind => match fact("problem") {
-            "Imported" => bad("KEY_PAYLOAD_REQ_ERR"),
-            "Generated" => bad("INVALID_QUERY_PARAM_ERR"),
-            _ => bad("KEY_ROOT_REQ_ERR"),
-        },
-        Reason::TooEarly if fact("action") == "Rotate" => conflict("KEY_ROTATION_NOT_PERMITTED"),
+        Reason::KeyKind => bad("KEY_ROOT_REQ_ERR"),
         Reason::TooEarly => conflict("REQ_TOO_EARLY_ERR"),
         Reason::WindowOver => bad("KEY_RESTORE_EXPIRED"),
         Reason::Expired => bad("KEY_EXPIRED_ERR"),

@@ -1,30 +1,32 @@
 //! Key action endpoints: wrap, unwrap, rewrap, rotate, disable, enable, and authorize deletion.
 
-use crate::error::RestError;
+use crate::error::{RestError, RestResult};
 use crate::key_json::{self, version_id};
 use crate::keys::imported;
 use crate::policies;
 use crate::request::{JsonObject, RestRequest};
-use crate::response::{ACTION, RestResponse};
+use crate::response::{self, ACTION};
 use conclave_proto::{rpc, v1};
 use data_encoding::BASE64;
 use http::StatusCode;
 use serde_json::{Value, json};
-use tonic_types::StatusExt;
 
 const DATA_KEY: u32 = 32;
 
-pub(crate) async fn act(
-    asked: &RestRequest,
-    key: &str,
-    action: &str,
-) -> Result<RestResponse, RestError> {
+pub(crate) async fn act(asked: &RestRequest, key: &str, action: &str) -> RestResult {
     let request = || v1::KeyRequest { key: key.to_owned(), ..Default::default() };
     match action {
         "wrap" => return wrap(asked, key).await,
         "unwrap" => return unwrap(asked, key).await,
         "rewrap" => return rewrap(asked, key).await,
-        "rotate" => rotate(asked, key).await?,
+        "rotate" => match imported(&asked.object()?)? {
+            None => drop(asked.caller.change::<rpc::RotateKey>(request()).await?),
+            material => {
+                let into = key.to_owned();
+                let request = v1::ImportKeyRequest { into, material, ..Default::default() };
+                asked.caller.change::<rpc::ImportKey>(request).await?;
+            }
+        },
         "disable" => drop(asked.caller.change::<rpc::DisableKey>(request()).await?),
         "enable" => drop(asked.caller.change::<rpc::EnableKey>(request()).await?),
         "setKeyForDeletion" => policies::set_key_for_deletion(asked, key).await?,
@@ -39,25 +41,10 @@ pub(crate) async fn act(
             return Err(RestError::query("action", &format!("there is no action {other:?}")));
         }
     }
-    Ok(RestResponse::nothing(StatusCode::NO_CONTENT))
+    Ok(response::nothing(StatusCode::NO_CONTENT))
 }
 
-async fn rotate(asked: &RestRequest, key: &str) -> Result<(), RestError> {
-    match imported(&asked.object()?)? {
-        Some(material) => {
-            let (into, material) = (key.to_owned(), Some(material));
-            let request = v1::ImportKeyRequest { into, material, ..Default::default() };
-            asked.caller.change::<rpc::ImportKey>(request).await?;
-        }
-        None => {
-            let request = v1::KeyRequest { key: key.to_owned(), ..Default::default() };
-            asked.caller.change::<rpc::RotateKey>(request).await?;
-        }
-    }
-    Ok(())
-}
-
-async fn wrap(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
+async fn wrap(asked: &RestRequest, key: &str) -> RestResult {
     let body = asked.object()?;
     let (key, associated_data) = (key.to_owned(), associated_data(&body)?);
     let shown = match body.bytes("plaintext")?.filter(|plaintext| !plaintext.is_empty()) {
@@ -74,14 +61,14 @@ async fn wrap(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError>
             shown
         }
     };
-    Ok(RestResponse::new(StatusCode::OK, ACTION, shown))
+    Ok(response::plain(StatusCode::OK, ACTION, &shown))
 }
 
 fn wrapped(ciphertext: &[u8], key: &str, version: u32) -> Value {
     json!({ "ciphertext": BASE64.encode(ciphertext), "keyVersion": { "id": version_id(key, version) } })
 }
 
-async fn unwrap(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
+async fn unwrap(asked: &RestRequest, key: &str) -> RestResult {
     let (ciphertext, associated_data) = given(asked)?;
     let request = v1::DecryptRequest {
         ciphertext: ciphertext.clone(),
@@ -102,25 +89,24 @@ async fn unwrap(asked: &RestRequest, key: &str) -> Result<RestResponse, RestErro
                     json!({ "id": version_id(&made.key_id, made.version) });
             }
             // The unwrap succeeded and the rewrap is optional. Withdraw any approval request that the rewrap created.
-            Err(status) => {
-                let info = status.get_details_error_info();
-                if let Some(id) = info.as_ref().and_then(|info| info.metadata.get("approval")) {
-                    let request = v1::DecideRequest { id: id.clone(), ..Default::default() };
+            Err(error) => {
+                if let Some(id) = error.pending_approval() {
+                    let request = v1::DecideRequest { id: id.to_owned(), ..Default::default() };
                     asked.caller.change::<rpc::WithdrawApproval>(request).await?;
                 }
             }
         }
     }
-    Ok(RestResponse::new(StatusCode::OK, ACTION, shown))
+    Ok(response::plain(StatusCode::OK, ACTION, &shown))
 }
 
-async fn rewrap(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
+async fn rewrap(asked: &RestRequest, key: &str) -> RestResult {
     let (ciphertext, associated_data) = given(asked)?;
     let request = v1::RewrapRequest { ciphertext, associated_data, key: key.to_owned() };
     let made = asked.caller.call::<rpc::Rewrap>(request).await?;
     let mut shown = wrapped(&made.ciphertext, &made.key_id, made.from_version);
     shown["rewrappedKeyVersion"] = json!({ "id": version_id(&made.key_id, made.version) });
-    Ok(RestResponse::new(StatusCode::OK, ACTION, shown))
+    Ok(response::plain(StatusCode::OK, ACTION, &shown))
 }
 
 /// Returns the ciphertext and the associated data from the request body.

@@ -11,12 +11,6 @@ use uuid::Uuid;
 pub(crate) const NAME: &str = "name";
 pub(crate) const TAGS: &str = "tags";
 
-/// A first authorization to delete a key, with its expiry time.
-pub(crate) struct DeletionAuthorization {
-    pub(crate) key: String,
-    pub(crate) until: Option<Timestamp>,
-}
-
 /// Returns Key Protect's number for the key's state. Key Protect has no state 4.
 pub(crate) fn state(key: &v1::Key) -> u8 {
     match key.state() {
@@ -99,8 +93,8 @@ pub(crate) fn short(key: &v1::Key) -> Value {
     shown
 }
 
-/// Returns the full JSON representation of a key.
-pub(crate) fn full(key: &v1::Key, authorized: &[DeletionAuthorization], now_ms: u64) -> Value {
+/// Returns the full JSON representation of a key. `deletions` are those that await their second authorization.
+pub(crate) fn full(key: &v1::Key, deletions: &[v1::Approval], now_ms: u64) -> Value {
     let mut shown = short(key);
     shown["creationDate"] = date(key.created_at.as_ref());
     shown["createdBy"] = key.created_by.as_str().into();
@@ -110,7 +104,7 @@ pub(crate) fn full(key: &v1::Key, authorized: &[DeletionAuthorization], now_ms: 
     shown["algorithmBitSize"] = 256.into();
     shown["algorithmMode"] = "Deprecated".into();
     shown["keyVersion"] = version(key, key.primary_version);
-    shown["dualAuthDelete"] = dual_auth(key, authorized);
+    shown["dualAuthDelete"] = dual_auth(key, deletions);
     if let Some(at) = rotated_at(key) {
         shown["lastRotateDate"] = date(Some(at));
     }
@@ -131,15 +125,15 @@ pub(crate) fn full(key: &v1::Key, authorized: &[DeletionAuthorization], now_ms: 
     shown
 }
 
-fn dual_auth(key: &v1::Key, authorized: &[DeletionAuthorization]) -> Value {
+fn dual_auth(key: &v1::Key, deletions: &[v1::Approval]) -> Value {
     if !key.dual_auth {
         return json!({ "enabled": false });
     }
-    match authorized.iter().find(|it| it.key == key.id) {
+    match deletions.iter().find(|it| it.target.strip_prefix("key:") == Some(&key.id)) {
         Some(found) => json!({
             "enabled": true,
             "keySetForDeletion": true,
-            "authExpiration": date(found.until.as_ref()),
+            "authExpiration": date(found.expires_at.as_ref()),
         }),
         None => json!({ "enabled": true, "keySetForDeletion": false }),
     }

@@ -1,11 +1,11 @@
 //! Key endpoints: create, read, list, update, delete, restore and purge.
 
-use crate::error::RestError;
-use crate::key_json::{self, DeletionAuthorization};
+use crate::error::{RestError, RestResult};
+use crate::key_json;
 use crate::list;
 use crate::policies::{self, KeyPolicies};
-use crate::request::{JsonObject, MAX_PAGE_SIZE, RestRequest};
-use crate::response::{KEY, RestResponse, VERSION};
+use crate::request::{INSTANCE, JsonObject, MAX_PAGE_SIZE, RestRequest};
+use crate::response::{self, KEY, VERSION};
 use conclave_proto::v1::import_key_request::Material;
 use conclave_proto::{rpc, v1};
 use http::StatusCode;
@@ -17,10 +17,7 @@ const PAGE: usize = 200;
 /// Page size for Conclave's `ListKeys` calls.
 const LIST_KEYS_PAGE_SIZE: u32 = 200;
 
-pub(crate) async fn create(
-    asked: &RestRequest,
-    overrides: bool,
-) -> Result<RestResponse, RestError> {
+pub(crate) async fn create(asked: &RestRequest, overrides: bool) -> RestResult {
     let new = asked.resource()?;
     check_instance(asked).await?;
     let name = new.text("name")?.ok_or_else(|| RestError::field("name", "a name is needed"))?;
@@ -31,13 +28,9 @@ pub(crate) async fn create(
     if !tags.is_empty() {
         labels.insert(key_json::TAGS.to_owned(), tags.join(","));
     }
-    let expires_at = match new.text("expirationDate")? {
-        None => None,
-        Some(text) => {
-            let wrong = |_| RestError::field("expirationDate", "a date and a time are needed");
-            Some(text.parse::<Timestamp>().map_err(wrong)?)
-        }
-    };
+    let wrong_date = |_| RestError::field("expirationDate", "a date and a time are needed");
+    let expires_at = new.text("expirationDate")?.map(str::parse::<Timestamp>);
+    let expires_at = expires_at.transpose().map_err(wrong_date)?;
     let mut aliases = new.texts("aliases")?.into_iter();
     let alias = aliases.next().unwrap_or_default();
     let description = new.text("description")?.unwrap_or_default().to_owned();
@@ -89,12 +82,12 @@ pub(crate) async fn create(
         Some(_) => full(asked, &key).await?,
         None => key_json::short(&key),
     };
-    Ok(RestResponse::one(StatusCode::CREATED, KEY, shown))
+    Ok(response::one(StatusCode::CREATED, KEY, shown))
 }
 
 /// Rejects an instance with a deletion grace period, because in Key Protect deletion destroys a key immediately.
 async fn check_instance(asked: &RestRequest) -> Result<(), RestError> {
-    let instance = asked.header("bluemix-instance").unwrap_or_default().to_owned();
+    let instance = asked.header(INSTANCE).unwrap_or_default().to_owned();
     let found = asked.caller.call::<rpc::GetInstance>(v1::GetInstanceRequest { instance }).await?;
     let policy = found.instance.and_then(|instance| instance.deletion_policy);
     if policy.is_some_and(|policy| policy.grace_s > 0) {
@@ -106,27 +99,17 @@ async fn check_instance(asked: &RestRequest) -> Result<(), RestError> {
 
 /// Returns the full JSON representation of a key, including its dual-authorization status.
 pub(crate) async fn full(asked: &RestRequest, key: &v1::Key) -> Result<Value, RestError> {
-    let authorized = if key.dual_auth { authorized(asked).await? } else { Vec::new() };
-    Ok(key_json::full(key, &authorized, asked.clock.wall_ms()))
+    let deletions = if key.dual_auth { policies::open_deletions(asked).await? } else { Vec::new() };
+    Ok(key_json::full(key, &deletions, asked.clock.wall_ms()))
 }
 
-/// Returns the keys whose deletion has its first authorization and is waiting for the second.
-async fn authorized(asked: &RestRequest) -> Result<Vec<DeletionAuthorization>, RestError> {
-    let open = policies::open_deletions(asked).await?.into_iter();
-    let of_key = |approval: v1::Approval| {
-        let key = approval.target.strip_prefix("key:")?.to_owned();
-        Some(DeletionAuthorization { key, until: approval.expires_at })
-    };
-    Ok(open.filter_map(of_key).collect())
-}
-
-pub(crate) async fn metadata(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
+pub(crate) async fn metadata(asked: &RestRequest, key: &str) -> RestResult {
     let key = asked.key(key).await?;
-    Ok(RestResponse::one(StatusCode::OK, KEY, full(asked, &key).await?))
+    Ok(response::one(StatusCode::OK, KEY, full(asked, &key).await?))
 }
 
 /// Returns a key, including its payload (the key material) if it is exportable and active or deactivated.
-pub(crate) async fn get(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
+pub(crate) async fn get(asked: &RestRequest, key: &str) -> RestResult {
     let key = asked.key(key).await?;
     let mut shown = full(asked, &key).await?;
     if key.exportable && matches!(key_json::state(&key), 1 | 3) {
@@ -134,7 +117,7 @@ pub(crate) async fn get(asked: &RestRequest, key: &str) -> Result<RestResponse, 
         let exported = asked.caller.call::<rpc::ExportKey>(request).await?;
         shown["payload"] = data_encoding::BASE64.encode(&exported.material).into();
     }
-    Ok(RestResponse::one(StatusCode::OK, KEY, shown))
+    Ok(response::one(StatusCode::OK, KEY, shown))
 }
 
 /// Passes pages of the instance's keys in Key Protect `states` to `see`, in id order, until it returns `false`.
@@ -169,18 +152,20 @@ pub(crate) async fn each(
     }
 }
 
-pub(crate) async fn count(asked: &RestRequest) -> Result<RestResponse, RestError> {
+pub(crate) async fn count(asked: &RestRequest) -> RestResult {
     let wanted = list::KeyListQuery::read(asked)?;
-    let mut total = 0;
+    let mut total = 0_usize;
     each(asked, &wanted.states, |keys| {
         total += keys.iter().filter(|key| wanted.finds(key)).count();
         true
     })
     .await?;
-    Ok(RestResponse::count(total))
+    let mut response = response::nothing(StatusCode::OK);
+    response.headers_mut().insert("key-total", total.into());
+    Ok(response)
 }
 
-pub(crate) async fn list(asked: &RestRequest) -> Result<RestResponse, RestError> {
+pub(crate) async fn list(asked: &RestRequest) -> RestResult {
     let wanted = list::KeyListQuery::read(asked)?;
     let mut page = asked.page(PAGE)?;
     if wanted.is_ordered() {
@@ -193,11 +178,11 @@ pub(crate) async fn list(asked: &RestRequest) -> Result<RestResponse, RestError>
         .await?;
     }
     let is_dual = page.items.iter().any(|key| key.dual_auth);
-    let authorized = if is_dual { authorized(asked).await? } else { Vec::new() };
+    let deletions = if is_dual { policies::open_deletions(asked).await? } else { Vec::new() };
     let now_ms = asked.clock.wall_ms();
     let shown: Vec<_> =
-        page.items.iter().map(|key| key_json::full(key, &authorized, now_ms)).collect();
-    Ok(RestResponse::all(KEY, &shown, page.total()))
+        page.items.iter().map(|key| key_json::full(key, &deletions, now_ms)).collect();
+    Ok(response::all(KEY, &shown, page.total()))
 }
 
 /// Returns the matching keys in the requested order. Sorting needs all of them in memory, so the count is capped.
@@ -220,7 +205,7 @@ async fn ordered(
     Ok(found)
 }
 
-pub(crate) async fn change(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
+pub(crate) async fn change(asked: &RestRequest, key: &str) -> RestResult {
     let change = asked.object()?;
     let ring = change.text("keyRingID")?;
     let ring =
@@ -228,20 +213,20 @@ pub(crate) async fn change(asked: &RestRequest, key: &str) -> Result<RestRespons
     let key = asked.key(key).await?.id;
     let request = v1::UpdateKeyRequest { key, ring: ring.to_owned(), ..Default::default() };
     let changed = asked.caller.change::<rpc::UpdateKey>(request).await?.key.unwrap_or_default();
-    Ok(RestResponse::one(StatusCode::OK, KEY, full(asked, &changed).await?))
+    Ok(response::one(StatusCode::OK, KEY, full(asked, &changed).await?))
 }
 
 /// Responds to a delete or purge: with the key for `Prefer: return=representation`, otherwise with no content.
-async fn gone(asked: &RestRequest, key: Option<&v1::Key>) -> Result<RestResponse, RestError> {
+async fn gone(asked: &RestRequest, key: Option<&v1::Key>) -> RestResult {
     match (asked.header("prefer"), key) {
         (Some("return=representation"), Some(key)) => {
-            Ok(RestResponse::one(StatusCode::OK, KEY, full(asked, key).await?))
+            Ok(response::one(StatusCode::OK, KEY, full(asked, key).await?))
         }
-        _ => Ok(RestResponse::nothing(StatusCode::NO_CONTENT)),
+        _ => Ok(response::nothing(StatusCode::NO_CONTENT)),
     }
 }
 
-pub(crate) async fn delete(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
+pub(crate) async fn delete(asked: &RestRequest, key: &str) -> RestResult {
     let force = asked.is_set("force")?;
     let key = asked.key(key).await?;
     if key.deletion_policy.as_ref().is_some_and(|policy| policy.grace_s > 0) {
@@ -262,13 +247,13 @@ pub(crate) async fn delete(asked: &RestRequest, key: &str) -> Result<RestRespons
     gone(asked, deleted.key.as_ref()).await
 }
 
-pub(crate) async fn restore(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
+pub(crate) async fn restore(asked: &RestRequest, key: &str) -> RestResult {
     let request = v1::KeyRequest { key: key.to_owned(), ..Default::default() };
     let restored = asked.caller.change::<rpc::RestoreKey>(request).await?.key.unwrap_or_default();
-    Ok(RestResponse::one(StatusCode::CREATED, KEY, full(asked, &restored).await?))
+    Ok(response::one(StatusCode::CREATED, KEY, full(asked, &restored).await?))
 }
 
-pub(crate) async fn purge(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
+pub(crate) async fn purge(asked: &RestRequest, key: &str) -> RestResult {
     // A caller with only the purge permission cannot read the key, so tolerate a failed read.
     let before = asked.key(key).await.ok();
     let request = v1::KeyRequest { key: key.to_owned(), ..Default::default() };
@@ -276,14 +261,14 @@ pub(crate) async fn purge(asked: &RestRequest, key: &str) -> Result<RestResponse
     gone(asked, before.as_ref()).await
 }
 
-pub(crate) async fn versions(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
+pub(crate) async fn versions(asked: &RestRequest, key: &str) -> RestResult {
     let key = asked.key(key).await?;
     if !asked.is_set("allKeyStates")? {
         key_json::must_be_active(&key)?;
     }
     let newest_first = key.versions.iter().rev();
     let page = asked.page(PAGE)?.of(newest_first.map(|it| key_json::version(&key, it.version)));
-    Ok(RestResponse::all(VERSION, &page.items, page.total()))
+    Ok(response::all(VERSION, &page.items, page.total()))
 }
 
 /// Extracts the key material to import, plain or wrapped. `None` if the request has no payload.
@@ -292,11 +277,8 @@ pub(crate) fn imported(new: &JsonObject) -> Result<Option<Material>, RestError> 
     let Some(nonce) = new.bytes("encryptedNonce")? else {
         return Ok(Some(Material::Plain(payload)));
     };
-    match new.text("encryptionAlgorithm")? {
-        None | Some("RSAES_OAEP_SHA_256") => {}
-        Some(_) => {
-            return Err(RestError::field("encryptionAlgorithm", "RSAES_OAEP_SHA_256 is needed"));
-        }
+    if new.text("encryptionAlgorithm")?.is_some_and(|name| name != "RSAES_OAEP_SHA_256") {
+        return Err(RestError::field("encryptionAlgorithm", "RSAES_OAEP_SHA_256 is needed"));
     }
     Ok(Some(Material::Wrapped(v1::WrappedMaterial {
         params: String::new(),

@@ -3,7 +3,6 @@
 //! This is a stateless front end: each request becomes in-process `conclave.v1` calls with the client's credentials, so
 //! Conclave's authentication, roles, limits, approvals and auditing apply.
 
-mod caller;
 mod error;
 mod key_actions;
 mod key_json;
@@ -15,108 +14,59 @@ mod request;
 mod response;
 mod subresources;
 
-use conclave_core::ports::platform::{Clock, Entropy};
-use conclave_formats::limits::MAX_MESSAGE;
-use conclave_proto::Services;
-use error::RestError;
-use futures::FutureExt;
-use futures::future::BoxFuture;
-use http::header::CONTENT_TYPE;
+use conclave_core::ports::platform::Clock;
+use conclave_front::{FrontEnd, InProcessClient, ResponseFuture};
+use error::{RestError, RestResult};
+use http::Method;
 use http::request::Parts;
-use http::{HeaderValue, Method, Request, Response};
-use http_body_util::{BodyExt, Limited};
 use request::RestRequest;
-use response::RestResponse;
-use std::convert::Infallible;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use tonic::body::Body;
-use tonic::codegen::{Bytes, StdError};
-use tower::Service;
-use tower::util::BoxCloneSyncService;
 
-/// The request header that selects the instance.
-const INSTANCE: &str = "bluemix-instance";
-
-/// A middleware that serves Key Protect API requests and passes all others to the inner service.
-#[derive(Clone)]
-pub struct KeyProtect<S> {
-    services: S,
+/// The Key Protect front end.
+pub struct KeyProtect {
     clock: Arc<dyn Clock>,
-    entropy: Arc<dyn Entropy>,
 }
 
-impl<S> KeyProtect<S> {
-    /// Creates a Key Protect front end that wraps the API `services`.
-    pub fn new(services: S, clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> KeyProtect<S> {
-        KeyProtect { services, clock, entropy }
-    }
-}
-
-impl KeyProtect<Services> {
-    /// Serves one Key Protect request. Not generic, so that it is compiled in this crate.
-    fn serve(
-        self,
-        request: Request<Body>,
-    ) -> BoxFuture<'static, Result<Response<Body>, Infallible>> {
-        self.answer(request).map(Ok).boxed()
+impl KeyProtect {
+    /// Creates the front end.
+    pub fn new(clock: Arc<dyn Clock>) -> KeyProtect {
+        KeyProtect { clock }
     }
 
-    async fn answer(self, request: Request<Body>) -> Response<Body> {
-        let (parts, body) = request.into_parts();
-        let correlation = request::correlation(&parts.headers);
-        let about = about(&parts.method, parts.uri.path());
-        match self.answered(parts, body).await {
-            Ok(answer) => answer.into_http(correlation),
-            Err(refused) => refused.into_http(about, correlation),
-        }
-    }
-
-    async fn answered(self, mut parts: Parts, body: Body) -> Result<RestResponse, RestError> {
+    async fn answer(&self, mut parts: Parts, body: Body, client: InProcessClient) -> RestResult {
         login::unpack(&mut parts.headers);
-        if !parts.headers.contains_key(INSTANCE) && !login::PATHS.contains(&parts.uri.path()) {
-            return Err(RestError::header(
-                "Bluemix-Instance",
-                "say which instance: its id or name",
-            ));
+        let is_login = login::PATHS.contains(&parts.uri.path());
+        if !is_login && !parts.headers.contains_key(request::INSTANCE) {
+            let sentence = "say which instance: its id or name";
+            return Err(RestError::header("Bluemix-Instance", sentence));
         }
-        let body = Limited::new(body, MAX_MESSAGE).collect().await?.to_bytes();
-        route(&RestRequest::read(self, parts, body)).await
+        route(&RestRequest::read(parts, body, client, self.clock.clone()).await?).await
     }
 }
 
-impl<S, B> Service<Request<B>> for KeyProtect<S>
-where
-    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible, Future: Send>,
-    S: Clone + Send + Sync + 'static,
-    B: http_body::Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<StdError>,
-{
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<'static, Result<Response<Body>, Infallible>>;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        self.services.poll_ready(context)
+impl FrontEnd for KeyProtect {
+    fn matches(&self, request: &Parts) -> bool {
+        request.uri.path().starts_with("/api/v2/") || login::PATHS.contains(&request.uri.path())
     }
 
-    fn call(&mut self, request: Request<B>) -> Self::Future {
-        let request = request.map(Body::new);
-        let path = request.uri().path();
-        // Requests with a gRPC content type are metered as gRPC while they arrive, so never treat them as REST.
-        let kind = request.headers().get(CONTENT_TYPE).map_or(&[][..], HeaderValue::as_bytes);
-        let is_ours = path.starts_with("/api/v2/") || login::PATHS.contains(&path);
-        if is_ours && !kind.starts_with(b"application/grpc") {
-            let KeyProtect { services, clock, entropy } = self.clone();
-            let services = BoxCloneSyncService::new(services);
-            return KeyProtect { services, clock, entropy }.serve(request);
-        }
-        self.services.call(request).boxed()
+    fn serve(&self, request: Parts, body: Body, client: InProcessClient) -> ResponseFuture<'_> {
+        let names = ["correlation-id", "x-correlation-id"];
+        let correlation = names.iter().find_map(|name| request.headers.get(*name)).cloned();
+        let about = about(&request.method, request.uri.path());
+        Box::pin(async move {
+            let answer = self.answer(request, body, client).await;
+            let mut response = answer.unwrap_or_else(|error| error.into_http(about));
+            if let Some(correlation) = correlation {
+                response.headers_mut().insert("correlation-id", correlation);
+            }
+            response
+        })
     }
 }
 
 /// Dispatches a request to its handler by method and path.
-async fn route(asked: &RestRequest) -> Result<RestResponse, RestError> {
+async fn route(asked: &RestRequest) -> RestResult {
     let path: Vec<&str> = asked.path.iter().map(String::as_str).collect();
     let method = asked.method.as_str();
     // If the request names a key ring, a key in any other ring is reported as not found.

@@ -34,17 +34,10 @@ enum KeyProperty {
 enum KeyPropertyFilter {
     Extractable(bool),
     /// Compares a date property with a time in milliseconds. `None` matches keys that lack the date.
-    Date(fn(&v1::Key) -> Option<&Timestamp>, Option<(DateComparison, u64)>),
+    Date(fn(&v1::Key) -> Option<&Timestamp>, Option<(Comparison, u64)>),
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum DateComparison {
-    Is,
-    Lt,
-    Lte,
-    Gt,
-    Gte,
-}
+type Comparison = fn(&u64, &u64) -> bool;
 
 #[derive(Debug, Default)]
 struct KeySearch {
@@ -144,15 +137,11 @@ impl KeyListQuery {
                 self.tests.push(KeyPropertyFilter::Date(of, None))
             }
             (_, Some(KeyProperty::Date(of))) => {
-                let names = [
-                    ("lt:", DateComparison::Lt),
-                    ("lte:", DateComparison::Lte),
-                    ("gt:", DateComparison::Gt),
-                    ("gte:", DateComparison::Gte),
-                ];
+                let names: [(&str, Comparison); 4] =
+                    [("lt:", u64::lt), ("lte:", u64::le), ("gt:", u64::gt), ("gte:", u64::ge)];
                 let found =
                     names.iter().find_map(|(prefix, it)| Some((*it, value.strip_prefix(prefix)?)));
-                let (compare, date) = found.unwrap_or((DateComparison::Is, value));
+                let (compare, date) = found.unwrap_or((u64::eq, value));
                 let date: Result<Timestamp, _> = date.trim_matches('"').parse();
                 let date = date.map_err(|_| wrong("a date in quotes is needed"))?;
                 self.tests.push(KeyPropertyFilter::Date(of, Some((compare, millis(&date)))));
@@ -196,13 +185,7 @@ impl KeyPropertyFilter {
             KeyPropertyFilter::Extractable(wanted) => key.exportable == *wanted,
             KeyPropertyFilter::Date(of, None) => of(key).is_none(),
             KeyPropertyFilter::Date(of, Some((compare, than))) => {
-                of(key).map(millis).is_some_and(|date| match compare {
-                    DateComparison::Is => date == *than,
-                    DateComparison::Lt => date < *than,
-                    DateComparison::Lte => date <= *than,
-                    DateComparison::Gt => date > *than,
-                    DateComparison::Gte => date >= *than,
-                })
+                of(key).map(millis).is_some_and(|date| compare(&date, than))
             }
         }
     }
@@ -212,35 +195,19 @@ impl KeySearch {
     /// Parses a search: prefixes in any order, then the search string. Ignores the trailing comma one client adds.
     fn parse(given: &str) -> KeySearch {
         let (mut search, mut rest) = (KeySearch::default(), given.trim_end_matches(','));
-        loop {
-            rest = match rest.split_once(':') {
-                Some(("not", after)) => {
-                    search.not = true;
-                    after
-                }
-                Some(("exact", after)) => {
-                    search.exact = true;
-                    after
-                }
-                Some(("alias", after)) => {
-                    search.in_alias = true;
-                    after
-                }
-                Some(("name", after)) => {
-                    search.in_name = true;
-                    after
-                }
-                // Everything after `escape:` is the literal search string, even if it looks like a prefix.
-                Some(("escape", after)) => {
-                    search.text = after.to_lowercase();
-                    return search;
-                }
-                _ => {
-                    search.text = rest.to_lowercase();
-                    return search;
-                }
-            };
+        while let Some((prefix, after)) = rest.split_once(':') {
+            match prefix {
+                "not" => search.not = true,
+                "exact" => search.exact = true,
+                "alias" => search.in_alias = true,
+                "name" => search.in_name = true,
+                _ => break,
+            }
+            rest = after;
         }
+        // Everything after `escape:` is the literal search string, even if it looks like a prefix.
+        search.text = rest.strip_prefix("escape:").unwrap_or(rest).to_lowercase();
+        search
     }
 
     fn finds(&self, key: &v1::Key) -> bool {

@@ -1,9 +1,9 @@
 //! Exchanges an API key (a Conclave token) for the JWT that clients send with each request. The JWT embeds the token,
 //! so any node can check it without stored state, and it becomes invalid with the token.
 
-use crate::error::RestError;
+use crate::error::{RestError, RestResult};
 use crate::request::RestRequest;
-use crate::response::RestResponse;
+use crate::response;
 use conclave_proto::{rpc, v1};
 use data_encoding::BASE64URL_NOPAD;
 use http::header::AUTHORIZATION;
@@ -20,16 +20,16 @@ const MAX_TOKEN_BYTES: usize = 4_096;
 /// The JWT claim that holds the Conclave token.
 const CLAIM: &str = "conclave";
 
-pub(crate) async fn login(asked: &RestRequest) -> Result<RestResponse, RestError> {
+pub(crate) async fn login(asked: &RestRequest) -> RestResult {
     let mut form = form_urlencoded::parse(&asked.body);
     let token = form.find(|(name, _)| name == "apikey").map(|(_, token)| token.into_owned());
-    let token = token.filter(|it| (1..=MAX_TOKEN_BYTES).contains(&it.len())).ok_or_else(unknown)?;
-    let header = HeaderValue::try_from(format!("Bearer {token}")).map_err(|_| unknown())?;
+    let token = token.filter(|it| (1..=MAX_TOKEN_BYTES).contains(&it.len()));
+    let token = token.filter(|it| HeaderValue::from_str(it).is_ok()).ok_or_else(unknown)?;
     // Validate the token with a call that every principal is allowed to make.
     let request = v1::ListApprovalsRequest { limit: 1, ..Default::default() };
-    let known = asked.caller.showing(header).call::<rpc::ListApprovals>(request).await;
-    if let Err(status) = known {
-        return Err(if status.code() == Code::Unauthenticated { unknown() } else { status.into() });
+    let known = asked.caller.clone().with_token(&token).call::<rpc::ListApprovals>(request).await;
+    if let Err(error) = known {
+        return Err(if error.code() == Code::Unauthenticated { unknown() } else { error.into() });
     }
     let now_s = asked.clock.wall_ms() / 1_000;
     let claims = json!({
@@ -51,7 +51,7 @@ pub(crate) async fn login(asked: &RestRequest) -> Result<RestResponse, RestError
         "expiration": now_s + JWT_LIFETIME_S,
         "scope": "ibm openid",
     });
-    Ok(RestResponse::new(StatusCode::OK, "application/json", body))
+    Ok(response::plain(StatusCode::OK, "application/json", &body))
 }
 
 fn unknown() -> RestError {

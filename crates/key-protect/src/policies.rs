@@ -1,9 +1,9 @@
 //! Key and instance policy endpoints. Dual-authorization deletion is implemented with Conclave approvals.
 
-use crate::error::RestError;
-use crate::request::{JsonObject, RestRequest};
-use crate::response::{POLICY, RestResponse};
-use crate::{INSTANCE, key_json};
+use crate::error::{RestError, RestResult};
+use crate::key_json;
+use crate::request::{INSTANCE, JsonObject, RestRequest};
+use crate::response::{self, POLICY};
 use conclave_proto::{rpc, v1};
 use http::StatusCode;
 use serde_json::{Value, json};
@@ -43,9 +43,9 @@ impl KeyPolicies {
     }
 }
 
-pub(crate) async fn of_key(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
+pub(crate) async fn of_key(asked: &RestRequest, key: &str) -> RestResult {
     let key = asked.key(key).await?;
-    Ok(RestResponse::all(POLICY, &rows(&key, asked.query("policy"), false), None))
+    Ok(response::all(POLICY, &rows(&key, asked.query("policy"), false), None))
 }
 
 /// Returns a key's policies as JSON, limited to `only` if given. With `all`, disabled policies are included.
@@ -76,7 +76,7 @@ fn rows(key: &v1::Key, only: Option<&str>, all: bool) -> Vec<Value> {
     rows
 }
 
-pub(crate) async fn set_for_key(asked: &RestRequest, key: &str) -> Result<RestResponse, RestError> {
+pub(crate) async fn set_for_key(asked: &RestRequest, key: &str) -> RestResult {
     let resources = asked.resources()?;
     let only = asked.query("policy");
     if let (Some(only), [resource]) = (only, &resources[..])
@@ -116,7 +116,7 @@ pub(crate) async fn set_for_key(asked: &RestRequest, key: &str) -> Result<RestRe
         row.get(name).is_some() && resources.iter().any(|resource| resource.get(name).is_some())
     };
     shown.retain(|row| KINDS.iter().any(|name| is_named(row, name)));
-    Ok(RestResponse::all(POLICY, &shown, None))
+    Ok(response::all(POLICY, &shown, None))
 }
 
 /// Sets the `dual-delete` approval policy on `scope`, so that deleting a key requires two principals.
@@ -143,7 +143,7 @@ fn is_dual(policy: &v1::ApprovalPolicy) -> bool {
     !policy.preset.is_empty() || policy.actions.iter().any(|action| action == "DeleteKey")
 }
 
-pub(crate) async fn of_instance(asked: &RestRequest) -> Result<RestResponse, RestError> {
+pub(crate) async fn of_instance(asked: &RestRequest) -> RestResult {
     let only = asked.query("policy");
     let mut rows = Vec::new();
     let row = |name: &str, data: Value| json!({ "policy_type": name, "policy_data": data });
@@ -156,26 +156,22 @@ pub(crate) async fn of_instance(asked: &RestRequest) -> Result<RestResponse, Res
         let attributes = json!({ "allowed_network": "public-and-private" });
         rows.push(row("allowedNetwork", json!({ "enabled": true, "attributes": attributes })));
     }
-    Ok(RestResponse::all(POLICY, &rows, None))
+    Ok(response::all(POLICY, &rows, None))
 }
 
-pub(crate) async fn set_for_instance(asked: &RestRequest) -> Result<RestResponse, RestError> {
+pub(crate) async fn set_for_instance(asked: &RestRequest) -> RestResult {
     let mut wanted = Vec::new();
     for resource in asked.resources()? {
         let kind = resource.text("policy_type")?.unwrap_or_default().to_owned();
         let data = resource.object("policy_data")?;
         let data = data.ok_or_else(|| RestError::field("policy_data", "it is missing"))?;
         let enabled = data.flag("enabled")?.unwrap_or_default();
-        let attributes = data.object("attributes")?;
-        let network = match &attributes {
-            Some(attributes) => attributes.text("allowed_network")?.map(str::to_owned),
-            None => None,
-        };
+        let attributes = data.object("attributes")?.unwrap_or_default();
+        let network = attributes.text("allowed_network")?;
         match kind.as_str() {
             "dualAuthDelete" => wanted.push(enabled),
             "allowedNetwork" | "allowedIP" | "metrics" | "keyCreateImportAccess" | "rotation" => {
-                let is_open =
-                    kind == "allowedNetwork" && network.as_deref() == Some("public-and-private");
+                let is_open = kind == "allowedNetwork" && network == Some("public-and-private");
                 if enabled && !is_open {
                     let sentence = format!(
                         "Conclave does not enforce {kind} as asked for, so it is not stored"
@@ -201,7 +197,7 @@ pub(crate) async fn set_for_instance(asked: &RestRequest) -> Result<RestResponse
             }
         }
     }
-    Ok(RestResponse::nothing(StatusCode::NO_CONTENT))
+    Ok(response::nothing(StatusCode::NO_CONTENT))
 }
 
 /// Lists the open approval requests for key deletions.
@@ -239,9 +235,9 @@ async fn dual_key(asked: &RestRequest, key: &str) -> Result<v1::Key, RestError> 
 pub(crate) async fn set_key_for_deletion(asked: &RestRequest, key: &str) -> Result<(), RestError> {
     let key = dual_key(asked, key).await?.id;
     let request = v1::DeleteKeyRequest { key, ..Default::default() };
-    match asked.caller.change::<rpc::DeleteKey>(request).await.map_err(RestError::from) {
-        Err(waits) if waits.code == "AUTHORIZATIONS_NOT_MET" => Ok(()),
-        answered => answered.map(drop),
+    match asked.caller.change::<rpc::DeleteKey>(request).await {
+        Err(error) if error.pending_approval().is_none() => Err(error.into()),
+        _ => Ok(()),
     }
 }
 
@@ -274,7 +270,7 @@ pub(crate) async fn approve_deletion(asked: &RestRequest, key: &str) -> Result<(
                 }
                 _ => {}
             },
-            Err(status) => refused = status.into(),
+            Err(error) => refused = error.into(),
         }
     }
     Err(refused)

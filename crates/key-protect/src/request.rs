@@ -1,17 +1,23 @@
 //! Parses Key Protect requests: path, query, headers and JSON body.
 
-use crate::caller::KeyProtectCaller;
 use crate::error::RestError;
-use crate::{INSTANCE, KeyProtect};
 use conclave_core::ports::platform::Clock;
-use conclave_proto::{Services, rpc, v1};
+use conclave_formats::approval_reason;
+use conclave_formats::limits::MAX_MESSAGE;
+use conclave_front::InProcessClient;
+use conclave_front::messages::{fields, path_segments};
+use conclave_proto::{rpc, v1};
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method};
+use http::{HeaderMap, Method};
+use http_body_util::{BodyExt, Limited};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tonic::body::Body;
 use tonic::codegen::Bytes;
 
+/// The request header that selects the instance.
+pub(crate) const INSTANCE: &str = "bluemix-instance";
 /// The maximum page size, the same as in Key Protect.
 pub(crate) const MAX_PAGE_SIZE: usize = 5_000;
 /// Maximum number of JSON values in a body. A parsed value can take a hundred times its size in memory.
@@ -26,7 +32,7 @@ pub(crate) struct RestRequest {
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
     /// Makes Conclave API calls with the request's credentials.
-    pub(crate) caller: KeyProtectCaller,
+    pub(crate) caller: InProcessClient,
     pub(crate) clock: Arc<dyn Clock>,
 }
 
@@ -65,28 +71,25 @@ impl<T> PageCollector<T> {
 }
 
 impl RestRequest {
-    pub(crate) fn read(front: KeyProtect<Services>, parts: Parts, body: Bytes) -> RestRequest {
-        let KeyProtect { services, clock, entropy } = front;
-        let Parts { method, uri, headers, extensions, .. } = parts;
-        let path = uri.path().strip_prefix("/api/v2").unwrap_or(uri.path());
-        let path = path.split('/').filter(|part| !part.is_empty()).map(decoded).collect();
-        let query = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
-        // Treat a query parameter with an empty value as absent.
-        let query = query.into_owned().filter(|(_, value)| !value.is_empty()).collect();
-        let mut as_caller = HeaderMap::new();
-        let reason = conclave_formats::approval_reason::HEADER;
-        for (name, here) in [
-            ("authorization", "authorization"),
-            ("x-conclave-instance", INSTANCE),
-            (reason, reason),
-        ] {
-            if let Some(value) = headers.get(here) {
-                as_caller.insert(name, value.clone());
+    pub(crate) async fn read(
+        parts: Parts,
+        body: Body,
+        mut caller: InProcessClient,
+        clock: Arc<dyn Clock>,
+    ) -> Result<RestRequest, RestError> {
+        let body = Limited::new(body, MAX_MESSAGE).collect().await?.to_bytes();
+        let Parts { method, uri, headers, .. } = parts;
+        let path = path_segments(uri.path().strip_prefix("/api/v2").unwrap_or(uri.path()));
+        let query = fields(uri.query().unwrap_or_default().as_bytes());
+        for name in ["authorization", approval_reason::HEADER] {
+            if let Some(value) = headers.get(name) {
+                caller = caller.with(name, value.clone());
             }
         }
-        let caller = conclave_proto::InProcessClient::new(services, as_caller, extensions);
-        let caller = KeyProtectCaller { caller, entropy };
-        RestRequest { method, path, query, headers, body, caller, clock }
+        if let Some(instance) = headers.get(INSTANCE) {
+            caller = caller.in_instance(instance.clone());
+        }
+        Ok(RestRequest { method, path, query, headers, body, caller, clock })
     }
 
     /// Fetches a key by id or alias, with the request's credentials.
@@ -143,7 +146,7 @@ impl RestRequest {
     /// Parses the body as a JSON object. An empty body or `null` counts as an empty object.
     pub(crate) fn object(&self) -> Result<JsonObject, RestError> {
         if self.body.is_empty() {
-            return Ok(JsonObject(Map::new()));
+            return Ok(JsonObject::default());
         }
         let values = self.body.iter().filter(|byte| matches!(byte, b'{' | b'[' | b','));
         if values.count() > MAX_JSON_VALUES {
@@ -151,7 +154,7 @@ impl RestRequest {
             return Err(RestError::bad("BAD_BODY_ERR", &message));
         }
         match serde_json::from_slice(&self.body) {
-            Ok(Value::Null) => Ok(JsonObject(Map::new())),
+            Ok(Value::Null) => Ok(JsonObject::default()),
             Ok(Value::Object(object)) => Ok(JsonObject(object)),
             // Do not pass on the parser's error: it could echo parts of the body.
             _ => Err(RestError::bad("BAD_BODY_ERR", "the body must be a JSON object")),
@@ -192,7 +195,8 @@ impl RestRequest {
 }
 
 /// A JSON object with case-insensitive field lookup, because clients differ in how they capitalize names.
-pub(crate) struct JsonObject(pub(crate) Map<String, Value>);
+#[derive(Default)]
+pub(crate) struct JsonObject(Map<String, Value>);
 
 impl JsonObject {
     pub(crate) fn get(&self, name: &str) -> Option<&Value> {
@@ -200,38 +204,36 @@ impl JsonObject {
         found.map(|(_, value)| value).filter(|value| !value.is_null())
     }
 
+    /// Reads a field with `convert`, which returns `None` if the value is not of the type that `needed` names.
+    fn typed<'a, T>(
+        &'a self,
+        name: &str,
+        needed: &str,
+        convert: fn(&'a Value) -> Option<T>,
+    ) -> Result<Option<T>, RestError> {
+        let wrong = || RestError::field(name, &format!("{needed} is needed"));
+        self.get(name).map(|value| convert(value).ok_or_else(wrong)).transpose()
+    }
+
     pub(crate) fn text(&self, name: &str) -> Result<Option<&str>, RestError> {
-        let Some(value) = self.get(name) else { return Ok(None) };
-        value.as_str().map(Some).ok_or_else(|| RestError::field(name, "a text is needed"))
+        self.typed(name, "a text", Value::as_str)
     }
 
     pub(crate) fn flag(&self, name: &str) -> Result<Option<bool>, RestError> {
-        let Some(value) = self.get(name) else { return Ok(None) };
-        value.as_bool().map(Some).ok_or_else(|| RestError::field(name, "true or false is needed"))
+        self.typed(name, "true or false", Value::as_bool)
     }
 
     pub(crate) fn number(&self, name: &str) -> Result<Option<u64>, RestError> {
-        let Some(value) = self.get(name) else { return Ok(None) };
-        value.as_u64().map(Some).ok_or_else(|| RestError::field(name, "a whole number is needed"))
+        self.typed(name, "a whole number", Value::as_u64)
     }
 
     pub(crate) fn texts(&self, name: &str) -> Result<Vec<String>, RestError> {
-        let wrong = || RestError::field(name, "a list of texts is needed");
-        match self.get(name) {
-            None => Ok(Vec::new()),
-            Some(Value::Array(all)) => {
-                all.iter().map(|it| it.as_str().map(str::to_owned).ok_or_else(wrong)).collect()
-            }
-            Some(_) => Err(wrong()),
-        }
+        let texts = |value: &Value| serde_json::from_value(value.clone()).ok();
+        Ok(self.typed(name, "a list of texts", texts)?.unwrap_or_default())
     }
 
     pub(crate) fn object(&self, name: &str) -> Result<Option<JsonObject>, RestError> {
-        match self.get(name) {
-            None => Ok(None),
-            Some(Value::Object(object)) => Ok(Some(JsonObject(object.clone()))),
-            Some(_) => Err(RestError::field(name, "an object is needed")),
-        }
+        self.typed(name, "an object", |value| value.as_object().cloned().map(JsonObject))
     }
 
     /// Decodes a Base64 field. The error does not echo the field's content.
@@ -242,15 +244,4 @@ impl JsonObject {
             RestError::field(name, &message)
         })
     }
-}
-
-/// Returns the request's correlation id, which is echoed in the response.
-pub(crate) fn correlation(headers: &HeaderMap) -> Option<HeaderValue> {
-    ["correlation-id", "x-correlation-id"].iter().find_map(|name| headers.get(*name)).cloned()
-}
-
-fn decoded(part: &str) -> String {
-    // These characters are special to the form decoder but literal in a path, so escape them first.
-    let part = part.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
-    form_urlencoded::parse(part.as_bytes()).map(|(name, _)| name.into_owned()).collect()
 }

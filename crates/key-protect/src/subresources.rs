@@ -1,10 +1,11 @@
 //! Endpoints for aliases, key rings, registrations and import tokens.
 
-use crate::error::RestError;
+use crate::error::{RestError, RestResult};
 use crate::key_json::{date, version};
 use crate::keys::each;
 use crate::request::RestRequest;
-use crate::response::{ALIAS, IMPORT_TOKEN, REGISTRATION, RING, RestResponse};
+use crate::response::{self, ALIAS, IMPORT_TOKEN, REGISTRATION, RING};
+use conclave_formats::Reason;
 use conclave_proto::{rpc, v1};
 use data_encoding::BASE64;
 use http::StatusCode;
@@ -15,11 +16,7 @@ const PAGE: usize = 200;
 /// Default page size for key rings: the number of rings that a Key Protect instance can have.
 const RINGS: usize = 51;
 
-pub(crate) async fn add_alias(
-    asked: &RestRequest,
-    key: &str,
-    alias: &str,
-) -> Result<RestResponse, RestError> {
+pub(crate) async fn add_alias(asked: &RestRequest, key: &str, alias: &str) -> RestResult {
     let (key, alias) = (key.to_owned(), alias.to_owned());
     let request = v1::AliasRequest { key, alias: alias.clone(), ..Default::default() };
     let changed = asked.caller.change::<rpc::AddAlias>(request).await?.key.unwrap_or_default();
@@ -29,21 +26,17 @@ pub(crate) async fn add_alias(
         "createdBy": changed.created_by,
         "creationDate": date(changed.updated_at.as_ref()),
     });
-    Ok(RestResponse::one(StatusCode::CREATED, ALIAS, shown))
+    Ok(response::one(StatusCode::CREATED, ALIAS, shown))
 }
 
-pub(crate) async fn remove_alias(
-    asked: &RestRequest,
-    key: &str,
-    alias: &str,
-) -> Result<RestResponse, RestError> {
+pub(crate) async fn remove_alias(asked: &RestRequest, key: &str, alias: &str) -> RestResult {
     let request =
         v1::AliasRequest { key: key.to_owned(), alias: alias.to_owned(), ..Default::default() };
     asked.caller.change::<rpc::RemoveAlias>(request).await?;
-    Ok(RestResponse::nothing(StatusCode::NO_CONTENT))
+    Ok(response::nothing(StatusCode::NO_CONTENT))
 }
 
-pub(crate) async fn rings(asked: &RestRequest) -> Result<RestResponse, RestError> {
+pub(crate) async fn rings(asked: &RestRequest) -> RestResult {
     let all =
         asked.caller.call::<rpc::ListKeyRings>(v1::ListKeyRingsRequest::default()).await?.rings;
     let shown = all.iter().map(|ring| match ring.name.as_str() {
@@ -55,30 +48,24 @@ pub(crate) async fn rings(asked: &RestRequest) -> Result<RestResponse, RestError
         }),
     });
     let page = asked.page(RINGS)?.of(shown);
-    Ok(RestResponse::all(RING, &page.items, page.total()))
+    Ok(response::all(RING, &page.items, page.total()))
 }
 
-pub(crate) async fn add_ring(asked: &RestRequest, ring: &str) -> Result<RestResponse, RestError> {
+pub(crate) async fn add_ring(asked: &RestRequest, ring: &str) -> RestResult {
     let request = v1::KeyRingRequest { name: ring.to_owned(), ..Default::default() };
     asked.caller.change::<rpc::CreateKeyRing>(request).await?;
-    Ok(RestResponse::nothing(StatusCode::CREATED))
+    Ok(response::nothing(StatusCode::CREATED))
 }
 
-pub(crate) async fn remove_ring(
-    asked: &RestRequest,
-    ring: &str,
-) -> Result<RestResponse, RestError> {
+pub(crate) async fn remove_ring(asked: &RestRequest, ring: &str) -> RestResult {
     let force = asked.is_set("force")?;
     let request = v1::DeleteKeyRingRequest { ring: ring.to_owned(), force, ..Default::default() };
     asked.caller.change::<rpc::DeleteKeyRing>(request).await?;
-    Ok(RestResponse::nothing(StatusCode::NO_CONTENT))
+    Ok(response::nothing(StatusCode::NO_CONTENT))
 }
 
 /// Lists the resource registrations of `key`, or of all keys in the instance if it is `None`.
-pub(crate) async fn registrations(
-    asked: &RestRequest,
-    key: Option<&str>,
-) -> Result<RestResponse, RestError> {
+pub(crate) async fn registrations(asked: &RestRequest, key: Option<&str>) -> RestResult {
     let preventing = asked.query("preventKeyDeletion").is_some();
     let preventing = preventing.then(|| asked.is_set("preventKeyDeletion")).transpose()?;
     let resource = asked.query("urlEncodedResourceCRNQuery");
@@ -98,7 +85,7 @@ pub(crate) async fn registrations(
         Some(key) => drop(see(vec![asked.key(key).await?])),
         None => each(asked, &[1, 2, 3, 5], see).await?,
     }
-    Ok(RestResponse::all(REGISTRATION, &page.items, page.total()))
+    Ok(response::all(REGISTRATION, &page.items, page.total()))
 }
 
 /// Whether `text` matches `pattern`, in which `*` matches any string.
@@ -126,7 +113,7 @@ fn registration(key: &v1::Key, registration: &v1::Registration) -> Value {
     })
 }
 
-pub(crate) async fn make_import_token(asked: &RestRequest) -> Result<RestResponse, RestError> {
+pub(crate) async fn make_import_token(asked: &RestRequest) -> RestResult {
     let wanted = asked.object()?;
     let most = wanted.number("maxAllowedRetrievals")?.unwrap_or(1);
     let request = v1::CreateImportParamsRequest {
@@ -135,17 +122,17 @@ pub(crate) async fn make_import_token(asked: &RestRequest) -> Result<RestRespons
         ..Default::default()
     };
     let made = asked.caller.change::<rpc::CreateImportParams>(request).await?;
-    Ok(RestResponse::new(StatusCode::OK, IMPORT_TOKEN, token(&made)))
+    Ok(response::plain(StatusCode::OK, IMPORT_TOKEN, &token(&made)))
 }
 
-pub(crate) async fn import_token(asked: &RestRequest) -> Result<RestResponse, RestError> {
+pub(crate) async fn import_token(asked: &RestRequest) -> RestResult {
     let request = v1::GetImportParamsRequest::default();
     let found = asked.caller.change::<rpc::GetImportParams>(request).await;
-    let found = found.map_err(|status| match RestError::from(status) {
-        missing if missing.code == "KEY_NOT_FOUND_ERR" => {
+    let found = found.map_err(|error| match error.reason() {
+        Some(Reason::NotFound) => {
             RestError::conflict("IMPORT_TOKEN_EXPIRED_ERR", "The import token has expired")
         }
-        other => other,
+        _ => error.into(),
     })?;
     let pem = format!(
         "-----BEGIN PUBLIC KEY-----\n{}-----END PUBLIC KEY-----\n",
@@ -154,7 +141,7 @@ pub(crate) async fn import_token(asked: &RestRequest) -> Result<RestResponse, Re
     let mut shown = token(&found);
     shown["payload"] = BASE64.encode(pem.as_bytes()).into();
     shown["nonce"] = BASE64.encode(&found.nonce).into();
-    Ok(RestResponse::new(StatusCode::OK, IMPORT_TOKEN, shown))
+    Ok(response::plain(StatusCode::OK, IMPORT_TOKEN, &shown))
 }
 
 fn token(params: &v1::ImportParamsAnswer) -> Value {

@@ -2,7 +2,7 @@
 //! `generated/` is written by `cargo protogen` from the `.proto` files.
 //!
 //! The feature `server` adds what only a node needs: the protocol between nodes, dispatch of calls to handlers,
-//! buffering of requests, and in-process calls for front ends.
+//! and buffering of requests.
 
 /// The public API.
 pub mod v1 {
@@ -22,14 +22,10 @@ mod buffered_body;
 pub mod codec;
 #[cfg(feature = "server")]
 pub mod dispatch;
-#[cfg(feature = "server")]
-mod in_process_client;
 pub mod rpc;
 
 #[cfg(feature = "server")]
 pub use buffered_body::{BufferedBody, BufferingUnit, MemoryBudget};
-#[cfg(feature = "server")]
-pub use in_process_client::{InProcessClient, Services};
 
 /// Encoded file descriptors of the public packages, for the reflection service.
 #[cfg(feature = "server")]

@@ -33,21 +33,21 @@ use uuid::Uuid;
 const YEAR_S: u64 = 31_536_000;
 
 /// A new request id.
-pub(crate) fn request_id() -> String {
+pub fn request_id() -> String {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     Uuid::from_u128(u128::from(NEXT.fetch_add(1, Ordering::SeqCst)) | 1 << 100).to_string()
 }
 
 /// A test client with its credentials, connected to one node.
 #[derive(Clone)]
-pub(crate) struct TestCaller {
+pub struct TestCaller {
     /// Keeps the cluster alive, because nodes hold only a weak reference to it.
     _cluster: Arc<FakeCluster>,
     node: Arc<FakeNode>,
     token: Option<String>,
     peer: PeerIdentity,
     /// gRPC metadata that is added to every request.
-    pub(crate) metadata: Vec<(&'static str, String)>,
+    pub metadata: Vec<(&'static str, String)>,
 }
 
 /// Accessors for a fake node's gRPC services.
@@ -94,7 +94,7 @@ macro_rules! calls {
     ($service:ident; $($method:ident($request:ident) -> $answer:ident: $rpc:ident;)*) => {
         impl TestCaller {
             $(
-                pub(crate) async fn $method(
+                pub async fn $method(
                     &self,
                     message: v1::$request,
                 ) -> Result<v1::$answer, Status> {
@@ -117,13 +117,13 @@ conclave_proto::bench_calls! { calls bench }
 
 impl TestCaller {
     /// Creates a client without a credential.
-    pub(crate) fn nobody(node: &Arc<FakeNode>) -> TestCaller {
+    pub fn nobody(node: &Arc<FakeNode>) -> TestCaller {
         let (token, peer, metadata) = (None, PeerIdentity::default(), Vec::new());
         TestCaller { _cluster: node.cluster(), node: node.clone(), token, peer, metadata }
     }
 
     /// Creates a client that presents a certificate with this SAN URI.
-    pub(crate) fn with_certificate(node: &Arc<FakeNode>, uri: &str) -> TestCaller {
+    pub fn with_certificate(node: &Arc<FakeNode>, uri: &str) -> TestCaller {
         let name = Some(CertName::parse(uri).unwrap());
         let certificate = Some(CertificateIdentity {
             name,
@@ -136,44 +136,49 @@ impl TestCaller {
     }
 
     /// Sets the expiry time of the client's certificate.
-    pub(crate) fn until_ms(mut self, over_ms: u64) -> TestCaller {
+    pub fn until_ms(mut self, over_ms: u64) -> TestCaller {
         self.peer.certificate.as_mut().expect("shows one").over_ms = over_ms;
         self
     }
 
     /// Sets the client's source address.
-    pub(crate) fn from(mut self, address: &str) -> TestCaller {
+    pub fn from(mut self, address: &str) -> TestCaller {
         self.peer.source = Some(format!("{address}:4711").parse().expect("an address"));
         self
     }
 
     /// Creates a client with the operator certificate that the test configuration accepts.
-    pub(crate) fn operator(node: &Arc<FakeNode>) -> TestCaller {
+    pub fn operator(node: &Arc<FakeNode>) -> TestCaller {
         TestCaller::with_certificate(node, &format!("conclave://{CLUSTER}/operator/olga"))
     }
 
     /// Creates a client that presents an API token.
-    pub(crate) fn with_token(node: &Arc<FakeNode>, token: &str) -> TestCaller {
+    pub fn with_token(node: &Arc<FakeNode>, token: &str) -> TestCaller {
         TestCaller { token: Some(token.to_owned()), ..TestCaller::nobody(node) }
     }
 
     /// Returns a copy of this client that calls another node.
-    pub(crate) fn at(&self, node: &Arc<FakeNode>) -> TestCaller {
+    pub fn at(&self, node: &Arc<FakeNode>) -> TestCaller {
         TestCaller { node: node.clone(), ..self.clone() }
     }
 
     /// Returns a copy of this client that presents another token.
-    pub(crate) fn showing(&self, token: &str) -> TestCaller {
+    pub fn showing(&self, token: &str) -> TestCaller {
         TestCaller { token: Some(token.to_owned()), ..self.clone() }
     }
 
+    /// Returns the token that this client presents.
+    pub fn secret(&self) -> &str {
+        self.token.as_deref().expect("has a token")
+    }
+
     /// Adds a metadata entry to all of the client's requests.
-    pub(crate) fn with_metadata(mut self, name: &'static str, value: &str) -> TestCaller {
+    pub fn with_metadata(mut self, name: &'static str, value: &str) -> TestCaller {
         self.metadata.push((name, value.to_owned()));
         self
     }
 
-    pub(crate) fn request<T>(&self, message: T) -> Request<T> {
+    pub fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         request.extensions_mut().insert(self.peer.clone());
         let token = self.token.as_ref().map(|token| ("authorization", format!("Bearer {token}")));
@@ -187,7 +192,7 @@ impl TestCaller {
 /// Helpers that set up an initialized or unsealed cluster.
 impl FakeCluster {
     /// Creates a cluster initialized with 5 shares and threshold 3, and returns it with the `Init` response.
-    pub(crate) async fn initialized(count: u32) -> (Arc<FakeCluster>, v1::InitAnswer) {
+    pub async fn initialized(count: u32) -> (Arc<FakeCluster>, v1::InitAnswer) {
         let cluster = FakeCluster::new(count);
         let init = cluster.init(v1::InitRequest::default()).await;
         (cluster, init)
@@ -198,12 +203,12 @@ impl FakeCluster {
     }
 
     /// Creates an unsealed cluster. Also returns an administrator client at node 1, and the shares.
-    pub(crate) async fn unsealed(count: u32) -> (Arc<FakeCluster>, TestCaller, Vec<String>) {
+    pub async fn unsealed(count: u32) -> (Arc<FakeCluster>, TestCaller, Vec<String>) {
         FakeCluster::new(count).opened().await
     }
 
     /// Initializes and unseals this cluster. Also returns an administrator client and the shares.
-    pub(crate) async fn opened(self: Arc<Self>) -> (Arc<FakeCluster>, TestCaller, Vec<String>) {
+    pub async fn opened(self: Arc<Self>) -> (Arc<FakeCluster>, TestCaller, Vec<String>) {
         let cluster = self;
         let request = v1::InitRequest { admin_ttl_s: YEAR_S, ..Default::default() };
         let init = cluster.init(request).await;
@@ -216,11 +221,7 @@ impl FakeCluster {
     }
 
     /// Submits a share to a node. Nodes are numbered from 1.
-    pub(crate) async fn submit(
-        &self,
-        node: usize,
-        share: &str,
-    ) -> Result<v1::SubmitShareAnswer, Status> {
+    pub async fn submit(&self, node: usize, share: &str) -> Result<v1::SubmitShareAnswer, Status> {
         let request =
             v1::SubmitShareRequest { share: share.to_owned(), renewal: Default::default() };
         TestCaller::nobody(&self.nodes[node - 1]).submit_share(request).await
@@ -230,7 +231,7 @@ impl FakeCluster {
 /// Shortcuts for the calls that most tests need.
 impl TestCaller {
     /// Creates a key and returns its id.
-    pub(crate) async fn key(&self, alias: &str) -> String {
+    pub async fn key(&self, alias: &str) -> String {
         let request = v1::CreateKeyRequest {
             request_id: request_id(),
             alias: alias.to_owned(),
@@ -240,11 +241,7 @@ impl TestCaller {
     }
 
     /// Encrypts `plaintext` under a key without associated data.
-    pub(crate) async fn encrypt_bytes(
-        &self,
-        key: &str,
-        plaintext: &[u8],
-    ) -> Result<Vec<u8>, Status> {
+    pub async fn encrypt_bytes(&self, key: &str, plaintext: &[u8]) -> Result<Vec<u8>, Status> {
         let request = v1::EncryptRequest {
             key: key.to_owned(),
             plaintext: plaintext.to_vec(),
@@ -254,18 +251,18 @@ impl TestCaller {
     }
 
     /// Decrypts without associated data.
-    pub(crate) async fn decrypt_bytes(&self, ciphertext: &[u8]) -> Result<Vec<u8>, Status> {
+    pub async fn decrypt_bytes(&self, ciphertext: &[u8]) -> Result<Vec<u8>, Status> {
         let request = v1::DecryptRequest { ciphertext: ciphertext.to_vec(), ..Default::default() };
         self.decrypt(request).await.map(|answer| answer.plaintext)
     }
 
     /// Builds a `KeyRequest` for `key` with a new request id.
-    pub(crate) fn of_key(key: &str) -> v1::KeyRequest {
+    pub fn of_key(key: &str) -> v1::KeyRequest {
         v1::KeyRequest { request_id: request_id(), key: key.to_owned() }
     }
 
     /// Creates a principal with a role and a token, and returns a client for it.
-    pub(crate) async fn colleague(&self, name: &str, role: &str) -> TestCaller {
+    pub async fn colleague(&self, name: &str, role: &str) -> TestCaller {
         let request = v1::CreatePrincipalRequest {
             request_id: request_id(),
             name: name.to_owned(),
@@ -280,12 +277,12 @@ impl TestCaller {
     }
 
     /// Binds a role to a principal at cluster scope.
-    pub(crate) async fn bind(&self, role: &str, name: &str) -> Result<v1::BindingAnswer, Status> {
+    pub async fn bind(&self, role: &str, name: &str) -> Result<v1::BindingAnswer, Status> {
         self.bind_in("cluster", role, name).await
     }
 
     /// Binds a role in a scope.
-    pub(crate) async fn bind_in(
+    pub async fn bind_in(
         &self,
         scope: &str,
         role: &str,
@@ -302,32 +299,32 @@ impl TestCaller {
     }
 
     /// Creates a principal with a token and a role in `scope`, and returns a client for it.
-    pub(crate) async fn colleague_in(&self, scope: &str, name: &str, role: &str) -> TestCaller {
+    pub async fn colleague_in(&self, scope: &str, name: &str, role: &str) -> TestCaller {
         let colleague = self.colleague(name, "").await;
         self.bind_in(scope, role, name).await.unwrap();
         colleague
     }
 
     /// Returns a copy of this client that selects `instance` instead of the default instance.
-    pub(crate) fn in_instance(&self, instance: &str) -> TestCaller {
+    pub fn in_instance(&self, instance: &str) -> TestCaller {
         self.clone().with_metadata("x-conclave-instance", instance)
     }
 
     /// Creates an instance with `policy` applied to the default deletion policy, and returns its id.
-    pub(crate) async fn instance(&self, name: &str, policy: v1::PolicyChange) -> String {
+    pub async fn instance(&self, name: &str, policy: v1::PolicyChange) -> String {
         let (request_id, name) = (request_id(), name.to_owned());
         let request = v1::CreateInstanceRequest { request_id, name, policy: Some(policy) };
         self.create_instance(request).await.unwrap().instance.unwrap().id
     }
 
     /// Creates a key ring and returns its id.
-    pub(crate) async fn ring(&self, name: &str) -> String {
+    pub async fn ring(&self, name: &str) -> String {
         let request = v1::KeyRingRequest { request_id: request_id(), name: name.to_owned() };
         self.create_key_ring(request).await.unwrap().ring.unwrap().id
     }
 
     /// Creates a key in a ring and returns its id.
-    pub(crate) async fn key_in(&self, ring: &str, alias: &str) -> String {
+    pub async fn key_in(&self, ring: &str, alias: &str) -> String {
         let request = v1::CreateKeyRequest {
             request_id: request_id(),
             alias: alias.to_owned(),
@@ -338,19 +335,19 @@ impl TestCaller {
     }
 
     /// Fetches a key with `GetKey`.
-    pub(crate) async fn look(&self, key: &str) -> Result<v1::Key, Status> {
+    pub async fn look(&self, key: &str) -> Result<v1::Key, Status> {
         let request = v1::GetKeyRequest { key: key.to_owned() };
         Ok(self.get_key(request).await?.key.unwrap())
     }
 
     /// Requests the deletion of a key.
-    pub(crate) async fn delete(&self, key: &str, force: bool) -> Result<v1::KeyAnswer, Status> {
+    pub async fn delete(&self, key: &str, force: bool) -> Result<v1::KeyAnswer, Status> {
         let (request_id, key) = (request_id(), key.to_owned());
         self.delete_key(v1::DeleteKeyRequest { request_id, key, force }).await
     }
 
     /// Registers a resource as protected by a key.
-    pub(crate) async fn register(
+    pub async fn register(
         &self,
         key: &str,
         resource: &str,
@@ -366,11 +363,7 @@ impl TestCaller {
         .await
     }
 
-    pub(crate) async fn token(
-        &self,
-        name: &str,
-        ttl_s: u64,
-    ) -> Result<v1::CreateTokenAnswer, Status> {
+    pub async fn token(&self, name: &str, ttl_s: u64) -> Result<v1::CreateTokenAnswer, Status> {
         self.create_token(v1::CreateTokenRequest {
             request_id: request_id(),
             principal: name.to_owned(),

@@ -16,18 +16,18 @@ use tonic::Status;
 
 impl FakeCluster {
     /// Creates an unsealed cluster at this release's feature level.
-    pub(crate) async fn current(count: u32) -> (Arc<FakeCluster>, TestCaller, Vec<String>) {
+    pub async fn current(count: u32) -> (Arc<FakeCluster>, TestCaller, Vec<String>) {
         let cluster = FakeCluster::new(count);
         cluster.upgrade();
         cluster.opened().await
     }
 
-    pub(crate) fn seal(&self) -> SealRecord {
+    pub fn seal(&self) -> SealRecord {
         State(&self.newest().0).seal().unwrap()
     }
 
     /// Runs the ceremony task on all live nodes while `span_ms` passes in 100 steps. Needs a paused runtime.
-    pub(crate) async fn work_for_ms(&self, span_ms: u64) {
+    pub async fn work_for_ms(&self, span_ms: u64) {
         let up = self.nodes.iter().filter(|node| node.is_up());
         let work = up.map(async |node| node.services().keep_advancing_ceremonies().await);
         let time = async {
@@ -43,23 +43,19 @@ impl FakeCluster {
     }
 
     /// Runs a wrapping-key rotation to completion.
-    pub(crate) async fn rotate_wrapping_key(&self, admin: &TestCaller, shares: &[String]) {
+    pub async fn rotate_wrapping_key(&self, admin: &TestCaller, shares: &[String]) {
         let generation = self.seal().wrapping_generation();
         admin.give(admin.start_rotation().await.unwrap(), &shares[..3]).await.unwrap();
         self.work_for_ms(25_000).await;
         assert_eq!(self.generations(), [generation + 1]);
     }
 
-    pub(crate) fn generations(&self) -> Vec<u32> {
+    pub fn generations(&self) -> Vec<u32> {
         self.seal().wrapping_keys.iter().map(|key| key.generation).collect()
     }
 
     /// Submits a proof for `intent` from each share, a moment apart.
-    pub(crate) async fn sign(
-        &self,
-        shares: &[String],
-        intent: CustodianIntent,
-    ) -> Result<(), Status> {
+    pub async fn sign(&self, shares: &[String], intent: CustodianIntent) -> Result<(), Status> {
         use v1::submit_proof_request::Intent as Wire;
         let wire = match intent {
             CustodianIntent::Cancel(id) => Wire::Cancel(id.to_string()),
@@ -88,7 +84,7 @@ impl FakeCluster {
     }
 
     /// Starts a recovery and signs it with enough shares to reach the threshold.
-    pub(crate) async fn recover(&self, shares: &[String], goal: RecoveryGoal) {
+    pub async fn recover(&self, shares: &[String], goal: RecoveryGoal) {
         self.sign(&shares[..1], CustodianIntent::StartRecovery(goal)).await.unwrap();
         self.sign(&shares[1..3], CustodianIntent::Recover(goal.id())).await.unwrap();
     }
@@ -96,7 +92,7 @@ impl FakeCluster {
 
 impl TestCaller {
     /// Fetches a challenge and returns the request in which a custodian submits the share's signature of it.
-    pub(crate) async fn signed(
+    pub async fn signed(
         &self,
         share: &str,
         intent: Option<CustodianIntent>,
@@ -115,7 +111,7 @@ impl TestCaller {
     }
 
     /// Starts a rekey to three shares with a threshold of two.
-    pub(crate) async fn start_rekey(&self) -> Result<CeremonyId, Status> {
+    pub async fn start_rekey(&self) -> Result<CeremonyId, Status> {
         let request = v1::RekeyRequest {
             request_id: request_id(),
             shares: 3,
@@ -125,17 +121,13 @@ impl TestCaller {
         Ok(CeremonyId(self.rekey(request).await?.id.parse().unwrap()))
     }
 
-    pub(crate) async fn start_rotation(&self) -> Result<CeremonyId, Status> {
+    pub async fn start_rotation(&self) -> Result<CeremonyId, Status> {
         let request = v1::RotateWrappingKeyRequest { request_id: request_id() };
         Ok(CeremonyId(self.rotate_wrapping_key(request).await?.id.parse().unwrap()))
     }
 
     /// Submits shares for a renewal, and returns the new shares, if any.
-    pub(crate) async fn give(
-        &self,
-        id: CeremonyId,
-        shares: &[String],
-    ) -> Result<Vec<String>, Status> {
+    pub async fn give(&self, id: CeremonyId, shares: &[String]) -> Result<Vec<String>, Status> {
         let mut dealt = Vec::new();
         for share in shares {
             let request = v1::SubmitShareRequest { share: share.clone(), renewal: id.to_string() };
@@ -145,7 +137,7 @@ impl TestCaller {
     }
 
     /// Sets a cluster-wide approval policy that requires two Managers for `action`.
-    pub(crate) async fn guard(&self, action: &str) {
+    pub async fn guard(&self, action: &str) {
         let request = v1::SetApprovalPolicyRequest {
             request_id: request_id(),
             scope: "cluster".into(),
@@ -158,7 +150,7 @@ impl TestCaller {
     }
 
     /// Approves the request named in an `APPROVAL_REQUIRED` error, and returns the request's new state.
-    pub(crate) async fn agree(&self, waits: &Status) -> Result<String, Status> {
+    pub async fn agree(&self, waits: &Status) -> Result<String, Status> {
         let request = v1::ApproveRequest {
             request_id: request_id(),
             id: super::fact(waits, "approval"),
@@ -167,7 +159,7 @@ impl TestCaller {
         Ok(self.approve(request).await?.approval.unwrap().state)
     }
 
-    pub(crate) async fn alarms(&self) -> Vec<String> {
+    pub async fn alarms(&self) -> Vec<String> {
         let status = self.status(v1::StatusRequest::default()).await.unwrap();
         status.cluster.unwrap().alarms.into_iter().map(|alarm| alarm.kind).collect()
     }

@@ -17,33 +17,33 @@ use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
-pub(crate) const CLUSTER: &str = "test";
+pub const CLUSTER: &str = "test";
 
 /// A captured seal protocol message and its recipient.
 #[derive(Clone)]
-pub(crate) struct SentSealMessage {
-    pub(crate) to: MemberId,
-    pub(crate) message: Vec<u8>,
+pub struct SentSealMessage {
+    pub to: MemberId,
+    pub message: Vec<u8>,
 }
 
-pub(crate) struct FakeCluster {
-    pub(crate) nodes: Vec<Arc<FakeNode>>,
-    pub(crate) clock: Arc<ManualClock>,
+pub struct FakeCluster {
+    pub nodes: Vec<Arc<FakeNode>>,
+    pub clock: Arc<ManualClock>,
     /// The speed of cluster time relative to the test clock. Takes effect with the next log entry.
-    pub(crate) clock_rate: AtomicU32,
+    pub clock_rate: AtomicU32,
     /// How far the wall clocks of most nodes are ahead of cluster time.
-    pub(crate) ahead_ms: AtomicU64,
+    pub ahead_ms: AtomicU64,
     /// Whether the cluster has a quorum.
-    pub(crate) quorum: AtomicBool,
+    pub quorum: AtomicBool,
     /// If set, the next proposal commits but its response is lost.
-    pub(crate) lose_answer: AtomicBool,
+    pub lose_answer: AtomicBool,
     /// If set, every proposal is sent twice, as when a follower forwards it again after losing the leader.
-    pub(crate) send_twice: AtomicBool,
+    pub send_twice: AtomicBool,
     /// The log index after which the cluster loses its quorum.
-    pub(crate) lose_quorum_after: AtomicU64,
+    pub lose_quorum_after: AtomicU64,
     /// A future that runs before the next proposal commits, to simulate a concurrent request that wins the race.
-    pub(crate) overtaken: Mutex<Option<BoxFuture<'static, ()>>>,
-    pub(crate) sent: Mutex<Vec<SentSealMessage>>,
+    pub overtaken: Mutex<Option<BoxFuture<'static, ()>>>,
+    pub sent: Mutex<Vec<SentSealMessage>>,
     committed: Mutex<CommittedLogState>,
 }
 
@@ -56,17 +56,17 @@ struct CommittedLogState {
 
 impl FakeCluster {
     /// Creates an uninitialized cluster with nodes 1 to `count`, all running.
-    pub(crate) fn new(count: u32) -> Arc<FakeCluster> {
+    pub fn new(count: u32) -> Arc<FakeCluster> {
         FakeCluster::of(count, |_| ())
     }
 
     /// One node with `development.enabled`.
-    pub(crate) fn development() -> Arc<FakeCluster> {
+    pub fn development() -> Arc<FakeCluster> {
         FakeCluster::of(1, |config| config.development = true)
     }
 
     /// Creates an uninitialized cluster of `count` nodes, with `settings` applied to each node's configuration.
-    pub(crate) fn of(count: u32, settings: ConfigOverride) -> Arc<FakeCluster> {
+    pub fn of(count: u32, settings: ConfigOverride) -> Arc<FakeCluster> {
         let clock = Arc::new(ManualClock::new());
         let cluster = Arc::new_cyclic(|cluster: &Weak<FakeCluster>| FakeCluster {
             nodes: (1..=count).map(|id| FakeNode::new(id, settings, &clock, cluster)).collect(),
@@ -88,7 +88,7 @@ impl FakeCluster {
     }
 
     /// Index of the last entry.
-    pub(crate) fn index(&self) -> u64 {
+    pub fn index(&self) -> u64 {
         self.committed.lock().log.len() as u64
     }
 
@@ -99,14 +99,14 @@ impl FakeCluster {
     }
 
     /// Returns the log entries after `index`, each with its index.
-    pub(crate) fn entries_after(&self, index: u64) -> Vec<(u64, Entry)> {
+    pub fn entries_after(&self, index: u64) -> Vec<(u64, Entry)> {
         let committed = self.committed.lock();
         let entries = (1..).zip(committed.log.iter().cloned());
         entries.filter(|(at, _)| *at > index).collect()
     }
 
     /// Commits a proposal: every node that is up and not lagging has applied it when this returns.
-    pub(crate) fn commit(&self, proposal: Proposal) -> Applied {
+    pub fn commit(&self, proposal: Proposal) -> Applied {
         let applied = {
             let mut committed = self.committed.lock();
             let CommittedLogState { log, records, digest } = &mut *committed;
@@ -124,7 +124,7 @@ impl FakeCluster {
     }
 
     /// Returns the leader's current cluster time.
-    pub(crate) fn time(&self) -> EntryTime {
+    pub fn time(&self) -> EntryTime {
         self.time_after(&self.committed.lock().records)
     }
 
@@ -135,17 +135,17 @@ impl FakeCluster {
     }
 
     /// Commits a `Tick` entry, which runs the timers that are due.
-    pub(crate) fn tick(&self) -> Applied {
+    pub fn tick(&self) -> Applied {
         self.commit_own(Command::Tick(Tick))
     }
 
     /// Raises the cluster's feature level to the highest that this release supports.
-    pub(crate) fn upgrade(&self) {
+    pub fn upgrade(&self) {
         let level = feature_levels::SUPPORTED;
         self.commit_own(Command::RaiseFeatureLevel(RaiseFeatureLevel { level }));
     }
 
-    pub(crate) fn commit_own(&self, command: Command) -> Applied {
+    pub fn commit_own(&self, command: Command) -> Applied {
         self.commit(Proposal {
             caller: Caller::Cluster,
             request: RequestId::NONE,
@@ -158,16 +158,16 @@ impl FakeCluster {
         })
     }
 
-    pub(crate) fn has_quorum(&self) -> bool {
+    pub fn has_quorum(&self) -> bool {
         self.quorum.load(Ordering::SeqCst)
     }
 
-    pub(crate) fn node_of(&self, member: MemberId) -> Option<&Arc<FakeNode>> {
+    pub fn node_of(&self, member: MemberId) -> Option<&Arc<FakeNode>> {
         self.nodes.iter().find(|node| node.member_id() == member)
     }
 
     /// Returns the seal protocol messages that were sent to `node`.
-    pub(crate) fn messages_to(&self, node: u32) -> Vec<SentSealMessage> {
+    pub fn messages_to(&self, node: u32) -> Vec<SentSealMessage> {
         let member = self.nodes[node as usize - 1].member_id();
         let sent = self.sent.lock();
         sent.iter().filter(|sent| sent.to == member).cloned().collect()

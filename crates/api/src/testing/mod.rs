@@ -1,17 +1,20 @@
-//! Test fakes for this crate: a manual clock, seeded entropy, and a cluster whose log is a vector. Everything above
+//! Fakes for tests: a manual clock, seeded entropy, and a cluster whose log is a vector. Everything above
 //! [`conclave_core::ports::replica::Replica`] is production code.
+
+#![allow(missing_docs, clippy::unwrap_used, clippy::panic)]
 
 mod actor;
 mod ceremonies;
 mod cluster;
 mod node;
+mod router;
 
-pub(crate) use actor::{TestCaller, request_id};
-pub(crate) use cluster::FakeCluster;
-pub(crate) use conclave_service::testing::FakeJournal;
-pub(crate) use conclave_service::testing::SeededEntropy;
-pub(crate) use conclave_service::testing::{ManualClock, START_MS};
-pub(crate) use node::FakeNode;
+pub use actor::{TestCaller, request_id};
+pub use cluster::FakeCluster;
+pub use conclave_service::testing::FakeJournal;
+pub use conclave_service::testing::SeededEntropy;
+pub use conclave_service::testing::{ManualClock, START_MS};
+pub use node::FakeNode;
 
 use prost_types::Timestamp;
 use std::collections::BTreeMap;
@@ -19,9 +22,9 @@ use tonic::{Code, Status};
 use tonic_types::StatusExt;
 
 /// One hour in milliseconds.
-pub(crate) const HOUR: u64 = 3_600_000;
+pub const HOUR: u64 = 3_600_000;
 /// One day in milliseconds.
-pub(crate) const DAY: u64 = 24 * HOUR;
+pub const DAY: u64 = 24 * HOUR;
 
 /// Returns the stable reason string from a gRPC error's `ErrorInfo`.
 pub fn reason(status: &Status) -> String {
@@ -32,14 +35,14 @@ pub fn reason(status: &Status) -> String {
 }
 
 /// Returns the metadata entry `name` from a gRPC error's `ErrorInfo`, or an empty string.
-pub(crate) fn fact(status: &Status, name: &str) -> String {
+pub fn fact(status: &Status, name: &str) -> String {
     let info = status.get_details_error_info().unwrap();
     info.metadata.get(name).cloned().unwrap_or_default()
 }
 
 /// Everything that an error reveals to a caller, with the name that the caller supplied removed.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct ObservedError {
+pub struct ObservedError {
     code: Code,
     message: String,
     reason: String,
@@ -47,7 +50,7 @@ pub(crate) struct ObservedError {
 }
 
 impl ObservedError {
-    pub(crate) fn of(status: &Status, given: &str) -> ObservedError {
+    pub fn of(status: &Status, given: &str) -> ObservedError {
         let blank = |text: &str| text.replace(given, "_");
         let info = status.get_details_error_info().unwrap();
         ObservedError {
@@ -58,13 +61,13 @@ impl ObservedError {
         }
     }
 
-    pub(crate) fn reason(&self) -> &str {
+    pub fn reason(&self) -> &str {
         &self.reason
     }
 }
 
 /// Formats an error as one line: reason, metadata, message and suggested next step.
-pub(crate) fn refusal(status: &Status) -> String {
+pub fn refusal(status: &Status) -> String {
     let ObservedError { message, reason, mut facts, .. } = ObservedError::of(status, "\0");
     let next = facts.remove(conclave_service::error::NEXT).unwrap();
     let facts: String = facts.iter().map(|(name, value)| format!(" {name}={value}")).collect();
@@ -72,7 +75,7 @@ pub(crate) fn refusal(status: &Status) -> String {
 }
 
 /// Formats a response timestamp as RFC 3339, or as `-` if it is absent.
-pub(crate) fn time(time: Option<Timestamp>) -> String {
+pub fn time(time: Option<Timestamp>) -> String {
     let Some(time) = time else { return "-".to_owned() };
     let ms = time.seconds * 1_000 + i64::from(time.nanos) / 1_000_000;
     conclave_service::time::rfc3339(ms.try_into().unwrap()).unwrap()

@@ -32,9 +32,9 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 /// A function that customizes the default configuration of a test node.
-pub(crate) type ConfigOverride = fn(&mut ApiConfig);
+pub type ConfigOverride = fn(&mut ApiConfig);
 
-pub(crate) struct FakeNode {
+pub struct FakeNode {
     id: u32,
     settings: ConfigOverride,
     clock: Arc<ManualClock>,
@@ -44,15 +44,15 @@ pub(crate) struct FakeNode {
     up: AtomicBool,
     lagging: AtomicBool,
     /// Read barriers block while this is false.
-    pub(crate) barriers_open: watch::Sender<bool>,
+    pub barriers_open: watch::Sender<bool>,
     /// The number of read barriers requested so far.
-    pub(crate) barriers: AtomicUsize,
+    pub barriers: AtomicUsize,
     restarts: AtomicUsize,
     /// The alarms that this node reports.
-    pub(crate) alarms: Alarms,
+    pub alarms: Alarms,
     /// The nodes that are waiting to join the cluster.
-    pub(crate) applicants: Mutex<Vec<Member>>,
-    pub(crate) journal: Arc<FakeJournal>,
+    pub applicants: Mutex<Vec<Member>>,
+    pub journal: Arc<FakeJournal>,
 }
 
 /// The in-memory parts of a fake node, which a restart discards.
@@ -71,7 +71,7 @@ struct FakeStateMachine {
 
 impl FakeNode {
     /// Returns the dummy bytes that serve as this node's state copy. They span more than two backup chunks.
-    pub(crate) fn copied(&self) -> Vec<u8> {
+    pub fn copied(&self) -> Vec<u8> {
         (0..(5 << 19)).map(|at: u32| at.to_le_bytes()[at as usize % 4]).collect()
     }
 
@@ -120,7 +120,7 @@ impl FakeNode {
     }
 
     /// Simulates a process restart, which only the replicated state survives.
-    pub(crate) fn restart(self: &Arc<Self>) {
+    pub fn restart(self: &Arc<Self>) {
         let restarts = self.restarts.fetch_add(1, Ordering::SeqCst) as u64 + 1;
         let fresh = VolatileNodeState {
             shared: shared(self.id, self.settings, restarts, &self.clock),
@@ -133,7 +133,7 @@ impl FakeNode {
     }
 
     /// Restarts the node on a seal record that `change` has tampered with, as if its files had been modified.
-    pub(crate) fn restart_with_forged_seal(self: &Arc<Self>, change: impl FnOnce(&mut SealRecord)) {
+    pub fn restart_with_forged_seal(self: &Arc<Self>, change: impl FnOnce(&mut SealRecord)) {
         {
             let records = &mut self.state.lock().records;
             let mut seal = State(records).seal().unwrap();
@@ -143,52 +143,52 @@ impl FakeNode {
         self.restart();
     }
 
-    pub(crate) fn shared(&self) -> NodeComponents {
+    pub fn shared(&self) -> NodeComponents {
         self.running.read().shared.clone()
     }
 
-    pub(crate) fn journaled(&self) -> Arc<JournalWriter> {
+    pub fn journaled(&self) -> Arc<JournalWriter> {
         self.running.read().journaled.clone().unwrap()
     }
 
-    pub(crate) fn services(&self) -> Services {
+    pub fn services(&self) -> Services {
         self.running.read().services.clone().unwrap()
     }
 
-    pub(crate) fn peer_seal(&self) -> Arc<dyn PeerSealHandler> {
+    pub fn peer_seal(&self) -> Arc<dyn PeerSealHandler> {
         self.running.read().shared.peer_seal()
     }
 
-    pub(crate) fn member_id(&self) -> MemberId {
+    pub fn member_id(&self) -> MemberId {
         MemberId(u64::from(self.id) * 1_000)
     }
 
-    pub(crate) fn set_up(&self, up: bool) {
+    pub fn set_up(&self, up: bool) {
         self.up.store(up, Ordering::SeqCst);
         if up {
             self.catch_up();
         }
     }
 
-    pub(crate) fn is_up(&self) -> bool {
+    pub fn is_up(&self) -> bool {
         self.up.load(Ordering::SeqCst)
     }
 
     /// Sets whether the node lags. A lagging node applies entries only when a read barrier requires them.
-    pub(crate) fn set_lagging(&self, lagging: bool) {
+    pub fn set_lagging(&self, lagging: bool) {
         self.lagging.store(lagging, Ordering::SeqCst);
     }
 
-    pub(crate) fn is_lagging(&self) -> bool {
+    pub fn is_lagging(&self) -> bool {
         self.lagging.load(Ordering::SeqCst)
     }
 
-    pub(crate) fn is_sealed(&self) -> bool {
+    pub fn is_sealed(&self) -> bool {
         self.peer_seal().is_sealed()
     }
 
     /// Applies all committed entries and notifies the observer in log order.
-    pub(crate) fn catch_up(&self) {
+    pub fn catch_up(&self) {
         let mut state = self.state.lock();
         let observer = self.running.read().shared.observer();
         for (index, entry) in self.cluster().entries_after(state.index) {
@@ -200,7 +200,7 @@ impl FakeNode {
     }
 
     /// Installs the latest state as a snapshot instead of applying the entries.
-    pub(crate) fn install_newest(&self) {
+    pub fn install_newest(&self) {
         let mut state = self.state.lock();
         let (records, digest, index) = self.cluster().newest();
         *state = FakeStateMachine { records, digest, index };

@@ -1,14 +1,12 @@
 //! Checks that every RPC responds identically over JSON and gRPC. Two clusters with the same random seed receive the
 //! same requests, one over each protocol.
 
-use super::HttpFrontend;
 use crate::testing::{FakeCluster, TestCaller};
 use conclave_core::audit::journal::JournalRecord;
+use conclave_front::{Connect, Router};
 use conclave_proto::PUBLIC_DESCRIPTORS;
-use conclave_proto::v1::{RandomAnswer, RandomRequest};
 use data_encoding::BASE64_NOPAD;
-use http::{HeaderMap, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Full};
+use http::{Request, Response, StatusCode};
 use prost::Message;
 use prost_reflect::{
     DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor,
@@ -17,16 +15,14 @@ use prost_reflect::{
 use serde::de::DeserializeSeed;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use tonic::body::Body;
 use tonic::codegen::Bytes;
 use tonic::{Code, Status};
 use tonic_types::pb::ErrorInfo;
-use tower::ServiceExt;
 use uuid::Uuid;
 
 /// A test cluster with its HTTP front end and an admin client.
 struct ProtocolTestCluster {
-    front: HttpFrontend,
+    router: Router,
     admin: TestCaller,
     cluster: Arc<FakeCluster>,
 }
@@ -34,19 +30,12 @@ struct ProtocolTestCluster {
 impl ProtocolTestCluster {
     async fn new() -> ProtocolTestCluster {
         let (cluster, admin, _) = FakeCluster::unsealed(1).await;
-        let node = &cluster.nodes[0];
-        let front = HttpFrontend::new(crate::routes(&node.services(), node.journal.clone()));
-        ProtocolTestCluster { front, admin, cluster }
+        let router = cluster.nodes[0].router(vec![Box::new(Connect::default())]);
+        ProtocolTestCluster { router, admin, cluster }
     }
 
-    async fn ask(&self, path: &str, kind: &str, body: Vec<u8>) -> Response<Body> {
-        let (metadata, extensions, ()) = self.admin.request(()).into_parts();
-        let mut request = Request::builder().method("POST").uri(path);
-        *request.headers_mut().unwrap() = metadata.into_headers();
-        *request.extensions_mut().unwrap() = convert(extensions);
-        let request = request.header("content-type", kind);
-        let body = Body::new(Full::new(Bytes::from(body)));
-        self.front.clone().oneshot(request.body(body).unwrap()).await.unwrap()
+    async fn ask(&self, path: &str, kind: &str, body: Vec<u8>) -> Response<Bytes> {
+        self.admin.send(&self.router, Request::post(path).header("content-type", kind), body).await
     }
 
     /// Returns the side effects of a call: the replicated log and the data-plane audit records.
@@ -56,16 +45,8 @@ impl ProtocolTestCluster {
     }
 }
 
-fn convert(extensions: tonic::Extensions) -> http::Extensions {
-    let mut converted = http::Extensions::new();
-    if let Some(peer) = extensions.get::<conclave_service::access::peer_identity::PeerIdentity>() {
-        converted.insert(peer.clone());
-    }
-    converted
-}
-
-/// The code, message and details of an error.
-type ComparableError = (Code, String, Vec<String>);
+/// The code (in lower case, without underscores), message and details of an error.
+type ComparableError = (String, String, Vec<String>);
 
 /// Formats an error detail for comparison. Metadata entries are sorted, because their order is arbitrary.
 fn detail(kind: &str, value: &[u8]) -> String {
@@ -87,18 +68,18 @@ async fn by_grpc(
     let length = u32::try_from(encoded.len()).unwrap().to_be_bytes();
     let body = [&[0][..], &length, &encoded].concat();
     let (parts, body) = side.ask(&path_of(method), "application/grpc", body).await.into_parts();
-    let body = body.collect().await.unwrap();
-    let trailers = body.trailers().cloned().unwrap_or_default();
-    let status = |headers: &HeaderMap| Status::from_header_map(headers);
-    let failed = status(&parts.headers).or(status(&trailers)).filter(|it| it.code() != Code::Ok);
-    match failed {
+    match Status::from_header_map(&parts.headers).filter(|it| it.code() != Code::Ok) {
         Some(status) => {
             let all = tonic_types::Status::decode(status.details()).unwrap().details;
             let name = |url: &str| url.trim_start_matches("type.googleapis.com/").to_owned();
             let details = all.iter().map(|it| detail(&name(&it.type_url), &it.value)).collect();
-            Err((status.code(), status.message().to_owned(), details))
+            Err((
+                format!("{:?}", status.code()).to_lowercase(),
+                status.message().to_owned(),
+                details,
+            ))
         }
-        None => Ok(DynamicMessage::decode(method.output(), &body.to_bytes()[5..]).unwrap()),
+        None => Ok(DynamicMessage::decode(method.output(), &body[5..]).unwrap()),
     }
 }
 
@@ -110,20 +91,18 @@ async fn by_json(
     let body = serde_json::to_vec(message).unwrap();
     let (parts, body) = side.ask(&path_of(method), "application/json", body).await.into_parts();
     assert_eq!(parts.headers["content-type"], "application/json");
-    let body = body.collect().await.unwrap().to_bytes();
     if parts.status == StatusCode::OK {
         let mut json = serde_json::Deserializer::from_slice(&body);
         return Ok(method.output().deserialize(&mut json).unwrap());
     }
     let refused: serde_json::Value = serde_json::from_slice(&body).unwrap();
-    let (code, ..) =
-        super::error_response::CODES.iter().find(|it| refused["code"] == it.1).unwrap();
+    let code = refused["code"].as_str().unwrap().replace('_', "");
     let detail = |it: &serde_json::Value| {
         let value = BASE64_NOPAD.decode(it["value"].as_str().unwrap().as_bytes()).unwrap();
         detail(it["type"].as_str().unwrap(), &value)
     };
     let details = refused["details"].as_array().unwrap().iter().map(detail).collect();
-    Err((*code, refused["message"].as_str().unwrap().to_owned(), details))
+    Err((code, refused["message"].as_str().unwrap().to_owned(), details))
 }
 
 fn path_of(method: &MethodDescriptor) -> String {
@@ -229,73 +208,4 @@ async fn every_call_answers_over_json_what_it_answers_over_grpc() {
         }
     }
     assert!(done as usize > methods.len() / 2, "{done} of {} calls did something", methods.len());
-}
-
-/// Generated Connect clients send binary protobuf, but still receive errors as JSON.
-#[tokio::test]
-async fn a_body_may_be_the_message_itself() {
-    let side = ProtocolTestCluster::new().await;
-    let ask = |request: RandomRequest| {
-        side.ask("/conclave.v1.Crypto/Random", "application/proto", request.encode_to_vec())
-    };
-    let answer = ask(RandomRequest { bytes: 16 }).await;
-    assert_eq!(answer.status(), StatusCode::OK);
-    assert_eq!(answer.headers()["content-type"], "application/proto");
-    let body = answer.into_body().collect().await.unwrap().to_bytes();
-    assert_eq!(RandomAnswer::decode(body).unwrap().bytes.len(), 16);
-
-    let answer = ask(RandomRequest { bytes: u32::MAX }).await;
-    assert_eq!(answer.status(), StatusCode::BAD_REQUEST);
-    assert_eq!(answer.headers()["content-type"], "application/json");
-    let broken = side.ask("/conclave.v1.Crypto/Random", "application/proto", vec![0xff]).await;
-    assert_ne!(broken.status(), StatusCode::OK);
-}
-
-/// The error must explain the problem without echoing the offending value.
-#[tokio::test]
-async fn a_body_that_does_not_fit_is_explained() {
-    let side = ProtocolTestCluster::new().await;
-    let deep = format!("{}1{}", "[".repeat(5_000), "]".repeat(5_000));
-    let cases = [
-        (
-            "{\"kye\": \"a\"}",
-            "kye: there is no such field (did you mean key?); allowed: key, plaintext, associatedData",
-        ),
-        ("{\"key\": 7}", "key: a text is needed: \"…\""),
-        ("{\"plaintext\": \"s3cr et\"}", "plaintext: bytes are needed, in base64"),
-        ("[]", "body: an object is needed: { … }"),
-        ("{\"key\": \"a\"", "body: the JSON is broken at line 1, column 11"),
-        ("{} {}", "body: the JSON is broken at line 1, column 4"),
-        (&deep, "body: the JSON is broken at line 1, column 128"),
-    ];
-    for (body, expected) in cases {
-        let answer = side.ask("/conclave.v1.Crypto/Encrypt", "application/json", body.into()).await;
-        assert_eq!(answer.status(), StatusCode::BAD_REQUEST);
-        let body = answer.into_body().collect().await.unwrap().to_bytes();
-        let refused: serde_json::Value = serde_json::from_slice(&body).unwrap();
-        assert_eq!(refused["message"], expected);
-        assert_eq!(refused["details"][0]["debug"]["reason"], "INVALID_ARGUMENT");
-    }
-}
-
-#[tokio::test]
-async fn what_is_no_call_is_not_found() {
-    let side = ProtocolTestCluster::new().await;
-    let cases = [
-        ("/conclave.v1.Keys/GetKy", "application/json", StatusCode::NOT_FOUND),
-        ("/", "text/plain", StatusCode::NOT_FOUND),
-        ("/conclave.v1.Keys/GetKey", "text/plain", StatusCode::UNSUPPORTED_MEDIA_TYPE),
-        ("/openapi.json", "application/json", StatusCode::METHOD_NOT_ALLOWED),
-    ];
-    for (path, kind, expected) in cases {
-        assert_eq!(side.ask(path, kind, b"{}".to_vec()).await.status(), expected, "{path}");
-    }
-}
-
-/// `docs/openapi.json` must match the OpenAPI description that nodes serve.
-#[test]
-fn the_description_in_the_documentation_is_that_of_this_build() {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/openapi.json");
-    let kept = std::fs::read_to_string(file).unwrap_or_default();
-    assert!(kept == conclave_proto::OPENAPI, "run `cargo protogen`");
 }

@@ -1,5 +1,6 @@
 mod call_context;
 mod journal_writer;
+mod json_parity;
 mod jwt;
 mod member_reports;
 mod mutation;

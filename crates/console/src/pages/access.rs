@@ -1,13 +1,14 @@
 //! The access page: principals, role bindings and tokens.
 
 use crate::display::{HtmlTime, time};
-use crate::error::{ConsoleError, PageError};
+use crate::error::{ConsoleError, PageError, PageResult};
 use crate::layout::{FlashMessage, PageLayout};
-use crate::request::{ConsoleRequest, ROOT};
-use crate::response::ConsoleResponse;
+use crate::request::ConsoleRequest;
+use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;
 use conclave_core::access::roles::Role;
-use conclave_proto::{InProcessClient, rpc, v1};
+use conclave_front::InProcessClient;
+use conclave_proto::{rpc, v1};
 use futures::try_join;
 
 /// Number of principals per page.
@@ -17,32 +18,17 @@ const LONG_PAGE: u32 = 500;
 
 #[derive(Template)]
 #[template(path = "access.html")]
-struct AccessPage {
+struct AccessPage<'a> {
     frame: PageLayout,
-    principals: Vec<PrincipalRow>,
+    principals: Vec<v1::Principal>,
     next: Option<String>,
-    bindings: Vec<(v1::Binding, Option<HtmlTime>)>,
+    bindings: Vec<v1::Binding>,
     next_bindings: Option<u64>,
     tokens: Vec<TokenRow>,
     next_tokens: Option<u64>,
     roles: Vec<String>,
-    /// The submitted form values, shown again if the submission was rejected.
-    typed: RoleBindingForm,
-}
-
-struct RoleBindingForm {
-    is_group: bool,
-    subject: String,
-    role: String,
-    scope: String,
-}
-
-struct PrincipalRow {
-    name: String,
-    email: String,
-    groups: String,
-    credentials: String,
-    is_disabled: bool,
+    /// Has the submitted form values, which are shown again if the submission was rejected.
+    visit: &'a ConsoleRequest,
 }
 
 struct TokenRow {
@@ -55,7 +41,7 @@ struct TokenRow {
     ends: Option<HtmlTime>,
 }
 
-pub(super) async fn show(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
+pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     let cursor = visit.query("after").to_owned();
     let after = |name: &str| visit.query(name).parse().ok();
     let bindings = v1::ListBindingsRequest { limit: LONG_PAGE, cursor: after("roles-after") };
@@ -71,19 +57,6 @@ pub(super) async fn show(visit: &ConsoleRequest) -> Result<ConsoleResponse, Cons
         visit.call::<rpc::ListTokens>(tokens),
     )?;
     let now = HtmlTime::ms(visit.clock.wall_ms());
-    let principal = |it: v1::Principal| PrincipalRow {
-        name: it.name,
-        email: it.email,
-        groups: it.groups.join(", "),
-        credentials: it
-            .credentials
-            .into_iter()
-            .filter(|it| it.kind != "token")
-            .map(|it| it.id)
-            .collect::<Vec<_>>()
-            .join(", "),
-        is_disabled: it.disabled,
-    };
     let own = visit.session.map_or_else(String::new, |id| id.to_string());
     let token = |it: v1::Token| TokenRow {
         is_own: it.id == own,
@@ -98,30 +71,21 @@ pub(super) async fn show(visit: &ConsoleRequest) -> Result<ConsoleResponse, Cons
     let tokens = tokens.tokens.into_iter().filter(|it| !it.revoked).map(token);
     Ok(ConsoleResponse::page(&AccessPage {
         frame,
-        principals: principals.principals.into_iter().map(principal).collect(),
+        principals: principals.principals,
         next: Some(principals.next_cursor).filter(|cursor| !cursor.is_empty()),
-        bindings: bindings
-            .bindings
-            .into_iter()
-            .map(|it| {
-                let until = time(it.until.as_ref());
-                (it, until)
-            })
-            .collect(),
+        bindings: bindings.bindings,
         tokens: tokens.filter(|it| !is_over(it)).collect(),
         next_bindings,
         next_tokens,
         roles: Role::ALL.map(|role| role.to_string()).into(),
-        typed: RoleBindingForm {
-            is_group: visit.form("kind") == "group",
-            subject: visit.form("subject").to_owned(),
-            role: visit.form("role").to_owned(),
-            scope: match visit.form("scope") {
-                "" => "instance:default".to_owned(),
-                scope => scope.to_owned(),
-            },
-        },
+        visit,
     }))
+}
+
+/// Lists the ids of a principal's credentials other than tokens.
+fn credentials(principal: &v1::Principal) -> String {
+    let others = principal.credentials.iter().filter(|it| it.kind != "token");
+    others.map(|it| it.id.as_str()).collect::<Vec<_>>().join(", ")
 }
 
 /// Returns the caller and scope for the form's role binding. A ring includes its instance: `ring:shop/billing`.
@@ -131,10 +95,10 @@ fn place(visit: &ConsoleRequest) -> Result<(InProcessClient, String), ConsoleErr
         Some((instance, ring)) => (visit.within(instance)?, format!("ring:{ring}")),
         None => (visit.caller.clone(), scope.to_owned()),
     };
-    Ok((visit.with_reason(&caller)?, scope))
+    Ok((visit.with_reason(caller)?, scope))
 }
 
-pub(super) async fn change(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
+pub(super) async fn change(visit: &ConsoleRequest) -> PageResult {
     let field = |name: &str| visit.form(name).to_owned();
     let said = match visit.form("do") {
         "revoke" => {
@@ -166,5 +130,5 @@ pub(super) async fn change(visit: &ConsoleRequest) -> Result<ConsoleResponse, Co
         }
         _ => return Err(PageError::nothing_here().into()),
     };
-    Ok(ConsoleResponse::go(format!("{ROOT}/access?said={said}")))
+    Ok(ConsoleResponse::go(&format!("{ROOT}/access?said={said}")))
 }

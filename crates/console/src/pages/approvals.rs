@@ -2,10 +2,10 @@
 
 use super::recent_uses::RecentUses;
 use crate::display::{HtmlDescription, HtmlTime, time};
-use crate::error::{ConsoleError, PageError};
+use crate::error::{PageError, PageResult};
 use crate::layout::{FlashMessage, PageLayout};
-use crate::request::{ConsoleRequest, ROOT};
-use crate::response::ConsoleResponse;
+use crate::request::ConsoleRequest;
+use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;
 use conclave_proto::{rpc, v1};
 use futures::try_join;
@@ -18,20 +18,10 @@ const PAGE: u32 = 200;
 struct ApprovalListPage {
     frame: PageLayout,
     /// Open requests that are waiting for the current user's approval.
-    mine: Vec<ApprovalRow>,
-    others: Vec<ApprovalRow>,
-    over: Vec<ApprovalRow>,
+    mine: Vec<v1::Approval>,
+    others: Vec<v1::Approval>,
+    over: Vec<v1::Approval>,
     next: Option<String>,
-}
-
-struct ApprovalRow {
-    id: String,
-    what: HtmlDescription,
-    by: String,
-    at: Option<HtmlTime>,
-    state: String,
-    agreed: usize,
-    needed: u32,
 }
 
 #[derive(Template)]
@@ -42,24 +32,11 @@ struct ApprovalPage {
     what: HtmlDescription,
     at: Option<HtmlTime>,
     until: Option<HtmlTime>,
-    agreements: Vec<(String, Option<HtmlTime>, bool)>,
     missing: u32,
     is_own: bool,
     is_open: bool,
     uses: RecentUses,
     registrations: Vec<v1::Registration>,
-}
-
-fn row(asked: &v1::Approval) -> ApprovalRow {
-    ApprovalRow {
-        id: asked.id.clone(),
-        what: HtmlDescription::new(&asked.description),
-        by: asked.requested_by.clone(),
-        at: time(asked.requested_at.as_ref()),
-        state: asked.state.clone(),
-        agreed: agreed(asked),
-        needed: asked.needed,
-    }
 }
 
 /// Returns the number of approvals that count. The requester counts as one, unless signatures are required.
@@ -68,40 +45,29 @@ fn agreed(asked: &v1::Approval) -> usize {
     asked.missing.map_or(given, |missing| asked.needed.saturating_sub(missing) as usize)
 }
 
-pub(super) async fn list(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
+pub(super) async fn list(visit: &ConsoleRequest) -> PageResult {
     let cursor = visit.query("after").to_owned();
     let request = v1::ListApprovalsRequest { state: String::new(), limit: PAGE, cursor };
     let (frame, found) =
         try_join!(PageLayout::of(visit, "approvals"), visit.call::<rpc::ListApprovals>(request))?;
     let (open, mut over): (Vec<_>, Vec<_>) =
-        found.approvals.iter().partition(|asked| asked.state == "open");
-    let (mine, others): (Vec<_>, Vec<_>) =
-        open.into_iter().partition(|asked| asked.waits_for_caller);
+        found.approvals.into_iter().partition(|asked| asked.state == "open");
+    let (mine, others) = open.into_iter().partition(|asked| asked.waits_for_caller);
     over.reverse();
-    let next = Some(found.next_cursor.clone()).filter(|cursor| !cursor.is_empty());
-    let rows = |asked: Vec<&v1::Approval>| asked.into_iter().map(row).collect();
-    let (mine, others, over) = (rows(mine), rows(others), rows(over));
+    let next = Some(found.next_cursor).filter(|cursor| !cursor.is_empty());
     Ok(ConsoleResponse::page(&ApprovalListPage { frame, mine, others, over, next }))
 }
 
-pub(super) async fn show(
-    visit: &ConsoleRequest,
-    id: &str,
-) -> Result<ConsoleResponse, ConsoleError> {
+pub(super) async fn show(visit: &ConsoleRequest, id: &str) -> PageResult {
     let request = v1::GetApprovalRequest { id: id.to_owned() };
     let (frame, found) =
         try_join!(PageLayout::of(visit, "approvals"), visit.call::<rpc::GetApproval>(request))?;
     let mut asked = found.approval.unwrap_or_default();
     let impact = asked.key_details.take().and_then(|details| details.impact);
-    let agreements = asked.agreements.iter().map(|agreement| {
-        let is_signed = agreement.signature.is_some();
-        (agreement.principal.clone(), time(agreement.at.as_ref()), is_signed)
-    });
     Ok(ConsoleResponse::page(&ApprovalPage {
         what: HtmlDescription::new(&asked.description),
         at: time(asked.requested_at.as_ref()),
         until: time(asked.expires_at.as_ref()),
-        agreements: agreements.collect(),
         missing: asked.needed.saturating_sub(agreed(&asked) as u32),
         is_own: asked.requested_by == frame.person,
         is_open: asked.state == "open",
@@ -112,25 +78,17 @@ pub(super) async fn show(
     }))
 }
 
-pub(super) async fn decide(
-    visit: &ConsoleRequest,
-    id: &str,
-) -> Result<ConsoleResponse, ConsoleError> {
+pub(super) async fn decide(visit: &ConsoleRequest, id: &str) -> PageResult {
     let request = || v1::DecideRequest { id: id.to_owned(), ..Default::default() };
-    let said = match visit.form("do") {
+    let (said, answer) = match visit.form("do") {
         "approve" => {
             let request = v1::ApproveRequest { id: id.to_owned(), ..Default::default() };
-            FlashMessage::done("approved", visit.change::<rpc::Approve>(request).await?.replayed)
+            ("approved", visit.change::<rpc::Approve>(request).await?)
         }
-        "reject" => {
-            let answer = visit.change::<rpc::RejectApproval>(request()).await?;
-            FlashMessage::done("rejected", answer.replayed)
-        }
-        "withdraw" => {
-            let answer = visit.change::<rpc::WithdrawApproval>(request()).await?;
-            FlashMessage::done("withdrawn", answer.replayed)
-        }
+        "reject" => ("rejected", visit.change::<rpc::RejectApproval>(request()).await?),
+        "withdraw" => ("withdrawn", visit.change::<rpc::WithdrawApproval>(request()).await?),
         _ => return Err(PageError::nothing_here().into()),
     };
-    Ok(ConsoleResponse::go(format!("{ROOT}/approvals/{id}?said={said}")))
+    let said = FlashMessage::done(said, answer.replayed);
+    Ok(ConsoleResponse::go(&format!("{ROOT}/approvals/{id}?said={said}")))
 }

@@ -1,13 +1,14 @@
 //! The audit log page and its export.
 
-use crate::display::{HtmlTime, time, urlencoded};
-use crate::error::{ConsoleError, PageError, words};
+use crate::display::{HtmlTime, query_string, time, words};
+use crate::error::{ConsoleError, PageError, PageResult};
 use crate::layout::PageLayout;
-use crate::request::{ConsoleRequest, ROOT};
-use crate::response::ConsoleResponse;
+use crate::request::ConsoleRequest;
+use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;
 use conclave_core::access::roles::Action;
 use conclave_formats::Reason;
+use conclave_front::CallError;
 use conclave_proto::{rpc, v1};
 use futures::stream;
 use http_body::Frame as Part;
@@ -23,14 +24,10 @@ const EXPORT_CHUNK_RECORDS: u32 = 1_000;
 
 #[derive(Template)]
 #[template(path = "audit.html")]
-struct AuditLogPage {
+struct AuditLogPage<'a> {
     frame: PageLayout,
-    /// The filter values from the query string, shown again in the form.
-    who: String,
-    key: String,
-    action: String,
-    from: String,
-    until: String,
+    /// Has the filter values, which are shown again in the form.
+    visit: &'a ConsoleRequest,
     rows: Vec<AuditRow>,
     older: Option<String>,
     export: String,
@@ -96,7 +93,7 @@ fn day(text: &str) -> Result<Option<Timestamp>, ConsoleError> {
     Ok(Some(Timestamp { seconds: at.as_second(), nanos: 0 }))
 }
 
-pub(super) async fn show(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
+pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     let request = filter(visit, PAGE)?;
     let (from, is_all) = (request.from, request.from.is_none());
     let mut frame = PageLayout::of(visit, "audit").await?;
@@ -109,12 +106,7 @@ pub(super) async fn show(visit: &ConsoleRequest) -> Result<ConsoleResponse, Cons
         found => found?,
     };
     let given = ["who", "key", "action", "from", "until"].map(|name| (name, visit.query(name)));
-    let given: Vec<_> = given
-        .into_iter()
-        .filter(|(_, value)| !value.is_empty())
-        .map(|(name, value)| format!("{name}={}", urlencoded(value)))
-        .collect();
-    let given = given.join("&");
+    let given = query_string(&given);
     let back_to = found.looked_back_to;
     let has_more = back_to.is_some_and(|to| {
         let start = from.map_or(0, |from| from.seconds);
@@ -125,14 +117,9 @@ pub(super) async fn show(visit: &ConsoleRequest) -> Result<ConsoleResponse, Cons
         format!("{ROOT}/audit?{given}&before={ms}")
     });
     let silent: Vec<_> = found.missing_nodes.iter().map(u32::to_string).collect();
-    let field = |name: &str| visit.query(name).to_owned();
     Ok(ConsoleResponse::page(&AuditLogPage {
         frame,
-        who: field("who"),
-        key: field("key"),
-        action: field("action"),
-        from: field("from"),
-        until: field("until"),
+        visit,
         rows: found.records.iter().map(row).collect(),
         older,
         export: format!("{ROOT}/audit/records.jsonl?{given}"),
@@ -163,7 +150,7 @@ fn row(record: &v1::AuditRecord) -> AuditRow {
 
 /// Exports all matching records as JSON Lines, streamed so that memory use stays bounded. If nodes are unreachable, a
 /// `missing_nodes` line says so.
-pub(super) async fn export(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
+pub(super) async fn export(visit: &ConsoleRequest) -> PageResult {
     let filter = filter(visit, EXPORT_CHUNK_RECORDS)?;
     let caller = visit.caller.clone();
     // Fetch the first chunk before starting the download, so that a permission error is shown as a page.
@@ -185,7 +172,7 @@ pub(super) async fn export(visit: &ConsoleRequest) -> Result<ConsoleResponse, Co
                     Some(caller.call::<rpc::ReadAudit>(request).await?)
                 }
             };
-            Ok::<_, tonic::Status>(Some((Part::data(Bytes::from(lines)), next)))
+            Ok::<_, CallError>(Some((Part::data(Bytes::from(lines)), next)))
         }
     });
     let body = Body::new(StreamBody::new(parts));

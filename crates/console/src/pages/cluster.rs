@@ -1,10 +1,10 @@
 //! The cluster page: nodes, alarms, backups and seal status.
 
-use crate::display::{HtmlTime, span, time};
-use crate::error::{ConsoleError, PageError, in_words, sentence};
+use crate::display::{HtmlTime, in_words, sentence, span, time};
+use crate::error::{ConsoleError, PageError, PageResult};
 use crate::layout::PageLayout;
-use crate::request::{ConsoleRequest, ROOT};
-use crate::response::ConsoleResponse;
+use crate::request::ConsoleRequest;
+use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;
 use conclave_proto::v1::NodeState;
 use conclave_proto::{rpc, v1};
@@ -116,7 +116,7 @@ fn node(node: &v1::NodeStatus, newest: Option<u64>) -> NodeRow {
     }
 }
 
-pub(super) async fn show(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
+pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     let (frame, status) = try_join!(
         PageLayout::of(visit, "cluster"),
         visit.call::<rpc::Status>(v1::StatusRequest::default()),
@@ -162,17 +162,17 @@ async fn name_and_threshold(visit: &ConsoleRequest) -> Result<(String, u32), Con
 }
 
 /// Shows the confirmation page for sealing the cluster.
-pub(super) async fn ask(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
+pub(super) async fn ask(visit: &ConsoleRequest) -> PageResult {
     let (frame, (name, threshold)) =
         try_join!(PageLayout::of(visit, "cluster"), name_and_threshold(visit))?;
     Ok(ConsoleResponse::page(&SealPage { frame, name, threshold }))
 }
 
-pub(super) async fn seal(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
+pub(super) async fn seal(visit: &ConsoleRequest) -> PageResult {
     let (name, _) = name_and_threshold(visit).await?;
     if visit.form("name") != name {
         return Err(PageError::wrong_name(&name).into());
     }
     visit.change::<rpc::Seal>(v1::SealRequest::default()).await?;
-    Ok(ConsoleResponse::go(format!("{ROOT}/sign-in")))
+    Ok(ConsoleResponse::go(&format!("{ROOT}/sign-in")))
 }

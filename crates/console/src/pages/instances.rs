@@ -1,8 +1,7 @@
 //! The instance pages, which explain each deletion policy and compare it with the presets.
 
-use super::if_permitted;
-use crate::display::{HtmlTime, counted, span, time};
-use crate::error::{ConsoleError, words};
+use crate::display::{HtmlTime, counted, span, time, words};
+use crate::error::{ConsoleError, PageResult, if_permitted};
 use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
 use crate::response::ConsoleResponse;
@@ -15,7 +14,7 @@ use futures::try_join;
 #[template(path = "instances.html")]
 struct InstanceListPage {
     frame: PageLayout,
-    rows: Vec<InstanceRow>,
+    instances: Vec<v1::Instance>,
     presets: PolicyComparison,
 }
 
@@ -34,13 +33,6 @@ struct InstancePage {
     approvals: Option<(String, u32, String)>,
 }
 
-struct InstanceRow {
-    name: String,
-    preset: String,
-    keys: u64,
-    is_closed: bool,
-}
-
 /// A table that compares deletion policies side by side.
 struct PolicyComparison {
     names: Vec<String>,
@@ -57,39 +49,23 @@ fn preset(instance: &v1::Instance) -> String {
     preset.filter(|name| !name.is_empty()).unwrap_or_else(|| "own windows".to_owned())
 }
 
-pub(super) async fn list(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
+pub(super) async fn list(visit: &ConsoleRequest) -> PageResult {
     let (frame, found) = try_join!(
         PageLayout::of(visit, "instances"),
         visit.call::<rpc::ListInstances>(v1::ListInstancesRequest::default()),
     )?;
-    let row = |instance: &v1::Instance| InstanceRow {
-        name: instance.name.clone(),
-        preset: preset(instance),
-        keys: keys(instance),
-        is_closed: instance.closing.is_some(),
-    };
-    let rows = found.instances.iter().map(row).collect();
-    Ok(ConsoleResponse::page(&InstanceListPage {
-        frame,
-        rows,
-        presets: PolicyComparison::with(None),
-    }))
+    let (instances, presets) = (found.instances, PolicyComparison::with(None));
+    Ok(ConsoleResponse::page(&InstanceListPage { frame, instances, presets }))
 }
 
-pub(super) async fn show(
-    visit: &ConsoleRequest,
-    name: &str,
-) -> Result<ConsoleResponse, ConsoleError> {
+pub(super) async fn show(visit: &ConsoleRequest, name: &str) -> PageResult {
     let within = visit.within(name)?;
     let policy = v1::GetApprovalPolicyRequest { scope: format!("instance:{name}") };
     let (frame, found, rings, approvals) = try_join!(
         PageLayout::of(visit, "instances"),
         visit.call::<rpc::GetInstance>(v1::GetInstanceRequest { instance: name.to_owned() }),
-        async {
-            let rings = within.call::<rpc::ListKeyRings>(v1::ListKeyRingsRequest::default()).await;
-            if_permitted(rings.map_err(ConsoleError::from))
-        },
-        async { if_permitted(visit.call::<rpc::GetApprovalPolicy>(policy).await) },
+        async { if_permitted(within.call::<rpc::ListKeyRings>(Default::default()).await) },
+        visit.peek::<rpc::GetApprovalPolicy>(policy),
     )?;
     let instance = found.instance.unwrap_or_default();
     let approvals = approvals.policy.map(|policy| {

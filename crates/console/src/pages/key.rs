@@ -1,10 +1,10 @@
 //! The page of one key: its properties, versions, history, usage and available actions.
 
-use super::key_actions::{self, KeyActionButton};
-use super::{if_permitted, upcoming};
-use crate::display::{HtmlTime, KeyStateLabel, name_of, span, time};
-use crate::error::{ConsoleError, words};
-use crate::layout::{PageLayout, permissions};
+use super::key_actions::{self, KeyActionSpec};
+use super::upcoming;
+use crate::display::{HtmlTime, KeyStateLabel, name_of, span, time, words};
+use crate::error::PageResult;
+use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
 use crate::response::ConsoleResponse;
 use askama::Template;
@@ -35,7 +35,7 @@ struct KeyPage {
     facts: Vec<(&'static str, String)>,
     created: Option<HtmlTime>,
     used: Option<HtmlTime>,
-    choices: Vec<KeyActionButton>,
+    choices: Vec<(&'static KeyActionSpec, u32)>,
     usage: UsageChart,
     versions: Vec<KeyVersionRow>,
     coming: Vec<(HtmlTime, &'static str, String)>,
@@ -77,18 +77,15 @@ struct UsageChartBar {
     count: u64,
 }
 
-pub(super) async fn show(
-    visit: &ConsoleRequest,
-    key: &str,
-) -> Result<ConsoleResponse, ConsoleError> {
+pub(super) async fn show(visit: &ConsoleRequest, key: &str) -> PageResult {
     let named = || v1::GetKeyRequest { key: key.to_owned() };
-    let scope = format!("key:{key}");
-    let (frame, found, (_, may, allowed), history, usage) = try_join!(
+    let scope = v1::ListPermissionsRequest { scope: format!("key:{key}") };
+    let (frame, found, permitted, history, usage) = try_join!(
         PageLayout::of(visit, "keys"),
         visit.call::<rpc::GetKey>(named()),
-        permissions(visit, &scope),
-        async { if_permitted(visit.call::<rpc::GetHistory>(named()).await) },
-        async { if_permitted(visit.call::<rpc::GetUsage>(named()).await) },
+        visit.call::<rpc::ListPermissions>(scope),
+        visit.peek::<rpc::GetHistory>(named()),
+        visit.peek::<rpc::GetUsage>(named()),
     )?;
     let (key, now_ms) = (found.key.unwrap_or_default(), visit.clock.wall_ms());
     let coming = upcoming::of(&key, now_ms).into_iter();
@@ -108,7 +105,7 @@ pub(super) async fn show(
         facts: facts(&key),
         created: time(key.created_at.as_ref()),
         used: time(key.last_used_at.as_ref()),
-        choices: key_actions::choices(&may, &allowed),
+        choices: key_actions::choices(&permitted),
         usage: counted(&usage, now_ms),
         versions: key.versions.iter().rev().map(|it| version(it, key.primary_version)).collect(),
         coming: coming.map(|(at, what)| (at, what, at.from(now_ms))).collect(),

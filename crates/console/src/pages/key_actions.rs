@@ -1,28 +1,27 @@
 //! Lifecycle actions on a key: their confirmation pages and their execution.
 
-use super::if_permitted;
 use super::recent_uses::RecentUses;
 use crate::display::{HtmlTime, name_of, span, time};
-use crate::error::{ConsoleError, PageError};
-use crate::layout::{FlashMessage, PageLayout, Permissions, permissions};
-use crate::request::{ConsoleRequest, ROOT};
-use crate::response::ConsoleResponse;
+use crate::error::{ConsoleError, PageError, PageResult, if_permitted};
+use crate::layout::{FlashMessage, PageLayout, Permissions};
+use crate::request::ConsoleRequest;
+use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;
 use conclave_proto::{rpc, v1};
 use futures::try_join;
 
 /// A lifecycle action on a key that the console offers, such as rotate or disable.
-struct KeyActionSpec {
+pub(super) struct KeyActionSpec {
     /// The action's segment in the URL path.
-    code: &'static str,
+    pub(super) code: &'static str,
     /// The button label.
-    title: &'static str,
+    pub(super) title: &'static str,
     /// The permission that the user needs for this action.
     action: &'static str,
     /// The lifecycle transition that the key's state must allow.
     allowed: &'static str,
     /// Whether the action cuts off the key's users. If so, the user must type the key's name to confirm.
-    is_dangerous: bool,
+    pub(super) is_dangerous: bool,
     what: &'static str,
     /// The code of the status message shown after the action.
     said: &'static str,
@@ -103,26 +102,14 @@ const KEY_ACTIONS: [KeyActionSpec; 8] = [
     },
 ];
 
-/// An action button on a key's page.
-pub(super) struct KeyActionButton {
-    pub(super) code: &'static str,
-    pub(super) title: &'static str,
-    pub(super) is_dangerous: bool,
-    pub(super) approvers: u32,
-}
-
-/// Returns the buttons for the actions that the user may perform or request in the key's current state.
-pub(super) fn choices(may: &Permissions, allowed: &[String]) -> Vec<KeyActionButton> {
+/// Returns the actions that the user may perform or request in the key's current state, each with the number of
+/// approvers that it requires.
+pub(super) fn choices(permitted: &v1::ListPermissionsAnswer) -> Vec<(&'static KeyActionSpec, u32)> {
+    let may = Permissions::of(permitted);
     let is_possible = |deed: &&KeyActionSpec| {
-        may.has(deed.action) && allowed.iter().any(|allowed| allowed == deed.allowed)
+        may.has(deed.action) && permitted.allowed.iter().any(|allowed| allowed == deed.allowed)
     };
-    let choice = |deed: &KeyActionSpec| KeyActionButton {
-        code: deed.code,
-        title: deed.title,
-        is_dangerous: deed.is_dangerous,
-        approvers: may.approvers(deed.action),
-    };
-    KEY_ACTIONS.iter().filter(is_possible).map(choice).collect()
+    KEY_ACTIONS.iter().filter(is_possible).map(|it| (it, may.approvers(it.action))).collect()
 }
 
 #[derive(Template)]
@@ -145,20 +132,16 @@ fn find(code: &str) -> Result<&'static KeyActionSpec, ConsoleError> {
     found.ok_or_else(|| PageError::nothing_here().into())
 }
 
-pub(super) async fn ask(
-    visit: &ConsoleRequest,
-    key: &str,
-    deed: &str,
-) -> Result<ConsoleResponse, ConsoleError> {
+pub(super) async fn ask(visit: &ConsoleRequest, key: &str, deed: &str) -> PageResult {
     let deed = find(deed)?;
     let named = || v1::GetKeyRequest { key: key.to_owned() };
-    let scope = format!("key:{key}");
+    let scope = v1::ListPermissionsRequest { scope: format!("key:{key}") };
     // A user with only the purge permission cannot read the key, so tolerate denied reads.
-    let (frame, found, (_, may, _), impact) = try_join!(
+    let (frame, found, permitted, impact) = try_join!(
         PageLayout::of(visit, "keys"),
-        async { if_permitted(visit.call::<rpc::GetKey>(named()).await) },
-        permissions(visit, &scope),
-        async { if_permitted(visit.call::<rpc::GetImpact>(named()).await.map(Some)) },
+        visit.peek::<rpc::GetKey>(named()),
+        visit.call::<rpc::ListPermissions>(scope),
+        async { if_permitted(visit.caller.call::<rpc::GetImpact>(named()).await.map(Some)) },
     )?;
     let (uses, impact) = (RecentUses::of(impact.as_ref()), impact.unwrap_or_default());
     let found = found.key.unwrap_or_else(|| v1::Key { id: key.to_owned(), ..Default::default() });
@@ -169,7 +152,7 @@ pub(super) async fn ask(
         deed,
         id: found.id.clone(),
         name: name_of(&found).to_owned(),
-        approvers: may.approvers(deed.action),
+        approvers: Permissions::of(&permitted).approvers(deed.action),
         way_back,
         back_until,
         uses,
@@ -199,15 +182,11 @@ fn way_back(
     }
 }
 
-pub(super) async fn act(
-    visit: &ConsoleRequest,
-    key: &str,
-    deed: &str,
-) -> Result<ConsoleResponse, ConsoleError> {
+pub(super) async fn act(visit: &ConsoleRequest, key: &str, deed: &str) -> PageResult {
     let deed = find(deed)?;
     // A user with only the purge permission cannot read the key, so tolerate a denied read.
     let request = v1::GetKeyRequest { key: key.to_owned() };
-    let found = if_permitted(visit.call::<rpc::GetKey>(request).await)?.key;
+    let found = visit.peek::<rpc::GetKey>(request).await?.key;
     let name = found.as_ref().map_or(key, name_of);
     if deed.is_dangerous && visit.form("name") != name {
         return Err(PageError::wrong_name(name).into());
@@ -232,8 +211,8 @@ pub(super) async fn act(
         // A purged key has no page, so redirect to the key list.
         "purge" => {
             let instance = found.map_or_else(String::new, |key| key.instance);
-            Ok(ConsoleResponse::go(format!("{ROOT}/keys?instance={instance}&said={said}")))
+            Ok(ConsoleResponse::go(&format!("{ROOT}/keys?instance={instance}&said={said}")))
         }
-        _ => Ok(ConsoleResponse::go(format!("{ROOT}/keys/{key}?said={said}"))),
+        _ => Ok(ConsoleResponse::go(&format!("{ROOT}/keys/{key}?said={said}"))),
     }
 }

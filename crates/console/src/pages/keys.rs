@@ -1,11 +1,10 @@
 //! The list of keys, and the form for a new one.
 
-use super::if_permitted;
-use crate::display::{HtmlTime, KeyStateLabel, name_of, time, urlencoded};
-use crate::error::{ConsoleError, PageError};
-use crate::layout::{PageLayout, Permissions, permissions};
-use crate::request::{ConsoleRequest, ROOT};
-use crate::response::ConsoleResponse;
+use crate::display::{KeyStateLabel, name_of, query_string, time};
+use crate::error::{ConsoleError, PageError, PageResult, if_permitted};
+use crate::layout::{PageLayout, Permissions};
+use crate::request::ConsoleRequest;
+use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;
 use conclave_proto::{rpc, v1};
 use futures::try_join;
@@ -24,7 +23,7 @@ struct KeyListPage {
     search: String,
     state: String,
     states: [KeyStateLabel; 5],
-    rows: Vec<KeyListRow>,
+    keys: Vec<v1::Key>,
     /// The URL of the next page, if there is one.
     next: Option<String>,
     is_first: bool,
@@ -37,17 +36,6 @@ struct InstanceSelection {
     instances: Vec<String>,
     rings: Vec<String>,
     may: Permissions,
-}
-
-struct KeyListRow {
-    id: String,
-    name: String,
-    others: String,
-    state: KeyStateLabel,
-    ring: String,
-    version: u32,
-    used: Option<HtmlTime>,
-    description: String,
 }
 
 #[derive(Template)]
@@ -67,39 +55,31 @@ impl InstanceSelection {
         instance: &str,
         ring: &str,
     ) -> Result<InstanceSelection, ConsoleError> {
-        let found = visit.call::<rpc::ListInstances>(v1::ListInstancesRequest::default()).await;
-        let instances: Vec<_> =
-            if_permitted(found)?.instances.into_iter().map(|instance| instance.name).collect();
+        let found = visit.peek::<rpc::ListInstances>(v1::ListInstancesRequest::default()).await?;
+        let instances: Vec<_> = found.instances.into_iter().map(|it| it.name).collect();
         let first = instances.iter().find(|name| *name == DEFAULT).or(instances.first());
         let instance = match instance {
             "" => first.map_or(DEFAULT, String::as_str).to_owned(),
             named => named.to_owned(),
         };
         let within = visit.within(&instance)?;
-        let scope = format!("instance:{instance}");
+        let scope = v1::ListPermissionsRequest { scope: format!("instance:{instance}") };
         let (rings, permitted) = try_join!(
             async {
                 if instances.is_empty() {
                     return Ok(v1::ListKeyRingsAnswer::default());
                 }
-                let rings =
-                    within.call::<rpc::ListKeyRings>(v1::ListKeyRingsRequest::default()).await;
-                if_permitted(rings.map_err(ConsoleError::from))
+                if_permitted(within.call::<rpc::ListKeyRings>(Default::default()).await)
             },
-            async { if_permitted(permissions(visit, &scope).await) },
+            visit.peek::<rpc::ListPermissions>(scope),
         )?;
         let rings = rings.rings.into_iter().map(|ring| ring.name).collect();
-        Ok(InstanceSelection {
-            instance,
-            ring: ring.to_owned(),
-            instances,
-            rings,
-            may: permitted.1,
-        })
+        let (ring, may) = (ring.to_owned(), Permissions::of(&permitted));
+        Ok(InstanceSelection { instance, ring, instances, rings, may })
     }
 }
 
-pub(super) async fn list(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
+pub(super) async fn list(visit: &ConsoleRequest) -> PageResult {
     let (instance, ring) = (visit.query("instance"), visit.query("ring"));
     let (search, state) = (visit.query("search"), visit.query("state"));
     let wanted = KeyStateLabel::ALL.into_iter().filter(|it| it.code() == state);
@@ -121,10 +101,7 @@ pub(super) async fn list(visit: &ConsoleRequest) -> Result<ConsoleResponse, Cons
             ("state", state),
             ("after", &found.next_cursor),
         ];
-        let given = fields.into_iter().filter(|(_, value)| !value.is_empty());
-        let given: Vec<_> =
-            given.map(|(name, value)| format!("{name}={}", urlencoded(value))).collect();
-        format!("{ROOT}/keys?{}", given.join("&"))
+        format!("{ROOT}/keys?{}", query_string(&fields))
     });
     Ok(ConsoleResponse::page(&KeyListPage {
         frame,
@@ -132,26 +109,13 @@ pub(super) async fn list(visit: &ConsoleRequest) -> Result<ConsoleResponse, Cons
         search: search.to_owned(),
         state: state.to_owned(),
         states: KeyStateLabel::ALL,
-        rows: found.keys.iter().map(row).collect(),
+        keys: found.keys,
         next,
         is_first: visit.query("after").is_empty(),
     }))
 }
 
-fn row(key: &v1::Key) -> KeyListRow {
-    KeyListRow {
-        id: key.id.clone(),
-        name: name_of(key).to_owned(),
-        others: key.aliases.get(1..).unwrap_or_default().join(", "),
-        state: KeyStateLabel::of(key),
-        ring: key.ring.clone(),
-        version: key.primary_version,
-        used: time(key.last_used_at.as_ref()),
-        description: key.description.clone(),
-    }
-}
-
-pub(super) async fn new(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
+pub(super) async fn new(visit: &ConsoleRequest) -> PageResult {
     // Prefer the submitted values, so that the form stays filled in after a rejected submission.
     let given = |name: &str| match visit.form(name) {
         "" => visit.query(name).to_owned(),
@@ -165,13 +129,11 @@ pub(super) async fn new(visit: &ConsoleRequest) -> Result<ConsoleResponse, Conso
     Ok(ConsoleResponse::page(&NewKeyPage { frame, here, alias, description, rotate_days }))
 }
 
-pub(super) async fn create(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
+pub(super) async fn create(visit: &ConsoleRequest) -> PageResult {
     let days = match visit.form("rotate_days") {
         "" => 0,
         days => days.parse::<u64>().ok().filter(|days| *days <= 3_650).ok_or_else(|| {
-            ConsoleError::from(PageError::field(
-                "A key is rotated every so many days: a number up to 3650.",
-            ))
+            PageError::field("A key is rotated every so many days: a number up to 3650.")
         })?,
     };
     let request = v1::CreateKeyRequest {
@@ -182,7 +144,7 @@ pub(super) async fn create(visit: &ConsoleRequest) -> Result<ConsoleResponse, Co
         rotate_every_s: days * DAY_S,
         ..Default::default()
     };
-    let caller = visit.with_reason(&visit.within(visit.form("instance"))?)?;
+    let caller = visit.with_reason(visit.within(visit.form("instance"))?)?;
     let answer = caller.call::<rpc::CreateKey>(request).await?;
-    Ok(ConsoleResponse::go(format!("{ROOT}/keys/{}?said=created", answer.key_id)))
+    Ok(ConsoleResponse::go(&format!("{ROOT}/keys/{}?said=created", answer.key_id)))
 }

@@ -8,31 +8,58 @@ mod instances;
 mod key;
 mod key_actions;
 mod keys;
-pub(crate) mod not_ready;
 mod overview;
 mod recent_uses;
+mod sign_in;
 mod upcoming;
 
-use crate::error::{ConsoleError, PageError};
+use crate::error::{ConsoleError, PageError, PageResult};
+use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
-use crate::response::ConsoleResponse;
-use crate::session;
+use crate::response::{ConsoleResponse, ROOT};
+use askama::Template;
 
-pub(crate) async fn answer(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
+#[derive(Template)]
+#[template(path = "refused.html")]
+struct ErrorPage {
+    frame: PageLayout,
+}
+
+/// Responds to a request with its page, a redirect or an error page.
+pub(crate) async fn respond(mut visit: ConsoleRequest) -> ConsoleResponse {
+    let refused = match route(&visit).await {
+        Ok(response) => return response,
+        Err(ConsoleError::Session) => return sign_in::required(&visit),
+        Err(ConsoleError::Waits(id)) => {
+            return ConsoleResponse::go(&format!("{ROOT}/approvals/{id}?said=waits"));
+        }
+        Err(ConsoleError::Refused(refused)) => refused,
+    };
+    let (status, was_change) = (refused.status, visit.is_change());
+    visit.refuse(refused);
+    // If a form submission is rejected, show the form's page again with the error.
+    if was_change && let Ok(page) = route(&visit).await {
+        return page.with_status(status);
+    }
+    let frame = PageLayout::of(&visit, "").await.unwrap_or_else(|_| PageLayout::empty(&visit));
+    ConsoleResponse::page(&ErrorPage { frame }).with_status(status)
+}
+
+async fn route(visit: &ConsoleRequest) -> PageResult {
     let path: Vec<&str> = visit.path.iter().map(String::as_str).collect();
     if visit.is_change() {
         visit.check_origin()?;
     }
     match (visit.is_change(), &path[..]) {
-        (false, ["sign-in"]) => return session::page(visit).await,
-        (true, ["sign-in"]) => return session::sign_in(visit).await,
+        (false, ["sign-in"]) => return sign_in::show(visit).await,
+        (true, ["sign-in"]) => return sign_in::sign_in(visit).await,
         // A client certificate alone is not enough: any site could make the browser present it (CSRF).
         _ if visit.session.is_none() => return Err(ConsoleError::Session),
         (true, _) => visit.check_session()?,
         _ => {}
     }
     match (visit.is_change(), &path[..]) {
-        (true, ["sign-out"]) => session::sign_out(visit).await,
+        (true, ["sign-out"]) => sign_in::sign_out(visit).await,
         (false, []) => overview::show(visit).await,
         (false, ["keys"]) => keys::list(visit).await,
         (false, ["keys", "new"]) => keys::new(visit).await,
@@ -53,13 +80,5 @@ pub(crate) async fn answer(visit: &ConsoleRequest) -> Result<ConsoleResponse, Co
         (false, ["cluster", "seal"]) => cluster::ask(visit).await,
         (true, ["cluster", "seal"]) => cluster::seal(visit).await,
         _ => Err(PageError::nothing_here().into()),
-    }
-}
-
-/// Maps "forbidden" and "not found" to a default value, so a page omits the parts that the user may not see.
-fn if_permitted<T: Default>(found: Result<T, ConsoleError>) -> Result<T, ConsoleError> {
-    match found {
-        Err(ConsoleError::Refused(refused)) if refused.hides() => Ok(T::default()),
-        found => found,
     }
 }

@@ -1,8 +1,8 @@
 //! The overview page: cluster health, requests awaiting the user's approval, and upcoming events.
 
-use super::{if_permitted, upcoming};
+use super::upcoming;
 use crate::display::{HtmlTime, KeyStateLabel, name_of, time};
-use crate::error::ConsoleError;
+use crate::error::PageResult;
 use crate::layout::PageLayout;
 use crate::pages::cluster::{AlarmRow, HealthSummary};
 use crate::request::ConsoleRequest;
@@ -37,7 +37,7 @@ struct UpcomingEventRow {
     what: &'static str,
 }
 
-pub(super) async fn show(visit: &ConsoleRequest) -> Result<ConsoleResponse, ConsoleError> {
+pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     let open = v1::ListApprovalsRequest {
         state: "open".to_owned(),
         limit: REQUESTS,
@@ -46,14 +46,10 @@ pub(super) async fn show(visit: &ConsoleRequest) -> Result<ConsoleResponse, Cons
     let upcoming = v1::ListUpcomingRequest { limit: MAX_UPCOMING_EVENTS as u32 };
     let (frame, status, approvals, upcoming, instances) = try_join!(
         PageLayout::of(visit, "overview"),
-        async { if_permitted(visit.call::<rpc::Status>(v1::StatusRequest::default()).await) },
-        async { if_permitted(visit.call::<rpc::ListApprovals>(open).await) },
-        async { if_permitted(visit.call::<rpc::ListUpcoming>(upcoming).await) },
-        async {
-            if_permitted(
-                visit.call::<rpc::ListInstances>(v1::ListInstancesRequest::default()).await,
-            )
-        },
+        visit.peek::<rpc::Status>(v1::StatusRequest::default()),
+        visit.peek::<rpc::ListApprovals>(open),
+        visit.peek::<rpc::ListUpcoming>(upcoming),
+        visit.peek::<rpc::ListInstances>(v1::ListInstancesRequest::default()),
     )?;
     let now_ms = visit.clock.wall_ms();
     let mut soon: Vec<UpcomingEventRow> =

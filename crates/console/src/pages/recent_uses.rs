@@ -1,7 +1,6 @@
 //! The recent uses of a key, which people see before they confirm or approve a command on it.
 
-use crate::display::{HtmlTime, time};
-use crate::error::words;
+use crate::display::{HtmlTime, time, words};
 use conclave_proto::v1;
 
 /// Maximum number of rows: a longer table would push the confirmation form off the screen.

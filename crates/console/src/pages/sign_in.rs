@@ -1,12 +1,34 @@
-//! The page shown instead of sign-in while the cluster is uninitialized, sealed or without a quorum.
+//! Signing in and out, and what is shown instead while there is no session or the cluster is not ready for one.
 
-use crate::display::{HtmlTime, time};
-use crate::error::ConsoleError;
+use crate::display::{HtmlTime, query_string, time};
+use crate::error::{PageError, PageResult};
+use crate::layout::FlashMessage;
 use crate::request::ConsoleRequest;
-use crate::response::ConsoleResponse;
+use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;
 use conclave_proto::{rpc, v1};
+use uuid::Uuid;
 
+#[derive(Template)]
+#[template(path = "sign-in.html")]
+struct SignInPage {
+    /// The principal that the browser's client certificate identifies, if any.
+    certificate: Option<String>,
+    /// The URL to redirect to after sign-in.
+    to: String,
+    said: Option<FlashMessage>,
+    refused: Option<PageError>,
+    request_id: Uuid,
+}
+
+/// Shown after a cross-site or email link, which omits the session cookie. A link on this page includes it.
+#[derive(Template)]
+#[template(path = "again.html")]
+struct CrossSiteLandingPage {
+    to: String,
+}
+
+/// Shown instead of sign-in while the cluster is uninitialized, sealed or without a quorum.
 #[derive(Template)]
 #[template(path = "waiting.html")]
 struct ClusterNotReadyPage {
@@ -17,26 +39,73 @@ struct ClusterNotReadyPage {
     progress: Option<(usize, Option<HtmlTime>)>,
 }
 
-/// Whether the cluster is ready for users to sign in.
-pub(crate) enum SignInAvailability {
-    /// Sign-in is unavailable; the page explains why.
-    Closed(ConsoleResponse),
-    /// Sign-in is available. `has_certificate` says whether the browser's client certificate was accepted.
-    Open { has_certificate: bool },
+/// Shows the sign-in page or, if the cluster is not ready for sign-in, a page that says why.
+pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
+    let status = visit.without_session.call::<rpc::Status>(v1::StatusRequest::default()).await?;
+    let (cluster, seal) = (status.cluster.unwrap_or_default(), status.seal.unwrap_or_default());
+    if !cluster.initialized || cluster.sealed || !cluster.quorum {
+        return Ok(ConsoleResponse::page(&ClusterNotReadyPage {
+            is_initialized: cluster.initialized,
+            has_quorum: cluster.quorum,
+            threshold: seal.threshold,
+            progress: seal.ceremony.map(|it| (it.accepted.len(), time(it.expires_at.as_ref()))),
+        }));
+    }
+    let mut certificate = None;
+    // The status is complete only if the browser's client certificate was accepted.
+    if !status.short_form {
+        let request = v1::ListPermissionsRequest { scope: "cluster".to_owned() };
+        let named = visit.without_session.call::<rpc::ListPermissions>(request).await;
+        // An operator certificate is accepted but identifies no principal, so it cannot be used to sign in.
+        certificate = named.ok().map(|answer| answer.principal).filter(|name| !name.is_empty());
+    }
+    Ok(ConsoleResponse::page(&SignInPage {
+        certificate,
+        to: within_console(visit.query("to")).to_owned(),
+        said: FlashMessage::of(visit),
+        refused: visit.refused.clone(),
+        request_id: visit.request_id,
+    }))
 }
 
-pub(crate) async fn door(visit: &ConsoleRequest) -> Result<SignInAvailability, ConsoleError> {
-    let status = visit.without_session.call::<rpc::Status>(v1::StatusRequest::default()).await?;
-    let cluster = status.cluster.unwrap_or_default();
-    let seal = status.seal.unwrap_or_default();
-    if cluster.initialized && !cluster.sealed && cluster.quorum {
-        return Ok(SignInAvailability::Open { has_certificate: !status.short_form });
+/// Returns `to` if it is a URL of the console, so that sign-in never redirects to another site.
+fn within_console(to: &str) -> &str {
+    if to.starts_with(ROOT) { to } else { ROOT }
+}
+
+pub(super) async fn sign_in(visit: &ConsoleRequest) -> PageResult {
+    let caller = match visit.form("token") {
+        "" => visit.without_session.clone(),
+        token => visit.without_session.clone().with_token(token),
+    };
+    let request = v1::SignInRequest { request_id: visit.form("request_id").to_owned() };
+    // Show an invalid credential as an error on the form, not as a missing session.
+    let answer = caller.call::<rpc::SignIn>(request).await.map_err(PageError::from)?;
+    let redirect = ConsoleResponse::go(within_console(visit.form("to")));
+    if answer.secret.is_empty() {
+        // The form was submitted twice; only the first response carried the session secret.
+        return Ok(redirect);
     }
-    let progress = |it: v1::Ceremony| (it.accepted.len(), time(it.expires_at.as_ref()));
-    Ok(SignInAvailability::Closed(ConsoleResponse::page(&ClusterNotReadyPage {
-        is_initialized: cluster.initialized,
-        has_quorum: cluster.quorum,
-        threshold: seal.threshold,
-        progress: seal.ceremony.map(progress),
-    })))
+    Ok(redirect.with_cookie(visit.transport.cookie(Some(&answer.secret))))
+}
+
+pub(super) async fn sign_out(visit: &ConsoleRequest) -> PageResult {
+    let token_id = visit.session.map_or_else(String::new, |id| id.to_string());
+    visit.change::<rpc::SignOut>(v1::SignOutRequest { token_id, ..Default::default() }).await?;
+    let redirect = ConsoleResponse::go(&format!("{ROOT}/sign-in?said=signed-out"));
+    Ok(redirect.with_cookie(visit.transport.cookie(None)))
+}
+
+/// Responds to a request with a missing or expired session, usually by redirecting to the sign-in page.
+pub(super) fn required(visit: &ConsoleRequest) -> ConsoleResponse {
+    if visit.is_from_elsewhere && !visit.is_change() && visit.session.is_none() {
+        return ConsoleResponse::page(&CrossSiteLandingPage { to: visit.address.clone() });
+    }
+    let to = if visit.is_change() { ROOT } else { &visit.address };
+    let to = format!("{ROOT}/sign-in?{}", query_string(&[("to", to)]));
+    if visit.session.is_none() {
+        return ConsoleResponse::go(&to);
+    }
+    ConsoleResponse::go(&format!("{to}&said=session-over"))
+        .with_cookie(visit.transport.cookie(None))
 }

@@ -4,8 +4,7 @@ use super::error_response::ConnectError;
 use super::item_limit;
 use super::parse_errors::explain;
 use conclave_proto::dispatch::too_many_items;
-use conclave_service::error::ApiError;
-use http::HeaderValue;
+
 use prost::Message;
 use prost_reflect::{
     DeserializeOptions, DynamicMessage, MessageDescriptor, MethodDescriptor, SerializeOptions,
@@ -32,12 +31,6 @@ impl BodyEncoding {
             BodyEncoding::Json => "application/json",
             BodyEncoding::Binary => "application/proto",
         }
-    }
-}
-
-impl From<BodyEncoding> for HeaderValue {
-    fn from(codec: BodyEncoding) -> HeaderValue {
-        HeaderValue::from_static(codec.content_type())
     }
 }
 
@@ -73,7 +66,7 @@ impl RpcMessageTypes {
     fn read_json(&self, json: &[u8]) -> Result<DynamicMessage, ConnectError> {
         let json = if json.is_empty() { b"{}" } else { json };
         if item_limit::has_too_many(json) {
-            return Err(ApiError::field("items", too_many_items()).into());
+            return Err(ConnectError::field("items", &too_many_items(), None));
         }
         let mut reader = serde_json::Deserializer::from_slice(json);
         let options = DeserializeOptions::new().deny_unknown_fields(true);

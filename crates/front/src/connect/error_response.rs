@@ -1,40 +1,52 @@
 //! Error responses in the Connect protocol format: an HTTP status and a JSON object with code, message and details.
 
+use crate::error::CallError;
+use crate::messages::response;
 use conclave_formats::Reason;
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_formats::nearest;
-use conclave_service::error::ApiError;
 use data_encoding::BASE64_NOPAD;
-use http::header::{ALLOW, CONTENT_TYPE};
+use http::header::ALLOW;
 use http::{HeaderValue, Method, Response, StatusCode};
-use http_body_util::Full;
 use prost::Message;
 use serde_json::{Value, json};
+use std::collections::HashMap;
 use tonic::body::Body;
-use tonic::codegen::StdError;
 use tonic::{Code, Status};
 use tonic_types::pb::{ErrorInfo, RetryInfo};
+use tonic_types::{ErrorDetails, StatusExt};
 
 /// The prefix of the type URL of an error detail.
 const TYPE: &str = "type.googleapis.com/";
 
-/// An error response in the Connect protocol: an HTTP status and the gRPC status to render as JSON.
+/// An error response in the Connect protocol: an HTTP status and the error to render as JSON.
 pub(super) struct ConnectError {
     http: StatusCode,
-    status: Status,
+    error: CallError,
     /// The value of the `Allow` header, if the request used the wrong HTTP method.
     allowed: Option<&'static str>,
 }
 
 impl ConnectError {
-    fn new(
-        http: StatusCode,
-        reason: Reason,
-        message: String,
-        next: impl Into<String>,
-    ) -> ConnectError {
-        let error = ApiError::new(reason, message, next.into());
-        ConnectError { http, status: error.into(), allowed: None }
+    /// Creates an error of the same form as those of the services. `facts` include the next step.
+    fn new(reason: Reason, message: &str, facts: &[(&str, &str)]) -> ConnectError {
+        let code = if reason == Reason::NotFound { Code::NotFound } else { Code::InvalidArgument };
+        let facts = facts.iter().map(|&(name, value)| (name.to_owned(), value.to_owned()));
+        let details =
+            ErrorDetails::with_error_info(reason.as_str(), "conclave", HashMap::from_iter(facts));
+        Status::with_error_details(code, message, details).into()
+    }
+
+    fn invalid(http: StatusCode, message: &str, next: &str) -> ConnectError {
+        let error = ConnectError::new(Reason::InvalidArgument, message, &[("next", next)]);
+        ConnectError { http, ..error }
+    }
+
+    /// Returns the error for an invalid field or header. The default for `next` is to correct it.
+    pub(super) fn field(name: &str, sentence: &str, next: Option<&str>) -> ConnectError {
+        let correct = format!("correct the field {name} and send the request again");
+        let facts = [("field", name), ("next", next.unwrap_or(&correct))];
+        ConnectError::new(Reason::InvalidArgument, &format!("{name}: {sentence}"), &facts)
     }
 
     /// Returns a 404 error for an unknown path, suggesting the closest RPC path if there is one.
@@ -44,8 +56,7 @@ impl ConnectError {
             Some(call) => format!("did you mean {call}? All calls are in /openapi.json"),
             None => "all calls are in /openapi.json".to_owned(),
         };
-        let message = "there is no such path here".to_owned();
-        ConnectError::new(StatusCode::NOT_FOUND, Reason::NotFound, message, next)
+        ConnectError::new(Reason::NotFound, "there is no such path here", &[("next", &next)])
     }
 
     pub(super) fn method(given: &Method, allowed: &'static str) -> ConnectError {
@@ -54,57 +65,44 @@ impl ConnectError {
             "POST" => "send a POST with a JSON object as the body",
             _ => "send a GET without a body",
         };
-        let (http, reason) = (StatusCode::METHOD_NOT_ALLOWED, Reason::InvalidArgument);
-        ConnectError { allowed: Some(allowed), ..ConnectError::new(http, reason, message, next) }
+        let error = ConnectError::invalid(StatusCode::METHOD_NOT_ALLOWED, &message, next);
+        ConnectError { allowed: Some(allowed), ..error }
     }
 
     pub(super) fn content_type() -> ConnectError {
-        let message = "the body must be JSON".to_owned();
         let next = "set the header `content-type: application/json`";
-        ConnectError::new(
-            StatusCode::UNSUPPORTED_MEDIA_TYPE,
-            Reason::InvalidArgument,
-            message,
-            next,
-        )
+        ConnectError::invalid(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the body must be JSON", next)
     }
 
     pub(super) fn encoding() -> ConnectError {
-        let message = "the body must not be compressed".to_owned();
+        let message = "the body must not be compressed";
         let next = "leave the header `content-encoding` out, and send the JSON as it is";
-        ConnectError::new(
-            StatusCode::UNSUPPORTED_MEDIA_TYPE,
-            Reason::InvalidArgument,
-            message,
-            next,
-        )
+        ConnectError::invalid(StatusCode::UNSUPPORTED_MEDIA_TYPE, message, next)
     }
 
     pub(super) fn too_large(bytes: usize) -> ConnectError {
-        ApiError::too_large("the body", bytes, MAX_MESSAGE).into()
+        let (given, limit) = (bytes.to_string(), MAX_MESSAGE.to_string());
+        let message = format!("the body has {given} bytes, allowed are {limit}");
+        let next = "encrypt larger data as a stream under a data key, or send less at once";
+        let facts = [("field", "the body"), ("given", &given), ("limit", &limit), ("next", next)];
+        ConnectError::new(Reason::TooLarge, &message, &facts)
     }
 
     pub(super) fn timeout() -> ConnectError {
-        ApiError::field(
-            "connect-timeout-ms",
-            "a whole number of milliseconds is needed, with at most 8 digits",
-        )
-        .into()
+        let sentence = "a whole number of milliseconds is needed, with at most 8 digits";
+        ConnectError::field("connect-timeout-ms", sentence, None)
     }
 
     /// Builds the HTTP response, with the error as its JSON body.
     pub(super) fn into_http(self) -> Response<Body> {
         let body = json!({
-            "code": name(self.status.code()),
-            "message": self.status.message(),
-            "details": details(&self.status),
+            "code": connect_code(self.error.code()).0,
+            "message": self.error.message(),
+            "details": details(&self.error),
         });
-        let mut response = Response::new(Body::new(Full::new(body.to_string().into())));
-        *response.status_mut() = self.http;
-        let headers = response.headers_mut();
-        headers.insert(CONTENT_TYPE, super::JSON);
+        let mut response = response(self.http, "application/json", body.to_string());
         if let Some(allowed) = self.allowed {
-            headers.insert(ALLOW, HeaderValue::from_static(allowed));
+            response.headers_mut().insert(ALLOW, HeaderValue::from_static(allowed));
         }
         response
     }
@@ -112,27 +110,13 @@ impl ConnectError {
 
 impl From<Status> for ConnectError {
     fn from(status: Status) -> ConnectError {
-        ConnectError { http: http_status(status.code()), status, allowed: None }
-    }
-}
-
-impl From<ApiError> for ConnectError {
-    fn from(error: ApiError) -> ConnectError {
-        Status::from(error).into()
-    }
-}
-
-/// Converts a failure to receive a body into an error response.
-impl From<StdError> for ConnectError {
-    fn from(error: StdError) -> ConnectError {
-        Status::from_error(error).into()
+        ConnectError { http: connect_code(status.code()).1, error: status.into(), allowed: None }
     }
 }
 
 /// Renders the status details as Connect requires (type and base64 value), plus a readable `debug` form.
-fn details(status: &Status) -> Vec<Value> {
-    let all = tonic_types::Status::decode(status.details()).unwrap_or_default().details;
-    let shown = all.into_iter().map(|detail| {
+fn details(error: &CallError) -> Vec<Value> {
+    let shown = error.details().into_iter().map(|detail| {
         let kind = detail.type_url.strip_prefix(TYPE).unwrap_or(&detail.type_url).to_owned();
         let mut shown = json!({ "type": kind, "value": BASE64_NOPAD.encode(&detail.value) });
         if let Some(debug) = readable(&kind, &detail.value) {
@@ -158,34 +142,24 @@ fn readable(kind: &str, value: &[u8]) -> Option<Value> {
     }
 }
 
-/// Maps each gRPC code to its Connect protocol name and HTTP status.
-pub(super) const CODES: [(Code, &str, StatusCode); 16] = [
-    (Code::Cancelled, "canceled", StatusCode::REQUEST_TIMEOUT),
-    (Code::Unknown, "unknown", StatusCode::INTERNAL_SERVER_ERROR),
-    (Code::InvalidArgument, "invalid_argument", StatusCode::BAD_REQUEST),
-    (Code::DeadlineExceeded, "deadline_exceeded", StatusCode::GATEWAY_TIMEOUT),
-    (Code::NotFound, "not_found", StatusCode::NOT_FOUND),
-    (Code::AlreadyExists, "already_exists", StatusCode::CONFLICT),
-    (Code::PermissionDenied, "permission_denied", StatusCode::FORBIDDEN),
-    (Code::ResourceExhausted, "resource_exhausted", StatusCode::TOO_MANY_REQUESTS),
-    (Code::FailedPrecondition, "failed_precondition", StatusCode::BAD_REQUEST),
-    (Code::Aborted, "aborted", StatusCode::CONFLICT),
-    (Code::OutOfRange, "out_of_range", StatusCode::BAD_REQUEST),
-    (Code::Unimplemented, "unimplemented", StatusCode::NOT_IMPLEMENTED),
-    (Code::Internal, "internal", StatusCode::INTERNAL_SERVER_ERROR),
-    (Code::Unavailable, "unavailable", StatusCode::SERVICE_UNAVAILABLE),
-    (Code::DataLoss, "data_loss", StatusCode::INTERNAL_SERVER_ERROR),
-    (Code::Unauthenticated, "unauthenticated", StatusCode::UNAUTHORIZED),
-];
-
-fn known(code: Code) -> Option<&'static (Code, &'static str, StatusCode)> {
-    CODES.iter().find(|(known, ..)| *known == code)
-}
-
-fn name(code: Code) -> &'static str {
-    known(code).map_or("unknown", |(_, name, _)| name)
-}
-
-fn http_status(code: Code) -> StatusCode {
-    known(code).map_or(StatusCode::INTERNAL_SERVER_ERROR, |(.., http)| *http)
+/// Maps a gRPC code to its Connect protocol name and HTTP status.
+fn connect_code(code: Code) -> (&'static str, StatusCode) {
+    match code {
+        Code::Cancelled => ("canceled", StatusCode::REQUEST_TIMEOUT),
+        Code::Unknown | Code::Ok => ("unknown", StatusCode::INTERNAL_SERVER_ERROR),
+        Code::InvalidArgument => ("invalid_argument", StatusCode::BAD_REQUEST),
+        Code::DeadlineExceeded => ("deadline_exceeded", StatusCode::GATEWAY_TIMEOUT),
+        Code::NotFound => ("not_found", StatusCode::NOT_FOUND),
+        Code::AlreadyExists => ("already_exists", StatusCode::CONFLICT),
+        Code::PermissionDenied => ("permission_denied", StatusCode::FORBIDDEN),
+        Code::ResourceExhausted => ("resource_exhausted", StatusCode::TOO_MANY_REQUESTS),
+        Code::FailedPrecondition => ("failed_precondition", StatusCode::BAD_REQUEST),
+        Code::Aborted => ("aborted", StatusCode::CONFLICT),
+        Code::OutOfRange => ("out_of_range", StatusCode::BAD_REQUEST),
+        Code::Unimplemented => ("unimplemented", StatusCode::NOT_IMPLEMENTED),
+        Code::Internal => ("internal", StatusCode::INTERNAL_SERVER_ERROR),
+        Code::Unavailable => ("unavailable", StatusCode::SERVICE_UNAVAILABLE),
+        Code::DataLoss => ("data_loss", StatusCode::INTERNAL_SERVER_ERROR),
+        Code::Unauthenticated => ("unauthenticated", StatusCode::UNAUTHORIZED),
+    }
 }

@@ -9,27 +9,24 @@ mod error_response;
 mod item_limit;
 mod parse_errors;
 
+use crate::client::InProcessClient;
+use crate::messages::response;
+use crate::router::{FrontEnd, ResponseFuture};
 use body_encoding::{BodyEncoding, RpcMessageTypes};
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_proto::{OPENAPI, PUBLIC_DESCRIPTORS};
 use error_response::ConnectError;
-use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::TryFutureExt;
 use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, TRANSFER_ENCODING};
-use http::{HeaderMap, HeaderValue, Method, Request, Response};
+use http::request::Parts;
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
 use prost_reflect::DescriptorPool;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
-use std::sync::Arc;
-use std::task::{Context, Poll};
 use tonic::Status;
 use tonic::body::Body;
-use tonic::codegen::{Bytes, StdError};
-use tonic::service::Routes;
-use tower::Service;
 
-const JSON: HeaderValue = HeaderValue::from_static("application/json");
+const JSON: &str = "application/json";
 /// The URL path of the OpenAPI description.
 const DESCRIPTION: &str = "/openapi.json";
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
@@ -38,16 +35,13 @@ const TIMEOUT: &str = "connect-timeout-ms";
 /// Maximum number of digits in a `grpc-timeout` value.
 const TIMEOUT_DIGITS: usize = 8;
 
-/// The client-facing HTTP service: passes gRPC requests through and translates Connect (JSON) requests to gRPC.
-#[derive(Clone)]
-pub struct HttpFrontend {
-    routes: Routes,
-    calls: Arc<BTreeMap<String, RpcMessageTypes>>,
+/// The Connect front end. It matches every path, so it comes last in the router.
+pub struct Connect {
+    calls: BTreeMap<String, RpcMessageTypes>,
 }
 
-impl HttpFrontend {
-    /// Wraps the given gRPC routes.
-    pub fn new(routes: Routes) -> HttpFrontend {
+impl Default for Connect {
+    fn default() -> Connect {
         let pool = DescriptorPool::decode(PUBLIC_DESCRIPTORS);
         let pool = pool.expect("the descriptors were made by this build");
         let services: Vec<_> = pool.services().collect();
@@ -56,34 +50,44 @@ impl HttpFrontend {
             let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
             (path, RpcMessageTypes::of(&method))
         });
-        HttpFrontend { routes, calls: Arc::new(calls.collect()) }
+        Connect { calls: calls.collect() }
+    }
+}
+
+impl FrontEnd for Connect {
+    fn matches(&self, _: &Parts) -> bool {
+        true
     }
 
-    /// Serves a non-gRPC request. Not generic over the body type, so that it is compiled in this crate.
-    fn serve(
-        self,
-        request: Request<Body>,
-    ) -> BoxFuture<'static, Result<Response<Body>, Infallible>> {
-        async move { Ok(self.answer(request).await.unwrap_or_else(ConnectError::into_http)) }
-            .boxed()
+    fn serve(&self, request: Parts, body: Body, client: InProcessClient) -> ResponseFuture<'_> {
+        Box::pin(self.answer(request, body, client).unwrap_or_else(ConnectError::into_http))
     }
+}
 
-    async fn answer(mut self, request: Request<Body>) -> Result<Response<Body>, ConnectError> {
-        let calls = self.calls.clone();
-        let path = request.uri().path();
+impl Connect {
+    async fn answer(
+        &self,
+        mut parts: Parts,
+        body: Body,
+        client: InProcessClient,
+    ) -> Result<Response<Body>, ConnectError> {
+        let path = parts.uri.path();
         if path == DESCRIPTION {
-            return described(request.method());
+            return match parts.method {
+                Method::GET | Method::HEAD => Ok(response(StatusCode::OK, JSON, OPENAPI)),
+                other => Err(ConnectError::method(&other, "GET")),
+            };
         }
-        let form = calls.get(path).ok_or_else(|| ConnectError::unknown(path, calls.keys()))?;
-        if request.method() != Method::POST {
-            return Err(ConnectError::method(request.method(), "POST"));
+        let unknown = || ConnectError::unknown(path, self.calls.keys());
+        let form = self.calls.get(path).ok_or_else(unknown)?;
+        if parts.method != Method::POST {
+            return Err(ConnectError::method(&parts.method, "POST"));
         }
-        let codec = codec_of(request.headers()).ok_or_else(ConnectError::content_type)?;
-        if request.headers().get(CONTENT_ENCODING).is_some_and(|encoding| encoding != "identity") {
+        let codec = codec_of(&parts.headers).ok_or_else(ConnectError::content_type)?;
+        if parts.headers.get(CONTENT_ENCODING).is_some_and(|encoding| encoding != "identity") {
             return Err(ConnectError::encoding());
         }
-        let (mut parts, body) = request.into_parts();
-        let body = body.collect().await.map_err(ConnectError::from)?.to_bytes();
+        let body = body.collect().await?.to_bytes();
         if body.len() > MAX_MESSAGE {
             return Err(ConnectError::too_large(body.len()));
         }
@@ -91,50 +95,14 @@ impl HttpFrontend {
         drop(body);
         as_grpc(&mut parts.headers)?;
         let request = Request::from_parts(parts, Body::new(Full::new(message)));
-        let Ok(response) = self.routes.call(request).await;
-        let (mut parts, body) = response.into_parts();
+        let (mut parts, body) = client.forward(request).await.into_parts();
         refuse_failure(&parts.headers)?;
-        let answered = body.collect().await.map_err(ConnectError::from)?;
+        let answered = body.collect().await?;
         refuse_failure(answered.trailers().unwrap_or(&HeaderMap::new()))?;
         let body = form.write(codec, &answered.to_bytes())?;
-        parts.headers.insert(CONTENT_TYPE, codec.into());
+        parts.headers.insert(CONTENT_TYPE, HeaderValue::from_static(codec.content_type()));
         Ok(Response::from_parts(parts, Body::new(Full::new(body))))
     }
-}
-
-impl<B> Service<Request<B>> for HttpFrontend
-where
-    B: http_body::Body<Data = Bytes> + Send + 'static,
-    B::Error: Into<StdError>,
-{
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<'static, Result<Response<Body>, Infallible>>;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Service::<Request<B>>::poll_ready(&mut self.routes, context)
-    }
-
-    fn call(&mut self, request: Request<B>) -> Self::Future {
-        if is_grpc_request(request.headers()) {
-            return self.routes.call(request).boxed();
-        }
-        self.clone().serve(request.map(Body::new))
-    }
-}
-
-fn described(method: &Method) -> Result<Response<Body>, ConnectError> {
-    if ![Method::GET, Method::HEAD].contains(method) {
-        return Err(ConnectError::method(method, "GET"));
-    }
-    let mut response = Response::new(Body::new(Full::from(OPENAPI)));
-    response.headers_mut().insert(CONTENT_TYPE, JSON);
-    Ok(response)
-}
-
-/// Returns whether a request is gRPC. Only gRPC bodies consist of length-prefixed messages.
-pub fn is_grpc_request(headers: &HeaderMap) -> bool {
-    headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
 }
 
 fn codec_of(headers: &HeaderMap) -> Option<BodyEncoding> {
@@ -163,6 +131,3 @@ fn refuse_failure(headers: &HeaderMap) -> Result<(), ConnectError> {
     let failed = Status::from_header_map(headers).filter(|status| status.code() != tonic::Code::Ok);
     failed.map_or(Ok(()), |status| Err(status.into()))
 }
-
-#[cfg(test)]
-mod tests;

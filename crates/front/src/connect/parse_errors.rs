@@ -1,7 +1,6 @@
 //! Explains why a JSON body does not match its message type. Errors never echo values, which may be secret.
 
 use conclave_formats::nearest;
-use conclave_service::error::ApiError;
 use data_encoding::{BASE64, BASE64URL};
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::Value;
@@ -39,7 +38,7 @@ pub(super) fn explain(
 
 fn wrong(field: &str, what: String) -> ConnectError {
     let next = "correct it and send the request again; /openapi.json describes every call";
-    ApiError::field(field, what).with_next(next).into()
+    ConnectError::field(field, &what, Some(next))
 }
 
 /// The path of an invalid field, and a description of the problem.

@@ -7,8 +7,8 @@ use std::task::{Context, Poll, ready};
 
 use axum::Router;
 use axum::body::Body;
-use conclave_api::json::is_grpc_request;
 use conclave_formats::limits::MAX_MESSAGE;
+use conclave_front::is_grpc_request;
 use conclave_proto::{BufferedBody, BufferingUnit};
 use conclave_service::access::peer_identity::{
     CertificateIdentity, ConnectionAuthState, PeerIdentity,

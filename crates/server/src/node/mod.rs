@@ -2,6 +2,7 @@
 
 pub(crate) mod command;
 pub(crate) mod data_dir;
+mod front_ends;
 mod join;
 mod reload;
 mod repair;
@@ -26,13 +27,10 @@ use crate::process::watchdog::{Watchdog, WatchdogProbe};
 use crate::restore::ledger::RevocationLogObserver;
 use crate::tls::NodeTls;
 use crate::{exit, outbound_client, restore};
-use conclave_api::json::HttpFrontend;
-use conclave_console::{Console, ConsoleTransport};
 use conclave_core::health::alarms::Alarms;
 use conclave_core::ports::platform::{Entropy, random_uuid};
 use conclave_core::ports::replica::Member;
 use conclave_crypto::self_test;
-use conclave_key_protect::KeyProtect;
 use conclave_raft::{
     ClockRate, InitialMember, LOG_KEPT, RaftConfig, RaftDependencies, RaftNode, RunningNode,
     StartError,
@@ -49,7 +47,6 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
 use sd_notify::NotifyState;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -130,22 +127,14 @@ async fn live(
         start(files, directory, sockets.peer, &hang_up, alarms.clone())?;
     let sinks =
         AuditSinks::start(config, &journals.files, &services).map_err(|e| cannot_run(&e))?;
+    let on =
+        front_ends::Switches { console: config.console.enabled, key_protect: true, json: true };
+    let routes = |journal| conclave_api::routes(&services, journal);
     let routers = journals.of_workers().map(|journal| {
-        let front = HttpFrontend::new(conclave_api::routes(&services, journal));
-        let front = KeyProtect::new(front, Arc::new(SystemClock), Arc::new(SystemEntropy));
-        let router = match config.console.enabled {
-            true => Router::new().fallback_service(console(front, ConsoleTransport::Tls)),
-            false => Router::new().fallback_service(front),
-        };
-        listen::behind_proxies(router, &config.api.trusted_proxies)
+        listen::behind_proxies(front_ends::api(routes(journal), on), &config.api.trusted_proxies)
     });
-    // In development, also serve the console on loopback, where a browser needs no TLS certificate.
-    let is_here = config.console.enabled && config.development.enabled;
-    let console_here = journals.records().refusals.filter(|_| is_here).map(|journal| {
-        let console = console(conclave_api::routes(&services, journal), ConsoleTransport::Loopback);
-        let paths = ["/console", "/console/{*page}"];
-        paths.into_iter().fold(Router::new(), |it, path| it.route_service(path, console.clone()))
-    });
+    let refusals = journals.records().refusals.filter(|_| on.console && config.development.enabled);
+    let console_here = refusals.map(routes).map(front_ends::loopback_console);
     let workers = ApiWorkerPool::start(api_tls, routers.collect(), hang_up)
         .map_err(|error| cannot_run(&error))?;
     let telling = NotifierThread::start(services.clone()).map_err(|error| cannot_run(&error))?;
@@ -207,10 +196,6 @@ async fn live(
             "check the disk, then start the node again",
         )),
     }
-}
-
-fn console<S>(services: S, transport: ConsoleTransport) -> Console<S> {
-    Console::new(services, transport, Arc::new(SystemClock), Arc::new(SystemEntropy))
 }
 
 /// If this node is new and `cluster.join` is set, fetches and stores the addresses of the cluster's members.

@@ -1,0 +1,93 @@
+//! The error of an in-process call, with typed access to what the service put into its status.
+
+use conclave_formats::Reason;
+use conclave_proto::v1::{KeyOrigin, KeyState};
+use prost::Message;
+use std::collections::HashMap;
+use tonic::{Code, Status};
+use tonic_types::StatusExt;
+
+/// The error of a `conclave.v1` call. `docs/errors/` lists the facts that come with each reason.
+#[derive(Debug, thiserror::Error)]
+#[error("{status}")]
+pub struct CallError {
+    status: Status,
+    reason: Option<Reason>,
+    facts: HashMap<String, String>,
+}
+
+impl From<Status> for CallError {
+    fn from(status: Status) -> CallError {
+        let info = status.get_details_error_info();
+        let reason = info.as_ref().and_then(|info| parse_reason(&info.reason));
+        CallError { status, reason, facts: info.map(|info| info.metadata).unwrap_or_default() }
+    }
+}
+
+impl CallError {
+    /// The gRPC code.
+    pub fn code(&self) -> Code {
+        self.status.code()
+    }
+
+    /// The stable reason. `None` for an internal error, and for one from the gRPC layer.
+    pub fn reason(&self) -> Option<Reason> {
+        self.reason
+    }
+
+    /// The description of the problem.
+    pub fn message(&self) -> &str {
+        self.status.message()
+    }
+
+    /// The suggested next step; may be empty.
+    pub fn next(&self) -> &str {
+        self.fact("next").unwrap_or_default()
+    }
+
+    /// The name of the request field that is invalid.
+    pub fn field(&self) -> Option<&str> {
+        self.fact("field")
+    }
+
+    /// The id of the approval request that the call waits for.
+    pub fn pending_approval(&self) -> Option<&str> {
+        self.fact("approval").filter(|_| self.reason == Some(Reason::ApprovalRequired))
+    }
+
+    /// The state of the key, if that is why the call failed.
+    pub fn key_state(&self) -> Option<KeyState> {
+        use KeyState::{Deactivated, Destroyed, Disabled, Enabled, PendingDeletion};
+        let name = self.fact("state").filter(|_| self.reason == Some(Reason::KeyState))?;
+        let states = [Enabled, Disabled, Deactivated, PendingDeletion, Destroyed];
+        states.into_iter().find(|state| format!("{state:?}") == name)
+    }
+
+    /// The origin of the key, if the call failed because a new version must have the same origin.
+    pub fn key_origin(&self) -> Option<KeyOrigin> {
+        match (self.reason?, self.fact("problem")?) {
+            (Reason::KeyKind, "Imported") => Some(KeyOrigin::Imported),
+            (Reason::KeyKind, "Generated") => Some(KeyOrigin::Generated),
+            _ => None,
+        }
+    }
+
+    /// Whether the call failed because the key's last rotation is too recent.
+    pub fn is_rotation_too_early(&self) -> bool {
+        self.reason == Some(Reason::TooEarly) && self.fact("action") == Some("Rotate")
+    }
+
+    /// The encoded details of the status.
+    pub(crate) fn details(&self) -> Vec<prost_types::Any> {
+        tonic_types::Status::decode(self.status.details()).unwrap_or_default().details
+    }
+
+    fn fact(&self, name: &str) -> Option<&str> {
+        self.facts.get(name).map(String::as_str)
+    }
+}
+
+/// Parses a reason code, such as `KEY_STATE`, as errors and the fields of responses carry it.
+pub fn parse_reason(code: &str) -> Option<Reason> {
+    Reason::ALL.iter().copied().find(|reason| reason.as_str() == code)
+}

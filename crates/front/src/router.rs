@@ -1,0 +1,108 @@
+//! Passes gRPC requests to the services, and every other request to the first front end that matches it.
+
+use crate::client::InProcessClient;
+use crate::messages::response;
+use futures::future::{BoxFuture, Either};
+use http::header::CONTENT_TYPE;
+use http::request::Parts;
+use http::{HeaderMap, Request, Response, StatusCode};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use tonic::body::Body;
+use tonic::codegen::{Bytes, StdError};
+use tonic::service::Routes;
+use tower::Service;
+use uuid::Uuid;
+
+/// The response of a front end. Boxed, so that the code behind it is compiled in the front end's own crate.
+pub type ResponseFuture<'a> = BoxFuture<'a, Response<Body>>;
+
+/// A protocol that a node serves over HTTP beside gRPC.
+pub trait FrontEnd: Send + Sync {
+    /// Whether the request is for this front end. Never called for a gRPC request.
+    fn matches(&self, request: &Parts) -> bool;
+
+    /// Serves a request that matches. `client` has the identity of the request's connection, but none of its headers.
+    fn serve(&self, request: Parts, body: Body, client: InProcessClient) -> ResponseFuture<'_>;
+}
+
+/// A front end that is switched off. It keeps its paths, and responds to them with 404.
+pub struct Disabled {
+    /// The front end, which is used only to match requests.
+    pub front_end: Box<dyn FrontEnd>,
+    /// The name of the setting that enables it.
+    pub setting: &'static str,
+}
+
+impl FrontEnd for Disabled {
+    fn matches(&self, request: &Parts) -> bool {
+        self.front_end.matches(request)
+    }
+
+    fn serve(&self, _: Parts, _: Body, _: InProcessClient) -> ResponseFuture<'_> {
+        let text = format!("Not found: this node runs with {} = false.\n", self.setting);
+        Box::pin(async { not_found(text) })
+    }
+}
+
+/// The HTTP service that clients reach: the gRPC services and the front ends.
+#[derive(Clone)]
+pub struct Router {
+    routes: Routes,
+    front_ends: Arc<[Box<dyn FrontEnd>]>,
+    new_id: fn() -> Uuid,
+}
+
+impl Router {
+    /// Creates a router that tries `front_ends` in order. `new_id` generates their random request ids.
+    pub fn new(routes: Routes, front_ends: Vec<Box<dyn FrontEnd>>, new_id: fn() -> Uuid) -> Router {
+        Router { routes, front_ends: front_ends.into(), new_id }
+    }
+
+    /// Serves a request that is not gRPC. Not generic, so that it is compiled in this crate.
+    fn serve(self, request: Request<Body>) -> BoxFuture<'static, Served> {
+        Box::pin(async move {
+            let (mut parts, body) = request.into_parts();
+            let Some(front_end) = self.front_ends.iter().find(|it| it.matches(&parts)) else {
+                return Ok(not_found("Not found.\n".to_owned()));
+            };
+            let connection = std::mem::take(&mut parts.extensions);
+            let client = InProcessClient::new(self.routes, connection, self.new_id);
+            Ok(front_end.serve(parts, body, client).await)
+        })
+    }
+}
+
+type Served = Result<Response<Body>, Infallible>;
+
+impl<B> Service<Request<B>> for Router
+where
+    B: http_body::Body<Data = Bytes> + Send + 'static,
+    B::Error: Into<StdError>,
+{
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = Either<<Routes as Service<Request<B>>>::Future, BoxFuture<'static, Served>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Service::<Request<B>>::poll_ready(&mut self.routes, context)
+    }
+
+    fn call(&mut self, request: Request<B>) -> Self::Future {
+        // The listener meters a body with this content type as gRPC messages, so no front end may read it.
+        if is_grpc_request(request.headers()) {
+            return Either::Left(self.routes.call(request));
+        }
+        Either::Right(self.clone().serve(request.map(Body::new)))
+    }
+}
+
+/// Returns whether a request is gRPC. Only gRPC bodies consist of length-prefixed messages.
+pub fn is_grpc_request(headers: &HeaderMap) -> bool {
+    headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
+}
+
+fn not_found(text: String) -> Response<Body> {
+    response(StatusCode::NOT_FOUND, "text/plain; charset=utf-8", text)
+}

@@ -1,0 +1,87 @@
+//! A fake node with its front ends.
+
+use conclave_api::testing::{FakeCluster, TestCaller};
+use conclave_console::{Console, ConsoleTransport};
+use conclave_front::{Connect, Disabled, FrontEnd, Router};
+use conclave_key_protect::KeyProtect;
+use http::{Response, request};
+use serde_json::Value;
+use std::sync::Arc;
+use tonic::codegen::Bytes;
+
+/// The only node of an unsealed cluster.
+pub struct Node {
+    pub cluster: Arc<FakeCluster>,
+    pub admin: TestCaller,
+    /// A client without a credential.
+    pub nobody: TestCaller,
+    pub router: Router,
+}
+
+impl Node {
+    pub async fn new() -> Node {
+        Node::without(&[]).await
+    }
+
+    /// Creates a node on which the settings in `off` are false.
+    pub async fn without(off: &[&str]) -> Node {
+        let (cluster, admin, _) = FakeCluster::current(1).await;
+        let clock = || cluster.clock.clone();
+        let all: [(_, Box<dyn FrontEnd>); 3] = [
+            ("console.enabled", Box::new(Console::new(ConsoleTransport::Tls, clock()))),
+            ("key_protect.enabled", Box::new(KeyProtect::new(clock()))),
+            ("json.enabled", Box::new(Connect::default())),
+        ];
+        let switched = all.map(|(setting, front_end)| match off.contains(&setting) {
+            true => Box::new(Disabled { front_end, setting }),
+            false => front_end,
+        });
+        let node = &cluster.nodes[0];
+        let (nobody, router) = (TestCaller::nobody(node), node.router(switched.into()));
+        Node { cluster, admin, nobody, router }
+    }
+
+    pub async fn send(&self, who: &TestCaller, request: request::Builder, body: &str) -> Reply {
+        Reply(who.send(&self.router, request, body.to_owned()).await)
+    }
+}
+
+/// A complete HTTP response.
+#[derive(Debug)]
+pub struct Reply(pub Response<Bytes>);
+
+impl Reply {
+    /// Asserts the status code.
+    #[track_caller]
+    pub fn is(self, status: u16) -> Reply {
+        assert_eq!(self.0.status(), status, "{self:?}");
+        self
+    }
+
+    /// Asserts that the body contains `text`.
+    #[track_caller]
+    pub fn has(self, text: &str) -> Reply {
+        assert!(self.text().contains(text), "no {text:?} in {}", self.text());
+        self
+    }
+
+    /// Asserts that the body does not contain `text`.
+    #[track_caller]
+    pub fn lacks(self, text: &str) -> Reply {
+        assert!(!self.text().contains(text), "{text:?} in {}", self.text());
+        self
+    }
+
+    /// Returns a header, or an empty string if it is absent.
+    pub fn header(&self, name: &str) -> &str {
+        self.0.headers().get(name).map_or("", |value| value.to_str().unwrap())
+    }
+
+    pub fn text(&self) -> &str {
+        str::from_utf8(self.0.body()).unwrap()
+    }
+
+    pub fn json(&self) -> Value {
+        serde_json::from_str(self.text()).unwrap()
+    }
+}

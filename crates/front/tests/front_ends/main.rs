@@ -1,0 +1,9 @@
+//! Tests of all HTTP front ends, through the router, on a fake cluster in this process.
+
+#![allow(clippy::unwrap_used, clippy::panic)]
+
+mod connect;
+mod console;
+mod fixture;
+mod key_protect;
+mod router;

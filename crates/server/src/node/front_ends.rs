@@ -1,0 +1,46 @@
+//! Assembles the HTTP front ends of a node.
+
+use crate::process::system::{SystemClock, SystemEntropy};
+use conclave_console::{Console, ConsoleTransport};
+use conclave_core::ports::platform::random_uuid;
+use conclave_front::{Connect, Disabled, FrontEnd, Router};
+use conclave_key_protect::KeyProtect;
+use std::sync::Arc;
+use tonic::service::Routes;
+
+/// Which front ends are enabled.
+#[derive(Clone, Copy)]
+pub(super) struct Switches {
+    pub(super) console: bool,
+    pub(super) key_protect: bool,
+    pub(super) json: bool,
+}
+
+/// Returns the router of the API listener. The first front end that matches a request serves it.
+pub(super) fn api(routes: Routes, on: Switches) -> axum::Router {
+    let switch = |is_on, setting, front_end: Box<dyn FrontEnd>| -> Box<dyn FrontEnd> {
+        if is_on { front_end } else { Box::new(Disabled { front_end, setting }) }
+    };
+    let key_protect = KeyProtect::new(Arc::new(SystemClock));
+    let front_ends = vec![
+        switch(on.console, "console.enabled", console(ConsoleTransport::Tls)),
+        switch(on.key_protect, "key_protect.enabled", Box::new(key_protect)),
+        switch(on.json, "json.enabled", Box::new(Connect::default())),
+    ];
+    axum::Router::new().fallback_service(router(routes, front_ends))
+}
+
+/// Returns the console's paths for the loopback listener, where a browser needs no TLS certificate.
+pub(super) fn loopback_console(routes: Routes) -> axum::Router {
+    let router = router(routes, vec![console(ConsoleTransport::Loopback)]);
+    let paths = ["/console", "/console/{*page}"].into_iter();
+    paths.fold(axum::Router::new(), |it, path| it.route_service(path, router.clone()))
+}
+
+fn console(transport: ConsoleTransport) -> Box<dyn FrontEnd> {
+    Box::new(Console::new(transport, Arc::new(SystemClock)))
+}
+
+fn router(routes: Routes, front_ends: Vec<Box<dyn FrontEnd>>) -> Router {
+    Router::new(routes, front_ends, || random_uuid(&SystemEntropy))
+}
