@@ -113,7 +113,7 @@ async fn an_operator_certificate_opens_no_page() {
     let mut node = node().await;
     node.nobody = TestCaller::operator(&node.cluster.nodes[0]);
     let browser = Browser::new(&node);
-    browser.get("/sign-in").await.is(200).lacks("Go on as");
+    assert_eq!(browser.submit("/sign-in", &[]).await.header("set-cookie"), "");
     browser.get("/cluster").await.is(303);
 }
 
