@@ -1,7 +1,7 @@
 //! The instance pages, which explain each deletion policy and compare it with the presets.
 
 use crate::display::{HtmlTime, counted, span, time, words};
-use crate::error::{ConsoleError, PageResult, if_permitted};
+use crate::error::{PageResult, if_permitted};
 use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
 use crate::response::ConsoleResponse;
