@@ -86,7 +86,7 @@ impl AccessTarget<'_> {
 }
 
 /// A source of key records: the state itself, or the record cache in front of it.
-pub(crate) trait KeyLookup {
+pub trait KeyLookup {
     type Key: Borrow<KeyRecord>;
     /// The error for a lookup that cannot determine whether the key exists.
     type Error;
