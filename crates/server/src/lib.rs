@@ -1,8 +1,7 @@
 //! The `conclave` program: a node (`server`), a development cluster (`dev`), and the subcommands of `conclave-cli`.
 //!
-//! Reading order: [`server`] and [`node`] (startup and shutdown sequence), [`config`], [`listen`], [`data_dir`],
-//! [`tls`]; then [`dev`]. Only [`system`] reads the clock and draws entropy, and only [`allocator`] and
-//! [`entropy_source`] contain `unsafe` code.
+//! Start reading at [`node`], which has the startup and shutdown sequence. Only [`process`] reads the clock, draws entropy
+//! and contains `unsafe` code.
 //!
 //! Request handling is in `conclave-api`, the state machine in `conclave-core`, and replication in `conclave-raft`.
 

@@ -29,7 +29,7 @@ pub struct ApiConfig {
     pub readmissions_per_day: u32,
     /// Reloads the node's TLS certificate and trusted CAs, and reports any problem with them.
     pub reload: TlsReloadHook,
-    /// Runs the host checks for the `HostCheckHook` RPC.
+    /// Runs the host checks for the `Diagnose` RPC.
     pub diagnose: HostCheckHook,
     /// This node's audit log storage.
     pub audit: AuditStorage,

@@ -57,7 +57,8 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
         let request = v1::ListPermissionsRequest { scope: "cluster".to_owned() };
         let named = visit.without_session.call::<rpc::ListPermissions>(request).await;
         // An operator certificate is accepted but identifies no principal, so it cannot be used to sign in.
-        certificate = named.ok().map(|answer| answer.principal).filter(|name| !name.is_empty());
+        let nobody = conclave_core::ids::PrincipalId::NOBODY.to_string();
+        certificate = named.ok().map(|answer| answer.principal).filter(|name| *name != nobody);
     }
     Ok(ConsoleResponse::page(&SignInPage {
         certificate,

@@ -15,7 +15,7 @@ pub enum Role {
     /// Has the permissions of Reader, and can export the material of exportable keys.
     #[n(1)]
     ReaderPlus = 1,
-    /// Has the permissions of ReaderPlus, and can create and rotate keys.
+    /// Has the permissions of ReaderPlus, and can create and rotate keys and manage their aliases.
     #[n(2)]
     Writer = 2,
     /// Has the permissions of Writer, and can enable and disable keys and grant roles within its scope.

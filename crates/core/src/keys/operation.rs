@@ -236,3 +236,26 @@ fn sha256(bytes: &[u8]) -> [u8; 32] {
     sha256.copy_from_slice(digest(&SHA256, bytes).as_ref());
     sha256
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::approvals::policy::{ApprovalPolicy, CoveredActions};
+    use crate::feature_levels::{IMPORTS, SUPPORTED};
+    use conclave_formats::Algorithm;
+
+    #[test]
+    fn a_policy_covers_export_exactly_where_the_table_says_that_export_bypasses_it() {
+        for spec in Operation::key_uses().filter(|it| it.action != Action::ExportKey) {
+            let policy = ApprovalPolicy::dual(CoveredActions::Actions([spec.action].into()));
+            assert_eq!(policy.covers(Action::ExportKey), spec.bypassed_by_export, "{spec:?}");
+        }
+    }
+
+    #[test]
+    fn every_action_and_algorithm_has_a_supported_feature_level() {
+        assert!(Action::ALL.iter().all(|it| it.since() <= SUPPORTED));
+        assert!(Algorithm::ALL.iter().all(|it| it.spec().since <= SUPPORTED));
+        assert_eq!(Algorithm::Secret.spec().since, IMPORTS);
+    }
+}

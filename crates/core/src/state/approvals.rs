@@ -122,16 +122,30 @@ impl StateMut<'_> {
     }
 }
 
+/// The stored bit of each action that uses a key, in the order of [`Action::ALL`].
+const USE_BITS: [u8; 8] = [3, 2, 1, 0, 4, 5, 6, 7];
+
 fn indexed(key: &KeyRecord) -> Option<(Vec<u8>, &ApprovalPolicy)> {
     let policy = key.approvals.as_ref()?;
-    // The covered uses decide whether Reader and ReaderPlus count, see `ApprovalPolicy::counts`. The byte is stored: the
-    // first four uses have its low bits in descending order, and later ones its high bits.
-    let uses = Action::ALL
-        .into_iter()
-        .filter(|it| it.is_use())
-        .zip([3, 2, 1, 0].into_iter().chain((4..8).cycle()));
+    // The covered uses decide whether Reader and ReaderPlus count, see `ApprovalPolicy::counts`.
+    let uses = Action::ALL.into_iter().filter(|it| it.is_use()).zip(USE_BITS);
     let uses = uses.fold(0, |bits, (action, bit)| bits | u8::from(policy.covers(action)) << bit);
     let class = [policy.role as u8, policy.quorum.get(), policy.signed.into(), uses];
     let set_at = policy.set_at.unwrap_or_default().to_be_bytes();
     Some(([&key.instance.bytes()[..], &class, &set_at, key.id.bytes()].concat(), policy))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_key_use_keeps_its_own_bit_in_the_index() {
+        let uses: Vec<_> = Action::ALL.into_iter().filter(|it| it.is_use()).collect();
+        assert!(uses.len() <= USE_BITS.len(), "a wider index needs a feature level");
+        assert_eq!(
+            uses[..4],
+            [Action::Encrypt, Action::Decrypt, Action::Rewrap, Action::ExportKey]
+        );
+    }
 }

@@ -34,7 +34,8 @@ pub fn encrypt_share_to(recipient: &str, share: &ShareText) -> Result<String, Sh
 }
 
 fn parse(recipient: &str) -> Result<Recipient, ShareFileError> {
-    recipient.trim_ascii().parse().map_err(|_| ShareFileError::Recipient)
+    // Bech32 may be written in upper case, which age itself does not accept.
+    recipient.trim_ascii().to_ascii_lowercase().parse().map_err(|_| ShareFileError::Recipient)
 }
 
 #[cfg(test)]
@@ -56,6 +57,7 @@ mod tests {
         let file = encrypt_share_to(&identity.to_public().to_string(), &share()).unwrap();
         assert!(file.starts_with("-----BEGIN AGE ENCRYPTED FILE-----"));
         assert_eq!(age::decrypt(&identity, file.as_bytes()).unwrap(), share().encode().as_bytes());
+        assert_eq!(check_recipient(&identity.to_public().to_string().to_uppercase()), Ok(()));
         let other = age::x25519::Identity::generate();
         assert!(age::decrypt(&other, file.as_bytes()).is_err());
     }

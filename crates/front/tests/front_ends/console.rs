@@ -113,6 +113,7 @@ async fn an_operator_certificate_opens_no_page() {
     let mut node = node().await;
     node.nobody = TestCaller::operator(&node.cluster.nodes[0]);
     let browser = Browser::new(&node);
+    assert!(!browser.get("/sign-in").await.text.contains("Go on as"));
     assert_eq!(browser.submit("/sign-in", &[]).await.header("set-cookie"), "");
     browser.get("/cluster").await.is(303);
 }

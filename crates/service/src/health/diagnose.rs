@@ -1,4 +1,4 @@
-//! The `HostCheckHook` RPC: reports the results of this node's host checks and the cluster's alarms.
+//! The `Diagnose` RPC: reports the results of this node's host checks and the cluster's alarms.
 
 use super::ClusterHealth;
 use crate::error::ApiError;

@@ -14,11 +14,12 @@ impl CallContext {
     /// Resolves the credential to a caller, using `view` at time `now_ms`. Whether the credential is still valid is
     /// checked by [`conclave_core::access::authenticate`].
     pub(crate) fn identify(&self, view: &StateView, now_ms: u64) -> Result<Caller, ApiError> {
+        let credential = self.credential()?;
         let shown = self.peer.certificate.as_ref().map(|certificate| certificate.key_sha256);
         if shown.is_some_and(|key| view.is_revoked(&key)) {
             return Err(unauthenticated("the client certificate was revoked"));
         }
-        match self.claim()? {
+        match credential {
             PresentedCredential::Nothing => Err(missing()),
             PresentedCredential::Operator(name) => Ok(Caller::Operator { name: name.clone() }),
             PresentedCredential::Principal(uri) => {
