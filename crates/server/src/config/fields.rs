@@ -1,22 +1,29 @@
-//! The configuration schema: every field's name and allowed values.
+//! The values that configuration fields accept, and the errors for other values and for unknown names.
 
-use conclave_formats::nearest;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::LazyLock;
 
-use conclave_formats::names;
+use conclave_formats::{names, nearest};
 use toml::{Table, Value};
 
 use super::error::ConfigError;
-use super::{AllowedDestination, AuditSinkAddress, IpNetwork};
+use super::{
+    AllowedDestination, AuditSinkAddress, AuditSinkConfig, Config, InitialMember, IpNetwork,
+};
 
 /// The maximum number of initial members. Each additional voter slows every write, and nine members already tolerate
 /// four failures.
 pub const MAX_INITIAL_MEMBERS: usize = 9;
+/// An example element of `cluster.initial_members`, for error messages.
+const MEMBER_FORM: &str = "{id = 1, peer = \"HOST:PORT\", api = \"HOST:PORT\"}";
+/// An example element of `audit.sinks`, for error messages.
+const SINK_FORM: &str = "{name = \"siem\", to = \"https://logs.example.org/audit\"}";
 
 /// The schema of one configuration field.
+#[derive(Clone)]
 pub struct ConfigField {
     /// The field's dotted name, such as `api.listen`.
-    pub name: &'static str,
+    pub name: String,
     /// The type of value that the field accepts.
     pub kind: ValueKind,
     /// Whether the field must be set.
@@ -65,75 +72,15 @@ pub enum ValueKind {
 }
 
 /// Every field, in the order of the documentation.
-pub const FIELDS: &[ConfigField] = &[
-    required("cluster.name", ValueKind::ClusterName),
-    optional("cluster.initial_members", ValueKind::Members),
-    optional("cluster.join", ValueKind::HostPort),
-    optional("cluster.join_token_file", ValueKind::Path),
-    optional("cluster.operators", ValueKind::OperatorNames),
-    required("node.id", NODE_ID),
-    required("node.data_dir", ValueKind::Path),
-    optional("api.listen", ValueKind::Listen),
-    optional("api.advertise", ValueKind::HostPort),
-    optional("api.workers", ValueKind::Number(1, 64)),
-    optional("api.trusted_proxies", ValueKind::Networks),
-    optional("peer.listen", ValueKind::Listen),
-    optional("peer.advertise", ValueKind::HostPort),
-    optional("peer.refuse", ValueKind::NodeIds),
-    optional("local.listen", ValueKind::Loopback),
-    required("tls.cert", ValueKind::Path),
-    required("tls.key", ValueKind::Path),
-    required("tls.ca", ValueKind::Path),
-    optional("console.enabled", ValueKind::Flag),
-    optional("log.format", ValueKind::OneOf(&["json", "text"])),
-    optional("log.level", ValueKind::OneOf(&["error", "warn", "info", "debug", "trace"])),
-    optional("seal.readmission", ValueKind::Flag),
-    optional("seal.readmissions_per_day", ValueKind::Number(1, 10_000)),
-    optional("limits.calls_per_source", CALLS),
-    optional("limits.calls_per_principal", CALLS),
-    optional("audit.keep_mib", ValueKind::Number(64, 1_048_576)),
-    optional("audit.keep_days", ValueKind::Number(30, 36_500)),
-    optional("audit.durability", ValueKind::OneOf(&["written", "synced"])),
-    optional("audit.sinks", ValueKind::Sinks),
-    optional("notice.allow", ValueKind::Places),
-    optional("notice.smtp.host", ValueKind::Host),
-    optional("notice.smtp.port", ValueKind::Number(1, 65_535)),
-    optional("notice.smtp.tls", ValueKind::OneOf(&["starttls", "tls", "none"])),
-    optional("notice.smtp.from", ValueKind::Mail),
-    optional("notice.smtp.user", ValueKind::Text),
-    optional("notice.smtp.password_file", ValueKind::Path),
-    optional("raft.heartbeat_ms", ValueKind::Number(10, 10_000)),
-    optional("raft.election_ms", ValueKind::Number(30, 60_000)),
-    optional("raft.settle_s", ValueKind::Number(0, 604_800)),
-    optional("development.enabled", ValueKind::Flag),
-    optional("development.clock_rate", ValueKind::Number(1, 1_000_000)),
-];
+pub static FIELDS: LazyLock<Vec<ConfigField>> = LazyLock::new(Config::fields);
 
-/// The fields of one element of `cluster.initial_members`; all are required.
-const MEMBER_FIELDS: &[ConfigField] = &[
-    required("id", NODE_ID),
-    required("peer", ValueKind::HostPort),
-    required("api", ValueKind::HostPort),
-];
-
-/// The fields of one element of `audit.sinks`.
-const SINK_FIELDS: &[ConfigField] = &[
-    required("name", ValueKind::ClusterName),
-    required("to", ValueKind::SinkAddress),
-    optional("records", ValueKind::OneOf(&["all", "changes", "uses"])),
-    optional("token_file", ValueKind::Path),
-];
-
-const NODE_ID: ValueKind = ValueKind::Number(1, u32::MAX as i64);
-/// A rate limit, in requests per second.
-const CALLS: ValueKind = ValueKind::Number(0, 1_000_000);
-
-const fn required(name: &'static str, kind: ValueKind) -> ConfigField {
-    ConfigField { name, kind, required: true }
-}
-
-const fn optional(name: &'static str, kind: ValueKind) -> ConfigField {
-    ConfigField { name, kind, required: false }
+impl ConfigField {
+    /// Prefixes the names of `fields` with the name of their section.
+    pub fn in_section(section: &str, fields: Vec<ConfigField>) -> Vec<ConfigField> {
+        let prefixed =
+            |it: ConfigField| ConfigField { name: format!("{section}.{}", it.name), ..it };
+        fields.into_iter().map(prefixed).collect()
+    }
 }
 
 /// The field with this name.
@@ -143,7 +90,7 @@ pub fn field(name: &str) -> Option<&'static ConfigField> {
 
 /// Creates the error for an unknown field name. `origin` names the environment variable, if the field came from one.
 pub fn unknown(name: &str, origin: &str) -> ConfigError {
-    let known: Vec<&str> = FIELDS.iter().map(|field| field.name).collect();
+    let known: Vec<&str> = FIELDS.iter().map(|field| field.name.as_str()).collect();
     let section = name.split_once('.').map(|(section, _)| format!("{section}."));
     let same_section = |field: &&&str| section.as_ref().is_some_and(|s| field.starts_with(s));
     let near: Vec<&str> = known.iter().filter(same_section).copied().collect();
@@ -152,6 +99,11 @@ pub fn unknown(name: &str, origin: &str) -> ConfigError {
 }
 
 impl ValueKind {
+    /// The id of a node.
+    pub const NODE_ID: ValueKind = ValueKind::Number(1, u32::MAX as i64);
+    /// A rate limit, in requests per second.
+    pub const CALLS: ValueKind = ValueKind::Number(0, 1_000_000);
+
     /// Describes the allowed values, for error messages.
     pub fn allowed(self) -> String {
         match self {
@@ -167,14 +119,10 @@ impl ValueKind {
             ValueKind::Number(least, most) => format!("an integer from {least} to {most}"),
             ValueKind::Flag => "true or false".to_owned(),
             ValueKind::OneOf(words) => format!("\"{}\"", words.join("\", \"")),
-            ValueKind::Members => format!(
-                "a list of 1 to {MAX_INITIAL_MEMBERS} members: \
-                 [{{id = 1, peer = \"HOST:PORT\", api = \"HOST:PORT\"}}, …]"
-            ),
-            ValueKind::Sinks => {
-                "a list of places: [{name = \"siem\", to = \"https://logs.example.org/audit\"}, …]"
-                    .to_owned()
+            ValueKind::Members => {
+                format!("a list of 1 to {MAX_INITIAL_MEMBERS} members: [{MEMBER_FORM}, …]")
             }
+            ValueKind::Sinks => format!("a list of places: [{SINK_FORM}, …]"),
             ValueKind::SinkAddress => "file:///PATH, syslog+unix:///PATH, syslog+tcp://HOST:PORT, \
                  syslog+tls://HOST:PORT or https://…"
                 .to_owned(),
@@ -222,25 +170,21 @@ impl ValueKind {
 
     /// Validates `value` against this kind. `name` is the field name to use in error messages.
     pub fn check(self, name: &str, value: &Value) -> Vec<ConfigError> {
-        if let (ValueKind::Members, Value::Array(members)) = (self, value)
-            && members.len() <= MAX_INITIAL_MEMBERS
-        {
-            let numbered = members.iter().enumerate();
-            let form = "{id = 1, peer = \"HOST:PORT\", api = \"HOST:PORT\"}";
-            return numbered
-                .flat_map(|(at, it)| check_table(&format!("{name}[{at}]"), it, MEMBER_FIELDS, form))
-                .collect();
-        }
-        if let (ValueKind::Sinks, Value::Array(sinks)) = (self, value) {
-            let numbered = sinks.iter().enumerate();
-            let form = "{name = \"siem\", to = \"https://logs.example.org/audit\"}";
-            return numbered
-                .flat_map(|(at, it)| check_table(&format!("{name}[{at}]"), it, SINK_FIELDS, form))
-                .collect();
-        }
+        let tables = |list: &[Value], fields: &[ConfigField], form| {
+            let numbered = list.iter().enumerate();
+            numbered
+                .flat_map(|(at, it)| check_table(&format!("{name}[{at}]"), it, fields, form))
+                .collect()
+        };
         let problem = match (self, value) {
+            (ValueKind::Members, Value::Array(list)) if list.len() <= MAX_INITIAL_MEMBERS => {
+                return tables(list, &InitialMember::fields(), MEMBER_FORM);
+            }
+            (ValueKind::Sinks, Value::Array(list)) => {
+                return tables(list, &AuditSinkConfig::fields(), SINK_FORM);
+            }
             (ValueKind::Number(least, most), Value::Integer(number)) => {
-                outside(*number < least || *number > most)
+                (!(least..=most).contains(number)).then_some("out of range")
             }
             (ValueKind::Flag, Value::Boolean(_)) => None,
             (ValueKind::OperatorNames, Value::Array(list)) => {
@@ -299,7 +243,7 @@ fn check_table(
     let Value::Table(table) = element else {
         return vec![ConfigError::value(name, &element.to_string(), "not of the right type", form)];
     };
-    let known: Vec<&str> = fields.iter().map(|field| field.name).collect();
+    let known: Vec<&str> = fields.iter().map(|field| field.name.as_str()).collect();
     let mut errors: Vec<ConfigError> = table
         .keys()
         .filter(|key| !known.contains(&key.as_str()))
@@ -307,17 +251,13 @@ fn check_table(
         .collect();
     for field in fields {
         let full = format!("{name}.{}", field.name);
-        match table.get(field.name) {
+        match table.get(&field.name) {
             Some(value) => errors.extend(field.kind.check(&full, value)),
             None if !field.required => {}
             None => errors.push(ConfigError::missing(&full, &field.kind.allowed())),
         }
     }
     errors
-}
-
-fn outside(is_outside: bool) -> Option<&'static str> {
-    is_outside.then_some("out of range")
 }
 
 fn operator_problem(name: &Value) -> Option<&'static str> {

@@ -3,10 +3,11 @@
 //! `api.listen` in the file is `CONCLAVE__API__LISTEN` in the environment. Unknown fields are rejected, with the
 //! closest known name as a hint. Relative paths are resolved against the process's working directory.
 //!
-//! Reading order: [`Config`] (the settings), [`fields`] (field names and allowed values), [`source`] (merges file and
-//! environment into one table), [`check`] (cross-field rules).
+//! Reading order: [`Config`] (the settings), [`declare`] (the macro that declares them), [`fields`] (allowed values),
+//! [`source`] (merges file and environment into one table), [`check`] (cross-field rules).
 
 mod check;
+mod declare;
 mod error;
 mod fields;
 mod source;
@@ -18,237 +19,261 @@ use std::path::{Path, PathBuf};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
+use declare::settings;
 pub use error::ConfigErrors;
+use fields::{ConfigField, ValueKind};
 
 /// The cap on the default number of API worker threads. `api.workers` may exceed it.
 const MAX_DEFAULT_WORKERS: usize = 4;
 
-/// The whole configuration of a node.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Config {
-    /// The cluster's name and how this node bootstraps or joins it.
-    pub cluster: ClusterConfigSection,
-    /// This node's id and data directory.
-    pub node: NodeConfigSection,
-    /// The listener for clients.
-    #[serde(default)]
-    pub api: ApiListenerConfig,
-    /// The listener for the other members.
-    #[serde(default)]
-    pub peer: PeerListenerConfig,
-    /// The loopback listener for health probes and metrics.
-    #[serde(default)]
-    pub local: LocalListenerConfig,
-    /// The node's TLS certificate, private key and trusted CA.
-    pub tls: TlsFilesConfig,
-    /// Web console settings.
-    #[serde(default)]
-    pub console: ConsoleConfig,
-    /// The format and level of log output, which goes to standard error.
-    #[serde(default)]
-    pub log: LoggingConfig,
-    /// How a node that has restarted is unsealed.
-    #[serde(default)]
-    pub seal: UnsealConfig,
-    /// Request rate limits.
-    #[serde(default)]
-    pub limits: RateLimitConfig,
-    /// Audit log retention, durability and sinks.
-    #[serde(default)]
-    pub audit: AuditLogConfig,
-    /// Webhook and email notification settings.
-    #[serde(default)]
-    pub notice: NotificationConfig,
-    /// Raft timing settings.
-    #[serde(default)]
-    pub raft: RaftTimingConfig,
-    /// Development-only settings.
-    #[serde(default)]
-    pub development: DevelopmentConfig,
-    /// The path of the file that this configuration was loaded from.
-    #[serde(skip)]
-    file: PathBuf,
-}
+settings! {
+    /// The whole configuration of a node.
+    pub struct Config {
+        /// The cluster's name and how this node bootstraps or joins it.
+        pub cluster: ClusterConfigSection,
+        /// This node's id and data directory.
+        pub node: NodeConfigSection,
+        /// The listener for clients.
+        pub api: ApiListenerConfig,
+        /// The listener for the other members.
+        pub peer: PeerListenerConfig,
+        /// The loopback listener for health probes and metrics.
+        pub local: LocalListenerConfig,
+        /// The node's TLS certificate, private key and trusted CA.
+        pub tls: TlsFilesConfig,
+        /// Web console settings.
+        pub console: ConsoleConfig,
+        /// The IBM Key Protect front end.
+        pub key_protect: KeyProtectConfig,
+        /// The Connect/JSON front end.
+        pub json: JsonConfig,
+        /// The format and level of log output, which goes to standard error.
+        pub log: LoggingConfig,
+        /// How a node that has restarted is unsealed.
+        pub seal: UnsealConfig,
+        /// Request rate limits.
+        pub limits: RateLimitConfig,
+        /// Audit log retention, durability and sinks.
+        pub audit: AuditLogConfig,
+        /// Webhook and email notification settings.
+        pub notice: NotificationConfig,
+        /// Raft timing settings.
+        pub raft: RaftTimingConfig,
+        /// Development-only settings.
+        pub development: DevelopmentConfig,
+    } with {
+        /// The path of the file that this configuration was loaded from.
+        file: PathBuf,
+    }
 
-/// The `[cluster]` configuration section: the cluster's name and how this node bootstraps or joins it.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct ClusterConfigSection {
-    /// Name of the cluster, as in its certificates: 1 to 63 of `a-z 0-9 -`. Required.
-    pub name: String,
-    /// The cluster's initial members, identical on all nodes. Used only at the first start; afterwards the membership
-    /// is part of the replicated state. Default: none, which is sufficient for a node that has been started before.
-    #[serde(default)]
-    pub initial_members: Vec<InitialMember>,
-    /// The API address (`HOST:PORT`) of a running cluster's node, through which this node joins. Ignored once this node
-    /// has joined. Default: none.
-    #[serde(default)]
-    pub join: Option<String>,
-    /// The file that holds the join token. It is used once and can then be deleted. Default: none.
-    #[serde(default)]
-    pub join_token_file: Option<PathBuf>,
-    /// Names of the operators whose certificates may initialise the cluster. Default: empty, which allows any operator
-    /// certificate issued by the cluster's CA.
-    #[serde(default)]
-    pub operators: Vec<String>,
-}
+    /// The `[cluster]` configuration section: the cluster's name and how this node bootstraps or joins it.
+    pub struct ClusterConfigSection {
+        /// Name of the cluster, as in its certificates: 1 to 63 of `a-z 0-9 -`. Required.
+        pub name: String => ClusterName,
+        /// The cluster's initial members, identical on all nodes. Used only at the first start; afterwards the
+        /// membership is part of the replicated state. Default: none, which is sufficient for a node that has been
+        /// started before.
+        pub initial_members: Vec<InitialMember> = Vec::new() => Members,
+        /// The API address (`HOST:PORT`) of a running cluster's node, through which this node joins. Ignored once this
+        /// node has joined. Default: none.
+        pub join: Option<String> = None => HostPort,
+        /// The file that holds the join token. It is used once and can then be deleted. Default: none.
+        pub join_token_file: Option<PathBuf> = None => Path,
+        /// Names of the operators whose certificates may initialise the cluster. Default: empty, which allows any
+        /// operator certificate issued by the cluster's CA.
+        pub operators: Vec<String> = Vec::new() => OperatorNames,
+    }
 
-/// One element of `cluster.initial_members`.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct InitialMember {
-    /// The member's `node.id`.
-    pub id: u32,
-    /// The address at which the other members reach this member, `HOST:PORT`.
-    pub peer: String,
-    /// The address at which clients reach this member, `HOST:PORT`.
-    pub api: String,
-}
+    /// One element of `cluster.initial_members`.
+    #[derive(PartialEq, Eq, Serialize)]
+    pub struct InitialMember {
+        /// The member's `node.id`.
+        pub id: u32 => NODE_ID,
+        /// The address at which the other members reach this member, `HOST:PORT`.
+        pub peer: String => HostPort,
+        /// The address at which clients reach this member, `HOST:PORT`.
+        pub api: String => HostPort,
+    }
 
-/// The `[node]` configuration section: this node's id and data directory.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct NodeConfigSection {
-    /// The node's id within the cluster, starting at 1. Must match its certificate. Required.
-    pub id: u32,
-    /// The directory for all durable data. Created at the first start with owner-only permissions; its parent must
-    /// exist. Required.
-    pub data_dir: PathBuf,
-}
+    /// The `[node]` configuration section: this node's id and data directory.
+    pub struct NodeConfigSection {
+        /// The node's id within the cluster, starting at 1. Must match its certificate. Required.
+        pub id: u32 => NODE_ID,
+        /// The directory for all durable data. Created at the first start with owner-only permissions; its parent must
+        /// exist. Required.
+        pub data_dir: PathBuf => Path,
+    }
 
-/// The `[api]` configuration section: the listener for clients.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct ApiListenerConfig {
-    /// Where to listen for clients, `IP:PORT`. Default: `0.0.0.0:7400`.
-    pub listen: String,
-    /// Where clients reach this node, `HOST:PORT`. Default: this node's entry in
-    /// `cluster.initial_members`, else `api.listen`.
-    pub advertise: Option<String>,
-    /// Threads that serve clients, each with a runtime of its own; 1 to 64. Default: one for each
-    /// core, at most 4.
-    pub workers: Option<usize>,
-    /// Reverse proxies that are trusted to report the client's address in `X-Forwarded-For`. Default: none.
-    pub trusted_proxies: Vec<IpNetwork>,
-}
+    /// The `[api]` configuration section: the listener for clients.
+    pub struct ApiListenerConfig {
+        /// Where to listen for clients, `IP:PORT`. Default: `0.0.0.0:7400`.
+        pub listen: String = "0.0.0.0:7400".to_owned() => Listen,
+        /// Where clients reach this node, `HOST:PORT`. Default: this node's entry in
+        /// `cluster.initial_members`, else `api.listen`.
+        pub advertise: Option<String> = None => HostPort,
+        /// Threads that serve clients, each with a runtime of its own; 1 to 64. Default: one for each
+        /// core, at most 4.
+        pub workers: Option<usize> = None => Number(1, 64),
+        /// Reverse proxies that are trusted to report the client's address in `X-Forwarded-For`. Default: none.
+        pub trusted_proxies: Vec<IpNetwork> = Vec::new() => Networks,
+    }
 
-/// The `[peer]` configuration section: the listener for other cluster members.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct PeerListenerConfig {
-    /// Where to listen for the other members, `IP:PORT`. Default: `0.0.0.0:7401`.
-    pub listen: String,
-    /// Where the other members reach this node, `HOST:PORT`. Default: this node's entry in
-    /// `cluster.initial_members`, else `peer.listen`.
-    pub advertise: Option<String>,
-    /// Ids of nodes with which this node exchanges no messages. Use it to isolate a compromised node until that node is
-    /// removed. Re-read on every reload. Default: none.
-    pub refuse: BTreeSet<u32>,
-}
+    /// The `[peer]` configuration section: the listener for other cluster members.
+    pub struct PeerListenerConfig {
+        /// Where to listen for the other members, `IP:PORT`. Default: `0.0.0.0:7401`.
+        pub listen: String = "0.0.0.0:7401".to_owned() => Listen,
+        /// Where the other members reach this node, `HOST:PORT`. Default: this node's entry in
+        /// `cluster.initial_members`, else `peer.listen`.
+        pub advertise: Option<String> = None => HostPort,
+        /// Ids of nodes with which this node exchanges no messages. Use it to isolate a compromised node until that
+        /// node is removed. Re-read on every reload. Default: none.
+        pub refuse: BTreeSet<u32> = BTreeSet::new() => NodeIds,
+    }
 
-/// The `[local]` configuration section: the loopback listener for health probes and metrics.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct LocalListenerConfig {
-    /// Where `/healthz`, `/readyz` and `/metrics` are served in plain HTTP: a loopback address, `IP:PORT`.
-    /// Default: `127.0.0.1:7402`.
-    pub listen: String,
-}
+    /// The `[local]` configuration section: the loopback listener for health probes and metrics.
+    pub struct LocalListenerConfig {
+        /// Where `/healthz`, `/readyz` and `/metrics` are served in plain HTTP: a loopback address, `IP:PORT`.
+        /// Default: `127.0.0.1:7402`.
+        pub listen: String = "127.0.0.1:7402".to_owned() => Loopback,
+    }
 
-/// The `[tls]` configuration section: the node's certificate, private key and trusted CA.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct TlsFilesConfig {
-    /// The node's certificate in PEM, followed by any intermediate certificates. Its SAN must include
-    /// `conclave://CLUSTER/node/N`. Required.
-    pub cert: PathBuf,
-    /// The private key of the certificate, PEM, mode 0600. Required.
-    pub key: PathBuf,
-    /// The cluster's CA certificate in PEM, which is the only trust root for both clients and peers. Required.
-    pub ca: PathBuf,
-}
+    /// The `[tls]` configuration section: the node's certificate, private key and trusted CA.
+    pub struct TlsFilesConfig {
+        /// The node's certificate in PEM, followed by any intermediate certificates. Its SAN must include
+        /// `conclave://CLUSTER/node/N`. Required.
+        pub cert: PathBuf => Path,
+        /// The private key of the certificate, PEM, mode 0600. Required.
+        pub key: PathBuf => Path,
+        /// The cluster's CA certificate in PEM, which is the only trust root for both clients and peers. Required.
+        pub ca: PathBuf => Path,
+    }
 
-/// The `[log]` configuration section: the format and level of log output.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct LoggingConfig {
-    /// `json` (one object a line) or `text`. Default: `json`.
-    pub format: LogFormat,
-    /// `error`, `warn`, `info`, `debug` or `trace`. Default: `info`.
-    pub level: String,
-}
+    /// The `[console]` configuration section: the web console.
+    pub struct ConsoleConfig {
+        /// Whether the node serves the web console at `/console` on `api.listen`. A development cluster also serves it
+        /// on `local.listen`, without TLS. Default: false.
+        pub enabled: bool = false => Flag,
+    }
 
-/// The `[console]` configuration section: the web console.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct ConsoleConfig {
-    /// Whether the node serves the web console at `/console` on `api.listen`. A development cluster also serves it on
-    /// `local.listen`, without TLS. Default: false.
-    pub enabled: bool,
-}
+    /// The `[key_protect]` configuration section: the IBM Key Protect front end.
+    pub struct KeyProtectConfig {
+        /// Whether the node serves the IBM Key Protect API on `api.listen`. Default: true.
+        pub enabled: bool = true => Flag,
+    }
 
-/// The `[seal]` configuration section: how a restarted node is unsealed.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct UnsealConfig {
-    /// Enables peer-assisted unseal: after a restart this node fetches the wrapping keys from an unsealed peer, and it
-    /// also serves them to peers. Default: false, which means that custodians must unseal the node.
-    pub readmission: bool,
-    /// The maximum number of peer-assisted unseals per node and day; 1 to 10 000. Default: 3.
-    pub readmissions_per_day: u32,
-}
+    /// The `[json]` configuration section: the Connect/JSON front end.
+    pub struct JsonConfig {
+        /// Whether the node accepts Connect calls with JSON bodies on `api.listen`. Default: true.
+        pub enabled: bool = true => Flag,
+    }
 
-/// The `[limits]` configuration section: request rate limits.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct RateLimitConfig {
-    /// The maximum requests per second from one IP address (IPv6: one /64 network); 0 to 1 000 000. Default: 0, which
-    /// means no limit.
-    pub calls_per_source: u32,
-    /// The maximum requests per second from one principal, across all of its credentials; 0 to 1 000 000. Default: 0,
-    /// which means no limit.
-    pub calls_per_principal: u32,
-}
+    /// The `[log]` configuration section: the format and level of log output.
+    pub struct LoggingConfig {
+        /// `json` (one object a line) or `text`. Default: `json`.
+        pub format: LogFormat = LogFormat::Json => OneOf(&["json", "text"]),
+        /// `error`, `warn`, `info`, `debug` or `trace`. Default: `info`.
+        pub level: String = "info".to_owned() => OneOf(&["error", "warn", "info", "debug", "trace"]),
+    }
 
-/// The `[audit]` configuration section: audit log retention, durability and sinks.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct AuditLogConfig {
-    /// The disk space limit for the data-plane audit log in `audit/`, in MiB; 64 to 1 048 576. The oldest records are
-    /// deleted first. Default: 4 096, about 34 million records.
-    pub keep_mib: u64,
-    /// How many days this node retains control-plane audit records; 30 to 36 500. Default: 400.
-    pub keep_days: u64,
-    /// How durable an audit record must be before the response is sent: `written` (passed to the OS; a machine crash
-    /// can lose the last 50 ms of records) or `synced` (on disk). Default: `written`.
-    pub durability: AuditDurabilityMode,
-    /// External destinations to which audit records are forwarded. Default: none.
-    pub sinks: Vec<AuditSinkConfig>,
-}
+    /// The `[seal]` configuration section: how a restarted node is unsealed.
+    pub struct UnsealConfig {
+        /// Enables peer-assisted unseal: after a restart this node fetches the wrapping keys from an unsealed peer, and
+        /// it also serves them to peers. Default: false, which means that custodians must unseal the node.
+        pub readmission: bool = false => Flag,
+        /// The maximum number of peer-assisted unseals per node and day; 1 to 10 000. Default: 3.
+        pub readmissions_per_day: u32 = 3 => Number(1, 10_000),
+    }
 
-/// An external destination for audit records: one element of `audit.sinks`.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct AuditSinkConfig {
-    /// Identifies the sink in alarms and in the node's saved delivery state: 1 to 63 characters of `a-z 0-9 -`.
-    pub name: String,
-    /// The sink URL: `file:///PATH`, `syslog+unix:///PATH`, `syslog+{tcp,tls}://HOST:PORT` or `https://…`.
-    pub to: AuditSinkAddress,
-    /// Which records to send: `all` (default), `changes` (control plane, same on every node) or `uses` (data plane).
-    #[serde(default)]
-    pub records: AuditSinkFilter,
-    /// A file with the authentication token for an HTTPS sink. Default: none.
-    #[serde(default)]
-    pub token_file: Option<PathBuf>,
+    /// The `[limits]` configuration section: request rate limits.
+    pub struct RateLimitConfig {
+        /// The maximum requests per second from one IP address (IPv6: one /64 network); 0 to 1 000 000. Default: 0,
+        /// which means no limit.
+        pub calls_per_source: u32 = 0 => CALLS,
+        /// The maximum requests per second from one principal, across all of its credentials; 0 to 1 000 000. Default:
+        /// 0, which means no limit.
+        pub calls_per_principal: u32 = 0 => CALLS,
+    }
+
+    /// The `[audit]` configuration section: audit log retention, durability and sinks.
+    pub struct AuditLogConfig {
+        /// The disk space limit for the data-plane audit log in `audit/`, in MiB; 64 to 1 048 576. The oldest records
+        /// are deleted first. Default: 4 096, about 34 million records.
+        pub keep_mib: u64 = 4_096 => Number(64, 1_048_576),
+        /// How many days this node retains control-plane audit records; 30 to 36 500. Default: 400.
+        pub keep_days: u64 = 400 => Number(30, 36_500),
+        /// How durable an audit record must be before the response is sent: `written` (passed to the OS; a machine
+        /// crash can lose the last 50 ms of records) or `synced` (on disk). Default: `written`.
+        pub durability: AuditDurabilityMode = AuditDurabilityMode::Written => OneOf(&["written", "synced"]),
+        /// External destinations to which audit records are forwarded. Default: none.
+        pub sinks: Vec<AuditSinkConfig> = Vec::new() => Sinks,
+    }
+
+    /// An external destination for audit records: one element of `audit.sinks`.
+    pub struct AuditSinkConfig {
+        /// Identifies the sink in alarms and in the node's saved delivery state: 1 to 63 characters of `a-z 0-9 -`.
+        pub name: String => ClusterName,
+        /// The sink URL: `file:///PATH`, `syslog+unix:///PATH`, `syslog+{tcp,tls}://HOST:PORT` or `https://…`.
+        pub to: AuditSinkAddress => SinkAddress,
+        /// Which records to send: `all` (default), `changes` (control plane, same on every node) or `uses` (data
+        /// plane).
+        pub records: AuditSinkFilter = AuditSinkFilter::All => OneOf(&["all", "changes", "uses"]),
+        /// A file with the authentication token for an HTTPS sink. Default: none.
+        pub token_file: Option<PathBuf> = None => Path,
+    }
+
+    /// The `[notice]` configuration section: webhook and email notifications.
+    pub struct NotificationConfig {
+        /// The allowlist of networks and hosts for webhooks, and of email domains for subscriptions. Default: empty,
+        /// which disables webhooks.
+        pub allow: Vec<AllowedDestination> = Vec::new() => Places,
+        /// The mail server.
+        pub smtp: SmtpConfig,
+    }
+
+    /// The `[notice.smtp]` configuration section: the mail server for email notifications.
+    pub struct SmtpConfig {
+        /// The host name of the mail server. Default: none, which disables email.
+        pub host: Option<String> = None => Host,
+        /// The mail server's port, 1 to 65 535. Default: 587.
+        pub port: u16 = 587 => Number(1, 65_535),
+        /// How the connection is encrypted: `starttls`, `tls` (implicit TLS) or `none`. Default: `starttls`.
+        pub tls: SmtpTls = SmtpTls::Starttls => OneOf(&["starttls", "tls", "none"]),
+        /// The sender address of emails. Required if `host` is set.
+        pub from: Option<String> = None => Mail,
+        /// The SMTP user name. Default: none, which sends mail without authentication.
+        pub user: Option<String> = None => Text,
+        /// The file that holds the SMTP password. Default: none.
+        pub password_file: Option<PathBuf> = None => Path,
+    }
+
+    /// The `[raft]` configuration section: Raft timing.
+    pub struct RaftTimingConfig {
+        /// How often the leader sends a heartbeat, milliseconds, 10 to 10 000. Default: 250.
+        pub heartbeat_ms: u64 = 250 => Number(10, 10_000),
+        /// How long a node waits without a leader before it starts an election, milliseconds, at least three
+        /// heartbeats, at most 60 000. Default: 1 500.
+        pub election_ms: u64 = 1_500 => Number(30, 60_000),
+        /// After a whole-cluster outage, how long the nodes' wall clocks must agree before cluster time jumps forward
+        /// to match them, in seconds; at most 604 800. Default: 3 600.
+        pub settle_s: u64 = 3_600 => Number(0, 604_800),
+    }
+
+    /// The `[development]` configuration section: settings that are unsafe for production.
+    pub struct DevelopmentConfig {
+        /// Allows features that are unsafe in production, such as an initial credential that never expires. Default:
+        /// false.
+        pub enabled: bool = false => Flag,
+        /// Runs cluster time this many times faster than real time. Affects deletions, expiry dates and rotations,
+        /// not credentials. The same on all nodes; other than 1 only with `enabled`. Default: 1.
+        pub clock_rate: u32 = 1 => Number(1, 1_000_000),
+    }
 }
 
 /// Selects the audit records that a sink receives.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum AuditSinkFilter {
     /// All of this node's audit records.
-    #[default]
     All,
     /// Control-plane records: changes to the cluster's state.
     Changes,
@@ -310,35 +335,6 @@ pub enum AuditDurabilityMode {
     Synced,
 }
 
-/// The `[notice]` configuration section: webhook and email notifications.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct NotificationConfig {
-    /// The allowlist of networks and hosts for webhooks, and of email domains for subscriptions. Default: empty, which
-    /// disables webhooks.
-    pub allow: Vec<AllowedDestination>,
-    /// The mail server.
-    pub smtp: SmtpConfig,
-}
-
-/// The `[notice.smtp]` configuration section: the mail server for email notifications.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct SmtpConfig {
-    /// The host name of the mail server. Default: none, which disables email.
-    pub host: Option<String>,
-    /// The mail server's port, 1 to 65 535. Default: 587.
-    pub port: u16,
-    /// How the connection is encrypted: `starttls`, `tls` (implicit TLS) or `none`. Default: `starttls`.
-    pub tls: SmtpTls,
-    /// The sender address of emails. Required if `host` is set.
-    pub from: Option<String>,
-    /// The SMTP user name. Default: none, which sends mail without authentication.
-    pub user: Option<String>,
-    /// The file that holds the SMTP password. Default: none.
-    pub password_file: Option<PathBuf>,
-}
-
 /// How the connection to a mail server is encrypted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -397,100 +393,6 @@ pub enum LogFormat {
     Json,
     /// Human-readable text.
     Text,
-}
-
-/// The `[raft]` configuration section: Raft timing.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct RaftTimingConfig {
-    /// How often the leader sends a heartbeat, milliseconds, 10 to 10 000. Default: 250.
-    pub heartbeat_ms: u64,
-    /// How long a node waits without a leader before it starts an election, milliseconds, at least three
-    /// heartbeats, at most 60 000. Default: 1 500.
-    pub election_ms: u64,
-    /// After a whole-cluster outage, how long the nodes' wall clocks must agree before cluster time jumps forward to
-    /// match them, in seconds; at most 604 800. Default: 3 600.
-    pub settle_s: u64,
-}
-
-/// The `[development]` configuration section: settings that are unsafe for production.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct DevelopmentConfig {
-    /// Allows features that are unsafe in production, such as an initial credential that never expires. Default: false.
-    pub enabled: bool,
-    /// Runs cluster time this many times faster than real time. Affects deletions, expiry dates and rotations,
-    /// not credentials. The same on all nodes; other than 1 only with `enabled`. Default: 1.
-    pub clock_rate: u32,
-}
-
-impl Default for ApiListenerConfig {
-    fn default() -> ApiListenerConfig {
-        ApiListenerConfig {
-            listen: "0.0.0.0:7400".to_owned(),
-            advertise: None,
-            workers: None,
-            trusted_proxies: Vec::new(),
-        }
-    }
-}
-
-impl Default for PeerListenerConfig {
-    fn default() -> PeerListenerConfig {
-        PeerListenerConfig {
-            listen: "0.0.0.0:7401".to_owned(),
-            advertise: None,
-            refuse: BTreeSet::new(),
-        }
-    }
-}
-
-impl Default for LocalListenerConfig {
-    fn default() -> LocalListenerConfig {
-        LocalListenerConfig { listen: "127.0.0.1:7402".to_owned() }
-    }
-}
-
-impl Default for LoggingConfig {
-    fn default() -> LoggingConfig {
-        LoggingConfig { format: LogFormat::Json, level: "info".to_owned() }
-    }
-}
-
-impl Default for UnsealConfig {
-    fn default() -> UnsealConfig {
-        UnsealConfig { readmission: false, readmissions_per_day: 3 }
-    }
-}
-
-impl Default for AuditLogConfig {
-    fn default() -> AuditLogConfig {
-        AuditLogConfig {
-            keep_mib: 4_096,
-            keep_days: 400,
-            durability: AuditDurabilityMode::Written,
-            sinks: Vec::new(),
-        }
-    }
-}
-
-impl Default for SmtpConfig {
-    fn default() -> SmtpConfig {
-        let (port, tls) = (587, SmtpTls::Starttls);
-        SmtpConfig { host: None, port, tls, from: None, user: None, password_file: None }
-    }
-}
-
-impl Default for RaftTimingConfig {
-    fn default() -> RaftTimingConfig {
-        RaftTimingConfig { heartbeat_ms: 250, election_ms: 1_500, settle_s: 3_600 }
-    }
-}
-
-impl Default for DevelopmentConfig {
-    fn default() -> DevelopmentConfig {
-        DevelopmentConfig { enabled: false, clock_rate: 1 }
-    }
 }
 
 impl Config {

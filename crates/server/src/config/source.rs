@@ -39,9 +39,7 @@ pub fn table(
     })?;
     let mut errors = override_fields(&mut table, environment);
     errors.extend(unknown_fields(&table, ""));
-    for field in FIELDS {
-        errors.extend(check_field(&table, field));
-    }
+    errors.extend(FIELDS.iter().flat_map(|field| check_field(&table, field)));
     ConfigErrors::unless_empty(errors)?;
     Ok(table)
 }
@@ -94,11 +92,11 @@ fn unknown_fields(table: &Table, within: &str) -> Vec<ConfigError> {
 }
 
 fn check_field(table: &Table, field: &ConfigField) -> Vec<ConfigError> {
-    let (section, name) = field.name.rsplit_once('.').unwrap_or(("", field.name));
+    let (section, name) = field.name.rsplit_once('.').unwrap_or(("", &field.name));
     let section = section.split('.').try_fold(table, |table, part| table.get(part)?.as_table());
     match section.and_then(|section| section.get(name)) {
-        Some(value) => field.kind.check(field.name, value),
-        None if field.required => vec![ConfigError::missing(field.name, &field.kind.allowed())],
+        Some(value) => field.kind.check(&field.name, value),
+        None if field.required => vec![ConfigError::missing(&field.name, &field.kind.allowed())],
         None => Vec::new(),
     }
 }

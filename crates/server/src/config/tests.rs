@@ -61,13 +61,24 @@ fn the_example_is_valid_and_shows_every_field() {
     let config = parse(text).unwrap_or_else(|errors| panic!("{errors}"));
     assert_eq!(config.cluster.initial_members.len(), 3);
     let table: toml::Table = text.parse().unwrap();
-    for field in fields::FIELDS {
+    for field in fields::FIELDS.iter() {
         let (section, name) = field.name.rsplit_once('.').unwrap();
         let section = section.split('.').fold(&table, |it, part| it[part].as_table().unwrap());
         // A field that conflicts with another one appears commented out in the example file.
         let is_shown = section.get(name).is_some() || text.contains(&format!("\n# {name} = "));
         assert!(is_shown, "{} is missing", field.name);
     }
+}
+
+#[test]
+fn optional_front_ends_are_on_until_switched_off() {
+    let enabled = |variables| {
+        let config = with(variables).unwrap();
+        (config.key_protect.enabled, config.json.enabled)
+    };
+    assert_eq!(enabled(&[]), (true, true));
+    assert_eq!(enabled(&[("CONCLAVE__KEY_PROTECT__ENABLED", "false")]), (false, true));
+    assert_eq!(enabled(&[("CONCLAVE__JSON__ENABLED", "false")]), (true, false));
 }
 
 #[test]

@@ -1,0 +1,71 @@
+//! The macro that declares settings: each one's name, type, default and allowed values in one place.
+
+use serde::de::value::MapDeserializer;
+use serde::de::{Deserialize, Error};
+
+/// Declares structs of settings, each with `Deserialize` and with `fields()`, its schema for validation.
+///
+/// | field | meaning |
+/// |---|---|
+/// | `pub name: Type => Kind` | a required setting; `Kind` is its [`ValueKind`](super::ValueKind) |
+/// | `pub name: Type = default => Kind` | an optional setting |
+/// | `pub name: Type` | a section; `Type` is another of these structs |
+///
+/// Fields in `with { … }` after a struct are not settings, and start with their type's default.
+macro_rules! settings {
+    ($(
+        $(#[$meta:meta])*
+        pub struct $name:ident {$(
+            $(#[$doc:meta])*
+            pub $field:ident: $type:ty $(= $default:expr)? $(=> $kind:ident $(($($arg:expr),*))?)?,
+        )*}
+        $(with { $(#[$other_doc:meta])* $other:ident: $other_type:ty, })?
+    )*) => {$(
+        $(#[$meta])*
+        #[derive(Clone, Debug)]
+        pub struct $name {
+            $($(#[$doc])* pub $field: $type,)*
+            $($(#[$other_doc])* $other: $other_type,)?
+        }
+
+        impl $name {
+            fn fields() -> Vec<ConfigField> {
+                [$(settings!(@fields $field: $type $(= $default)? $(=> $kind $(($($arg),*))?)?)),*].concat()
+            }
+        }
+
+        impl<'de> Deserialize<'de> for $name {
+            fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+                #[derive(Deserialize)]
+                #[serde(deny_unknown_fields)]
+                struct Given { $($field: Option<$type>,)* }
+
+                let given = Given::deserialize(from)?;
+                Ok($name {
+                    $($field: declare::or_empty_section(given.$field $(.or(Some($default)))?, stringify!($field))?,)*
+                    $($other: Default::default(),)?
+                })
+            }
+        }
+    )*};
+    (@fields $field:ident: $type:ty) => {
+        ConfigField::in_section(stringify!($field), <$type>::fields())
+    };
+    (@fields $field:ident: $type:ty $(= $default:expr)? => $($kind:tt)*) => {
+        vec![ConfigField {
+            name: stringify!($field).to_owned(),
+            kind: ValueKind::$($kind)*,
+            required: stringify!($($default)?).is_empty(),
+        }]
+    };
+}
+pub(super) use settings;
+
+/// Returns `value`. An absent section is read as an empty one, so that its settings get their defaults.
+pub fn or_empty_section<'de, T: Deserialize<'de>, E: Error>(
+    value: Option<T>,
+    field: &'static str,
+) -> Result<T, E> {
+    let empty = MapDeserializer::new(std::iter::empty::<((), ())>());
+    value.map_or_else(|| T::deserialize(empty).map_err(|_: E| E::missing_field(field)), Ok)
+}
