@@ -1,6 +1,7 @@
-//! The flags that `conclave bench` and `conclave-bench` share.
+//! The options of a benchmark, and the flags that `conclave bench` and `conclave-bench` share.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// What to measure, and where to write the report.
 #[derive(Debug, clap::Args)]
@@ -22,4 +23,21 @@ pub struct BenchArgs {
     /// File for the report with all rounds, as JSON
     #[arg(long, value_name = "FILE")]
     pub json: Option<PathBuf>,
+}
+
+/// Selects the cluster to benchmark and the measurements to run.
+#[derive(Debug)]
+pub struct BenchOptions {
+    /// Node addresses, `HOST:PORT`. The other nodes are discovered from any of them. Not needed with `dev`.
+    pub addrs: Vec<String>,
+    /// Folder of a development cluster on this machine.
+    pub dev: Option<PathBuf>,
+    /// File with the cluster's CA certificate. Not needed with `dev`.
+    pub ca_cert: Option<PathBuf>,
+    /// File with the API token to authenticate with. Not needed with `dev`.
+    pub token_file: Option<PathBuf>,
+    /// How long each workload is measured in each round.
+    pub span: Duration,
+    /// Names of the report rows to measure. Empty means all rows.
+    pub only: Vec<String>,
 }

@@ -5,15 +5,15 @@
 //! interleaved. To compensate, costs are given in CPU time, which other load on the machine does not change, and
 //! latencies relative to the fsync latency of the same minute.
 
+use crate::args::BenchOptions;
 use crate::baseline::fsync;
 use crate::cpu::ResourceMeter;
 use crate::load::{self, LoadPacing, LoadSample};
 use crate::machine::{self, MachineInfo};
-use crate::plan::PerformanceTarget;
+use crate::plan::{PerformanceTarget, ROUNDS};
 use crate::report::median;
 use crate::target::TargetCluster;
 use crate::workloads::{self, ClusterConnections, KeyToggleWorkload};
-use crate::{BenchOptions, ROUNDS};
 use conclave_client::{Error, Reason};
 use std::time::{Duration, Instant};
 

@@ -23,7 +23,7 @@ mod rounds;
 pub mod target;
 pub mod workloads;
 
-pub use args::BenchArgs;
+pub use args::{BenchArgs, BenchOptions};
 
 use report::text;
 use std::path::PathBuf;
@@ -32,26 +32,6 @@ use std::time::Duration;
 use conclave_client::Error;
 use futures::future::LocalBoxFuture;
 use serde_json::{Value, json};
-
-/// Number of rounds. Every measurement is repeated once per round.
-pub const ROUNDS: usize = 5;
-
-/// Selects the cluster to benchmark and the measurements to run.
-#[derive(Debug)]
-pub struct BenchOptions {
-    /// Node addresses, `HOST:PORT`. The other nodes are discovered from any of them. Not needed with `dev`.
-    pub addrs: Vec<String>,
-    /// Folder of a development cluster on this machine.
-    pub dev: Option<PathBuf>,
-    /// File with the cluster's CA certificate. Not needed with `dev`.
-    pub ca_cert: Option<PathBuf>,
-    /// File with the API token to authenticate with. Not needed with `dev`.
-    pub token_file: Option<PathBuf>,
-    /// How long each workload is measured in each round.
-    pub span: Duration,
-    /// Names of the report rows to measure. Empty means all rows.
-    pub only: Vec<String>,
-}
 
 /// The result of a benchmark, in both output formats.
 #[derive(Debug)]

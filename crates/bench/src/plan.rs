@@ -242,6 +242,9 @@ pub(crate) fn chosen(only: &[String]) -> Result<Vec<Measurement>, Error> {
     Ok(MEASUREMENTS.into_iter().filter(|measurement| names.contains(measurement.name)).collect())
 }
 
+/// Number of rounds. Every measurement is repeated once per round.
+pub const ROUNDS: usize = 5;
+
 #[cfg(test)]
 mod tests {
     use super::*;

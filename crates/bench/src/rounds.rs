@@ -6,13 +6,13 @@ use crate::baseline::etcd::{self, EtcdBaseline};
 use crate::baseline::fsync;
 use crate::baseline::openbao::{self, OpenBaoBaseline};
 use crate::load::{self, LoadPacing, LoadSample};
-use crate::plan::{LoadLevel, Measurement, WorkloadKind};
+use crate::machine;
+use crate::plan::{LoadLevel, Measurement, ROUNDS, WorkloadKind};
 use crate::report::{BenchReport, RoundSamples};
 use crate::target::TargetCluster;
 use crate::workloads::{
     self, ClusterConnections, EchoWorkload, EncryptJsonWorkload, EncryptWorkload, KeyToggleWorkload,
 };
-use crate::{ROUNDS, machine};
 use conclave_client::Error;
 use std::time::Duration;
 

@@ -6,7 +6,7 @@ use conclave_client::{Client, Error, Reason};
 use conclave_proto::v1::NodeState;
 use serde::Deserialize;
 
-use crate::BenchOptions;
+use crate::args::BenchOptions;
 
 /// The cluster under test: its leader, followers and credentials.
 #[derive(Debug)]

@@ -1,27 +1,17 @@
 //! Global options shared by all commands. A flag takes precedence over its environment variable.
 
+use crate::error::CliError;
+use crate::io::output::{self, OutputFormat};
+use crate::io::values::parse_duration;
+use conclave_client::{Client, Error, Reason, RequestId};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use conclave_client::{Client, Error, Reason, RequestId};
-
-use crate::error::CliError;
-use crate::io::output;
-use crate::io::values::parse_duration;
 
 /// The default API address of a node.
 const DEFAULT_ADDR: &str = "127.0.0.1:7400";
-
-/// The form of results.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum OutputFormat {
-    /// For people.
-    Table,
-    /// One JSON value, stable.
-    Json,
-}
 
 /// Global flags.
 #[derive(Debug, Clone, Args)]

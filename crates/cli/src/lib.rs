@@ -33,7 +33,8 @@ mod status;
 
 pub use audit::record_json;
 pub use command::CliCommand;
-pub use globals::{GlobalArgs, OutputFormat};
+pub use globals::GlobalArgs;
 pub use help::{EXAMPLES, parse};
+pub use io::output::OutputFormat;
 pub use io::values::parse_duration;
 pub use run::{run, usage_error};

@@ -3,9 +3,9 @@
 use crate::access::{issuer, principal, role, token};
 use crate::approvals::{self, policy};
 use crate::command::CliCommand;
-use crate::globals::{GlobalArgs, OutputFormat};
+use crate::globals::GlobalArgs;
 use crate::instances::{self, key_ring};
-use crate::io::output::{self, CliResult, CommandOutput};
+use crate::io::output::{self, CliResult, CommandOutput, OutputFormat};
 use crate::offline::OfflineRunner;
 use crate::{
     audit, bench, completions, crypto, events, exit, keys, migrate, operator, pki, status,

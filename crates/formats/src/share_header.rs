@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-use crate::share_text::ShareTextError;
+use crate::share_text::error::ShareTextError;
 
 /// The metadata in the first line of a share: keyspace, epoch, index, share count and threshold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

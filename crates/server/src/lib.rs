@@ -20,6 +20,7 @@ mod limits;
 mod listen;
 mod migrate;
 mod node;
+mod offline;
 mod outbound_client;
 mod process;
 mod restore;
@@ -74,7 +75,7 @@ fn run(globals: GlobalArgs, command: TopLevelCommand) -> u8 {
         TopLevelCommand::Server(args) => command::run(&args),
         TopLevelCommand::Dev(args) => block_on(dev::run(args)).and_then(|code| code),
         TopLevelCommand::Verb(verb) => {
-            block_on(conclave_cli::run(verb, globals, ConclaveArgs::command(), restore::offline))
+            block_on(conclave_cli::run(verb, globals, ConclaveArgs::command(), offline::run))
         }
     };
     outcome.unwrap_or_else(|failure| {

@@ -22,6 +22,7 @@ mod database;
 mod error;
 mod fatal;
 mod read_only;
+mod tables;
 
 pub use audit::control_plane::{AuditGap, ControlAuditFiles};
 pub use audit::journal::{AUDIT_DIRECTORY, AuditJournals, JournalConfig, JournalFile};
@@ -39,8 +40,9 @@ pub use log::{LOG_DIRECTORY, LogFailure, LogFile, LogOptions, MetaKey};
 pub use read_only::{ReadOnlyDatabase, TableKeyType};
 pub use snapshot::{
     SNAPSHOT_DIRECTORY, SnapshotError, SnapshotFile, SnapshotItem, SnapshotReader, SnapshotStore,
-    SnapshotStream, SnapshotWriter,
+    SnapshotWriter,
 };
 pub use state::{
-    ApplyTxn, PendingSync, ReadTxn, STATE_FILE, StagedStateFile, StateFile, SyncedChanges,
+    ApplyTxn, PendingSync, ReadTxn, STATE_FILE, SnapshotStream, StagedStateFile, StateFile,
+    SyncedChanges,
 };

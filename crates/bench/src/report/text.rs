@@ -3,9 +3,9 @@
 use comfy_table::{Table, presets};
 
 use super::performance_page::{aim, figure, is_met};
-use crate::ROUNDS;
 use crate::growth::GrowthReport;
 use crate::machine::MachineInfo;
+use crate::plan::ROUNDS;
 use crate::report::BenchReport;
 
 /// Formats a benchmark report as a table of medians.

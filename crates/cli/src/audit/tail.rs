@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use super::{AuditFilterArgs, PAGE, line, nodes_text, record_json};
 use crate::error::CliError;
-use crate::globals::{GlobalArgs, OutputFormat};
-use crate::io::output::{self, CliResult, CommandOutput};
+use crate::globals::GlobalArgs;
+use crate::io::output::{self, CliResult, CommandOutput, OutputFormat};
 use clap::Args;
 use conclave_client::{Client, v1};
 use tokio::time::sleep;

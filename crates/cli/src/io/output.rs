@@ -1,5 +1,6 @@
 //! The one place that writes to stdout and stderr.
 
+use clap::ValueEnum;
 use std::io::{self, IsTerminal, Write};
 
 use conclave_client::Error;
@@ -9,7 +10,6 @@ use serde_json::{Value, json};
 use crate::advice::with_cli_names;
 use crate::error::CliError;
 use crate::exit;
-use crate::globals::OutputFormat;
 
 /// The output of a completed command, in JSON and text form, with its exit code.
 #[derive(Debug)]
@@ -139,6 +139,15 @@ pub(crate) fn stdout_is_terminal() -> bool {
 /// Whether the user can be prompted: both stdin and stderr are terminals. Always false in unit tests.
 pub(crate) fn can_prompt() -> bool {
     !cfg!(test) && io::stdin().is_terminal() && io::stderr().is_terminal()
+}
+
+/// The form of results.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum OutputFormat {
+    /// For people.
+    Table,
+    /// One JSON value, stable.
+    Json,
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use clap::{CommandFactory, Parser};
 
 use super::ScenarioCli;
-use crate::globals::OutputFormat;
+use crate::io::output::OutputFormat;
 
 #[test]
 fn the_command_line_is_consistent() {

@@ -1,12 +1,9 @@
 //! Offline implementation of `conclave operator snapshot` and `recover-quorum`; no running cluster is needed.
-//!
-//! A data directory that will start a new cluster contains a marker file. While the marker says "unfinished", the node
-//! refuses to start. Once it says "ready", the first start makes the node the only member and removes the marker.
 
 pub(crate) mod ledger;
 mod summary;
 
-use crate::audit::verify;
+use crate::node::data_dir::restore_marker::{READY, RESTORE_MARKER_FILE, UNFINISHED};
 use std::fs::{self, File};
 use std::future::Future;
 use std::io::{self, Read, Seek, Write};
@@ -41,68 +38,6 @@ use self::summary::RestoreSummary;
 use crate::exit;
 use crate::node::data_dir::{self, IDENTITY_FILE, KEY_FILE};
 use crate::process::system::{SystemClock, SystemEntropy};
-
-const RESTORE_MARKER_FILE: &str = "anew";
-const UNFINISHED: &[u8] = b"unfinished\n";
-const READY: &[u8] = b"ready\n";
-
-/// Returns whether this data directory is marked to start a new cluster.
-///
-/// # Errors
-/// Fails if the restore or quorum recovery was interrupted, or if the marker file cannot be read.
-pub fn starts_new_cluster(disk: &dyn Disk) -> io::Result<bool> {
-    match read_small_file(disk, RESTORE_MARKER_FILE)? {
-        None => Ok(false),
-        Some(mark) if mark == READY => Ok(true),
-        Some(_) => {
-            Err(io::Error::other("a restore, or recover-quorum, was interrupted: run it again"))
-        }
-    }
-}
-
-/// Removes the restore marker once the new cluster has started.
-///
-/// # Errors
-/// Returns any I/O error.
-pub fn remove_restore_marker(disk: &dyn Disk) -> io::Result<()> {
-    disk.remove(RESTORE_MARKER_FILE)?;
-    disk.sync_dir("")
-}
-
-/// Runs a CLI operation that needs no running cluster, such as a restore or an audit log check.
-pub fn offline(work: OfflineTask) -> Pin<Box<dyn Future<Output = OfflineResult>>> {
-    Box::pin(async move {
-        match work {
-            OfflineTask::Inspect { file } => inspect(&file),
-            OfflineTask::Verify { file } => verify(&file),
-            OfflineTask::Restore { file, data_dir, ledgers, accepted_s } => {
-                restore(&file, &data_dir, &ledgers, accepted_s).await
-            }
-            OfflineTask::Survey { data_dir, ledgers } => {
-                survey(&data_dir, &ledgers).await.map(|(done, _)| done)
-            }
-            OfflineTask::VerifyAudit { folder, anchors } => {
-                verify::check(&folder, anchors.as_deref())
-            }
-            OfflineTask::Sign { share, keyspace, message } => {
-                let epoch = share.header().epoch;
-                let share = Share::from_text(&share).map_err(|error| {
-                    Error::new(
-                        Reason::ShareDamaged,
-                        error.to_string(),
-                        "compare it with the original",
-                    )
-                })?;
-                let signature = sign(keyspace, epoch, &share, &message);
-                Ok((BASE64.encode(&signature).into(), String::new()))
-            }
-            OfflineTask::RecoverQuorum { data_dir, ledgers } => recover(&data_dir, &ledgers).await,
-            OfflineTask::MigrateData { from, data_dir, discard_incomplete_write } => {
-                crate::migrate::data::run(from, data_dir, discard_incomplete_write).await
-            }
-        }
-    })
-}
 
 /// An opened backup.
 struct OpenedBackup {
@@ -288,12 +223,12 @@ impl OpenedBackup {
     }
 }
 
-fn inspect(path: &Path) -> OfflineResult {
+pub(crate) fn inspect(path: &Path) -> OfflineResult {
     let backup = OpenedBackup::open(path)?;
     Ok((json!({"backup": backup.json()}), backup.text()))
 }
 
-fn verify(path: &Path) -> OfflineResult {
+pub(crate) fn verify(path: &Path) -> OfflineResult {
     let mut backup = OpenedBackup::open(path)?;
     let name = path.display().to_string();
     // Only the small `Meta` table is loaded: it holds the keyspace id and public key that `check` compares.
@@ -321,7 +256,7 @@ fn verify(path: &Path) -> OfflineResult {
     Ok((json!({"ok": true, "backup": json}), text))
 }
 
-async fn restore(
+pub(crate) async fn restore(
     path: &Path,
     data_dir: &Path,
     ledgers: &[PathBuf],
@@ -484,7 +419,7 @@ struct QuorumRecoveryInputs {
 }
 
 /// Checks the directory and the ledgers without changing anything, and says what `recover-quorum` would do.
-async fn survey(
+pub(crate) async fn survey(
     data_dir: &Path,
     ledgers: &[PathBuf],
 ) -> Result<((Value, String), QuorumRecoveryInputs), Error> {
@@ -526,7 +461,7 @@ async fn survey(
     Ok(((json, text), QuorumRecoveryInputs { newest_ms, ledgers, notes }))
 }
 
-async fn recover(data_dir: &Path, paths: &[PathBuf]) -> OfflineResult {
+pub(crate) async fn recover(data_dir: &Path, paths: &[PathBuf]) -> OfflineResult {
     let ((mut json, _), QuorumRecoveryInputs { newest_ms, ledgers, notes }) =
         survey(data_dir, paths).await?;
     let (disk, _lock) = lock_data_dir(data_dir)?;

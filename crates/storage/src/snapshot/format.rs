@@ -54,7 +54,7 @@ pub(super) enum SnapshotFramePayload {
 }
 
 /// Returns the encoded snapshot header.
-pub(super) fn header() -> [u8; HEADER_BYTES] {
+pub(crate) fn header() -> [u8; HEADER_BYTES] {
     let mut header = [0; HEADER_BYTES];
     header[..8].copy_from_slice(MAGIC);
     header[8..].copy_from_slice(&VERSION.to_le_bytes());
@@ -63,7 +63,7 @@ pub(super) fn header() -> [u8; HEADER_BYTES] {
 
 /// Encodes an item as a frame payload. Names are shorter than 64 KiB and keys shorter than 4 GiB, or they could not
 /// have been stored. The caller rejects payloads above the frame size limit.
-pub(super) fn item_payload(item: &SnapshotItem) -> Vec<u8> {
+pub(crate) fn item_payload(item: &SnapshotItem) -> Vec<u8> {
     let named = |kind: u8, name: &str, value: &[u8]| {
         let length = u16::try_from(name.len()).expect("names are constants of the caller");
         [&[kind], &length.to_le_bytes()[..], name.as_bytes(), value].concat()
@@ -79,12 +79,12 @@ pub(super) fn item_payload(item: &SnapshotItem) -> Vec<u8> {
 }
 
 /// The payload of the trailer.
-pub(super) fn trailer_payload(records: u64, digest: &[u8; 32]) -> Vec<u8> {
+pub(crate) fn trailer_payload(records: u64, digest: &[u8; 32]) -> Vec<u8> {
     [&[TRAILER], &records.to_le_bytes()[..], digest].concat()
 }
 
 /// Appends a frame around the payload.
-pub(super) fn put_frame(out: &mut Vec<u8>, payload: &[u8]) {
+pub(crate) fn put_frame(out: &mut Vec<u8>, payload: &[u8]) {
     let length = u32::try_from(payload.len()).expect("the caller keeps to MAX_FRAME_BYTES");
     out.extend_from_slice(&length.to_le_bytes());
     out.extend_from_slice(&crc32fast::hash(payload).to_le_bytes());

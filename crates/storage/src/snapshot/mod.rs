@@ -13,15 +13,13 @@
 //! The CRC locates corruption; the trailer's digest verifies the snapshot as a whole.
 
 mod error;
-mod export;
 mod file;
-mod format;
+pub(crate) mod format;
 mod reader;
 mod store;
 mod writer;
 
 pub use error::SnapshotError;
-pub use export::SnapshotStream;
 pub use file::SnapshotFile;
 pub use format::SnapshotItem;
 pub use reader::SnapshotReader;

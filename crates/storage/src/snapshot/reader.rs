@@ -11,7 +11,7 @@ use redb::{BackendError, StorageBackend};
 use super::SnapshotError;
 use super::format::{self, SnapshotFramePayload, SnapshotItem};
 use crate::limits::{MAX_FRAME_BYTES, SNAPSHOT_CHUNK_BYTES};
-use crate::state::tables::{file_key, file_number};
+use crate::tables::{file_key, file_number};
 
 /// An iterator that reads and verifies a snapshot's items in order. The snapshot is only known to be complete and
 /// intact once iteration finishes without an error, so callers must do nothing irreversible before then.

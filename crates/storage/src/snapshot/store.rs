@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::file::TemporaryFile;
-use super::{SnapshotError, SnapshotFile, SnapshotStream, SnapshotWriter};
+use super::{SnapshotError, SnapshotFile, SnapshotWriter};
 use crate::disk::sync_paced_file::SyncPacedFile;
 use crate::disk::{Disk, OpenMode};
 use crate::error::OpenError;
@@ -51,11 +51,14 @@ impl SnapshotStore {
         Ok(SnapshotWriter::new(TemporaryFile { disk: self.disk.clone(), name, file }))
     }
 
-    /// Writes a snapshot of one state; blocks until it is complete.
+    /// Writes a snapshot from the chunks of a [`SnapshotStream`](crate::SnapshotStream); blocks until it is complete.
     ///
     /// # Errors
     /// See [`SnapshotError`]; nothing is left behind.
-    pub fn build(&self, stream: SnapshotStream) -> Result<SnapshotFile, SnapshotError> {
+    pub fn build(
+        &self,
+        stream: impl Iterator<Item = Result<Vec<u8>, SnapshotError>>,
+    ) -> Result<SnapshotFile, SnapshotError> {
         let mut writer = self.begin()?;
         for chunk in stream {
             writer.write_chunk(&chunk?)?;

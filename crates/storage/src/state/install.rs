@@ -7,11 +7,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::lock::StateLockGuard;
-use super::{CurrentStateVersion, DATABASE_OPTIONS, STATE_FILE, StateFile, tables};
+use super::{CurrentStateVersion, DATABASE_OPTIONS, STATE_FILE, StateFile};
 use crate::checksum::sealed;
 use crate::database::{self, StagedDatabase};
 use crate::limits::INSTALL_BATCH_BYTES;
 use crate::snapshot::{SnapshotError, SnapshotFile, SnapshotItem, SnapshotReader};
+use crate::tables;
 
 /// A complete, durable state file built from a snapshot but not yet installed. Dropping it before installation removes
 /// the file.

@@ -5,13 +5,13 @@
 //! changes of many entries once, in key order. After a crash the file holds the state and metadata of the last sync.
 
 mod apply;
+mod export;
 mod install;
 mod lock;
 mod on_disk;
 mod overlay;
 mod read;
 mod sorted_runs;
-pub(crate) mod tables;
 mod write;
 
 use parking_lot::RwLock;
@@ -27,12 +27,14 @@ use crate::disk::Disk;
 use crate::error::OpenError;
 use crate::fatal::FatalHook;
 use crate::limits::{STATE_CACHE_BYTES, UNSYNCED_BYTES};
+use crate::tables;
 use lock::{StateLock, StateLockGuard};
 use on_disk::OnDiskState;
 use overlay::{BatchChanges, TableLowerBounds, UnsyncedOverlay};
 use read::StateVersion;
 
 pub use apply::ApplyTxn;
+pub use export::SnapshotStream;
 pub use install::StagedStateFile;
 pub use read::ReadTxn;
 

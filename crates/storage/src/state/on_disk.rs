@@ -8,10 +8,11 @@ use std::sync::{Arc, OnceLock};
 use conclave_core::state::records::{Record, Table};
 use redb::{Database, ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable};
 
-use super::{STATE_FILE, stop, tables};
+use super::{STATE_FILE, stop};
 use crate::checksum::{damaged, opened};
 use crate::error::DataLossKind;
 use crate::fatal::FatalHook;
+use crate::tables;
 
 /// An immutable view of the state as of one sync. It pins every page that is freed during its lifetime. Reading a
 /// corrupt record raises the fatal hook.

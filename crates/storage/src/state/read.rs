@@ -11,7 +11,7 @@ use conclave_core::state::records::{Record, RecordsRead, Table};
 use super::on_disk::{OnDiskState, RecordWithFileKey};
 use super::overlay::{MergedRecords, UnsyncedOverlay, is_empty};
 use super::sorted_runs::RecordChange;
-use super::tables;
+use crate::tables;
 
 /// A committed state in three layers: the file, the changes being synced (`frozen`), and later commits.
 pub(super) struct StateVersion {

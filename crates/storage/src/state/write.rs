@@ -7,9 +7,9 @@ use conclave_core::state::records::Table;
 use redb::{Database, Durability, ReadableTable};
 
 use super::overlay::UnsyncedOverlay;
-use super::tables;
 use crate::checksum::sealed;
 use crate::disk::rest;
+use crate::tables;
 
 /// Minimum number of consecutive inserts or removals for which it is worth trying a bulk write.
 const MIN_BULK_CHANGES: usize = 8;

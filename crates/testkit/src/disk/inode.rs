@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::sparse::SparseBytes;
-use crate::SeededRng;
+use crate::seeded_rng::SeededRng;
 
 /// The size of the unit that a real disk writes atomically, in bytes.
 const SECTOR: usize = 512;

@@ -15,7 +15,7 @@ use std::time::Duration;
 use conclave_storage::{Disk, LogOptions, OpenMode};
 use redb::{BackendError, StorageBackend};
 
-use crate::SeededRng;
+use crate::seeded_rng::SeededRng;
 use crate::trace::Trace;
 use inode::{FileChange, Inode};
 use sparse::SparseBytes;

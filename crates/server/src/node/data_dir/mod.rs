@@ -4,7 +4,8 @@
 //! LOCK  log/  state.redb  snapshots/  audit/  node.key  node.json
 //! ```
 
-use crate::restore;
+pub(crate) mod restore_marker;
+
 use parking_lot::Mutex;
 use std::path::Path;
 use std::sync::Arc;
@@ -94,7 +95,7 @@ impl DataDir {
             ExitError::refused(problem, "check the disk")
         };
         let anew = repair::quarantine_damaged_files(path).map_err(not_repaired)?;
-        let begins_anew = restore::starts_new_cluster(&disk).map_err(|error| {
+        let begins_anew = restore_marker::starts_new_cluster(&disk).map_err(|error| {
             let problem = format!("{}: the directory is not ready: {error}", path.display());
             ExitError::refused(problem, "run that command again, or use another directory")
         })?;

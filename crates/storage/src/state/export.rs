@@ -3,11 +3,11 @@
 use conclave_core::mutants::Mutant;
 use conclave_core::state::records::Table;
 
-use super::SnapshotError;
-use super::format::{self, SnapshotItem};
 use crate::limits::{MAX_FRAME_BYTES, MAX_READ_AGE_MS, SNAPSHOT_CHUNK_BYTES};
+use crate::snapshot::SnapshotError;
+use crate::snapshot::format::{self, SnapshotItem};
 use crate::state::ReadTxn;
-use crate::state::tables::file_tables;
+use crate::tables::file_tables;
 
 /// A lazy iterator over the bytes of a snapshot, in chunks of about [`SNAPSHOT_CHUNK_BYTES`]. It yields nothing after
 /// an error.

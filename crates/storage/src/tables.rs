@@ -13,10 +13,10 @@ use redb::{
 pub(crate) type RecordTable = TableDefinition<'static, &'static [u8], &'static [u8]>;
 
 /// Name of the redb table that holds the applied-state metadata.
-pub(super) const APPLIED_NAME: &str = "applied";
+pub(crate) const APPLIED_NAME: &str = "applied";
 
 /// Maps a metadata name to a checksum followed by the caller's bytes (applied log id, membership, digest).
-pub(super) const APPLIED: TableDefinition<&str, &[u8]> = TableDefinition::new(APPLIED_NAME);
+pub(crate) const APPLIED: TableDefinition<&str, &[u8]> = TableDefinition::new(APPLIED_NAME);
 
 /// Name of the shared redb table that holds all records belonging to managed keys.
 const OF_KEYS: &str = "of_keys";
@@ -25,7 +25,7 @@ const OF_KEYS: &str = "of_keys";
 const ID_BYTES: usize = 16;
 
 /// Returns whether `table` is stored in the shared `OF_KEYS` table, grouped by key id.
-pub(super) fn is_of_keys(table: Table) -> bool {
+pub(crate) fn is_of_keys(table: Table) -> bool {
     matches!(
         table,
         Table::Keys
@@ -38,12 +38,12 @@ pub(super) fn is_of_keys(table: Table) -> bool {
 }
 
 /// Returns the redb table that stores a state machine table.
-pub(super) fn file_table(table: Table) -> RecordTable {
+pub(crate) fn file_table(table: Table) -> RecordTable {
     TableDefinition::new(file_name(table))
 }
 
 /// Returns the name of the redb table that stores a state machine table.
-pub(super) fn file_name(table: Table) -> &'static str {
+pub(crate) fn file_name(table: Table) -> &'static str {
     if is_of_keys(table) { OF_KEYS } else { table.name() }
 }
 
@@ -86,7 +86,7 @@ pub(crate) fn file_key(table: Table, key: &[u8]) -> Vec<u8> {
 }
 
 /// Returns a near-tight lower bound on the keys of `table` whose redb keys sort after `place`.
-pub(super) fn least_key_after(table: Table, place: &[u8]) -> &[u8] {
+pub(crate) fn least_key_after(table: Table, place: &[u8]) -> &[u8] {
     if !is_of_keys(table) {
         return place;
     }
@@ -97,7 +97,7 @@ pub(super) fn least_key_after(table: Table, place: &[u8]) -> &[u8] {
 }
 
 /// Decodes a redb key to the record's key. Returns `None` if the record belongs to another table.
-pub(super) fn key_in(table: Table, placed: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn key_in(table: Table, placed: &[u8]) -> Option<Vec<u8>> {
     if !is_of_keys(table) {
         return Some(placed.to_vec());
     }
@@ -116,7 +116,7 @@ fn marker(table: Table) -> u8 {
 }
 
 /// Creates every table, so that readers always find it.
-pub(super) fn create_all(write: &WriteTransaction) -> Result<(), redb::Error> {
+pub(crate) fn create_all(write: &WriteTransaction) -> Result<(), redb::Error> {
     write.open_table(APPLIED)?;
     for table in Table::ALL {
         write.open_table(file_table(table))?;
@@ -125,7 +125,7 @@ pub(super) fn create_all(write: &WriteTransaction) -> Result<(), redb::Error> {
 }
 
 /// Creates the tables that a file of an earlier release lacks.
-pub(super) fn create_missing(database: &Database) -> Result<(), redb::Error> {
+pub(crate) fn create_missing(database: &Database) -> Result<(), redb::Error> {
     let present: Vec<String> =
         database.begin_read()?.list_tables()?.map(|table| table.name().to_owned()).collect();
     let is_there = |table: &Table| present.iter().any(|name| name == file_table(*table).name());

@@ -1,0 +1,34 @@
+//! The marker file of a data directory that will start a new cluster. While it says "unfinished", the node refuses to
+//! start. Once it says "ready", the first start makes the node the only member and removes the marker.
+
+use conclave_storage::{Disk, read_small_file};
+use std::io;
+
+pub(crate) const RESTORE_MARKER_FILE: &str = "anew";
+
+pub(crate) const UNFINISHED: &[u8] = b"unfinished\n";
+
+pub(crate) const READY: &[u8] = b"ready\n";
+
+/// Returns whether this data directory is marked to start a new cluster.
+///
+/// # Errors
+/// Fails if the restore or quorum recovery was interrupted, or if the marker file cannot be read.
+pub fn starts_new_cluster(disk: &dyn Disk) -> io::Result<bool> {
+    match read_small_file(disk, RESTORE_MARKER_FILE)? {
+        None => Ok(false),
+        Some(mark) if mark == READY => Ok(true),
+        Some(_) => {
+            Err(io::Error::other("a restore, or recover-quorum, was interrupted: run it again"))
+        }
+    }
+}
+
+/// Removes the restore marker once the new cluster has started.
+///
+/// # Errors
+/// Returns any I/O error.
+pub fn remove(disk: &dyn Disk) -> io::Result<()> {
+    disk.remove(RESTORE_MARKER_FILE)?;
+    disk.sync_dir("")
+}

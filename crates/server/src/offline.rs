@@ -1,0 +1,46 @@
+//! Dispatches the commands that need no running cluster.
+
+use crate::audit::verify;
+use crate::restore::{inspect, recover, restore, survey, verify};
+use conclave_cli::offline::{OfflineResult, OfflineTask};
+use conclave_client::{Error, Reason};
+use conclave_crypto::seal::commitment::sign;
+use conclave_crypto::seal::share::Share;
+use data_encoding::BASE64;
+use std::future::Future;
+use std::pin::Pin;
+
+/// Runs a CLI operation that needs no running cluster, such as a restore or an audit log check.
+pub fn run(work: OfflineTask) -> Pin<Box<dyn Future<Output = OfflineResult>>> {
+    Box::pin(async move {
+        match work {
+            OfflineTask::Inspect { file } => inspect(&file),
+            OfflineTask::Verify { file } => verify(&file),
+            OfflineTask::Restore { file, data_dir, ledgers, accepted_s } => {
+                restore(&file, &data_dir, &ledgers, accepted_s).await
+            }
+            OfflineTask::Survey { data_dir, ledgers } => {
+                survey(&data_dir, &ledgers).await.map(|(done, _)| done)
+            }
+            OfflineTask::VerifyAudit { folder, anchors } => {
+                verify::check(&folder, anchors.as_deref())
+            }
+            OfflineTask::Sign { share, keyspace, message } => {
+                let epoch = share.header().epoch;
+                let share = Share::from_text(&share).map_err(|error| {
+                    Error::new(
+                        Reason::ShareDamaged,
+                        error.to_string(),
+                        "compare it with the original",
+                    )
+                })?;
+                let signature = sign(keyspace, epoch, &share, &message);
+                Ok((BASE64.encode(&signature).into(), String::new()))
+            }
+            OfflineTask::RecoverQuorum { data_dir, ledgers } => recover(&data_dir, &ledgers).await,
+            OfflineTask::MigrateData { from, data_dir, discard_incomplete_write } => {
+                crate::migrate::data::run(from, data_dir, discard_incomplete_write).await
+            }
+        }
+    })
+}
