@@ -2,6 +2,7 @@
 
 use procfs::process::Process;
 use procfs::{CurrentSI, KernelStats, ticks_per_second};
+use serde::{Deserialize, Serialize};
 
 /// Measures the CPU and memory use of a set of processes over an interval.
 pub(crate) struct ResourceMeter<'a> {
@@ -10,7 +11,7 @@ pub(crate) struct ResourceMeter<'a> {
 }
 
 /// The CPU and memory used during a measured interval.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ResourceUsage {
     /// Total CPU seconds of all processes, or `None` if they cannot be inspected.
     pub(crate) cpu_s: Option<f64>,

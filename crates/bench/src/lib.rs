@@ -26,8 +26,6 @@ pub mod workloads;
 pub use args::{BenchArgs, BenchOptions};
 
 use report::text;
-use std::path::PathBuf;
-use std::time::Duration;
 
 use conclave_client::Error;
 use futures::future::LocalBoxFuture;

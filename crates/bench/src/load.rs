@@ -10,6 +10,7 @@ use hdrhistogram::Histogram;
 use tokio::time::sleep;
 
 use crate::cpu::{ResourceMeter, ResourceUsage};
+use serde::{Deserialize, Serialize};
 
 /// Duration of the unmeasured warm-up before each measurement, which opens connections and fills caches.
 const WARM_UP: Duration = Duration::from_millis(250);
@@ -23,7 +24,7 @@ const DIGITS: u8 = 3;
 const MAX_LATENCY_NS: u64 = 60_000_000_000;
 
 /// The result of one measurement in one round.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct LoadSample {
     /// Number of completed calls.
     pub calls: u64,
@@ -35,6 +36,7 @@ pub struct LoadSample {
     pub p99_us: f64,
     /// Total disk syncs on all nodes during the measurement, if the nodes report them.
     pub syncs: Option<u64>,
+    #[serde(flatten)]
     pub(crate) cost: ResourceUsage,
 }
 

@@ -128,12 +128,12 @@ fn read(path: &Path) -> Result<String, Error> {
 }
 
 /// Converts a time to a protobuf timestamp.
-fn timestamp(time: jiff::Timestamp) -> prost_types::Timestamp {
-    prost_types::Timestamp { seconds: time.as_second(), nanos: time.subsec_nanosecond() }
+fn refused(status: tonic::Status) -> Error {
+    Error::from_status(&status, "the node")
 }
 
-fn refused(status: &tonic::Status) -> Error {
-    Error::from_status(status, "the node")
+fn timestamp(time: jiff::Timestamp) -> prost_types::Timestamp {
+    prost_types::Timestamp { seconds: time.as_second(), nanos: time.subsec_nanosecond() }
 }
 
 /// Workload that sends Echo requests to the leader.
@@ -151,7 +151,7 @@ impl BenchWorkload for EchoWorkload<'_> {
         };
         let mut client = BenchClient::new(self.wires.channel(NodeSelector::Leader, slot));
         let answer = client.echo(self.wires.request(message)).await;
-        answer.map(drop).map_err(|status| refused(&status))
+        answer.map(drop).map_err(refused)
     }
 }
 
@@ -172,7 +172,7 @@ impl BenchWorkload for EncryptWorkload<'_> {
         };
         let mut client = CryptoClient::new(self.wires.channel(self.place, slot));
         let answer = client.encrypt(self.wires.request(message)).await;
-        answer.map(drop).map_err(|status| refused(&status))
+        answer.map(drop).map_err(refused)
     }
 }
 
@@ -212,7 +212,7 @@ pub async fn create_keys(
         let slot = usize::try_from(number % 1_024).unwrap_or(0);
         let mut client = KeysClient::new(wires.channel(NodeSelector::Leader, slot));
         let answer = client.create_key(wires.request(request)).await;
-        answer.map(|answer| answer.into_inner().key_id).map_err(|status| refused(&status))
+        answer.map(|answer| answer.into_inner().key_id).map_err(refused)
     };
     stream::iter(0..count).map(create).buffer_unordered(CONCURRENT_CREATES).try_collect().await
 }
@@ -262,7 +262,7 @@ impl<'a> KeyToggleWorkload<'a> {
             true => client.disable_key(request).await,
             false => client.enable_key(request).await,
         };
-        answer.map(drop).map_err(|status| refused(&status))
+        answer.map(drop).map_err(refused)
     }
 }
 

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use conclave_bench::{BenchArgs, BenchOptions};
-use conclave_client::Reason;
 use indicatif::ProgressBar;
 
 use crate::error::CliError;
@@ -31,13 +30,9 @@ pub(crate) async fn run(args: BenchArgs, globals: &GlobalArgs) -> CliResult {
     let progress = |step: &str| spinner.set_message(step.to_owned());
     let results = conclave_bench::measure(&options, args.keys, &progress).await;
     spinner.finish_and_clear();
-    let results = results.map_err(|error| match error.reason {
-        Reason::InvalidArgument => CliError::Usage(Box::new(error)),
-        _ => CliError::Call(Box::new(error)),
-    })?;
-    if let Some(mut file) = file {
-        file.write(format!("{:#}\n", results.json).as_bytes())?;
-        file.finish(OverwritePolicy::Replace)?;
+    let results = results.map_err(CliError::of_local_work)?;
+    if let Some(file) = file {
+        file.finish_with_line(&format!("{:#}", results.json), OverwritePolicy::Replace)?;
     }
     Ok(CommandOutput::new(results.json, results.text))
 }

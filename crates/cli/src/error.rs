@@ -31,6 +31,14 @@ impl CliError {
         .into()
     }
 
+    /// Classifies the error of a command that checks its arguments itself: an invalid argument is wrong usage.
+    pub(crate) fn of_local_work(error: Error) -> Self {
+        match error.reason {
+            Reason::InvalidArgument => CliError::Usage(Box::new(error)),
+            _ => error.into(),
+        }
+    }
+
     pub(crate) fn error(&self) -> &Error {
         match self {
             CliError::Usage(error) | CliError::Call(error) => error,

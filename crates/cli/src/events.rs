@@ -5,8 +5,10 @@ use std::path::PathBuf;
 use crate::error::CliError;
 use crate::exit;
 use crate::globals::GlobalArgs;
+use crate::io::output::change_json;
 use crate::io::output::{CliResult, CommandOutput};
-use crate::io::values::{text_json, time_json, time_text};
+use crate::io::values::time_or_empty;
+use crate::io::values::{text_json, time_json};
 use crate::io::{files, table};
 use clap::{Args, Subcommand};
 use conclave_client::v1;
@@ -71,11 +73,7 @@ pub(crate) async fn run(verb: NotifySubcommand, globals: &GlobalArgs) -> CliResu
             client.remove_subscription(v1::RemoveSubscriptionRequest { request_id, name }).await?
         }
     };
-    let json = json!({
-        "subscription": answer.subscription.as_ref().map(shown_json),
-        "log_index": answer.log_index,
-        "replayed": answer.replayed,
-    });
+    let json = change_json!(answer, "subscription": answer.subscription.as_ref().map(shown_json));
     let text = match &answer.subscription {
         Some(subscription) => list_text(std::slice::from_ref(subscription)),
         None => "the subscription is removed".to_owned(),
@@ -115,10 +113,10 @@ fn shown_json(subscription: &v1::Subscription) -> Value {
         "webhook": text_json(&subscription.webhook),
         "email": text_json(&subscription.email),
         "events": subscription.events,
-        "created_at": time_json(subscription.created_at.as_ref()),
+        "created_at": time_json(subscription.created_at),
         "waiting": subscription.waiting,
-        "missed_at": time_json(subscription.missed_at.as_ref()),
-        "failing_since": time_json(subscription.failing_since.as_ref()),
+        "missed_at": time_json(subscription.missed_at),
+        "failing_since": time_json(subscription.failing_since),
         "why": text_json(&subscription.why),
     })
 }
@@ -138,7 +136,7 @@ fn list_text(subscriptions: &[v1::Subscription]) -> String {
             to.clone(),
             events,
             subscription.waiting.to_string(),
-            time_text(subscription.missed_at.as_ref()).unwrap_or_default(),
+            time_or_empty(subscription.missed_at),
             state.to_owned(),
         ]
     });

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use clap::{Args, ValueEnum};
+use clap::Args;
 
 /// The default API address of a node.
 const DEFAULT_ADDR: &str = "127.0.0.1:7400";
@@ -16,99 +16,53 @@ const DEFAULT_ADDR: &str = "127.0.0.1:7400";
 /// Global flags.
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Global options")]
+#[command(mut_args(|arg| arg.global(true).hide_env_values(true)))]
 pub struct GlobalArgs {
     /// Addresses of the nodes [default: 127.0.0.1:7400]; with a single address there is no failover
-    #[arg(
-        long,
-        global = true,
-        env = "CONCLAVE_ADDR",
-        value_name = "HOST:PORT[,…]",
-        value_delimiter = ',',
-        hide_env_values = true
-    )]
+    #[arg(long, env = "CONCLAVE_ADDR", value_name = "HOST:PORT[,…]", value_delimiter = ',')]
     pub addr: Vec<String>,
 
     /// File with the API token to authenticate with
-    #[arg(
-        long,
-        global = true,
-        env = "CONCLAVE_TOKEN_FILE",
-        value_name = "FILE",
-        hide_env_values = true
-    )]
+    #[arg(long, env = "CONCLAVE_TOKEN_FILE", value_name = "FILE")]
     pub token_file: Option<PathBuf>,
 
     /// CA certificate that the nodes' certificates are verified with
-    #[arg(
-        long,
-        global = true,
-        env = "CONCLAVE_CA_CERT",
-        value_name = "FILE",
-        hide_env_values = true
-    )]
+    #[arg(long, env = "CONCLAVE_CA_CERT", value_name = "FILE")]
     pub ca_cert: Option<PathBuf>,
 
     /// Client certificate to authenticate with
-    #[arg(
-        long,
-        global = true,
-        env = "CONCLAVE_CLIENT_CERT",
-        value_name = "FILE",
-        hide_env_values = true
-    )]
+    #[arg(long, env = "CONCLAVE_CLIENT_CERT", value_name = "FILE")]
     pub client_cert: Option<PathBuf>,
 
     /// Private key of the client certificate
-    #[arg(
-        long,
-        global = true,
-        env = "CONCLAVE_CLIENT_KEY",
-        value_name = "FILE",
-        hide_env_values = true
-    )]
+    #[arg(long, env = "CONCLAVE_CLIENT_KEY", value_name = "FILE")]
     pub client_key: Option<PathBuf>,
 
     /// Instance in which keys and key rings are looked up, created and listed [default: default]
-    #[arg(
-        long,
-        global = true,
-        env = "CONCLAVE_INSTANCE",
-        value_name = "ID|NAME",
-        hide_env_values = true
-    )]
+    #[arg(long, env = "CONCLAVE_INSTANCE", value_name = "ID|NAME")]
     pub instance: Option<String>,
 
     /// Output format: table, or json for scripts
     #[arg(
         short,
         long,
-        global = true,
         env = "CONCLAVE_OUTPUT",
         value_enum,
         default_value = "table",
-        hide_possible_values = true,
-        hide_env_values = true
+        hide_possible_values = true
     )]
     pub output: OutputFormat,
 
     /// Retry a change with the request id from its error message; the change runs at most once
-    #[arg(long, global = true, value_name = "UUID[@INDEX]", value_parser = parse_request_id)]
+    #[arg(long, value_name = "UUID[@INDEX]", value_parser = parse_request_id)]
     pub request_id: Option<RequestId>,
 
     /// Reason that approvers see if the command needs approvals: one line, at most 500 bytes
-    #[arg(long, global = true, value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT")]
     pub reason: Option<String>,
 
     /// Time limit for each call, such as 30s or 15m
-    #[arg(
-        long,
-        global = true,
-        env = "CONCLAVE_TIMEOUT",
-        value_name = "DURATION",
-        value_parser = parse_duration,
-        default_value = "10s",
-        hide_env_values = true
-    )]
+    #[arg(long, env = "CONCLAVE_TIMEOUT", value_name = "DURATION", value_parser = parse_duration, default_value = "10s")]
     pub timeout: Duration,
 
     /// The client, once a verb has asked for it.
@@ -195,9 +149,7 @@ impl GlobalArgs {
             _ => CliError::Usage(Box::new(error)),
         })
     }
-}
 
-impl GlobalArgs {
     /// Whether a client certificate given on the command line overrides a token file from the environment.
     fn certificate_overrides_token(&self) -> bool {
         let from_environment = |value: &Option<PathBuf>, name| {

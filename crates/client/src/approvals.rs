@@ -4,10 +4,71 @@ use conclave_proto::{rpc, v1};
 
 use crate::client::Client;
 use crate::error::Error;
+use crate::forward::forward_calls;
 
 /// Calls of `conclave.v1.Approvals`. A mutation that needs approval fails with `APPROVAL_REQUIRED`; the error's
 /// `approval` metadata holds the id of the pending approval request.
 impl Client {
+    forward_calls! {
+        /// Lists one page of per-key approval policies, omitting those that equal the policy of the key's instance.
+        ///
+        /// # Errors
+        /// `INVALID_ARGUMENT`, or an error common to all calls.
+        fn list_key_approval_policies(ListKeyApprovalPoliciesRequest) -> ListKeyApprovalPoliciesAnswer =
+            call(ListKeyApprovalPolicies);
+
+        /// Lists one page of roles and credentials that an instance's or key's policy has not yet accepted for
+        /// approving.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `INVALID_ARGUMENT`, or an error common to all calls.
+        fn list_unaccepted_approvers(ListUnacceptedApproversRequest) -> ListUnacceptedApproversAnswer =
+            call(ListUnacceptedApprovers);
+
+        /// Asks the approvers of an instance or a key to accept roles and credentials that are newer than their policy.
+        ///
+        /// # Errors
+        /// `APPROVAL_REQUIRED` once the approval request has been created; `INVALID_ARGUMENT` if there is nothing to
+        /// accept; or an error common to all calls.
+        fn accept_approvers(AcceptApproversRequest) -> ApprovalPolicyAnswer = change(AcceptApprovers);
+
+        /// Sets an approval policy. An instance's policy covers existing keys only if `existing_keys` is set.
+        ///
+        /// # Errors
+        /// `POLICY_INVALID` for too few possible approvers, `FEATURE_LEVEL`, `INVALID_ARGUMENT`, or a common error.
+        fn set_approval_policy(SetApprovalPolicyRequest) -> ApprovalPolicyAnswer = change(SetApprovalPolicy);
+
+        /// Removes an approval policy. The removal itself must be approved by that policy's approvers.
+        ///
+        /// # Errors
+        /// `APPROVAL_REQUIRED`, `POLICY_INVALID` for a key, whose policy is permanent, or an error common to all calls.
+        fn remove_approval_policy(RemoveApprovalPolicyRequest) -> ApprovalPolicyAnswer = change(RemoveApprovalPolicy);
+
+        /// Lists one page of the pending and finished approval requests that concern the caller.
+        ///
+        /// # Errors
+        /// `INVALID_ARGUMENT`, or an error common to all calls.
+        fn list_approvals(ListApprovalsRequest) -> ListApprovalsAnswer = call(ListApprovals);
+
+        /// Approves another principal's request. If this is the last approval needed, the command is executed.
+        ///
+        /// # Errors
+        /// `SAME_PRINCIPAL`, `APPROVAL_DENIED`, `NOT_FOUND`, or an error common to all calls.
+        fn approve(ApproveRequest) -> ApprovalAnswer = change(Approve);
+
+        /// Rejects an approval request. One rejection is final: the request can no longer be approved.
+        ///
+        /// # Errors
+        /// `APPROVAL_DENIED`, `NOT_FOUND`, or an error common to all calls.
+        fn reject_approval(DecideRequest) -> ApprovalAnswer = change(RejectApproval);
+
+        /// Withdraws an approval request.
+        ///
+        /// # Errors
+        /// `APPROVAL_DENIED`, `NOT_FOUND`, or an error common to all calls.
+        fn withdraw_approval(DecideRequest) -> ApprovalAnswer = change(WithdrawApproval);
+    }
+
     /// Lists the approval policies of the cluster and of the instances that the caller may read.
     ///
     /// # Errors
@@ -15,40 +76,6 @@ impl Client {
     pub async fn list_approval_policies(&self) -> Result<v1::ListApprovalPoliciesAnswer, Error> {
         let request = v1::ListApprovalPoliciesRequest {};
         self.call::<rpc::ListApprovalPolicies>(request).await
-    }
-
-    /// Lists one page of per-key approval policies, omitting those that equal the policy of the key's instance.
-    ///
-    /// # Errors
-    /// `INVALID_ARGUMENT`, or an error common to all calls.
-    pub async fn list_key_approval_policies(
-        &self,
-        request: v1::ListKeyApprovalPoliciesRequest,
-    ) -> Result<v1::ListKeyApprovalPoliciesAnswer, Error> {
-        self.call::<rpc::ListKeyApprovalPolicies>(request).await
-    }
-
-    /// Lists one page of roles and credentials that an instance's or key's policy has not yet accepted for approving.
-    ///
-    /// # Errors
-    /// `NOT_FOUND`, `INVALID_ARGUMENT`, or an error common to all calls.
-    pub async fn list_unaccepted_approvers(
-        &self,
-        request: v1::ListUnacceptedApproversRequest,
-    ) -> Result<v1::ListUnacceptedApproversAnswer, Error> {
-        self.call::<rpc::ListUnacceptedApprovers>(request).await
-    }
-
-    /// Asks the approvers of an instance or a key to accept roles and credentials that are newer than their policy.
-    ///
-    /// # Errors
-    /// `APPROVAL_REQUIRED` once the approval request has been created; `INVALID_ARGUMENT` if there is nothing to
-    /// accept; or an error common to all calls.
-    pub async fn accept_approvers(
-        &self,
-        request: v1::AcceptApproversRequest,
-    ) -> Result<v1::ApprovalPolicyAnswer, Error> {
-        self.change::<rpc::AcceptApprovers>(request).await
     }
 
     /// Returns the approval policy of `scope`, which is `cluster`, `instance:I` or `key:K`.
@@ -63,39 +90,6 @@ impl Client {
         self.call::<rpc::GetApprovalPolicy>(request).await
     }
 
-    /// Sets an approval policy. An instance's policy covers existing keys only if `existing_keys` is set.
-    ///
-    /// # Errors
-    /// `POLICY_INVALID` for too few possible approvers, `FEATURE_LEVEL`, `INVALID_ARGUMENT`, or a common error.
-    pub async fn set_approval_policy(
-        &self,
-        request: v1::SetApprovalPolicyRequest,
-    ) -> Result<v1::ApprovalPolicyAnswer, Error> {
-        self.change::<rpc::SetApprovalPolicy>(request).await
-    }
-
-    /// Removes an approval policy. The removal itself must be approved by that policy's approvers.
-    ///
-    /// # Errors
-    /// `APPROVAL_REQUIRED`, `POLICY_INVALID` for a key, whose policy is permanent, or an error common to all calls.
-    pub async fn remove_approval_policy(
-        &self,
-        request: v1::RemoveApprovalPolicyRequest,
-    ) -> Result<v1::ApprovalPolicyAnswer, Error> {
-        self.change::<rpc::RemoveApprovalPolicy>(request).await
-    }
-
-    /// Lists one page of the pending and finished approval requests that concern the caller.
-    ///
-    /// # Errors
-    /// `INVALID_ARGUMENT`, or an error common to all calls.
-    pub async fn list_approvals(
-        &self,
-        request: v1::ListApprovalsRequest,
-    ) -> Result<v1::ListApprovalsAnswer, Error> {
-        self.call::<rpc::ListApprovals>(request).await
-    }
-
     /// Returns a pending or finished approval request.
     ///
     /// # Errors
@@ -103,35 +97,5 @@ impl Client {
     pub async fn get_approval(&self, id: &str) -> Result<v1::ApprovalAnswer, Error> {
         let request = v1::GetApprovalRequest { id: id.to_owned() };
         self.call::<rpc::GetApproval>(request).await
-    }
-
-    /// Approves another principal's request. If this is the last approval needed, the command is executed.
-    ///
-    /// # Errors
-    /// `SAME_PRINCIPAL`, `APPROVAL_DENIED`, `NOT_FOUND`, or an error common to all calls.
-    pub async fn approve(&self, request: v1::ApproveRequest) -> Result<v1::ApprovalAnswer, Error> {
-        self.change::<rpc::Approve>(request).await
-    }
-
-    /// Rejects an approval request. One rejection is final: the request can no longer be approved.
-    ///
-    /// # Errors
-    /// `APPROVAL_DENIED`, `NOT_FOUND`, or an error common to all calls.
-    pub async fn reject_approval(
-        &self,
-        request: v1::DecideRequest,
-    ) -> Result<v1::ApprovalAnswer, Error> {
-        self.change::<rpc::RejectApproval>(request).await
-    }
-
-    /// Withdraws an approval request.
-    ///
-    /// # Errors
-    /// `APPROVAL_DENIED`, `NOT_FOUND`, or an error common to all calls.
-    pub async fn withdraw_approval(
-        &self,
-        request: v1::DecideRequest,
-    ) -> Result<v1::ApprovalAnswer, Error> {
-        self.change::<rpc::WithdrawApproval>(request).await
     }
 }

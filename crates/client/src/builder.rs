@@ -104,10 +104,7 @@ impl ClientBuilder {
             .iter()
             .map(|addr| NodeEndpoint::new(addr.trim()))
             .collect::<Result<Vec<_>, _>>()?;
-        let Some(ca) = &self.ca_cert else {
-            let how = "ca_cert";
-            return Err(missing("no CA certificate", how));
-        };
+        let ca = self.ca_cert.as_ref().ok_or_else(|| missing("no CA certificate", "ca_cert"))?;
         let identity = match (&self.client_cert, &self.client_key) {
             (Some(cert), Some(key)) => Some(ClientIdentity { cert, key }),
             (None, None) => None,

@@ -17,14 +17,14 @@ use crate::transport::node::NodeEndpoint;
 /// tokio runtime in which they were first used.
 #[derive(Clone)]
 pub struct Client {
-    inner: Arc<ClientState>,
-    approval_reason: Option<HeaderValue>,
+    pub(crate) inner: Arc<ClientState>,
+    pub(crate) approval_reason: Option<HeaderValue>,
 }
 
-struct ClientState {
-    nodes: Vec<NodeEndpoint>,
-    caller: AttemptSender,
-    timeout: Duration,
+pub(crate) struct ClientState {
+    pub(crate) nodes: Vec<NodeEndpoint>,
+    pub(crate) caller: AttemptSender,
+    pub(crate) timeout: Duration,
     /// Index in `nodes` of the node that last responded successfully; it is tried first.
     preferred: AtomicUsize,
 }
@@ -57,10 +57,6 @@ impl Client {
         Ok(Client { inner: self.inner.clone(), approval_reason: Some(value) })
     }
 
-    pub(crate) fn approval_reason(&self) -> Option<HeaderValue> {
-        self.approval_reason.clone()
-    }
-
     /// Returns the highest log index seen in any response. Later calls by this client require a state at least this
     /// recent, whichever node serves them.
     pub fn seen_index(&self) -> u64 {
@@ -72,18 +68,6 @@ impl Client {
     /// dropped. `None` if no mutation was sent or the nodes reported no index.
     pub fn first_index(&self) -> Option<u64> {
         self.inner.caller.first_index()
-    }
-
-    pub(crate) fn nodes(&self) -> &[NodeEndpoint] {
-        &self.inner.nodes
-    }
-
-    pub(crate) fn caller(&self) -> &AttemptSender {
-        &self.inner.caller
-    }
-
-    pub(crate) fn timeout(&self) -> Duration {
-        self.inner.timeout
     }
 
     /// Returns the indexes of the nodes in the order they are tried, starting with the preferred node.

@@ -4,20 +4,24 @@ use conclave_proto::{rpc, v1};
 
 use crate::client::Client;
 use crate::error::Error;
+use crate::forward::forward_calls;
 use crate::pagination::PAGE;
 
 /// Calls of `conclave.v1.Events`.
 impl Client {
-    /// Subscribes a webhook or an email address to the events that the caller is allowed to see.
-    ///
-    /// # Errors
-    /// `ALREADY_EXISTS`, `INVALID_ARGUMENT` (also for an address that the nodes' configuration does not allow),
-    /// `SEALED`, or an error common to all calls.
-    pub async fn add_subscription(
-        &self,
-        request: v1::AddSubscriptionRequest,
-    ) -> Result<v1::SubscriptionAnswer, Error> {
-        self.change::<rpc::AddSubscription>(request).await
+    forward_calls! {
+        /// Subscribes a webhook or an email address to the events that the caller is allowed to see.
+        ///
+        /// # Errors
+        /// `ALREADY_EXISTS`, `INVALID_ARGUMENT` (also for an address that the nodes' configuration does not allow),
+        /// `SEALED`, or an error common to all calls.
+        fn add_subscription(AddSubscriptionRequest) -> SubscriptionAnswer = change(AddSubscription);
+
+        /// Removes a subscription.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, or an error common to all calls.
+        fn remove_subscription(RemoveSubscriptionRequest) -> SubscriptionAnswer = change(RemoveSubscription);
     }
 
     /// Lists the caller's subscriptions, or all subscriptions if the caller may manage principals.
@@ -35,17 +39,6 @@ impl Client {
         self.each_page::<rpc::ListSubscriptions>(request, take).await?;
         all.subscriptions.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(all)
-    }
-
-    /// Removes a subscription.
-    ///
-    /// # Errors
-    /// `NOT_FOUND`, or an error common to all calls.
-    pub async fn remove_subscription(
-        &self,
-        request: v1::RemoveSubscriptionRequest,
-    ) -> Result<v1::SubscriptionAnswer, Error> {
-        self.change::<rpc::RemoveSubscription>(request).await
     }
 
     /// Sends a test notification to a subscription and returns whether it was delivered.

@@ -4,19 +4,68 @@ use conclave_proto::{rpc, v1};
 
 use crate::client::Client;
 use crate::error::Error;
+use crate::forward::forward_calls;
 
 /// Calls of `conclave.v1.Instances`. All of them accept an instance by name or id. Key ring calls apply to the instance
 /// set with [`crate::ClientBuilder::instance`].
 impl Client {
-    /// Creates an instance. Its deletion policy is the `layered` preset with the request's changes applied.
-    ///
-    /// # Errors
-    /// `ALREADY_EXISTS`, `POLICY_INVALID`, `INVALID_ARGUMENT`, or an error common to all calls.
-    pub async fn create_instance(
-        &self,
-        request: v1::CreateInstanceRequest,
-    ) -> Result<v1::InstanceAnswer, Error> {
-        self.change::<rpc::CreateInstance>(request).await
+    forward_calls! {
+        /// Creates an instance. Its deletion policy is the `layered` preset with the request's changes applied.
+        ///
+        /// # Errors
+        /// `ALREADY_EXISTS`, `POLICY_INVALID`, `INVALID_ARGUMENT`, or an error common to all calls.
+        fn create_instance(CreateInstanceRequest) -> InstanceAnswer = change(CreateInstance);
+
+        /// Changes the deletion policy that new keys in the instance inherit. Existing keys keep theirs.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `POLICY_INVALID`, `INVALID_ARGUMENT`, or an error common to all calls.
+        fn set_instance_policy(SetInstancePolicyRequest) -> InstanceAnswer = change(SetInstancePolicy);
+
+        /// Sets an instance's quota: its maximum number of keys and of calls per second.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `INVALID_ARGUMENT`, or an error common to all calls.
+        fn set_quota(SetQuotaRequest) -> InstanceAnswer = change(SetQuota);
+
+        /// Deletes an instance that has no keys left. With the KeyPurge role, it may also contain keys that are
+        /// destroyed and past their purge floor.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `NOT_EMPTY`, `INVALID_ARGUMENT` for `default`, or an error common to all calls.
+        fn delete_instance(InstanceRequest) -> DeletedAnswer = change(DeleteInstance);
+
+        /// Closes an instance once a second principal approves. Its keys become unusable, and all of them are purged
+        /// when the window for reopening it has passed.
+        ///
+        /// # Errors
+        /// `APPROVAL_REQUIRED`, `RETENTION`, `NOT_FOUND`, `FEATURE_LEVEL`, or an error common to all calls.
+        fn close_instance(InstanceRequest) -> InstanceAnswer = change(CloseInstance);
+
+        /// Reopens a closed instance.
+        ///
+        /// # Errors
+        /// `WINDOW_OVER`, `NOT_FOUND`, `FEATURE_LEVEL`, or an error common to all calls.
+        fn reopen_instance(InstanceRequest) -> InstanceAnswer = change(ReopenInstance);
+
+        /// Creates a key ring.
+        ///
+        /// # Errors
+        /// `ALREADY_EXISTS`, `NOT_FOUND` for the instance, `INVALID_ARGUMENT`, or an error common to all calls.
+        fn create_key_ring(KeyRingRequest) -> KeyRingAnswer = change(CreateKeyRing);
+
+        /// Deletes a key ring that contains no live keys. With `force`, its destroyed keys move to the ring `default`.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `NOT_EMPTY`, `INVALID_ARGUMENT` for `default`, or an error common to all calls.
+        fn delete_key_ring(DeleteKeyRingRequest) -> DeletedAnswer = change(DeleteKeyRing);
+
+        /// Sets the deletion floor: the minimum time from a deletion request until the key can no longer be restored.
+        /// It applies to all deletion policies set afterwards.
+        ///
+        /// # Errors
+        /// `POLICY_INVALID`, `INVALID_ARGUMENT`, or an error common to all calls.
+        fn set_deletion_floor(SetDeletionFloorRequest) -> DeletionFloorAnswer = change(SetDeletionFloor);
     }
 
     /// Returns an instance, looked up by name or id.
@@ -38,74 +87,6 @@ impl Client {
         self.call::<rpc::ListInstances>(request).await
     }
 
-    /// Changes the deletion policy that new keys in the instance inherit. Existing keys keep theirs.
-    ///
-    /// # Errors
-    /// `NOT_FOUND`, `POLICY_INVALID`, `INVALID_ARGUMENT`, or an error common to all calls.
-    pub async fn set_instance_policy(
-        &self,
-        request: v1::SetInstancePolicyRequest,
-    ) -> Result<v1::InstanceAnswer, Error> {
-        self.change::<rpc::SetInstancePolicy>(request).await
-    }
-
-    /// Sets an instance's quota: its maximum number of keys and of calls per second.
-    ///
-    /// # Errors
-    /// `NOT_FOUND`, `INVALID_ARGUMENT`, or an error common to all calls.
-    pub async fn set_quota(
-        &self,
-        request: v1::SetQuotaRequest,
-    ) -> Result<v1::InstanceAnswer, Error> {
-        self.change::<rpc::SetQuota>(request).await
-    }
-
-    /// Deletes an instance that has no keys left. With the KeyPurge role, it may also contain keys that are destroyed
-    /// and past their purge floor.
-    ///
-    /// # Errors
-    /// `NOT_FOUND`, `NOT_EMPTY`, `INVALID_ARGUMENT` for `default`, or an error common to all calls.
-    pub async fn delete_instance(
-        &self,
-        request: v1::InstanceRequest,
-    ) -> Result<v1::DeletedAnswer, Error> {
-        self.change::<rpc::DeleteInstance>(request).await
-    }
-
-    /// Closes an instance once a second principal approves. Its keys become unusable, and all of them are purged when
-    /// the window for reopening it has passed.
-    ///
-    /// # Errors
-    /// `APPROVAL_REQUIRED`, `RETENTION`, `NOT_FOUND`, `FEATURE_LEVEL`, or an error common to all calls.
-    pub async fn close_instance(
-        &self,
-        request: v1::InstanceRequest,
-    ) -> Result<v1::InstanceAnswer, Error> {
-        self.change::<rpc::CloseInstance>(request).await
-    }
-
-    /// Reopens a closed instance.
-    ///
-    /// # Errors
-    /// `WINDOW_OVER`, `NOT_FOUND`, `FEATURE_LEVEL`, or an error common to all calls.
-    pub async fn reopen_instance(
-        &self,
-        request: v1::InstanceRequest,
-    ) -> Result<v1::InstanceAnswer, Error> {
-        self.change::<rpc::ReopenInstance>(request).await
-    }
-
-    /// Creates a key ring.
-    ///
-    /// # Errors
-    /// `ALREADY_EXISTS`, `NOT_FOUND` for the instance, `INVALID_ARGUMENT`, or an error common to all calls.
-    pub async fn create_key_ring(
-        &self,
-        request: v1::KeyRingRequest,
-    ) -> Result<v1::KeyRingAnswer, Error> {
-        self.change::<rpc::CreateKeyRing>(request).await
-    }
-
     /// Lists the key rings of the client's instance.
     ///
     /// # Errors
@@ -113,29 +94,6 @@ impl Client {
     pub async fn list_key_rings(&self) -> Result<v1::ListKeyRingsAnswer, Error> {
         let request = v1::ListKeyRingsRequest::default();
         self.call::<rpc::ListKeyRings>(request).await
-    }
-
-    /// Deletes a key ring that contains no live keys. With `force`, its destroyed keys move to the ring `default`.
-    ///
-    /// # Errors
-    /// `NOT_FOUND`, `NOT_EMPTY`, `INVALID_ARGUMENT` for `default`, or an error common to all calls.
-    pub async fn delete_key_ring(
-        &self,
-        request: v1::DeleteKeyRingRequest,
-    ) -> Result<v1::DeletedAnswer, Error> {
-        self.change::<rpc::DeleteKeyRing>(request).await
-    }
-
-    /// Sets the deletion floor: the minimum time from a deletion request until the key can no longer be restored. It
-    /// applies to all deletion policies set afterwards.
-    ///
-    /// # Errors
-    /// `POLICY_INVALID`, `INVALID_ARGUMENT`, or an error common to all calls.
-    pub async fn set_deletion_floor(
-        &self,
-        request: v1::SetDeletionFloorRequest,
-    ) -> Result<v1::DeletionFloorAnswer, Error> {
-        self.change::<rpc::SetDeletionFloor>(request).await
     }
 
     /// Returns the cluster's deletion floor, the minimum time for which a deleted key stays recoverable.

@@ -33,6 +33,7 @@ mod client;
 mod crypto;
 mod error;
 mod events;
+mod forward;
 mod instances;
 mod keys;
 mod operator;

@@ -4,18 +4,104 @@ use conclave_proto::{rpc, v1};
 
 use crate::client::Client;
 use crate::error::Error;
+use crate::forward::forward_calls;
 use crate::transport::call::RetryKind;
 
 /// Calls of `conclave.v1.Operator`.
 impl Client {
-    /// Generates the root key and splits it into shares. Requires the operator certificate named in the node's
-    /// configuration. Not retried automatically; if the response is lost, it may be run again until the first unseal
-    /// has confirmed the shares.
-    ///
-    /// # Errors
-    /// `ALREADY_INITIALIZED`, `INVALID_ARGUMENT`; `OUTCOME_UNKNOWN` if the response was lost.
-    pub async fn init(&self, request: v1::InitRequest) -> Result<v1::InitAnswer, Error> {
-        self.call::<rpc::Init>(request).await
+    forward_calls! {
+        /// Generates the root key and splits it into shares. Requires the operator certificate named in the node's
+        /// configuration. Not retried automatically; if the response is lost, it may be run again until the first
+        /// unseal has confirmed the shares.
+        ///
+        /// # Errors
+        /// `ALREADY_INITIALIZED`, `INVALID_ARGUMENT`; `OUTCOME_UNKNOWN` if the response was lost.
+        fn init(InitRequest) -> InitAnswer = call(Init);
+
+        /// Proves possession of a share by submitting its signature over a challenge. Needs no credentials.
+        ///
+        /// # Errors
+        /// `SHARE_WRONG`, `SHARE_OLD_EPOCH`, `MAX_RATE_LIMIT_BUCKETS`; `CEREMONY_EXPIRED` for an old or another node's
+        /// challenge.
+        fn drill(DrillRequest) -> DrillAnswer = call(Drill);
+
+        /// Submits a custodian's decision, such as cancelling a ceremony, signed with a share. Needs no credentials.
+        ///
+        /// # Errors
+        /// As for [`Client::drill`]; `SHARE_REPEATED`; `NOT_FOUND` if the ceremony has ended.
+        fn submit_proof(SubmitProofRequest) -> DrillAnswer = call(SubmitProof);
+
+        /// Starts a rekey, which replaces the root key and its shares.
+        ///
+        /// # Errors
+        /// `INVALID_ARGUMENT`; `ALREADY_EXISTS` while another rekey or wrapping-key rotation is in progress.
+        fn rekey(RekeyRequest) -> CeremonyAnswer = change(Rekey);
+
+        /// Starts a rotation of the wrapping key.
+        ///
+        /// # Errors
+        /// `ALREADY_EXISTS` while another rekey or wrapping-key rotation is in progress.
+        fn rotate_wrapping_key(RotateWrappingKeyRequest) -> CeremonyAnswer = change(RotateWrappingKey);
+
+        /// Cancels a rekey or wrapping-key rotation without a share, or finishes a rekey with unproven new shares.
+        ///
+        /// # Errors
+        /// `APPROVAL_REQUIRED` until other principals have approved.
+        fn end_renewal(EndRenewalRequest) -> CeremonyAnswer = change(EndRenewal);
+
+        /// Stops a recovery, in which custodians substitute for a missing Administrator or missing approvers.
+        ///
+        /// # Errors
+        /// `NOT_FOUND` if the recovery has ended; `PERMISSION_DENIED` unless the caller is a Manager of its target.
+        fn stop_recovery(StopRecoveryRequest) -> CeremonyAnswer = change(StopRecovery);
+
+        /// Seals the cluster: every node removes the keys from memory. Returns once each reachable node has done so.
+        ///
+        /// # Errors
+        /// Only the errors common to all calls.
+        fn seal(SealRequest) -> SealAnswer = change(Seal);
+
+        /// Admits a node that is waiting with an empty data directory as a cluster member.
+        ///
+        /// # Errors
+        /// `NOT_FOUND` if no such node is waiting, `ALREADY_EXISTS` if the node is already a member.
+        fn add_member(AddMemberRequest) -> AddMemberAnswer = change(AddMember);
+
+        /// Creates a join token for a new node.
+        ///
+        /// # Errors
+        /// `ALREADY_EXISTS` if the node is already a member, `INVALID_ARGUMENT` if it was removed.
+        fn invite_member(InviteMemberRequest) -> InviteMemberAnswer = change(InviteMember);
+
+        /// Promotes a node to voter, transfers leadership to it, or removes it permanently.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`; `INVALID_ARGUMENT` if the change would leave the cluster unable to operate.
+        fn change_member(ChangeMemberRequest) -> ChangeMemberAnswer = change(ChangeMember);
+
+        /// Revokes a certificate, so that it can no longer be used to authenticate.
+        ///
+        /// # Errors
+        /// Only the errors common to all calls.
+        fn revoke_certificate(RevokeCertificateRequest) -> RevokeCertificateAnswer = change(RevokeCertificate);
+
+        /// Confirms that the clocks of most nodes are correct, so that cluster time jumps forward to match them.
+        ///
+        /// # Errors
+        /// `APPROVAL_REQUIRED` until other principals have approved.
+        fn accept_time(AcceptTimeRequest) -> AcceptTimeAnswer = change(AcceptTime);
+
+        /// Restarts the deletion timers that were put on hold by a restore from backup, each with its full window.
+        ///
+        /// # Errors
+        /// `PERMISSION_DENIED`; `APPROVAL_REQUIRED` under a cluster policy that covers `SetDeletionFloor`.
+        fn confirm_restore(ConfirmRestoreRequest) -> ConfirmRestoreAnswer = change(ConfirmRestore);
+
+        /// Sets how often each unsealed node creates a backup automatically, and in which folder.
+        ///
+        /// # Errors
+        /// `INVALID_ARGUMENT`, or an error common to all calls.
+        fn schedule_backups(ScheduleBackupsRequest) -> BackupScheduleAnswer = change(ScheduleBackups);
     }
 
     /// Submits one share (its full text) to the running ceremony. Needs no credentials. Not retried automatically: if
@@ -37,14 +123,6 @@ impl Client {
         self.call::<rpc::GetChallenge>(v1::GetChallengeRequest { header }).await
     }
 
-    /// Proves possession of a share by submitting its signature over a challenge. Needs no credentials.
-    ///
-    /// # Errors
-    /// `SHARE_WRONG`, `SHARE_OLD_EPOCH`, `MAX_RATE_LIMIT_BUCKETS`; `CEREMONY_EXPIRED` for an old or another node's challenge.
-    pub async fn drill(&self, request: v1::DrillRequest) -> Result<v1::DrillAnswer, Error> {
-        self.call::<rpc::Drill>(request).await
-    }
-
     /// Submits one share to the rekey or wrapping-key rotation with id `renewal`. In a rekey, the response to the last
     /// share contains the new shares.
     ///
@@ -58,138 +136,12 @@ impl Client {
         self.call::<rpc::SubmitShare>(v1::SubmitShareRequest { share, renewal }).await
     }
 
-    /// Submits a custodian's decision, such as cancelling a ceremony, signed with a share. Needs no credentials.
-    ///
-    /// # Errors
-    /// As for [`Client::drill`]; `SHARE_REPEATED`; `NOT_FOUND` if the ceremony has ended.
-    pub async fn submit_proof(
-        &self,
-        request: v1::SubmitProofRequest,
-    ) -> Result<v1::DrillAnswer, Error> {
-        self.call::<rpc::SubmitProof>(request).await
-    }
-
-    /// Starts a rekey, which replaces the root key and its shares.
-    ///
-    /// # Errors
-    /// `INVALID_ARGUMENT`; `ALREADY_EXISTS` while another rekey or wrapping-key rotation is in progress.
-    pub async fn rekey(&self, request: v1::RekeyRequest) -> Result<v1::CeremonyAnswer, Error> {
-        self.change::<rpc::Rekey>(request).await
-    }
-
-    /// Starts a rotation of the wrapping key.
-    ///
-    /// # Errors
-    /// `ALREADY_EXISTS` while another rekey or wrapping-key rotation is in progress.
-    pub async fn rotate_wrapping_key(
-        &self,
-        request: v1::RotateWrappingKeyRequest,
-    ) -> Result<v1::CeremonyAnswer, Error> {
-        self.change::<rpc::RotateWrappingKey>(request).await
-    }
-
-    /// Cancels a rekey or wrapping-key rotation without a share, or finishes a rekey with unproven new shares.
-    ///
-    /// # Errors
-    /// `APPROVAL_REQUIRED` until other principals have approved.
-    pub async fn end_renewal(
-        &self,
-        request: v1::EndRenewalRequest,
-    ) -> Result<v1::CeremonyAnswer, Error> {
-        self.change::<rpc::EndRenewal>(request).await
-    }
-
-    /// Stops a recovery, in which custodians substitute for a missing Administrator or missing approvers.
-    ///
-    /// # Errors
-    /// `NOT_FOUND` if the recovery has ended; `PERMISSION_DENIED` unless the caller is a Manager of its target.
-    pub async fn stop_recovery(
-        &self,
-        request: v1::StopRecoveryRequest,
-    ) -> Result<v1::CeremonyAnswer, Error> {
-        self.change::<rpc::StopRecovery>(request).await
-    }
-
-    /// Seals the cluster: every node removes the keys from memory. Returns once each reachable node has done so.
-    ///
-    /// # Errors
-    /// Only the errors common to all calls.
-    pub async fn seal(&self, request: v1::SealRequest) -> Result<v1::SealAnswer, Error> {
-        self.change::<rpc::Seal>(request).await
-    }
-
-    /// Admits a node that is waiting with an empty data directory as a cluster member.
-    ///
-    /// # Errors
-    /// `NOT_FOUND` if no such node is waiting, `ALREADY_EXISTS` if the node is already a member.
-    pub async fn add_member(
-        &self,
-        request: v1::AddMemberRequest,
-    ) -> Result<v1::AddMemberAnswer, Error> {
-        self.change::<rpc::AddMember>(request).await
-    }
-
-    /// Creates a join token for a new node.
-    ///
-    /// # Errors
-    /// `ALREADY_EXISTS` if the node is already a member, `INVALID_ARGUMENT` if it was removed.
-    pub async fn invite_member(
-        &self,
-        request: v1::InviteMemberRequest,
-    ) -> Result<v1::InviteMemberAnswer, Error> {
-        self.change::<rpc::InviteMember>(request).await
-    }
-
-    /// Promotes a node to voter, transfers leadership to it, or removes it permanently.
-    ///
-    /// # Errors
-    /// `NOT_FOUND`; `INVALID_ARGUMENT` if the change would leave the cluster unable to operate.
-    pub async fn change_member(
-        &self,
-        request: v1::ChangeMemberRequest,
-    ) -> Result<v1::ChangeMemberAnswer, Error> {
-        self.change::<rpc::ChangeMember>(request).await
-    }
-
     /// Returns the addresses of the cluster's nodes. Requires a node certificate.
     ///
     /// # Errors
     /// `PERMISSION_DENIED` without a node certificate.
     pub async fn find_members(&self) -> Result<v1::FindMembersAnswer, Error> {
         self.call::<rpc::FindMembers>(v1::FindMembersRequest {}).await
-    }
-
-    /// Revokes a certificate, so that it can no longer be used to authenticate.
-    ///
-    /// # Errors
-    /// Only the errors common to all calls.
-    pub async fn revoke_certificate(
-        &self,
-        request: v1::RevokeCertificateRequest,
-    ) -> Result<v1::RevokeCertificateAnswer, Error> {
-        self.change::<rpc::RevokeCertificate>(request).await
-    }
-
-    /// Confirms that the clocks of most nodes are correct, so that cluster time jumps forward to match them.
-    ///
-    /// # Errors
-    /// `APPROVAL_REQUIRED` until other principals have approved.
-    pub async fn accept_time(
-        &self,
-        request: v1::AcceptTimeRequest,
-    ) -> Result<v1::AcceptTimeAnswer, Error> {
-        self.change::<rpc::AcceptTime>(request).await
-    }
-
-    /// Restarts the deletion timers that were put on hold by a restore from backup, each with its full window.
-    ///
-    /// # Errors
-    /// `PERMISSION_DENIED`; `APPROVAL_REQUIRED` under a cluster policy that covers `SetDeletionFloor`.
-    pub async fn confirm_restore(
-        &self,
-        request: v1::ConfirmRestoreRequest,
-    ) -> Result<v1::ConfirmRestoreAnswer, Error> {
-        self.change::<rpc::ConfirmRestore>(request).await
     }
 
     /// Reads one chunk of a backup. All chunks must come from the same node, so use a client with one address.
@@ -201,17 +153,6 @@ impl Client {
         request: v1::ReadBackupRequest,
     ) -> Result<v1::ReadBackupAnswer, Error> {
         self.call_as::<rpc::ReadBackup>(RetryKind::LongRead, request).await
-    }
-
-    /// Sets how often each unsealed node creates a backup automatically, and in which folder.
-    ///
-    /// # Errors
-    /// `INVALID_ARGUMENT`, or an error common to all calls.
-    pub async fn schedule_backups(
-        &self,
-        request: v1::ScheduleBackupsRequest,
-    ) -> Result<v1::BackupScheduleAnswer, Error> {
-        self.change::<rpc::ScheduleBackups>(request).await
     }
 
     /// Returns the backup schedule and the newest scheduled backup on the responding node.

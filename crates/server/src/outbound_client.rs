@@ -1,5 +1,6 @@
 //! Outbound HTTP(S), TCP and TLS connections. Also fetches a JWT issuer's public keys using OpenID Connect Discovery.
 
+use hyper_rustls::builderstates::WantsProtocols2;
 use std::error::Error;
 use std::fmt::Debug;
 use std::future::Future;
@@ -64,16 +65,7 @@ where
     B::Data: Send,
 {
     // Loading the system's root certificates is blocking file I/O.
-    let connector = tokio::task::spawn_blocking(|| {
-        let builder = HttpsConnectorBuilder::new();
-        builder.with_provider_and_native_roots(default_provider())
-    });
-    let connector = connector.await.map_err(|error| error.to_string())?;
-    let connector = connector
-        .map_err(|error| format!("the trusted authorities of this machine: {error}"))?
-        .https_or_http()
-        .enable_http1()
-        .build();
+    let connector = connector_builder().await?.build();
     Ok(Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build(connector))
 }
 
@@ -113,4 +105,14 @@ pub async fn connect(address: &str, is_tls: bool) -> io::Result<Box<dyn Outbound
 pub fn with_causes(error: &(dyn Error + 'static)) -> String {
     let causes = std::iter::successors(Some(error), |&error| error.source());
     causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+}
+
+/// Starts a connector for HTTP/1 and HTTPS that trusts the certificate authorities of this machine.
+pub async fn connector_builder() -> Result<HttpsConnectorBuilder<WantsProtocols2>, String> {
+    let load = || HttpsConnectorBuilder::new().with_provider_and_native_roots(default_provider());
+    // Loading the authorities reads files.
+    let builder = tokio::task::spawn_blocking(load).await.map_err(|error| error.to_string())?;
+    let builder =
+        builder.map_err(|error| format!("the trusted authorities of this machine: {error}"))?;
+    Ok(builder.https_or_http().enable_http1())
 }

@@ -20,7 +20,7 @@ pub(crate) fn record_check(table: &str, key: &[u8], value: &[u8]) -> [u8; CHECK_
 }
 
 /// Returns the stored form of a value: its checksum, then its bytes. Nothing is encrypted.
-pub(crate) fn sealed(table: &str, key: &[u8], value: &[u8]) -> Vec<u8> {
+pub(crate) fn with_checksum(table: &str, key: &[u8], value: &[u8]) -> Vec<u8> {
     let mut stored = Vec::with_capacity(CHECK_BYTES + value.len());
     stored.extend_from_slice(&record_check(table, key, value));
     stored.extend_from_slice(value);
@@ -28,7 +28,7 @@ pub(crate) fn sealed(table: &str, key: &[u8], value: &[u8]) -> Vec<u8> {
 }
 
 /// Returns the value inside a stored record, or `None` if its checksum does not match.
-pub(crate) fn opened<'a>(table: &str, key: &[u8], stored: &'a [u8]) -> Option<&'a [u8]> {
+pub(crate) fn verified<'a>(table: &str, key: &[u8], stored: &'a [u8]) -> Option<&'a [u8]> {
     let (check, value) = stored.split_at_checked(CHECK_BYTES)?;
     (check == record_check(table, key, value)).then_some(value)
 }
@@ -49,16 +49,16 @@ mod tests {
 
     #[test]
     fn each_flipped_bit_and_each_moved_record_is_found() {
-        let stored = sealed("keys", b"k1", b"value");
-        assert_eq!(opened("keys", b"k1", &stored), Some(b"value".as_slice()));
+        let stored = with_checksum("keys", b"k1", b"value");
+        assert_eq!(verified("keys", b"k1", &stored), Some(b"value".as_slice()));
         for bit in 0..stored.len() * 8 {
             let mut bad = stored.clone();
             bad[bit / 8] ^= 1 << (bit % 8);
-            assert_eq!(opened("keys", b"k1", &bad), None, "bit {bit}");
+            assert_eq!(verified("keys", b"k1", &bad), None, "bit {bit}");
         }
-        assert_eq!(opened("keys", b"k2", &stored), None);
-        assert_eq!(opened("tokens", b"k1", &stored), None);
-        assert_eq!(opened("keys", b"k1", &stored[..CHECK_BYTES - 1]), None);
+        assert_eq!(verified("keys", b"k2", &stored), None);
+        assert_eq!(verified("tokens", b"k1", &stored), None);
+        assert_eq!(verified("keys", b"k1", &stored[..CHECK_BYTES - 1]), None);
     }
 
     #[test]

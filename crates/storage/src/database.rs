@@ -64,12 +64,12 @@ pub(crate) fn create_unfinished(
     fill: impl FnOnce(&WriteTransaction) -> Result<(), redb::Error>,
 ) -> Result<StagedDatabase, OpenError> {
     discard_unfinished(&**disk, name)?;
-    let patience = WaitForSpaceFlag::default();
+    let may_wait = WaitForSpaceFlag::default();
     let unfinished = unfinished(name);
     let file =
         disk.open(&unfinished, OpenMode::New).map_err(OpenError::file(&unfinished, "create it"))?;
-    let file =
-        SyncPacedFile::new(file, usage.unsynced_bytes).patient(disk.clone(), patience.clone());
+    let file = SyncPacedFile::new(file, usage.unsynced_bytes)
+        .waiting_for_space(disk.clone(), may_wait.clone());
     let database =
         builder(usage).create_with_backend(file).map_err(OpenError::database(&unfinished))?;
     let first_commit = || -> Result<(), redb::Error> {
@@ -81,13 +81,13 @@ pub(crate) fn create_unfinished(
         Ok(write.commit()?)
     };
     first_commit().map_err(OpenError::database(&unfinished))?;
-    Ok(StagedDatabase { database, patience })
+    Ok(StagedDatabase { database, may_wait })
 }
 
 /// A new database that is still under its temporary file name.
 pub(crate) struct StagedDatabase {
     pub(crate) database: Database,
-    patience: WaitForSpaceFlag,
+    may_wait: WaitForSpaceFlag,
 }
 
 impl StagedDatabase {
@@ -95,7 +95,7 @@ impl StagedDatabase {
     pub(crate) fn finish(self, disk: &dyn Disk, name: &str) -> io::Result<Database> {
         disk.rename(&unfinished(name), name)?;
         disk.sync_dir("")?;
-        self.patience.store(true, Ordering::Relaxed);
+        self.may_wait.store(true, Ordering::Relaxed);
         Ok(self.database)
     }
 }
@@ -110,11 +110,12 @@ fn open_existing(
         let what = format!("{name}: the file is empty, and this program never leaves it so");
         return Err(OpenError::Damaged { what, lost: DataLossKind::State });
     }
-    let patience = WaitForSpaceFlag::new(true.into());
+    let may_wait = WaitForSpaceFlag::new(true.into());
     let database = builder(usage)
         .set_check_integrity_on_open(true)
         .create_with_backend(
-            SyncPacedFile::new(file, usage.unsynced_bytes).patient(disk.clone(), patience),
+            SyncPacedFile::new(file, usage.unsynced_bytes)
+                .waiting_for_space(disk.clone(), may_wait),
         )
         .map_err(OpenError::database(name))?;
     let found = format_of(&database).map_err(OpenError::database(name))?;

@@ -2,7 +2,7 @@
 
 use crate::limits::STATE_CACHE_BYTES;
 use crate::{checksum, database};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -41,7 +41,7 @@ impl ReadOnlyDatabase {
     /// Opens the file. Crash recovery happens in memory.
     ///
     /// # Errors
-    /// The file cannot be opened, or is damaged ([`io::ErrorKind::InvalidData`]).
+    /// The file cannot be verified, or is damaged ([`io::ErrorKind::InvalidData`]).
     pub fn open(path: &Path) -> io::Result<ReadOnlyDatabase> {
         let database = recover(CopyOnWriteFile::open(path)?)?;
         // When a one-phase commit fails verification, redb silently falls back to the commit before it. When a two-phase
@@ -100,7 +100,7 @@ impl ReadOnlyDatabase {
     /// # Errors
     /// The record's checksum does not match.
     pub fn value<'a>(table: &str, key: &[u8], stored: &'a [u8]) -> io::Result<&'a [u8]> {
-        checksum::opened(table, key, stored)
+        checksum::verified(table, key, stored)
             .ok_or_else(|| invalid(format!("a record in table `{table}` fails its checksum")))
     }
 }
@@ -142,19 +142,15 @@ impl CopyOnWriteFile {
         let changes = Mutex::new(InMemoryWrites { len, kept_len: len, writes: Vec::new() });
         Ok(CopyOnWriteFile { file, changes })
     }
-
-    fn changes(&self) -> MutexGuard<'_, InMemoryWrites> {
-        self.changes.lock()
-    }
 }
 
 impl StorageBackend for CopyOnWriteFile {
     fn len(&self) -> Result<u64, BackendError> {
-        Ok(self.changes().len)
+        Ok(self.changes.lock().len)
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
-        let changes = self.changes();
+        let changes = self.changes.lock();
         let end = offset.saturating_add(out.len() as u64);
         if end > changes.len {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
@@ -174,7 +170,7 @@ impl StorageBackend for CopyOnWriteFile {
     }
 
     fn set_len(&self, len: u64) -> Result<(), BackendError> {
-        let mut changes = self.changes();
+        let mut changes = self.changes.lock();
         (changes.len, changes.kept_len) = (len, changes.kept_len.min(len));
         for (at, bytes) in &mut changes.writes {
             bytes.truncate(usize::try_from(len.saturating_sub(*at)).unwrap_or(usize::MAX));
@@ -187,7 +183,7 @@ impl StorageBackend for CopyOnWriteFile {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
-        let mut changes = self.changes();
+        let mut changes = self.changes.lock();
         changes.len = changes.len.max(offset + data.len() as u64);
         changes.writes.push((offset, data.to_vec()));
         Ok(())

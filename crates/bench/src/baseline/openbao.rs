@@ -73,13 +73,8 @@ impl OpenBaoBaseline {
         let mount = r#"{"type":"transit"}"#;
         until_done(&channels[0], "/v1/sys/mounts/transit", &token, mount).await?;
         until_done(&channels[0], "/v1/transit/keys/bench", &token, "{}").await?;
-        Ok(OpenBaoBaseline {
-            channels,
-            token,
-            does: OpenBaoOperation::Encrypt,
-            servers,
-            _folder: folder,
-        })
+        let does = OpenBaoOperation::Encrypt;
+        Ok(OpenBaoBaseline { channels, token, does, servers, _folder: folder })
     }
 
     /// Starts a three-node OpenBao cluster with Raft storage under `disk`, the directory of a Conclave development
@@ -127,13 +122,8 @@ impl OpenBaoBaseline {
             until_done(&node[0], "/v1/sys/unseal", &nobody, &share).await?;
         }
         until_done(&channels[0], "/v1/sys/mounts/kv", &token, r#"{"type":"kv"}"#).await?;
-        Ok(OpenBaoBaseline {
-            channels,
-            token,
-            does: OpenBaoOperation::Put,
-            servers,
-            _folder: folder,
-        })
+        let does = OpenBaoOperation::Put;
+        Ok(OpenBaoBaseline { channels, token, does, servers, _folder: folder })
     }
 
     pub(crate) fn pids(&self) -> Vec<i32> {

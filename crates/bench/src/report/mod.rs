@@ -32,24 +32,9 @@ pub struct BenchReport {
 pub struct MeasurementResult {
     /// Name of the measurement.
     pub name: String,
-    /// Number of completed calls.
-    pub calls: u64,
-    /// Duration of the measurement in seconds.
-    pub seconds: f64,
-    /// Median latency in microseconds.
-    pub median_us: f64,
-    /// 99th percentile latency in microseconds.
-    pub p99_us: f64,
-    /// Total disk syncs on all nodes; null if the nodes do not report them.
-    pub syncs: Option<u64>,
-    /// Total CPU time of all nodes in seconds; null if they run on another machine.
-    pub cpu_s: Option<f64>,
-    /// CPU time of the busiest node, in seconds.
-    pub most_cpu_s: Option<f64>,
-    /// Resident memory of the largest node, in bytes.
-    pub most_memory: Option<u64>,
-    /// Percentage of the machine's CPU time that was idle.
-    pub idle_percent: Option<f64>,
+    /// What was measured.
+    #[serde(flatten)]
+    pub sample: LoadSample,
 }
 
 /// One summary row of the report: a metric's median over all rounds, compared with its baseline.
@@ -89,24 +74,10 @@ impl BenchReport {
 
 fn all_of(round: &RoundSamples) -> Vec<MeasurementResult> {
     let in_order = MEASUREMENTS.iter().filter_map(|measurement| {
-        round.get(measurement.name).map(|sample| measured(measurement.name, sample))
+        let sample = *round.get(measurement.name)?;
+        Some(MeasurementResult { name: measurement.name.to_owned(), sample })
     });
     in_order.collect()
-}
-
-fn measured(name: &str, sample: &LoadSample) -> MeasurementResult {
-    MeasurementResult {
-        name: name.to_owned(),
-        calls: sample.calls,
-        seconds: sample.seconds,
-        median_us: sample.median_us,
-        p99_us: sample.p99_us,
-        syncs: sample.syncs,
-        cpu_s: sample.cost.cpu_s,
-        most_cpu_s: sample.cost.most_cpu_s,
-        most_memory: sample.cost.most_memory,
-        idle_percent: sample.cost.idle_percent,
-    }
 }
 
 /// Summarizes a row over all rounds. Returns `None` if its metric was not measured.

@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use crate::machine::MachineInfo;
 use crate::plan::{PerformanceTarget, ROWS};
 use crate::report::{BenchReport, ReportRow};
 
@@ -18,7 +19,14 @@ pub fn renewed(page: &str, report: &BenchReport) -> Result<String, String> {
         .split_once(BEGIN)
         .and_then(|(before, rest)| rest.split_once(END).map(|(_, after)| (before, after)));
     let (before, after) = cut.ok_or_else(|| format!("the page lacks {BEGIN} and {END}"))?;
-    Ok(format!("{before}{BEGIN}\n{}{END}{after}", part(report)))
+    let MachineInfo { cpu, cores, memory_mib, kernel } = &report.machine;
+    let mut text = format!(
+        "\nMeasured at commit {} on {cpu}, {cores} cores, {memory_mib} MiB, {kernel}; {} rounds.\n\n",
+        report.commit,
+        report.rounds.len()
+    );
+    rows(&mut text, report).map_err(|error| error.to_string())?;
+    Ok(format!("{before}{BEGIN}\n{text}{}{END}{after}", chart(report)))
 }
 
 /// Formats a value with two decimals below 10, one below 100, and none above.
@@ -45,27 +53,6 @@ pub fn is_met(reported: &ReportRow) -> Option<bool> {
     let row = ROWS.iter().find(|row| row.name == reported.name)?;
     let judged = if row.baseline.is_some() { reported.ratio? } else { reported.value };
     Some(row.aim?.is_met(judged))
-}
-
-fn part(report: &BenchReport) -> String {
-    let mut text = String::new();
-    // Writing into a String cannot fail.
-    let _ = head(&mut text, report).and_then(|()| rows(&mut text, report));
-    text + &chart(report)
-}
-
-fn head(text: &mut String, report: &BenchReport) -> std::fmt::Result {
-    let machine = &report.machine;
-    writeln!(
-        text,
-        "\nMeasured at commit {} on {}, {} cores, {} MiB, {}; {} rounds.\n",
-        report.commit,
-        machine.cpu,
-        machine.cores,
-        machine.memory_mib,
-        machine.kernel,
-        report.rounds.len()
-    )
 }
 
 fn rows(text: &mut String, report: &BenchReport) -> std::fmt::Result {

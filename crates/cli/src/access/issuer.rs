@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 
 use crate::globals::GlobalArgs;
+use crate::io::output::change_json;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::{files, table};
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use conclave_client::{Error, Reason, v1};
 use serde_json::{Value, json};
 
@@ -13,37 +14,29 @@ use serde_json::{Value, json};
 #[derive(Debug, Subcommand)]
 pub enum IssuerSubcommand {
     /// Trust the JWTs of an OpenID Connect issuer, or change what must hold for them; a name keeps its URL for good
-    Add(AddArgs),
+    Add {
+        /// Name of the issuer here: 1 to 64 characters of a-z 0-9 . _ @ -
+        name: String,
+        /// URL of the issuer, exactly as the claim `iss` of its JWTs has it
+        #[arg(long)]
+        url: String,
+        /// File with the public keys of the issuer, a JSON Web Key Set; without it the nodes fetch them from the URL
+        #[arg(long, value_name = "FILE")]
+        jwks_file: Option<PathBuf>,
+        /// What the claim `aud` must hold [default: conclave]
+        #[arg(long, default_value = "", hide_default_value = true)]
+        audience: String,
+        /// Signature algorithm that JWTs may have; can be repeated [default: EdDSA, ES256, RS256]
+        #[arg(long)]
+        algorithm: Vec<String>,
+    },
     /// List the trusted issuers
     List,
     /// Remove an issuer; its JWTs are refused from then on
-    Remove(NameArg),
-}
-
-/// Arguments of `issuer add`.
-#[derive(Debug, Args)]
-pub struct AddArgs {
-    /// Name of the issuer here: 1 to 64 characters of a-z 0-9 . _ @ -
-    name: String,
-    /// URL of the issuer, exactly as the claim `iss` of its JWTs has it
-    #[arg(long)]
-    url: String,
-    /// File with the public keys of the issuer, a JSON Web Key Set; without it the nodes fetch them from the URL
-    #[arg(long, value_name = "FILE")]
-    jwks_file: Option<PathBuf>,
-    /// What the claim `aud` must hold [default: conclave]
-    #[arg(long, default_value = "", hide_default_value = true)]
-    audience: String,
-    /// Signature algorithm that JWTs may have; can be repeated [default: EdDSA, ES256, RS256]
-    #[arg(long)]
-    algorithm: Vec<String>,
-}
-
-/// The issuer that a verb is about.
-#[derive(Debug, Args)]
-pub struct NameArg {
-    /// Name of the issuer
-    name: String,
+    Remove {
+        /// Name of the issuer
+        name: String,
+    },
 }
 
 pub(crate) async fn run(verb: IssuerSubcommand, globals: &GlobalArgs) -> CliResult {
@@ -56,8 +49,7 @@ pub(crate) async fn run(verb: IssuerSubcommand, globals: &GlobalArgs) -> CliResu
             let json = json!({"issuers": issuers, "log_index": answer.log_index});
             return Ok(CommandOutput::new(json, list_text(&answer.issuers)));
         }
-        IssuerSubcommand::Add(args) => {
-            let AddArgs { name, url, jwks_file, audience, algorithm: algorithms } = args;
+        IssuerSubcommand::Add { name, url, jwks_file, audience, algorithm: algorithms } => {
             let jwks = jwks_file.map(|path| files::read(&path)).transpose()?.unwrap_or_default();
             let jwks = String::from_utf8(jwks).map_err(|_| {
                 let text = "the file of --jwks-file is not JSON: it is no UTF-8 text";
@@ -67,15 +59,11 @@ pub(crate) async fn run(verb: IssuerSubcommand, globals: &GlobalArgs) -> CliResu
                 v1::AddIssuerRequest { request_id, name, url, audience, algorithms, jwks };
             client.add_issuer(request).await?
         }
-        IssuerSubcommand::Remove(NameArg { name }) => {
+        IssuerSubcommand::Remove { name } => {
             client.remove_issuer(v1::RemoveIssuerRequest { request_id, name }).await?
         }
     };
-    let json = json!({
-        "issuer": answer.issuer.as_ref().map(issuer_json),
-        "log_index": answer.log_index,
-        "replayed": answer.replayed,
-    });
+    let json = change_json!(answer, "issuer": answer.issuer.as_ref().map(issuer_json));
     let text = match &answer.issuer {
         Some(issuer) => list_text(std::slice::from_ref(issuer)),
         None => "the issuer is removed".to_owned(),

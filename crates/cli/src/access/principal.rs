@@ -5,7 +5,9 @@ use std::path::PathBuf;
 use super::signing;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
+use crate::io::output::change_json;
 use crate::io::output::{CliResult, CommandOutput};
+use crate::io::pagination;
 use crate::io::table;
 use crate::io::values::{text_json, time_json, time_text};
 use clap::{Args, Subcommand};
@@ -20,9 +22,24 @@ const PAGE: u32 = 1000;
 #[derive(Debug, Subcommand)]
 pub enum PrincipalSubcommand {
     /// Create a principal
-    Create(CreateArgs),
+    Create {
+        /// 1 to 64 characters of a-z 0-9 . _ @ -
+        name: String,
+        /// SAN URI of the client certificates that authenticate this principal
+        #[arg(long, value_name = "URI", default_value = "", hide_default_value = true)]
+        cert_san: String,
+        /// Mail address: there it is told when a key changes its state on which it has a role, and what waits for it
+        #[arg(long, value_name = "ADDRESS", default_value = "", hide_default_value = true)]
+        email: String,
+    },
     /// Change the mail address of a principal
-    Update(UpdateArgs),
+    Update {
+        /// Name or id
+        name: String,
+        /// Mail address; empty: it gets no mail any more
+        #[arg(long, value_name = "ADDRESS")]
+        email: String,
+    },
     /// List all principals
     List,
     /// Show a principal with its groups and credentials
@@ -35,29 +52,6 @@ pub enum PrincipalSubcommand {
     /// Add what a principal authenticates or signs with, and revoke it
     #[command(subcommand)]
     Credential(CredentialSubcommand),
-}
-
-/// Arguments of `principal create`.
-#[derive(Debug, Args)]
-pub struct CreateArgs {
-    /// 1 to 64 characters of a-z 0-9 . _ @ -
-    name: String,
-    /// SAN URI of the client certificates that authenticate this principal
-    #[arg(long, value_name = "URI", default_value = "", hide_default_value = true)]
-    cert_san: String,
-    /// Mail address: there it is told when a key changes its state on which it has a role, and what waits for it
-    #[arg(long, value_name = "ADDRESS", default_value = "", hide_default_value = true)]
-    email: String,
-}
-
-/// Arguments of `principal update`.
-#[derive(Debug, Args)]
-pub struct UpdateArgs {
-    /// Name or id
-    name: String,
-    /// Mail address; empty: it gets no mail any more
-    #[arg(long, value_name = "ADDRESS")]
-    email: String,
 }
 
 /// The principal that a verb is about.
@@ -84,7 +78,10 @@ pub enum CredentialSubcommand {
     /// List the credentials of a principal, tokens included
     List(NameArg),
     /// Revoke a credential; it is refused from then on
-    Revoke(CredentialIdArg),
+    Revoke {
+        /// Id of the credential, as `principal credential list` shows it
+        credential_id: String,
+    },
 }
 
 /// Arguments of `principal credential add`.
@@ -104,13 +101,6 @@ pub struct CredentialArgs {
     signing_key: Option<PathBuf>,
 }
 
-/// Arguments of `principal credential revoke`.
-#[derive(Debug, Args)]
-pub struct CredentialIdArg {
-    /// Id of the credential, as `principal credential list` shows it
-    credential_id: String,
-}
-
 /// A group and a principal.
 #[derive(Debug, Args)]
 pub struct GroupArgs {
@@ -125,12 +115,11 @@ pub(crate) async fn run(verb: PrincipalSubcommand, globals: &GlobalArgs) -> CliR
     let request_id = globals.request_id();
     let answer = match verb {
         PrincipalSubcommand::List => return list(&client).await,
-        PrincipalSubcommand::Create(args) => {
-            let CreateArgs { name, cert_san, email } = args;
+        PrincipalSubcommand::Create { name, cert_san, email } => {
             let request = v1::CreatePrincipalRequest { request_id, name, cert_san, email };
             client.create_principal(request).await?
         }
-        PrincipalSubcommand::Update(UpdateArgs { name, email }) => {
+        PrincipalSubcommand::Update { name, email } => {
             let request = v1::UpdatePrincipalRequest { request_id, principal: name, email };
             client.update_principal(request).await?
         }
@@ -151,8 +140,8 @@ pub(crate) async fn run(verb: PrincipalSubcommand, globals: &GlobalArgs) -> CliR
             let text = credentials.iter().map(credential_text).collect::<String>();
             return Ok(CommandOutput::new(json!({ "credentials": json }), text));
         }
-        PrincipalSubcommand::Credential(CredentialSubcommand::Revoke(args)) => {
-            revoke(&client, request_id, args.credential_id).await?
+        PrincipalSubcommand::Credential(CredentialSubcommand::Revoke { credential_id }) => {
+            revoke(&client, request_id, credential_id).await?
         }
         PrincipalSubcommand::Group(GroupSubcommand::Add(args)) => {
             client.add_to_group(group_request(request_id, args)).await?
@@ -162,11 +151,7 @@ pub(crate) async fn run(verb: PrincipalSubcommand, globals: &GlobalArgs) -> CliR
         }
     };
     let principal = answer.principal.unwrap_or_default();
-    let json = json!({
-        "principal": principal_json(&principal),
-        "log_index": answer.log_index,
-        "replayed": answer.replayed,
-    });
+    let json = change_json!(answer, "principal": principal_json(&principal));
     Ok(CommandOutput::new(json, principal_text(&principal)))
 }
 
@@ -205,7 +190,12 @@ fn group_request(request_id: String, args: GroupArgs) -> v1::GroupRequest {
 }
 
 async fn list(client: &Client) -> CliResult {
-    let principals = all(client).await?;
+    let page = async |cursor| {
+        let page =
+            client.list_principals(v1::ListPrincipalsRequest { limit: PAGE, cursor }).await?;
+        Ok((page.principals, page.next_cursor))
+    };
+    let principals = pagination::all(page).await?;
     let rows = principals.iter().map(|principal| {
         let state = if principal.disabled { "disabled" } else { "active" };
         let credentials = principal.credentials.len().to_string();
@@ -222,21 +212,6 @@ async fn list(client: &Client) -> CliResult {
         "principals": principals.iter().map(principal_json).collect::<Vec<_>>(),
     });
     Ok(CommandOutput::new(json, text))
-}
-
-/// Lists all principals, fetching every page.
-async fn all(client: &Client) -> Result<Vec<v1::Principal>, Error> {
-    let mut principals = Vec::new();
-    let mut cursor = String::new();
-    loop {
-        let request = v1::ListPrincipalsRequest { limit: PAGE, cursor };
-        let page = client.list_principals(request).await?;
-        principals.extend(page.principals);
-        cursor = page.next_cursor;
-        if cursor.is_empty() {
-            return Ok(principals);
-        }
-    }
 }
 
 fn principal_json(principal: &v1::Principal) -> Value {
@@ -266,12 +241,12 @@ fn credential_json(credential: &v1::Credential) -> Value {
     json!({
         "kind": credential.kind,
         "id": credential.id,
-        "expires_at": time_json(credential.expires_at.as_ref()),
+        "expires_at": time_json(credential.expires_at),
     })
 }
 
 fn credential_text(credential: &v1::Credential) -> String {
-    let expiry = time_text(credential.expires_at.as_ref());
+    let expiry = time_text(credential.expires_at);
     let expiry = expiry.map(|time| format!(", until {time}")).unwrap_or_default();
     format!("{}  {}{expiry}\n", credential.kind, credential.id)
 }

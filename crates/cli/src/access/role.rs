@@ -1,10 +1,12 @@
 //! `conclave role …`.
 
 use crate::globals::GlobalArgs;
+use crate::io::output::change_json;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::pagination::{self, PageArgs};
 use crate::io::table;
-use crate::io::values::{parse_time, time_json, time_text};
+use crate::io::values::time_or_empty;
+use crate::io::values::{parse_time, time_json};
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 use conclave_client::v1;
@@ -25,13 +27,26 @@ const ROLES: [&str; 8] = [
 #[derive(Debug, Subcommand)]
 pub enum RoleSubcommand {
     /// Bind a role to a principal or a group
-    Bind(BindArgs),
+    Bind {
+        #[command(flatten)]
+        binding: BindingArgs,
+        /// When the binding ends, for example 2026-12-31T00:00:00Z
+        #[arg(long, value_name = "TIME", value_parser = parse_time)]
+        until: Option<prost_types::Timestamp>,
+    },
     /// Remove a role binding
     Unbind(BindingArgs),
     /// List all role bindings, or one page of them
     List(PageArgs),
     /// Check whether a principal may perform an action, and why; exit code 0 either way
-    Check(CheckArgs),
+    Check {
+        /// Name or id of the principal
+        principal: String,
+        /// The action, for example Encrypt or DisableKey
+        action: String,
+        /// Key id (UUID) or alias
+        key: Option<String>,
+    },
 }
 
 /// What names a binding.
@@ -58,35 +73,20 @@ struct SubjectArgs {
     group: Option<String>,
 }
 
-/// Arguments of `role bind`.
-#[derive(Debug, Args)]
-pub struct BindArgs {
-    #[command(flatten)]
-    binding: BindingArgs,
-    /// When the binding ends, for example 2026-12-31T00:00:00Z
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    until: Option<prost_types::Timestamp>,
-}
-
-/// Arguments of `role check`.
-#[derive(Debug, Args)]
-pub struct CheckArgs {
-    /// Name or id of the principal
-    principal: String,
-    /// The action, for example Encrypt or DisableKey
-    action: String,
-    /// Key id (UUID) or alias
-    key: Option<String>,
-}
-
 pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult {
-    let client = globals.client()?;
+    let (client, request_id) = (globals.client()?, globals.request_id());
     match verb {
-        RoleSubcommand::Bind(args) => {
-            Ok(binding_answer(client.bind_role(bind_request(args, globals)).await?))
+        RoleSubcommand::Bind { binding: BindingArgs { role, subject, scope }, until } => {
+            use v1::bind_role_request::Subject::{Group, Principal};
+            let subject = subject.principal.map(Principal).or(subject.group.map(Group));
+            let request = v1::BindRoleRequest { request_id, role, subject, scope, until };
+            Ok(binding_answer(client.bind_role(request).await?))
         }
-        RoleSubcommand::Unbind(args) => {
-            Ok(binding_answer(client.unbind_role(unbind_request(args, globals)).await?))
+        RoleSubcommand::Unbind(BindingArgs { role, subject, scope }) => {
+            use v1::unbind_role_request::Subject::{Group, Principal};
+            let subject = subject.principal.map(Principal).or(subject.group.map(Group));
+            let request = v1::UnbindRoleRequest { request_id, role, subject, scope };
+            Ok(binding_answer(client.unbind_role(request).await?))
         }
         RoleSubcommand::List(args) => {
             let (bindings, next) = match args.wanted() {
@@ -101,8 +101,7 @@ pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult
             let shown: Vec<Value> = bindings.iter().map(binding_json).collect();
             Ok(pagination::answer("bindings", &shown, bindings_text(&bindings), next))
         }
-        RoleSubcommand::Check(args) => {
-            let CheckArgs { principal, action, key } = args;
+        RoleSubcommand::Check { principal, action, key } => {
             let key = key.unwrap_or_default();
             let request = v1::CheckRoleRequest { principal, action, key };
             let answer = client.check_role(request).await?;
@@ -114,33 +113,10 @@ pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult
     }
 }
 
-fn bind_request(args: BindArgs, globals: &GlobalArgs) -> v1::BindRoleRequest {
-    use v1::bind_role_request::Subject;
-    let BindingArgs { role, subject, scope } = args.binding;
-    let subject = subject.principal.map(Subject::Principal).or(subject.group.map(Subject::Group));
-    v1::BindRoleRequest {
-        request_id: globals.request_id(),
-        role,
-        subject,
-        scope,
-        until: args.until,
-    }
-}
-
-fn unbind_request(args: BindingArgs, globals: &GlobalArgs) -> v1::UnbindRoleRequest {
-    use v1::unbind_role_request::Subject;
-    let BindingArgs { role, subject, scope } = args;
-    let subject = subject.principal.map(Subject::Principal).or(subject.group.map(Subject::Group));
-    v1::UnbindRoleRequest { request_id: globals.request_id(), role, subject, scope }
-}
-
 fn binding_answer(answer: v1::BindingAnswer) -> CommandOutput {
     let bindings: Vec<v1::Binding> = answer.binding.into_iter().collect();
-    let json = json!({
-        "bindings": bindings.iter().map(binding_json).collect::<Vec<_>>(),
-        "log_index": answer.log_index,
-        "replayed": answer.replayed,
-    });
+    let shown: Vec<Value> = bindings.iter().map(binding_json).collect();
+    let json = change_json!(answer, "bindings": shown);
     CommandOutput::new(json, bindings_text(&bindings))
 }
 
@@ -150,13 +126,13 @@ fn binding_json(binding: &v1::Binding) -> Value {
         "role": binding.role,
         "subject": binding.subject,
         "scope": binding.scope,
-        "until": time_json(binding.until.as_ref()),
+        "until": time_json(binding.until),
     })
 }
 
 fn bindings_text(bindings: &[v1::Binding]) -> String {
     let rows = bindings.iter().map(|binding| {
-        let until = time_text(binding.until.as_ref()).unwrap_or_default();
+        let until = time_or_empty(binding.until);
         [binding.role.clone(), binding.subject.clone(), binding.scope.clone(), until]
     });
     table::table(["ROLE", "SUBJECT", "SCOPE", "UNTIL"], rows)

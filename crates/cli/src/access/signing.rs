@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::error::CliError;
 use crate::io::prompt::{self, NoEchoGuard};
 use crate::io::{files, output};
-use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
+use aws_lc_rs::signature::Ed25519KeyPair;
 use conclave_client::{Error, Reason};
 use ssh_key::private::KeypairData;
 use ssh_key::public::Ed25519PublicKey;
@@ -69,11 +69,6 @@ pub(crate) async fn private_key(path: &Path) -> Result<Ed25519KeyPair, CliError>
     made.map_err(|_| no_key(path))
 }
 
-/// Returns the public key of `pair`.
-pub(crate) fn public_key_bytes(pair: &Ed25519KeyPair) -> Vec<u8> {
-    pair.public_key().as_ref().to_vec()
-}
-
 async fn ask_for_passphrase(path: &Path) -> Result<Zeroizing<String>, CliError> {
     let needed = || {
         let text =
@@ -97,6 +92,8 @@ fn no_key(path: &Path) -> CliError {
 
 #[cfg(test)]
 mod tests {
+    use aws_lc_rs::signature::KeyPair;
+
     use super::*;
 
     #[tokio::test]
@@ -122,7 +119,7 @@ mod tests {
         let pkcs8 = pem("PRIVATE KEY", pair.to_pkcs8v1().unwrap().as_ref());
         for (name, text) in [("openssh", secret.as_str()), ("pkcs8", &pkcs8)] {
             let path = write(name, text);
-            assert_eq!(public_key_bytes(&private_key(&path).await.unwrap()), public, "{name}");
+            assert_eq!(private_key(&path).await.unwrap().public_key().as_ref(), public, "{name}");
             assert!(public_key(&path).unwrap_err().error().message.contains("private"), "{name}");
         }
         let line = openssh.public_key().to_openssh().unwrap();

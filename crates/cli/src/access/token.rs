@@ -26,9 +26,17 @@ pub enum TokenSubcommand {
     /// created; the former secret works for another hour
     Renew(RenewArgs),
     /// List the tokens of one principal, or all tokens
-    List(ListArgs),
+    List {
+        /// Name or id of a principal
+        principal: Option<String>,
+        #[command(flatten)]
+        page: PageArgs,
+    },
     /// Revoke a token; it is refused from then on
-    Revoke(RevokeArgs),
+    Revoke {
+        /// Id of the token
+        token_id: String,
+    },
 }
 
 /// Arguments of `token create`.
@@ -59,45 +67,26 @@ pub struct RenewArgs {
     token_out: PathBuf,
 }
 
-/// Arguments of `token list`.
-#[derive(Debug, Args)]
-pub struct ListArgs {
-    /// Name or id of a principal
-    principal: Option<String>,
-    #[command(flatten)]
-    page: PageArgs,
-}
-
-/// Arguments of `token revoke`.
-#[derive(Debug, Args)]
-pub struct RevokeArgs {
-    /// Id of the token
-    token_id: String,
-}
-
 pub(crate) async fn run(verb: TokenSubcommand, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     match verb {
         TokenSubcommand::Create(args) => create(args, globals, &client).await,
         TokenSubcommand::Renew(args) => renew(args, globals, &client).await,
-        TokenSubcommand::List(args) => {
-            let (tokens, next) = match args.page.wanted() {
+        TokenSubcommand::List { principal, page } => {
+            let (tokens, next) = match page.wanted() {
                 Some((limit, cursor)) => {
-                    let principal = args.principal.unwrap_or_default();
+                    let principal = principal.unwrap_or_default();
                     let request = v1::ListTokensRequest { principal, limit, cursor };
                     let page = client.list_tokens_page(request).await?;
                     (page.tokens, page.next_cursor)
                 }
-                None => (client.list_tokens(args.principal.as_deref()).await?, None),
+                None => (client.list_tokens(principal.as_deref()).await?, None),
             };
             let shown: Vec<Value> = tokens.iter().map(|token| token_json(token, None)).collect();
             Ok(pagination::answer("tokens", &shown, list_text(&tokens), next))
         }
-        TokenSubcommand::Revoke(args) => {
-            let request = v1::RevokeTokenRequest {
-                request_id: globals.request_id(),
-                token_id: args.token_id,
-            };
+        TokenSubcommand::Revoke { token_id } => {
+            let request = v1::RevokeTokenRequest { request_id: globals.request_id(), token_id };
             let answer = client.revoke_token(request).await?;
             let token = answer.token.unwrap_or_default();
             Ok(answer_of(&token, None, answer.log_index, answer.replayed))
@@ -110,7 +99,7 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
         Some(path) => certificate::read(path)?.sha256,
         None => Vec::new(),
     };
-    let mut file = OutFile::create(&args.token_out, OverwritePolicy::Keep)?;
+    let file = OutFile::create(&args.token_out, OverwritePolicy::Keep)?;
     let request = v1::CreateTokenRequest {
         request_id: globals.request_id(),
         principal: args.principal,
@@ -126,9 +115,7 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
     if secret.is_empty() {
         return Err(token_replayed_error(&token.id));
     }
-    file.write(secret.as_bytes())?;
-    file.write(b"\n")?;
-    let path = file.finish(OverwritePolicy::Keep)?;
+    let path = file.finish_with_line(&secret, OverwritePolicy::Keep)?;
     if !answer.approval.is_empty() {
         // Tell the user to keep the file: it is the only copy of the token, which becomes valid once approved.
         output::note(&format!(
@@ -143,7 +130,7 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
 async fn renew(args: RenewArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
     let is_own = globals.token_file.as_ref() == Some(&args.token_out);
     let existing = if is_own { OverwritePolicy::Replace } else { OverwritePolicy::Keep };
-    let mut file = OutFile::create(&args.token_out, existing)?;
+    let file = OutFile::create(&args.token_out, existing)?;
     let (request_id, ttl_s) = (globals.request_id(), args.ttl.as_secs());
     let answer = client.renew_token(v1::RenewTokenRequest { request_id, ttl_s }).await?;
     let secret = Zeroizing::new(answer.secret);
@@ -154,9 +141,7 @@ async fn renew(args: RenewArgs, globals: &GlobalArgs, client: &Client) -> CliRes
             "within a minute: renew it again without --request-id; later: ask for a new token";
         return Err(Error::new(Reason::AlreadyExists, text, next).into());
     }
-    file.write(secret.as_bytes())?;
-    file.write(b"\n")?;
-    let path = file.finish(existing)?;
+    let path = file.finish_with_line(&secret, existing)?;
     Ok(answer_of(&token, Some(&path), answer.log_index, answer.replayed))
 }
 
@@ -185,8 +170,8 @@ fn token_json(token: &v1::Token, file: Option<&Path>) -> Value {
     json!({
         "id": token.id,
         "principal": token.principal,
-        "created_at": time_json(token.created_at.as_ref()),
-        "expires_at": time_json(token.expires_at.as_ref()),
+        "created_at": time_json(token.created_at),
+        "expires_at": time_json(token.expires_at),
         "revoked": token.revoked,
         "bound_certificate": text_json(&token.bound_certificate),
         "file": file.map(|path| path.display().to_string()),
@@ -202,7 +187,7 @@ fn list_text(tokens: &[v1::Token]) -> String {
 }
 
 fn expiry(token: &v1::Token) -> String {
-    time_text(token.expires_at.as_ref()).unwrap_or_else(|| "never".to_owned())
+    time_text(token.expires_at).unwrap_or_else(|| "never".to_owned())
 }
 
 fn token_replayed_error(id: &str) -> CliError {

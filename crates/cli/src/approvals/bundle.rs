@@ -109,10 +109,8 @@ pub(super) fn write(approval: &v1::Approval, path: &Path) -> Result<(), CliError
         signatures: signed.collect(),
     };
     let text = serde_json::to_string_pretty(&bundle).unwrap_or_default();
-    let mut file = OutFile::create(path, OverwritePolicy::Replace)?;
-    file.write(text.as_bytes())?;
-    file.write(b"\n")?;
-    file.finish(OverwritePolicy::Replace)?;
+    let file = OutFile::create(path, OverwritePolicy::Replace)?;
+    file.finish_with_line(&text, OverwritePolicy::Replace)?;
     Ok(())
 }
 

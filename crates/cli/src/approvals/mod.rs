@@ -7,10 +7,14 @@ use crate::access::signing;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
+use crate::io::output::change_json;
 use crate::io::output::{self, CliResult, CommandOutput};
+use crate::io::pagination;
 use crate::io::table;
+use crate::io::values::time_or_empty;
 use crate::io::values::{text_json, time_json, time_text};
 use crate::{crypto, exit, instances, keys};
+use aws_lc_rs::signature::KeyPair;
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_core::codec;
 use conclave_core::machine::command::{Command, KeyUsePurpose};
@@ -27,61 +31,46 @@ const STATES: [&str; 8] =
 #[derive(Debug, Subcommand)]
 pub enum ApprovalSubcommand {
     /// List the requests for approvals that you may see; those that are over stay for 30 days
-    List(ListArgs),
+    List {
+        /// Only those in this state
+        #[arg(long, value_parser = PossibleValuesParser::new(STATES))]
+        state: Option<String>,
+    },
     /// Show a command that waits for approvals
-    Show(ShowArgs),
+    Show {
+        /// Id of the approval request
+        id: String,
+        /// Also write the signed approvals to this file, for `approval verify`
+        #[arg(long, value_name = "FILE")]
+        bundle: Option<PathBuf>,
+        /// Fail unless the request is to decrypt this file
+        #[arg(long, value_name = "FILE")]
+        ciphertext: Option<PathBuf>,
+    },
     /// Show a command and approve it after confirmation; it is carried out when enough principals have agreed
-    Approve(ApproveArgs),
+    Approve {
+        /// Id of the approval request
+        id: String,
+        /// Sign the approval with this Ed25519 private key, as OpenSSH or PEM; its public half is one of your
+        /// credentials
+        #[arg(long, value_name = "FILE")]
+        sign_key: Option<PathBuf>,
+        /// Do not ask for confirmation; without a terminal there is no question anyway
+        #[arg(long)]
+        yes: bool,
+    },
     /// Reject a command: nobody can approve this request any more
     Reject(ApprovalIdArg),
     /// Withdraw a request, your own or one that you could have made
     Withdraw(ApprovalIdArg),
     /// Verify signed approvals, without a cluster: enough people whom you trust have signed exactly this command
-    Verify(VerifyArgs),
-}
-
-/// Arguments of `approval show`.
-#[derive(Debug, Args)]
-pub struct ShowArgs {
-    /// Id of the approval request
-    id: String,
-    /// Also write the signed approvals to this file, for `approval verify`
-    #[arg(long, value_name = "FILE")]
-    bundle: Option<PathBuf>,
-    /// Fail unless the request is to decrypt this file
-    #[arg(long, value_name = "FILE")]
-    ciphertext: Option<PathBuf>,
-}
-
-/// Arguments of `approval approve`.
-#[derive(Debug, Args)]
-pub struct ApproveArgs {
-    /// Id of the approval request
-    id: String,
-    /// Sign the approval with this Ed25519 private key, as OpenSSH or PEM; its public half is one of your credentials
-    #[arg(long, value_name = "FILE")]
-    sign_key: Option<PathBuf>,
-    /// Do not ask for confirmation; without a terminal there is no question anyway
-    #[arg(long)]
-    yes: bool,
-}
-
-/// Arguments of `approval verify`.
-#[derive(Debug, Args)]
-pub struct VerifyArgs {
-    /// File that `approval show --bundle` has written
-    bundle: PathBuf,
-    /// File with the keys of the people whom you trust: NAME ssh-ed25519 KEY, one a line
-    #[arg(long, value_name = "FILE")]
-    trust: PathBuf,
-}
-
-/// Arguments of `approval list`.
-#[derive(Debug, Args)]
-pub struct ListArgs {
-    /// Only those in this state
-    #[arg(long, value_parser = PossibleValuesParser::new(STATES))]
-    state: Option<String>,
+    Verify {
+        /// File that `approval show --bundle` has written
+        bundle: PathBuf,
+        /// File with the keys of the people whom you trust: NAME ssh-ed25519 KEY, one a line
+        #[arg(long, value_name = "FILE")]
+        trust: PathBuf,
+    },
 }
 
 /// Command name of an approval request for a key use. Once approved, the requester must repeat the call.
@@ -98,38 +87,34 @@ pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliRe
     let client = || globals.client();
     let decide =
         |arg: ApprovalIdArg| v1::DecideRequest { request_id: globals.request_id(), id: arg.id };
-    let is_approved = matches!(verb, ApprovalSubcommand::Approve(_));
+    let is_approved = matches!(verb, ApprovalSubcommand::Approve { .. });
     let answer = match verb {
         // The only verb that works without a cluster.
-        ApprovalSubcommand::Verify(args) => return bundle::verify(&args.bundle, &args.trust),
-        ApprovalSubcommand::List(args) => {
-            let state = args.state.unwrap_or_default();
-            let mut found = Vec::new();
-            let mut cursor = String::new();
-            loop {
+        ApprovalSubcommand::Verify { bundle, trust } => return bundle::verify(&bundle, &trust),
+        ApprovalSubcommand::List { state } => {
+            let (client, state) = (client()?, state.unwrap_or_default());
+            let page = async |cursor| {
                 let request =
                     v1::ListApprovalsRequest { state: state.clone(), limit: 1_000, cursor };
-                let page = client()?.list_approvals(request).await?;
-                found.extend(page.approvals);
-                cursor = page.next_cursor;
-                if cursor.is_empty() {
-                    break;
-                }
-            }
+                client.list_approvals(request).await.map(|page| (page.approvals, page.next_cursor))
+            };
+            let found = pagination::all(page).await?;
             let requests: Vec<Value> = found.iter().map(request_json).collect();
             return Ok(CommandOutput::new(json!({ "requests": requests }), list_text(&found)));
         }
-        ApprovalSubcommand::Show(args) => {
-            let answer = client()?.get_approval(&args.id).await?;
-            if let (Some(path), Some(approval)) = (&args.ciphertext, &answer.approval) {
+        ApprovalSubcommand::Show { id, bundle, ciphertext } => {
+            let answer = client()?.get_approval(&id).await?;
+            if let (Some(path), Some(approval)) = (&ciphertext, &answer.approval) {
                 check_ciphertext(approval, path).await?;
             }
-            if let (Some(path), Some(approval)) = (&args.bundle, &answer.approval) {
+            if let (Some(path), Some(approval)) = (&bundle, &answer.approval) {
                 bundle::write(approval, path)?;
             }
             answer
         }
-        ApprovalSubcommand::Approve(args) => approve(args, globals).await?,
+        ApprovalSubcommand::Approve { id, sign_key, yes } => {
+            approve(id, sign_key, yes, globals).await?
+        }
         ApprovalSubcommand::Reject(arg) => client()?.reject_approval(decide(arg)).await?,
         ApprovalSubcommand::Withdraw(arg) => client()?.withdraw_approval(decide(arg)).await?,
     };
@@ -139,11 +124,7 @@ pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliRe
     if is_approved && approval.state == "executed" {
         request["outcome"] = outcome(&approval.target, &client()?).await;
     }
-    let json = json!({
-        "approval_request": request,
-        "log_index": answer.log_index,
-        "replayed": answer.replayed,
-    });
+    let json = change_json!(answer, "approval_request": request);
     Ok(CommandOutput::new(json, detailed_text(&approval)).with_code(code))
 }
 
@@ -174,8 +155,12 @@ async fn outcome(target: &str, client: &Client) -> Value {
 }
 
 /// Approves a request. On a terminal, first shows the request and asks for confirmation.
-async fn approve(args: ApproveArgs, globals: &GlobalArgs) -> Result<v1::ApprovalAnswer, CliError> {
-    let ApproveArgs { id, sign_key, yes } = args;
+async fn approve(
+    id: String,
+    sign_key: Option<PathBuf>,
+    yes: bool,
+    globals: &GlobalArgs,
+) -> Result<v1::ApprovalAnswer, CliError> {
     let client = globals.client()?;
     let question =
         ConfirmationPrompt { yes: yes || !output::can_prompt(), command: "approval approve" };
@@ -216,7 +201,7 @@ async fn sign(
     let command = output::escape_hidden_chars(&command);
     question.ask(&format!("{}\nYou sign: {command}", detailed_text(&approval))).await?;
     let signature = pair.sign(&statement.message()).as_ref().to_vec();
-    Ok(v1::Signature { key: signing::public_key_bytes(&pair), signature })
+    Ok(v1::Signature { key: pair.public_key().as_ref().to_vec(), signature })
 }
 
 /// Returns the output for a command that needs approval. `None` for other errors, or if the lookup fails.
@@ -258,7 +243,7 @@ fn request_json(approval: &v1::Approval) -> Value {
     let agreement = |agreement: &v1::Agreement| {
         json!({
             "principal": agreement.principal,
-            "at": time_json(agreement.at.as_ref()),
+            "at": time_json(agreement.at),
             "signed": agreement.signature.is_some(),
         })
     };
@@ -274,15 +259,15 @@ fn request_json(approval: &v1::Approval) -> Value {
         "impact": approval.key_details.as_ref().and_then(|it| it.impact.as_ref()).map(keys::impact_json),
         "digest": approval.digest,
         "requested_by": approval.requested_by,
-        "requested_at": time_json(approval.requested_at.as_ref()),
+        "requested_at": time_json(approval.requested_at),
         "approvals": approval.agreements.iter().map(agreement).collect::<Vec<_>>(),
         "needed": approval.needed,
         "missing": approval.missing,
         "role": approval.role,
         "signed": approval.signed,
         "state": approval.state,
-        "expires_at": time_json(approval.expires_at.as_ref()),
-        "recovered_at": time_json(approval.recovered_at.as_ref()),
+        "expires_at": time_json(approval.expires_at),
+        "recovered_at": time_json(approval.recovered_at),
         "executed_index": approval.executed_index,
         "outcome": text_json(&approval.failure),
     })
@@ -326,12 +311,12 @@ fn text(approval: &v1::Approval) -> String {
         ),
         (
             "recovered",
-            time_text(approval.recovered_at.as_ref())
+            time_text(approval.recovered_at)
                 .map(|at| format!("by custodians, {at}"))
                 .unwrap_or_default(),
         ),
         ("role", approval.role.clone()),
-        ("expires", time_text(approval.expires_at.as_ref()).unwrap_or_default()),
+        ("expires", time_or_empty(approval.expires_at)),
     ])
 }
 

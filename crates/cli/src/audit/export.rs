@@ -14,6 +14,7 @@ use serde_json::json;
 use super::{PAGE, SinceArg, nodes_text, parse_since, record_json};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
+use crate::io::files::{directory, exists};
 use crate::io::output::{self, CliResult, CommandOutput};
 use crate::io::values::{counted, parse_time, time_json};
 
@@ -34,15 +35,14 @@ pub struct ExportArgs {
 pub(super) async fn run(args: ExportArgs, globals: &GlobalArgs) -> CliResult {
     let ExportArgs { out, from, to } = args;
     if fs::symlink_metadata(&out).is_ok() {
-        let what = format!("{} already exists and is never overwritten", out.display());
-        return Err(CliError::usage(what, "move it away, or give another path"));
+        return Err(exists(&out));
     }
-    let parent = out.parent().filter(|parent| !parent.as_os_str().is_empty());
+
     let failed = |error: std::io::Error| CliError::file(&out, "written", &error);
     // Write to a temporary directory, which is removed if the export does not complete.
     let folder = tempfile::Builder::new()
         .prefix(".conclave-")
-        .tempdir_in(parent.unwrap_or(Path::new(".")))
+        .tempdir_in(directory(&out))
         .map_err(failed)?;
     let client = globals.client()?;
     let filter = v1::ListAuditRequest {
@@ -86,8 +86,8 @@ pub(super) async fn run(args: ExportArgs, globals: &GlobalArgs) -> CliResult {
     }
     let damaged = Vec::from_iter(damaged);
     let about = json!({
-        "from": time_json(request.filter.as_ref().and_then(|filter| filter.from.as_ref())),
-        "to": time_json(Some(&to.unwrap_or(made_at))),
+        "from": time_json(request.filter.as_ref().and_then(|filter| filter.from)),
+        "to": time_json(Some(to.unwrap_or(made_at))),
         "missing_nodes": missing,
         "damaged_nodes": damaged,
         "files": counts,

@@ -16,8 +16,10 @@ use crate::exit;
 use crate::globals::GlobalArgs;
 use crate::io::output::{self, CliResult, CommandOutput};
 use crate::io::table;
+use crate::io::values::time_or_empty;
 use crate::io::values::{parse_seconds, parse_time, text_json, time_json, time_text};
 use crate::offline::{OfflineRunner, OfflineTask};
+use data_encoding::HEXLOWER;
 
 /// Maximum number of audit records that a node returns in one response.
 const PAGE: usize = 1_000;
@@ -36,19 +38,16 @@ pub enum AuditSubcommand {
     /// Check a copy of the folder `audit` of a node, or an export: whether anything in it was changed, left out or cut off
     ///
     /// Exit code 1: it is broken; 2: there is nothing to check. Needs no cluster.
-    Verify(VerifyArgs),
-}
-
-/// Arguments of `audit verify`.
-#[derive(Debug, Args)]
-pub struct VerifyArgs {
-    /// The folder
-    #[arg(value_name = "DIR")]
-    folder: PathBuf,
-    /// Records that `audit tail -o json` has printed and somebody has kept elsewhere; without them, what was cut off at the end
-    /// is not missed
-    #[arg(long, value_name = "FILE")]
-    anchors: Option<PathBuf>,
+    Verify {
+        /// The folder
+        #[arg(value_name = "DIR")]
+        folder: PathBuf,
+        /// Records that `audit tail -o json` has printed and somebody has kept elsewhere; without them, what was
+        /// cut off at the end
+        /// is not missed
+        #[arg(long, value_name = "FILE")]
+        anchors: Option<PathBuf>,
+    },
 }
 
 /// Which records are wanted.
@@ -132,7 +131,7 @@ pub(crate) async fn run(
     offline: OfflineRunner,
 ) -> CliResult {
     match verb {
-        AuditSubcommand::Verify(VerifyArgs { folder, anchors }) => {
+        AuditSubcommand::Verify { folder, anchors } => {
             // Exit code 1 means a broken audit log, so a missing folder is reported as a usage error instead.
             let done = offline(OfflineTask::VerifyAudit { folder, anchors }).await;
             let (json, text) = done.map_err(|error| CliError::usage(error.message, error.next))?;
@@ -177,12 +176,12 @@ async fn list(args: ListArgs, globals: &GlobalArgs) -> CliResult {
     warn_damaged(&damaged);
     let json = json!({
         "records": records.iter().map(record_json).collect::<Vec<_>>(),
-        "looked_back_to": time_json(Some(&back_to)),
-        "kept_since": time_json(kept_since.as_ref()),
+        "looked_back_to": time_json(Some(back_to)),
+        "kept_since": time_json(kept_since),
         "missing_nodes": missing,
         "damaged_nodes": damaged,
     });
-    Ok(CommandOutput::new(json, text(&records, &back_to, kept_since.as_ref(), &missing)))
+    Ok(CommandOutput::new(json, text(&records, back_to, kept_since, &missing)))
 }
 
 /// Warns that damaged audit records on `nodes` were omitted from the output.
@@ -200,9 +199,9 @@ pub fn record_json(record: &v1::AuditRecord) -> Value {
     let of_a_use = record.node != 0;
     json!({
         "seq": record.seq,
-        "prev": hex(&record.prev),
-        "hash": hex(&record.hash),
-        "at": time_json(record.at.as_ref()),
+        "prev": HEXLOWER.encode(&record.prev),
+        "hash": HEXLOWER.encode(&record.hash),
+        "at": time_json(record.at),
         "node": of_a_use.then_some(record.node),
         "thread": of_a_use.then_some(record.thread),
         "index": record.log_index,
@@ -230,14 +229,14 @@ fn end_json(end: &v1::AuditChainEnd) -> Value {
         "node": end.node,
         "thread": end.thread,
         "records": end.records,
-        "hash": hex(&end.hash),
+        "hash": HEXLOWER.encode(&end.hash),
     })
 }
 
 fn text(
     records: &[v1::AuditRecord],
-    back_to: &Timestamp,
-    kept_since: Option<&Timestamp>,
+    back_to: Timestamp,
+    kept_since: Option<Timestamp>,
     missing: &[u32],
 ) -> String {
     let rows = records.iter().map(line);
@@ -248,7 +247,7 @@ fn text(
             rows,
         ),
     };
-    let back_to = time_text(Some(back_to)).unwrap_or_default();
+    let back_to = time_or_empty(Some(back_to));
     text.push_str(&format!("\nThis is all since {back_to}"));
     if let Some(kept_since) = time_text(kept_since) {
         text.push_str(&format!(", but records from before {kept_since} had to make room"));
@@ -274,7 +273,7 @@ fn line(record: &v1::AuditRecord) -> [String; 7] {
         None => record.key_id.clone(),
     };
     [
-        time_text(record.at.as_ref()).unwrap_or_default(),
+        time_or_empty(record.at),
         record.principal.clone(),
         record.action.clone(),
         [&key[..], &record.about_text].join(" ").trim().to_owned(),
@@ -290,10 +289,6 @@ fn verdict(record: &v1::AuditRecord) -> &'static str {
         v1::AuditVerdict::Failed => "failed",
         _ => "ok",
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]
@@ -341,7 +336,7 @@ mod tests {
             })
         );
         assert_eq!(
-            text(&[disabled], &time(0), Some(&time(1)), &[2]),
+            text(&[disabled], time(0), Some(time(1)), &[2]),
             "TIME                  PRINCIPAL  ACTION      ABOUT           OUTCOME                             NODE  SOURCE\n\
              2026-11-21T10:00:00Z  ann        DisableKey  shop/till (k1)  refused KEY_STATE, approved by bob        192.0.2.7\n\
              \n\

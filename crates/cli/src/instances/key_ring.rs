@@ -1,49 +1,43 @@
 //! `conclave key-ring …`: manages the key rings of the instance selected by `--instance`.
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use conclave_client::v1;
 use serde_json::{Value, json};
 
 use super::deleted_answer;
 use crate::globals::GlobalArgs;
+use crate::io::output::change_json;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
-use crate::io::values::{text_json, time_json, time_text};
+use crate::io::values::time_or_empty;
+use crate::io::values::{text_json, time_json};
 
 /// Verbs of `key-ring`.
 #[derive(Debug, Subcommand)]
 pub enum KeyRingSubcommand {
     /// Create a key ring
-    Create(CreateArgs),
+    Create {
+        /// 2 to 63 characters of a-z 0-9 -, not a UUID
+        name: String,
+    },
     /// List the key rings
     List,
     /// Delete an empty key ring
-    Delete(DeleteArgs),
-}
-
-/// Arguments of `key-ring create`.
-#[derive(Debug, Args)]
-pub struct CreateArgs {
-    /// 2 to 63 characters of a-z 0-9 -, not a UUID
-    name: String,
-}
-
-/// Arguments of `key-ring delete`.
-#[derive(Debug, Args)]
-pub struct DeleteArgs {
-    /// Name or id
-    name: String,
-    /// Move Destroyed keys to the key ring `default` first
-    #[arg(long)]
-    force: bool,
+    Delete {
+        /// Name or id
+        name: String,
+        /// Move Destroyed keys to the key ring `default` first
+        #[arg(long)]
+        force: bool,
+    },
 }
 
 pub(crate) async fn run(verb: KeyRingSubcommand, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let request_id = globals.request_id();
     match verb {
-        KeyRingSubcommand::Create(args) => {
-            let request = v1::KeyRingRequest { request_id, name: args.name };
+        KeyRingSubcommand::Create { name } => {
+            let request = v1::KeyRingRequest { request_id, name };
             Ok(ring_answer(&client.create_key_ring(request).await?))
         }
         KeyRingSubcommand::List => {
@@ -52,7 +46,7 @@ pub(crate) async fn run(verb: KeyRingSubcommand, globals: &GlobalArgs) -> CliRes
             let json = json!({"rings": rings, "log_index": answer.log_index});
             Ok(CommandOutput::new(json, list_text(&answer.rings)))
         }
-        KeyRingSubcommand::Delete(DeleteArgs { name, force }) => {
+        KeyRingSubcommand::Delete { name, force } => {
             let request = v1::DeleteKeyRingRequest { request_id, ring: name, force };
             Ok(deleted_answer("key ring", &client.delete_key_ring(request).await?))
         }
@@ -61,11 +55,7 @@ pub(crate) async fn run(verb: KeyRingSubcommand, globals: &GlobalArgs) -> CliRes
 
 fn ring_answer(answer: &v1::KeyRingAnswer) -> CommandOutput {
     let ring = answer.ring.clone().unwrap_or_default();
-    let json = json!({
-        "ring": ring_json(&ring),
-        "log_index": answer.log_index,
-        "replayed": answer.replayed,
-    });
+    let json = change_json!(answer, "ring": ring_json(&ring));
     CommandOutput::new(json, ring_text(&ring))
 }
 
@@ -75,7 +65,7 @@ fn ring_json(ring: &v1::KeyRing) -> Value {
         "name": ring.name,
         "instance": text_json(&ring.instance),
         "keys": ring.keys,
-        "created_at": time_json(ring.created_at.as_ref()),
+        "created_at": time_json(ring.created_at),
         "created_by": text_json(&ring.created_by),
     })
 }
@@ -86,14 +76,14 @@ fn ring_text(ring: &v1::KeyRing) -> String {
         ("id", ring.id.clone()),
         ("instance", ring.instance.clone()),
         ("keys", ring.keys.to_string()),
-        ("created", time_text(ring.created_at.as_ref()).unwrap_or_default()),
+        ("created", time_or_empty(ring.created_at)),
         ("created by", ring.created_by.clone()),
     ])
 }
 
 fn list_text(rings: &[v1::KeyRing]) -> String {
     let rows = rings.iter().map(|ring| {
-        let created = time_text(ring.created_at.as_ref()).unwrap_or_default();
+        let created = time_or_empty(ring.created_at);
         [ring.name.clone(), ring.id.clone(), ring.keys.to_string(), created]
     });
     table::table(["NAME", "ID", "KEYS", "CREATED"], rows)

@@ -6,6 +6,7 @@ mod show;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
+use crate::io::output::change_json;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::values::{parse_seconds, seconds_text};
 use crate::keys::deletion_policy::{DeletionPolicyArgs, POLICY_FLAGS, WINDOW_FLAGS};
@@ -18,7 +19,12 @@ use serde_json::{Value, json};
 pub enum InstanceSubcommand {
     /// Create an instance; its deletion policy is that of --preset (default: layered), as changed by
     /// the other flags
-    Create(CreateArgs),
+    Create {
+        /// 2 to 63 characters of a-z 0-9 -, not a UUID
+        name: String,
+        #[command(flatten)]
+        policy: DeletionPolicyArgs,
+    },
     /// List the instances that you may read
     List,
     /// Show an instance: its deletion policy and how many keys are in each state
@@ -37,16 +43,11 @@ pub enum InstanceSubcommand {
     Delete(DeleteArgs),
     /// Show or set the deletion floor of the cluster: the minimum of grace period plus restore window for
     /// every deletion policy that is set from then on
-    Floor(DeletionFloorArgs),
-}
-
-/// Arguments of `instance create`.
-#[derive(Debug, Args)]
-pub struct CreateArgs {
-    /// 2 to 63 characters of a-z 0-9 -, not a UUID
-    name: String,
-    #[command(flatten)]
-    policy: DeletionPolicyArgs,
+    Floor {
+        /// New floor, such as 72h or 30d; 0s: no floor
+        #[arg(value_parser = parse_seconds)]
+        duration: Option<u64>,
+    },
 }
 
 /// The instance that a verb is about.
@@ -90,32 +91,30 @@ pub struct DeleteArgs {
     yes: bool,
 }
 
-/// Arguments of `instance floor`.
-#[derive(Debug, Args)]
-pub struct DeletionFloorArgs {
-    /// New floor, such as 72h or 30d; 0s: no floor
-    #[arg(value_parser = parse_seconds)]
-    duration: Option<u64>,
-}
-
 pub(crate) async fn run(verb: InstanceSubcommand, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let request_id = globals.request_id();
     let answer = match verb {
         InstanceSubcommand::List => return list(&client).await,
-        InstanceSubcommand::Delete(args) => return delete(args, globals, &client).await,
-        InstanceSubcommand::Floor(args) => return floor(args, globals, &client).await,
-        InstanceSubcommand::Create(CreateArgs { name, policy }) => {
+        InstanceSubcommand::Delete(args) => {
+            args.confirm("instance delete", &client, show::delete_impact).await?;
+            let request = v1::InstanceRequest { request_id, instance: args.name };
+            return Ok(deleted_answer("instance", &client.delete_instance(request).await?));
+        }
+        InstanceSubcommand::Floor { duration } => return floor(duration, globals, &client).await,
+        InstanceSubcommand::Create { name, policy } => {
             let policy = policy.change();
             client.create_instance(v1::CreateInstanceRequest { request_id, name, policy }).await?
         }
-        InstanceSubcommand::Close(args) => close(args, globals, &client).await?,
+        InstanceSubcommand::Close(args) => {
+            args.confirm("instance close", &client, show::close_impact).await?;
+            client.close_instance(v1::InstanceRequest { request_id, instance: args.name }).await?
+        }
         InstanceSubcommand::Reopen(args) => {
             client.reopen_instance(v1::InstanceRequest { request_id, instance: args.name }).await?
         }
         InstanceSubcommand::Show(args) => client.get_instance(&args.name).await?,
-        InstanceSubcommand::Quota(QuotaArgs { name, keys, calls_per_second }) => {
-            let instance = name;
+        InstanceSubcommand::Quota(QuotaArgs { name: instance, keys, calls_per_second }) => {
             let request = v1::SetQuotaRequest { request_id, instance, keys, calls_per_second };
             client.set_quota(request).await?
         }
@@ -132,20 +131,12 @@ pub(crate) async fn run(verb: InstanceSubcommand, globals: &GlobalArgs) -> CliRe
 
 pub(crate) fn answer_json(answer: &v1::InstanceAnswer) -> Value {
     let instance = answer.instance.clone().unwrap_or_default();
-    json!({
-        "instance": show::json(&instance),
-        "log_index": answer.log_index,
-        "replayed": answer.replayed,
-    })
+    change_json!(answer, "instance": show::json(&instance))
 }
 
 /// Formats the result of deleting an instance or a key ring; `what` names the kind of object.
 pub(crate) fn deleted_answer(what: &str, answer: &v1::DeletedAnswer) -> CommandOutput {
-    let json = json!({
-        "deleted": {"id": answer.id},
-        "log_index": answer.log_index,
-        "replayed": answer.replayed,
-    });
+    let json = change_json!(answer, "deleted": json!({"id": answer.id}));
     CommandOutput::new(json, format!("{what} {} is deleted", answer.id))
 }
 
@@ -156,44 +147,31 @@ async fn list(client: &Client) -> CliResult {
     Ok(CommandOutput::new(json, show::list(&answer.instances)))
 }
 
-async fn close(
-    args: DeleteArgs,
-    globals: &GlobalArgs,
-    client: &Client,
-) -> Result<v1::InstanceAnswer, CliError> {
-    let question = ConfirmationPrompt { yes: args.yes, command: "instance close" };
-    question.ensure_can_confirm()?;
-    if !args.yes {
-        let instance = client.get_instance(&args.name).await?.instance.unwrap_or_default();
-        question.ask(&show::close_impact(&instance)).await?;
-    }
-    let request = v1::InstanceRequest { request_id: globals.request_id(), instance: args.name };
-    Ok(client.close_instance(request).await?)
-}
-
-async fn delete(args: DeleteArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
-    let question = ConfirmationPrompt { yes: args.yes, command: "instance delete" };
-    question.ensure_can_confirm()?;
-    if !args.yes {
-        let instance = client.get_instance(&args.name).await?.instance.unwrap_or_default();
-        question.ask(&show::delete_impact(&instance)).await?;
-    }
-    let request = v1::InstanceRequest { request_id: globals.request_id(), instance: args.name };
-    Ok(deleted_answer("instance", &client.delete_instance(request).await?))
-}
-
-async fn floor(args: DeletionFloorArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
-    let answer = match args.duration {
+async fn floor(duration: Option<u64>, globals: &GlobalArgs, client: &Client) -> CliResult {
+    let answer = match duration {
         None => client.get_deletion_floor().await?,
         Some(floor_s) => {
             let request_id = globals.request_id();
             client.set_deletion_floor(v1::SetDeletionFloorRequest { request_id, floor_s }).await?
         }
     };
-    let json = json!({
-        "floor_s": answer.floor_s,
-        "log_index": answer.log_index,
-        "replayed": answer.replayed,
-    });
+    let json = change_json!(answer, "floor_s": answer.floor_s);
     Ok(CommandOutput::new(json, seconds_text(answer.floor_s)))
+}
+
+impl DeleteArgs {
+    /// Shows the `impact` of `command` on the instance and asks for confirmation, unless `--yes` was given.
+    async fn confirm(
+        &self,
+        command: &str,
+        client: &Client,
+        impact: fn(&v1::Instance) -> String,
+    ) -> Result<(), CliError> {
+        let question = ConfirmationPrompt::new(self.yes, command)?;
+        if self.yes {
+            return Ok(());
+        }
+        let instance = client.get_instance(&self.name).await?.instance.unwrap_or_default();
+        question.ask(&impact(&instance)).await
+    }
 }

@@ -4,6 +4,7 @@ use conclave_client::v1;
 use serde_json::{Map, Value, json};
 
 use crate::io::table;
+use crate::io::values::time_or_empty;
 use crate::io::values::{counted, text_json, time_json, time_text};
 use crate::keys::deletion_policy::{policy_fields, policy_json};
 use crate::keys::{STATES, state_name};
@@ -17,12 +18,12 @@ pub(super) fn json(instance: &v1::Instance) -> Value {
         "deletion_policy": policy.map(policy_json),
         "keys": in_each_state(instance, |count| count.keys),
         "versions": in_each_state(instance, |count| count.versions),
-        "created_at": time_json(instance.created_at.as_ref()),
+        "created_at": time_json(instance.created_at),
         "created_by": text_json(&instance.created_by),
         "closing": instance.closing.as_ref().map(|closing| json!({
-            "closed_at": time_json(closing.closed_at.as_ref()),
+            "closed_at": time_json(closing.closed_at),
             "closed_by": closing.closed_by,
-            "ends_at": time_json(closing.ends_at.as_ref()),
+            "ends_at": time_json(closing.ends_at),
             "held": closing.held,
         })),
         "quota": instance.quota.map(|quota| json!({
@@ -44,7 +45,7 @@ pub(super) fn text(instance: &v1::Instance) -> String {
         ("versions", counts_text(instance, |count| count.versions)),
     ];
     fields.extend(instance.deletion_policy.iter().flat_map(policy_fields));
-    fields.push(("created", time_text(instance.created_at.as_ref()).unwrap_or_default()));
+    fields.push(("created", time_or_empty(instance.created_at)));
     fields.push(("created by", instance.created_by.clone()));
     if let Some(v1::Quota { keys, calls_per_second }) = instance.quota {
         let limits = [(keys, "keys"), (calls_per_second.into(), "calls a second for each node")];
@@ -55,7 +56,7 @@ pub(super) fn text(instance: &v1::Instance) -> String {
     if let Some(closing) = &instance.closing {
         let ends = match closing.held {
             true => "the restore is confirmed, and for the full window after that".to_owned(),
-            false => time_text(closing.ends_at.as_ref()).unwrap_or_default(),
+            false => time_or_empty(closing.ends_at),
         };
         fields.push(("closed", format!("by {}; can be reopened until {ends}", closing.closed_by)));
     }
@@ -78,8 +79,8 @@ pub(super) fn list(instances: &[v1::Instance]) -> String {
             instance.id.clone(),
             preset.unwrap_or_default(),
             keys,
-            time_text(instance.created_at.as_ref()).unwrap_or_default(),
-            closed.and_then(|closing| time_text(closing.closed_at.as_ref())).unwrap_or_default(),
+            time_or_empty(instance.created_at),
+            closed.and_then(|closing| time_text(closing.closed_at)).unwrap_or_default(),
         ]
     });
     table::table(["NAME", "ID", "PRESET", "KEYS", "CREATED", "CLOSED"], rows)

@@ -11,10 +11,11 @@ pub(crate) struct ConfirmationPrompt<'a> {
     pub(crate) command: &'a str,
 }
 
-impl ConfirmationPrompt<'_> {
+impl<'a> ConfirmationPrompt<'a> {
     /// Fails unless `--yes` was given or a terminal is available for the prompt. Call before sending any request.
-    pub(crate) fn ensure_can_confirm(&self) -> Result<(), CliError> {
-        self.answerable(output::can_prompt())
+    pub(crate) fn new(yes: bool, command: &'a str) -> Result<Self, CliError> {
+        let question = ConfirmationPrompt { yes, command };
+        question.answerable(output::can_prompt()).map(|()| question)
     }
 
     /// Shows `impact` and asks the user to confirm, unless `--yes` was given.

@@ -64,6 +64,17 @@ impl OutFile {
             .map_err(|error| CliError::file(&self.target, "written", &error))
     }
 
+    /// Writes `line` and a newline, then finishes the file.
+    pub(crate) fn finish_with_line(
+        mut self,
+        line: &str,
+        existing: OverwritePolicy,
+    ) -> Result<PathBuf, CliError> {
+        self.write(line.as_bytes())?;
+        self.write(b"\n")?;
+        self.finish(existing)
+    }
+
     /// Syncs the file and renames it to its final path. With [`OverwritePolicy::Keep`], fails if that path has been created in
     /// the meantime.
     pub(crate) fn finish(self, existing: OverwritePolicy) -> Result<PathBuf, CliError> {
@@ -101,14 +112,16 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, CliError> {
     std::fs::read(path).map_err(|error| CliError::file(path, "read", &error))
 }
 
-fn directory(target: &Path) -> &Path {
+/// Returns the directory that contains `target`.
+pub(crate) fn directory(target: &Path) -> &Path {
     match target.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
         _ => Path::new("."),
     }
 }
 
-fn exists(target: &Path) -> CliError {
+/// Creates the error for an output path that is taken.
+pub(crate) fn exists(target: &Path) -> CliError {
     CliError::usage(
         format!("{} already exists and is never overwritten", target.display()),
         "move it away, or give another path",

@@ -59,6 +59,14 @@ impl CommandOutput {
     }
 }
 
+/// Builds a JSON object from the given fields, followed by the `log_index` and `replayed` of `$answer`.
+macro_rules! change_json {
+    ($answer:expr $(, $name:literal: $value:expr)* $(,)?) => {
+        serde_json::json!({$($name: $value,)* "log_index": $answer.log_index, "replayed": $answer.replayed})
+    };
+}
+pub(crate) use change_json;
+
 /// The JSON form of an error.
 pub(crate) fn error_json(error: &Error) -> Value {
     json!({"error": {

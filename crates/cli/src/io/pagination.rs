@@ -4,6 +4,7 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::output::CommandOutput;
+use conclave_client::Error;
 
 /// The size of a page if only `--cursor` is given.
 const DEFAULT_LIMIT: u32 = 100;
@@ -40,4 +41,17 @@ pub(crate) fn answer(
     // The cursor is a JSON string because many parsers round large numbers.
     let next = next.map(|next| next.to_string());
     CommandOutput::new(json!({ name: entries, "next_cursor": next }), text)
+}
+
+/// Fetches a whole list. `page` returns the entries at a cursor and the next cursor, which is empty at the end.
+pub(crate) async fn all<T>(
+    page: impl AsyncFn(String) -> Result<(Vec<T>, String), Error>,
+) -> Result<Vec<T>, Error> {
+    let (mut all, mut cursor) = page(String::new()).await?;
+    while !cursor.is_empty() {
+        let (entries, next) = page(cursor).await?;
+        all.extend(entries);
+        cursor = next;
+    }
+    Ok(all)
 }

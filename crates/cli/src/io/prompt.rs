@@ -31,7 +31,7 @@ impl Drop for PromptLineGuard {
 
 /// A guard that keeps terminal echo off until it is dropped, which also happens on Ctrl-C.
 pub(crate) struct NoEchoGuard {
-    before: Option<Termios>,
+    before: Termios,
 }
 
 impl NoEchoGuard {
@@ -46,17 +46,15 @@ impl NoEchoGuard {
         hidden.local_modes.remove(LocalModes::ECHO);
         hidden.local_modes.insert(LocalModes::ECHONL);
         tcsetattr(io::stdin(), OptionalActions::Flush, &hidden).map_err(failed)?;
-        Ok(NoEchoGuard { before: Some(before) })
+        Ok(NoEchoGuard { before })
     }
 }
 
 impl Drop for NoEchoGuard {
     fn drop(&mut self) {
-        if let Some(before) = self.before.take() {
-            // Flush unread input, so that a pasted secret does not reach the shell. If restoring the settings fails,
-            // nothing more can be done.
-            tcsetattr(io::stdin(), OptionalActions::Flush, &before).ok();
-        }
+        // Flush unread input, so that a pasted secret does not reach the shell. If restoring the settings fails,
+        // nothing more can be done.
+        tcsetattr(io::stdin(), OptionalActions::Flush, &self.before).ok();
     }
 }
 

@@ -71,7 +71,7 @@ pub(crate) fn parse_label(text: &str) -> Result<(String, String), String> {
 }
 
 /// Formats a timestamp as RFC 3339 in UTC; `None` if it is absent or invalid.
-pub(crate) fn time_text(time: Option<&prost_types::Timestamp>) -> Option<String> {
+pub(crate) fn time_text(time: Option<prost_types::Timestamp>) -> Option<String> {
     let time = time?;
     Timestamp::new(time.seconds, time.nanos).ok().map(|time| time.to_string())
 }
@@ -82,8 +82,13 @@ pub(crate) fn minute_text(time: &prost_types::Timestamp) -> Option<String> {
     Some(time.strftime("%Y-%m-%d %H:%MZ").to_string())
 }
 
+/// Formats a timestamp as RFC 3339 in UTC; empty if it is absent or invalid.
+pub(crate) fn time_or_empty(time: Option<prost_types::Timestamp>) -> String {
+    time_text(time).unwrap_or_default()
+}
+
 /// Formats a timestamp as an RFC 3339 JSON string; `null` if it is absent or invalid.
-pub(crate) fn time_json(time: Option<&prost_types::Timestamp>) -> Value {
+pub(crate) fn time_json(time: Option<prost_types::Timestamp>) -> Value {
     time_text(time).map_or(Value::Null, Value::String)
 }
 
@@ -100,12 +105,12 @@ pub(crate) fn counted(count: u64, what: &str) -> String {
 /// Formats the description of a node's scheduled backup as JSON.
 pub(crate) fn backup_json(backup: &v1::Backup) -> Value {
     let v1::Backup { node, file, until } = backup;
-    json!({"node": node, "file": file, "until": time_json(until.as_ref())})
+    json!({"node": node, "file": file, "until": time_json(*until)})
 }
 
 /// Formats the description of a node's scheduled backup as human-readable text.
 pub(crate) fn backup_text(backup: &v1::Backup) -> String {
-    let until = time_text(backup.until.as_ref()).unwrap_or_default();
+    let until = time_or_empty(backup.until);
     format!("{} on node {}, with all changes until {until}", backup.file, backup.node)
 }
 
@@ -142,9 +147,9 @@ mod tests {
     #[test]
     fn times_go_both_ways() {
         let time = parse_time("2026-12-31T00:00:00Z").unwrap();
-        assert_eq!(time_text(Some(&time)).unwrap(), "2026-12-31T00:00:00Z");
+        assert_eq!(time_text(Some(time)).unwrap(), "2026-12-31T00:00:00Z");
         let offset = parse_time("2026-12-31T02:00:00.25+02:00").unwrap();
-        assert_eq!(time_text(Some(&offset)).unwrap(), "2026-12-31T00:00:00.25Z");
+        assert_eq!(time_text(Some(offset)).unwrap(), "2026-12-31T00:00:00.25Z");
         assert_eq!(time_json(None), Value::Null);
         assert!(parse_time("tomorrow").is_err());
     }

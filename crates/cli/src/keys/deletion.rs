@@ -27,59 +27,31 @@ pub struct DeleteArgs {
     force: bool,
 }
 
-type KeyCommandResult = Result<v1::KeyAnswer, CliError>;
-
-pub(super) async fn disable(
-    args: ConfirmedKeyArgs,
-    globals: &GlobalArgs,
-    client: &Client,
-) -> KeyCommandResult {
-    args.ask("key disable", client, impact_summary::disable).await?;
-    Ok(client.disable_key(args.request(globals)).await?)
-}
-
 pub(super) async fn delete(
     args: DeleteArgs,
     globals: &GlobalArgs,
     client: &Client,
-) -> KeyCommandResult {
+) -> Result<v1::KeyAnswer, CliError> {
     let DeleteArgs { sure, force } = args;
-    sure.ask("key delete", client, |key, impact| impact_summary::delete(key, impact, force))
-        .await?;
-    let v1::KeyRequest { request_id, key } = sure.request(globals);
+    let text = |key: &_, impact: &_| impact_summary::delete(key, impact, force);
+    let v1::KeyRequest { request_id, key } =
+        sure.confirm("key delete", globals, client, text).await?;
     Ok(client.delete_key(v1::DeleteKeyRequest { request_id, key, force }).await?)
-}
-
-pub(super) async fn delete_now(
-    args: ConfirmedKeyArgs,
-    globals: &GlobalArgs,
-    client: &Client,
-) -> KeyCommandResult {
-    args.ask("key delete-now", client, impact_summary::delete_now).await?;
-    Ok(client.delete_now(args.request(globals)).await?)
-}
-
-pub(super) async fn purge(
-    args: ConfirmedKeyArgs,
-    globals: &GlobalArgs,
-    client: &Client,
-) -> KeyCommandResult {
-    args.ask("key purge", client, impact_summary::purge).await?;
-    Ok(client.purge_key(args.request(globals)).await?)
 }
 
 impl ConfirmedKeyArgs {
     /// Shows the key and the command's impact, and asks for confirmation, unless `--yes` was given.
-    async fn ask(
-        &self,
+    pub(super) async fn confirm(
+        self,
         command: &str,
+        globals: &GlobalArgs,
         client: &Client,
         text: impl Fn(&v1::Key, &v1::ImpactAnswer) -> String,
-    ) -> Result<(), CliError> {
-        let question = ConfirmationPrompt { yes: self.yes, command };
-        question.ensure_can_confirm()?;
+    ) -> Result<v1::KeyRequest, CliError> {
+        let request = v1::KeyRequest { request_id: globals.request_id(), key: self.key.clone() };
+        let question = ConfirmationPrompt::new(self.yes, command)?;
         if self.yes {
-            return Ok(());
+            return Ok(request);
         }
         let shown = match self.look(client).await {
             Ok((key, impact)) => text(&key, &impact),
@@ -89,15 +61,11 @@ impl ConfirmedKeyArgs {
             }
             Err(error) => return Err(error.into()),
         };
-        question.ask(&shown).await
+        question.ask(&shown).await.map(|()| request)
     }
 
     async fn look(&self, client: &Client) -> Result<(v1::Key, v1::ImpactAnswer), Error> {
         let key = client.get_key(&self.key).await?.key.unwrap_or_default();
         Ok((key, client.get_impact(&self.key).await?))
-    }
-
-    fn request(self, globals: &GlobalArgs) -> v1::KeyRequest {
-        v1::KeyRequest { request_id: globals.request_id(), key: self.key }
     }
 }

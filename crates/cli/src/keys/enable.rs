@@ -5,6 +5,7 @@ use crate::exit;
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::{self, CliResult, CommandOutput};
+use crate::io::pagination;
 use crate::io::table;
 use crate::io::values::counted;
 use clap::Args;
@@ -49,8 +50,7 @@ struct EnableAllReport {
 
 /// Enables all disabled keys. If one key is refused, the remaining keys are still tried.
 pub(super) async fn all(yes: bool, globals: &GlobalArgs, client: &Client) -> CliResult {
-    let question = ConfirmationPrompt { yes, command: "key enable --all" };
-    question.ensure_can_confirm()?;
+    let question = ConfirmationPrompt::new(yes, "key enable --all")?;
     let keys = find(globals, client).await?;
     if !keys.is_empty() {
         question.ask(&question_text(&keys)).await?;
@@ -104,22 +104,14 @@ async fn find(globals: &GlobalArgs, client: &Client) -> Result<Vec<DisabledKey>,
 }
 
 async fn list(client: &Client) -> Result<Vec<DisabledKey>, Error> {
-    let (mut keys, mut cursor) = (Vec::new(), String::new());
-    loop {
+    let disabled = |v1::Key { id, instance, aliases, .. }| DisabledKey { id, instance, aliases };
+    let page = async |cursor| {
         let states = vec![v1::KeyState::Disabled.into()];
         let request = v1::ListKeysRequest { states, limit: PAGE, cursor, ..Default::default() };
         let page = client.list_keys(request).await?;
-        let found = page.keys.into_iter();
-        keys.extend(found.map(|v1::Key { id, instance, aliases, .. }| DisabledKey {
-            id,
-            instance,
-            aliases,
-        }));
-        cursor = page.next_cursor;
-        if cursor.is_empty() {
-            return Ok(keys);
-        }
-    }
+        Ok((page.keys.into_iter().map(disabled).collect(), page.next_cursor))
+    };
+    pagination::all(page).await
 }
 
 fn question_text(keys: &[DisabledKey]) -> String {

@@ -3,7 +3,8 @@
 use super::state_name;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
-use crate::io::values::{text_json, time_json, time_text};
+use crate::io::values::time_or_empty;
+use crate::io::values::{text_json, time_json};
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};
 
@@ -30,7 +31,7 @@ fn heading(history: &v1::HistoryAnswer) -> String {
 
 fn entry_json(entry: &v1::HistoryEntry) -> Value {
     json!({
-        "at": time_json(entry.at.as_ref()),
+        "at": time_json(entry.at),
         "principal": text_json(&entry.principal),
         "action": entry.action,
         "verdict": if entry.refused.is_empty() { "ok" } else { "refused" },
@@ -48,7 +49,7 @@ fn text(entries: &[v1::HistoryEntry]) -> String {
         let principal = if entry.principal.is_empty() { "(cluster)" } else { &entry.principal };
         let verdict = if entry.refused.is_empty() { "ok" } else { &entry.refused };
         [
-            time_text(entry.at.as_ref()).unwrap_or_default(),
+            time_or_empty(entry.at),
             principal.to_owned(),
             entry.action.clone(),
             verdict.to_owned(),

@@ -4,7 +4,8 @@ use super::registration::{registrations_json, registrations_text};
 use super::usage::{recent_json, recent_text};
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
-use crate::io::values::{time_json, time_text};
+use crate::io::values::time_json;
+use crate::io::values::time_or_empty;
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};
 
@@ -20,8 +21,8 @@ pub(crate) fn impact_json(impact: &v1::ImpactAnswer) -> Value {
         "recent": recent_json(&impact.recent),
         "data_keys": impact.data_keys,
         "blocked_by": impact.blocked_by,
-        "destroys_at": time_json(impact.destroys_at.as_ref()),
-        "purge_at": time_json(impact.purge_at.as_ref()),
+        "destroys_at": time_json(impact.destroys_at),
+        "purge_at": time_json(impact.purge_at),
         "log_index": impact.log_index,
     })
 }
@@ -34,8 +35,8 @@ fn impact_text(impact: &v1::ImpactAnswer) -> String {
     let mut text = table::fields(&[
         ("key", impact.key_id.clone()),
         ("blocked by", blocked_by),
-        ("destroy at", time_text(impact.destroys_at.as_ref()).unwrap_or_default()),
-        ("purge at", time_text(impact.purge_at.as_ref()).unwrap_or_default()),
+        ("destroy at", time_or_empty(impact.destroys_at)),
+        ("purge at", time_or_empty(impact.purge_at)),
     ]);
     text.push('\n');
     text.push_str(&recent_text(impact));

@@ -22,14 +22,14 @@ pub(super) fn disable(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
 }
 
 pub(super) fn delete(key: &v1::Key, impact: &v1::ImpactAnswer, force: bool) -> String {
-    let destroyed = match time_text(impact.destroys_at.as_ref()) {
+    let destroyed = match time_text(impact.destroys_at) {
         Some(time) if policy(key).grace_s > 0 => format!(
             "it is destroyed at {time}, unless `conclave key cancel-deletion` cancels the deletion \
              before then"
         ),
         _ => "it is destroyed at once".to_owned(),
     };
-    let purged = time_text(impact.purge_at.as_ref()).map(|time| format!("at {time}"));
+    let purged = time_text(impact.purge_at).map(|time| format!("at {time}"));
     let obstacles = impact.blocked_by.iter().map(|obstacle| match obstacle.as_str() {
         "registrations" if force => "registrations (--force overrides them)",
         other => other,
@@ -45,7 +45,7 @@ pub(super) fn delete(key: &v1::Key, impact: &v1::ImpactAnswer, force: bool) -> S
 }
 
 pub(super) fn delete_now(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
-    let rest = match time_text(impact.destroys_at.as_ref()) {
+    let rest = match time_text(impact.destroys_at) {
         Some(time) => format!(" The rest of the grace period, until {time}, is skipped."),
         None => String::new(),
     };
@@ -65,7 +65,7 @@ pub(super) fn delete_now(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
 }
 
 pub(super) fn purge(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
-    let otherwise = match time_text(impact.purge_at.as_ref()) {
+    let otherwise = match time_text(impact.purge_at) {
         Some(time) => format!(" Without this command it would be purged at {time}."),
         None => String::new(),
     };

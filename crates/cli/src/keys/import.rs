@@ -10,7 +10,8 @@ use crate::globals::GlobalArgs;
 use crate::io::files::{self, OutFile, OverwritePolicy};
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
-use crate::io::values::{time_json, time_text};
+use crate::io::values::time_json;
+use crate::io::values::time_or_empty;
 use clap::{Args, ValueEnum};
 use conclave_client::v1::import_key_request::Material;
 use conclave_client::{Client, Error, Reason, v1};
@@ -81,7 +82,7 @@ pub(super) async fn params(
         retrievals: 0,
     };
     let params = client.create_import_params(request).await?;
-    let until = time_text(params.expires_at.as_ref()).unwrap_or_default();
+    let until = time_or_empty(params.expires_at);
     let scheme = scheme_name(args.scheme);
     let mut text = format!("{MAGIC} {} {scheme} until {until}\n", params.id);
     text.push_str("-----BEGIN PUBLIC KEY-----\n");
@@ -95,7 +96,7 @@ pub(super) async fn params(
     let json = json!({"params": {
         "id": params.id,
         "scheme": scheme,
-        "expires_at": time_json(params.expires_at.as_ref()),
+        "expires_at": time_json(params.expires_at),
         "file": args.out,
     }});
     let shown = table::fields(&[

@@ -8,23 +8,17 @@ use serde_json::{Value, json};
 use super::deletion_policy::policy_json;
 use super::registration::registrations_json;
 use super::state_name;
+use crate::io::output::change_json;
 use crate::io::values::{backup_json, text_json, time_json};
 
 /// Formats the response of a `key` command as JSON. `purged` is present only if the key no longer exists.
-pub(super) fn answer(answer: &v1::KeyAnswer) -> Value {
+pub(crate) fn answer(answer: &v1::KeyAnswer) -> Value {
     match &answer.key {
-        Some(shown) => json!({
-            "key": key(shown),
-            "log_index": answer.log_index,
-            "replayed": answer.replayed,
-        }),
-        None => json!({
-            "key": null,
-            "key_id": text_json(&answer.key_id),
-            "purged": true,
-            "log_index": answer.log_index,
-            "replayed": answer.replayed,
-        }),
+        Some(shown) => change_json!(answer, "key": key(shown)),
+        None => {
+            let id = text_json(&answer.key_id);
+            change_json!(answer, "key": Value::Null, "key_id": id, "purged": true)
+        }
     }
 }
 
@@ -34,7 +28,7 @@ pub(super) fn versions(key: &v1::Key) -> Vec<Value> {
             "version": version.version,
             "enabled": version.enabled,
             "usable": version.usable,
-            "created_at": time_json(version.created_at.as_ref()),
+            "created_at": time_json(version.created_at),
             "uses": version.uses,
             "material": if version.erased { "erased" } else { "present" },
         })
@@ -55,10 +49,10 @@ pub(super) fn key(key: &v1::Key) -> Value {
         "primary_version": key.primary_version,
         "description": key.description,
         "labels": labels,
-        "created_at": time_json(key.created_at.as_ref()),
+        "created_at": time_json(key.created_at),
         "created_by": text_json(&key.created_by),
-        "updated_at": time_json(key.updated_at.as_ref()),
-        "expires_at": time_json(key.expires_at.as_ref()),
+        "updated_at": time_json(key.updated_at),
+        "expires_at": time_json(key.expires_at),
         "exportable": key.exportable,
         "versions": versions(key),
         "rotation": key.rotation.as_ref().map(rotation),
@@ -67,7 +61,7 @@ pub(super) fn key(key: &v1::Key) -> Value {
         "deletion": key.deletion.as_ref().map(deletion),
         "registrations": registrations_json(&key.registrations),
         "dual_auth": key.dual_auth,
-        "last_used_at": time_json(key.last_used_at.as_ref()),
+        "last_used_at": time_json(key.last_used_at),
         "backup": key.backup.as_ref().map(backup_json),
         "revision": key.revision,
     })
@@ -80,21 +74,21 @@ pub(super) fn at_limit(limit: v1::UsageLimit) -> &'static str {
 fn rotation(rotation: &v1::Rotation) -> Value {
     json!({
         "every_s": rotation.every_s,
-        "next_at": time_json(rotation.next_at.as_ref()),
+        "next_at": time_json(rotation.next_at),
         "on": rotation.on,
     })
 }
 
 fn deletion(deletion: &v1::Deletion) -> Value {
     json!({
-        "requested_at": time_json(deletion.requested_at.as_ref()),
+        "requested_at": time_json(deletion.requested_at),
         "requested_by": text_json(&deletion.requested_by),
-        "destroys_at": time_json(deletion.destroys_at.as_ref()),
-        "destroyed_at": time_json(deletion.destroyed_at.as_ref()),
-        "restore_until": time_json(deletion.restore_until.as_ref()),
-        "purge_from": time_json(deletion.purge_from.as_ref()),
-        "purge_at": time_json(deletion.purge_at.as_ref()),
-        "material_erases_at": time_json(deletion.material_erases_at.as_ref()),
+        "destroys_at": time_json(deletion.destroys_at),
+        "destroyed_at": time_json(deletion.destroyed_at),
+        "restore_until": time_json(deletion.restore_until),
+        "purge_from": time_json(deletion.purge_from),
+        "purge_at": time_json(deletion.purge_at),
+        "material_erases_at": time_json(deletion.material_erases_at),
         "held": deletion.held,
     })
 }

@@ -21,10 +21,11 @@ use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
 use clap::{Args, Subcommand};
 use conclave_client::{Client, v1};
-use serde_json::{Value, json};
+use serde_json::json;
 
 pub(crate) use impact::impact_json;
 pub(crate) use impact_summary::for_approver as question_for_approver;
+pub(crate) use json::answer as answer_json;
 pub(crate) use state::{STATES, state_name};
 
 /// Verbs of `key`. KEY is a key id (UUID) or an alias everywhere.
@@ -69,9 +70,25 @@ pub enum KeySubcommand {
     /// its deletion
     Policy(policy::PolicyArgs),
     /// Register a resource that a key protects, or change its registration
-    Register(registration::RegisterArgs),
+    Register {
+        /// Key id (UUID) or alias
+        key: String,
+        /// Identifier of the resource, such as a URI, ARN or CRN; 1 to 512 bytes
+        resource: String,
+        /// What the resource is
+        #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+        description: String,
+        /// Block the deletion of the key, even with --force, until you remove this registration; nobody else can
+        #[arg(long)]
+        prevent_deletion: bool,
+    },
     /// Remove the registration of a resource
-    Unregister(registration::UnregisterArgs),
+    Unregister {
+        /// Key id (UUID) or alias
+        key: String,
+        /// Identifier of the resource, as it was registered
+        resource: String,
+    },
     /// Request the deletion of a key; its deletion policy sets when it is destroyed and purged
     Delete(deletion::DeleteArgs),
     /// Cancel the deletion of a key during its grace period
@@ -94,6 +111,15 @@ pub struct KeyArg {
 pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let request = |arg: KeyArg| v1::KeyRequest { request_id: globals.request_id(), key: arg.key };
+    let set_enabled = |update::VersionArgs { key, version }, enabled| {
+        let request_id = globals.request_id();
+        client.set_version_enabled(v1::SetVersionEnabledRequest {
+            request_id,
+            key,
+            version,
+            enabled,
+        })
+    };
     let answer = match verb {
         KeySubcommand::List(args) => return list::run(args, &client).await,
         KeySubcommand::Versions(arg) => return versions(&arg.key, &client).await,
@@ -110,31 +136,45 @@ pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult 
             Some(key) => client.enable_key(request(KeyArg { key })).await?,
             None => return enable::all(args.yes, globals, &client).await,
         },
-        KeySubcommand::Disable(args) => deletion::disable(args, globals, &client).await?,
-        KeySubcommand::VersionEnable(args) => {
-            client.set_version_enabled(args.request(true, globals)).await?
+        KeySubcommand::Disable(args) => {
+            let request = args.confirm("key disable", globals, &client, impact_summary::disable);
+            client.disable_key(request.await?).await?
         }
-        KeySubcommand::VersionDisable(args) => {
-            client.set_version_enabled(args.request(false, globals)).await?
-        }
+        KeySubcommand::VersionEnable(args) => set_enabled(args, true).await?,
+        KeySubcommand::VersionDisable(args) => set_enabled(args, false).await?,
         KeySubcommand::Update(args) => client.update_key(args.request(globals)).await?,
         KeySubcommand::Alias(verb) => update::alias(verb, globals, &client).await?,
         KeySubcommand::Policy(args) => return policy::run(args, globals, &client).await,
-        KeySubcommand::Register(args) => client.register_resource(args.request(globals)).await?,
-        KeySubcommand::Unregister(args) => {
-            client.unregister_resource(args.request(globals)).await?
+        KeySubcommand::Register { key, resource, description, prevent_deletion } => {
+            let request_id = globals.request_id();
+            let request = v1::RegisterResourceRequest {
+                request_id,
+                key,
+                resource,
+                description,
+                prevent_deletion,
+            };
+            client.register_resource(request).await?
+        }
+        KeySubcommand::Unregister { key, resource } => {
+            let request =
+                v1::UnregisterResourceRequest { request_id: globals.request_id(), key, resource };
+            client.unregister_resource(request).await?
         }
         KeySubcommand::Delete(args) => deletion::delete(args, globals, &client).await?,
         KeySubcommand::CancelDeletion(arg) => client.cancel_deletion(request(arg)).await?,
-        KeySubcommand::DeleteNow(args) => deletion::delete_now(args, globals, &client).await?,
+        KeySubcommand::DeleteNow(args) => {
+            let request =
+                args.confirm("key delete-now", globals, &client, impact_summary::delete_now);
+            client.delete_now(request.await?).await?
+        }
         KeySubcommand::Restore(arg) => client.restore_key(request(arg)).await?,
-        KeySubcommand::Purge(args) => deletion::purge(args, globals, &client).await?,
+        KeySubcommand::Purge(args) => {
+            let request = args.confirm("key purge", globals, &client, impact_summary::purge);
+            client.purge_key(request.await?).await?
+        }
     };
     Ok(answer_of(&answer))
-}
-
-pub(crate) fn answer_json(answer: &v1::KeyAnswer) -> Value {
-    json::answer(answer)
 }
 
 fn answer_of(answer: &v1::KeyAnswer) -> CommandOutput {

@@ -53,8 +53,7 @@ pub(super) async fn run(args: PolicyArgs, globals: &GlobalArgs, client: &Client)
 }
 
 async fn dual_auth(args: PolicyArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
-    let question = ConfirmationPrompt { yes: args.yes, command: "key policy --dual-auth" };
-    question.ensure_can_confirm()?;
+    let question = ConfirmationPrompt::new(args.yes, "key policy --dual-auth")?;
     let impact =
         "From now on two principals must agree before this key is deleted. Nobody can undo this.";
     question.ask(impact).await?;

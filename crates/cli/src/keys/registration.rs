@@ -1,55 +1,11 @@
 //! `conclave key register|unregister`, and the formatting of resource registrations.
 
-use clap::Args;
 use conclave_client::v1;
 use serde_json::{Value, json};
 
-use crate::globals::GlobalArgs;
 use crate::io::table;
-use crate::io::values::{counted, text_json, time_json, time_text, yes_no};
-
-/// Arguments of `key register`.
-#[derive(Debug, Args)]
-pub struct RegisterArgs {
-    /// Key id (UUID) or alias
-    key: String,
-    /// Identifier of the resource, such as a URI, ARN or CRN; 1 to 512 bytes
-    resource: String,
-    /// What the resource is
-    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
-    description: String,
-    /// Block the deletion of the key, even with --force, until you remove this registration; nobody else can
-    #[arg(long)]
-    prevent_deletion: bool,
-}
-
-/// Arguments of `key unregister`.
-#[derive(Debug, Args)]
-pub struct UnregisterArgs {
-    /// Key id (UUID) or alias
-    key: String,
-    /// Identifier of the resource, as it was registered
-    resource: String,
-}
-
-impl RegisterArgs {
-    pub(super) fn request(self, globals: &GlobalArgs) -> v1::RegisterResourceRequest {
-        v1::RegisterResourceRequest {
-            request_id: globals.request_id(),
-            key: self.key,
-            resource: self.resource,
-            description: self.description,
-            prevent_deletion: self.prevent_deletion,
-        }
-    }
-}
-
-impl UnregisterArgs {
-    pub(super) fn request(self, globals: &GlobalArgs) -> v1::UnregisterResourceRequest {
-        let UnregisterArgs { key, resource } = self;
-        v1::UnregisterResourceRequest { request_id: globals.request_id(), key, resource }
-    }
-}
+use crate::io::values::time_or_empty;
+use crate::io::values::{counted, text_json, time_json, yes_no};
 
 pub(super) fn registrations_json(registrations: &[v1::Registration]) -> Vec<Value> {
     let registration = |registration: &v1::Registration| {
@@ -57,7 +13,7 @@ pub(super) fn registrations_json(registrations: &[v1::Registration]) -> Vec<Valu
             "resource": registration.resource,
             "prevent_deletion": registration.prevent_deletion,
             "version": registration.version,
-            "registered_at": time_json(registration.registered_at.as_ref()),
+            "registered_at": time_json(registration.registered_at),
             "registered_by": text_json(&registration.registered_by),
             "description": registration.description,
         })
@@ -72,7 +28,7 @@ pub(super) fn registrations_text(registrations: &[v1::Registration]) -> String {
             yes_no(registration.prevent_deletion).to_owned(),
             registration.version.to_string(),
             registration.registered_by.clone(),
-            time_text(registration.registered_at.as_ref()).unwrap_or_default(),
+            time_or_empty(registration.registered_at),
             registration.description.clone(),
         ]
     });

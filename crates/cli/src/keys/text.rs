@@ -6,6 +6,7 @@ use super::deletion_policy::windows_text;
 use super::registration::registrations_count;
 use super::state_name;
 use crate::io::table;
+use crate::io::values::time_or_empty;
 use crate::io::values::{backup_text, minute_text, seconds_text, time_text, yes_no};
 
 /// Formats the response of a `key` command as human-readable text.
@@ -24,7 +25,7 @@ pub(super) fn versions(key: &v1::Key) -> String {
             yes_no(version.enabled).to_owned(),
             yes_no(version.usable).to_owned(),
             if version.erased { "erased" } else { "present" }.to_owned(),
-            time_text(version.created_at.as_ref()).unwrap_or_default(),
+            time_or_empty(version.created_at),
             primary.to_owned(),
         ]
     });
@@ -77,8 +78,8 @@ fn key(key: &v1::Key) -> String {
     ];
     fields.extend(key.deletion.iter().flat_map(deletion));
     fields.extend([
-        ("expires", time(key.expires_at.as_ref())),
-        ("last used", time(key.last_used_at.as_ref())),
+        ("expires", time_or_empty(key.expires_at)),
+        ("last used", time_or_empty(key.last_used_at)),
         ("algorithm", key.algorithm.clone()),
         (
             "origin",
@@ -93,7 +94,7 @@ fn key(key: &v1::Key) -> String {
         ("deletion policy", policy.unwrap_or_default()),
         ("description", key.description.clone()),
         ("labels", labels.join(", ")),
-        ("created", time(key.created_at.as_ref())),
+        ("created", time_or_empty(key.created_at)),
         ("created by", key.created_by.clone()),
         ("backup", key.backup.as_ref().map(backup_text).unwrap_or_default()),
     ]);
@@ -103,21 +104,21 @@ fn key(key: &v1::Key) -> String {
 /// Returns the past and scheduled steps of a key's deletion as labelled fields.
 fn deletion(deletion: &v1::Deletion) -> [(&'static str, String); 8] {
     let requested = match deletion.requested_by.as_str() {
-        "" => time(deletion.requested_at.as_ref()),
-        by => format!("{} by {by}", time(deletion.requested_at.as_ref())),
+        "" => time_or_empty(deletion.requested_at),
+        by => format!("{} by {by}", time_or_empty(deletion.requested_at)),
     };
     let destroys = match deletion.destroyed_at {
         Some(_) => String::new(),
-        None => time(deletion.destroys_at.as_ref()),
+        None => time_or_empty(deletion.destroys_at),
     };
     [
         ("deletion requested", requested),
         ("destroy at", destroys),
-        ("destroyed", time(deletion.destroyed_at.as_ref())),
-        ("restore until", time(deletion.restore_until.as_ref())),
-        ("erase material at", time(deletion.material_erases_at.as_ref())),
-        ("purge allowed from", time(deletion.purge_from.as_ref())),
-        ("automatic purge at", time(deletion.purge_at.as_ref())),
+        ("destroyed", time_or_empty(deletion.destroyed_at)),
+        ("restore until", time_or_empty(deletion.restore_until)),
+        ("erase material at", time_or_empty(deletion.material_erases_at)),
+        ("purge allowed from", time_or_empty(deletion.purge_from)),
+        ("automatic purge at", time_or_empty(deletion.purge_at)),
         ("on hold", if deletion.held { "until the restore is confirmed" } else { "" }.to_owned()),
     ]
 }
@@ -133,16 +134,11 @@ fn usage_limit(key: &v1::Key, limit: v1::UsageLimit) -> String {
 
 fn rotation(rotation: &v1::Rotation) -> String {
     let every = format!("every {}", seconds_text(rotation.every_s));
-    match (rotation.on, time_text(rotation.next_at.as_ref())) {
+    match (rotation.on, time_text(rotation.next_at)) {
         (true, Some(next)) => format!("{every}, next {next}"),
         (true, None) => every,
         (false, _) => format!("{every}, stopped: the key has reached the limit of versions"),
     }
-}
-
-/// Formats a timestamp; empty if it is absent.
-fn time(time: Option<&prost_types::Timestamp>) -> String {
-    time_text(time).unwrap_or_default()
 }
 
 #[cfg(test)]

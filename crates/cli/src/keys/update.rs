@@ -29,10 +29,10 @@ pub struct UpdateArgs {
 #[derive(Debug, Args)]
 pub struct VersionArgs {
     /// Key id (UUID) or alias
-    key: String,
+    pub(super) key: String,
     /// Number of the version
     #[arg(value_parser = clap::value_parser!(u32).range(1..))]
-    version: u32,
+    pub(super) version: u32,
 }
 
 /// Verbs of `key alias`.
@@ -63,17 +63,6 @@ impl UpdateArgs {
             remove_labels: self.remove_labels,
             ring: self.ring.unwrap_or_default(),
         }
-    }
-}
-
-impl VersionArgs {
-    pub(super) fn request(
-        self,
-        enabled: bool,
-        globals: &GlobalArgs,
-    ) -> v1::SetVersionEnabledRequest {
-        let VersionArgs { key, version } = self;
-        v1::SetVersionEnabledRequest { request_id: globals.request_id(), key, version, enabled }
     }
 }
 

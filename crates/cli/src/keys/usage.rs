@@ -2,6 +2,7 @@
 
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
+use crate::io::values::time_or_empty;
 use crate::io::values::{text_json, time_json, time_text};
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};
@@ -13,7 +14,7 @@ pub(super) async fn run(key: &str, client: &Client) -> CliResult {
     let usage = client.get_usage(key).await?;
     let days: Vec<Value> = usage.days.iter().map(day_json).collect();
     let json = json!({
-        "last_used_at": time_json(usage.last_used_at.as_ref()),
+        "last_used_at": time_json(usage.last_used_at),
         "days": days,
         "data_keys": usage.data_keys,
         "log_index": usage.log_index,
@@ -32,7 +33,7 @@ fn day_json(day: &v1::DayUsage) -> Value {
 }
 
 fn text(usage: &v1::UsageAnswer) -> String {
-    let Some(last) = time_text(usage.last_used_at.as_ref()) else {
+    let Some(last) = time_text(usage.last_used_at) else {
         return "never used".to_owned();
     };
     let mut text = table::fields(&[
@@ -57,7 +58,7 @@ pub(super) fn recent_json(recent: &[v1::RecentUse]) -> Vec<Value> {
         json!({
             "principal": text_json(&used.principal),
             "operation": used.operation,
-            "last_at": time_json(used.last_at.as_ref()),
+            "last_at": time_json(used.last_at),
             "count": used.count,
         })
     });
@@ -70,7 +71,7 @@ pub(super) fn recent_text(impact: &v1::ImpactAnswer) -> String {
         return "Nobody has used it in the last 30 days.\n".to_owned();
     }
     let rows = impact.recent.iter().take(MAX_LISTED_USES).map(|used| {
-        let last = time_text(used.last_at.as_ref()).unwrap_or_default();
+        let last = time_or_empty(used.last_at);
         [who(&used.principal), used.operation.clone(), used.count.to_string(), last]
     });
     let mut text = table::table(["USED BY", "OPERATION", "IN 30 DAYS", "LAST"], rows);

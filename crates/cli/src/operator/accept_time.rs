@@ -2,23 +2,15 @@
 
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
+use crate::io::output::change_json;
 use crate::io::output::{CliResult, CommandOutput};
-use crate::io::values::{time_json, time_text};
-use clap::Args;
+use crate::io::values::time_json;
+use crate::io::values::time_or_empty;
 use conclave_client::{Error, Reason, v1};
 use serde_json::json;
 
-/// Arguments of `operator accept-time`.
-#[derive(Debug, Args)]
-pub struct AcceptArgs {
-    /// Do not ask for confirmation
-    #[arg(long)]
-    yes: bool,
-}
-
-pub(super) async fn accept(args: &AcceptArgs, globals: &GlobalArgs) -> CliResult {
-    let question = ConfirmationPrompt { yes: args.yes, command: "operator accept-time" };
-    question.ensure_can_confirm()?;
+pub(super) async fn accept(yes: bool, globals: &GlobalArgs) -> CliResult {
+    let question = ConfirmationPrompt::new(yes, "operator accept-time")?;
     let client = globals.client()?;
     let status = client.status(None).await?;
     if status.short_form {
@@ -31,7 +23,7 @@ pub(super) async fn accept(args: &AcceptArgs, globals: &GlobalArgs) -> CliResult
         .into());
     }
     let cluster = status.cluster.unwrap_or_default();
-    let now = cluster.cluster_time.as_ref();
+    let now = cluster.cluster_time;
     let Some(v1::TimeJump { held_s: ahead_s, .. }) = cluster.time_jump else {
         let json = json!({"cluster_time": time_json(now), "log_index": null, "replayed": false});
         return Ok(CommandOutput::new(
@@ -42,19 +34,14 @@ pub(super) async fn accept(args: &AcceptArgs, globals: &GlobalArgs) -> CliResult
     let ahead = i64::try_from(ahead_s).unwrap_or(i64::MAX);
     let then = now
         .map(|at| prost_types::Timestamp { seconds: at.seconds.saturating_add(ahead), nanos: 0 });
-    let (now, then) =
-        (time_text(now).unwrap_or_default(), time_text(then.as_ref()).unwrap_or_default());
+    let (now, then) = (time_or_empty(now), time_or_empty(then));
     let impact = format!(
         "When a Manager has agreed, cluster time goes from {now} to {then}. Keys that are due by then are destroyed at once."
     );
     question.ask(&impact).await?;
     let request = v1::AcceptTimeRequest { request_id: globals.request_id(), ahead_s };
     let answer = client.accept_time(request).await?;
-    let json = json!({
-        "cluster_time": time_json(answer.cluster_time.as_ref()),
-        "log_index": answer.log_index,
-        "replayed": answer.replayed,
-    });
-    let at = time_text(answer.cluster_time.as_ref()).unwrap_or_default();
+    let json = change_json!(answer, "cluster_time": time_json(answer.cluster_time));
+    let at = time_or_empty(answer.cluster_time);
     Ok(CommandOutput::new(json, format!("cluster time goes on from {at}")))
 }

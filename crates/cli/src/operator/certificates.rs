@@ -9,8 +9,10 @@ use serde_json::json;
 use crate::access::certificate;
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
+use crate::io::output::change_json;
 use crate::io::output::{CliResult, CommandOutput};
-use crate::io::values::{time_json, time_text};
+use crate::io::values::time_json;
+use crate::io::values::time_or_empty;
 
 /// Arguments of `operator revoke-certificate`.
 #[derive(Debug, Args)]
@@ -27,19 +29,18 @@ pub(super) async fn reload(globals: &GlobalArgs) -> CliResult {
     let (mut nodes, mut text) = (Vec::new(), String::new());
     for client in globals.client_per_node()? {
         let answer = client.reload().await?;
-        let expires = time_text(answer.certificate_expires_at.as_ref()).unwrap_or_default();
+        let expires = time_or_empty(answer.certificate_expires_at);
         text.push_str(&format!("node {}: the certificate expires {expires}\n", answer.node));
         nodes.push(json!({
             "id": answer.node,
-            "certificate_expires_at": time_json(answer.certificate_expires_at.as_ref()),
+            "certificate_expires_at": time_json(answer.certificate_expires_at),
         }));
     }
     Ok(CommandOutput::new(json!({"nodes": nodes}), text))
 }
 
 pub(super) async fn revoke(args: &RevokeArgs, globals: &GlobalArgs) -> CliResult {
-    let question = ConfirmationPrompt { yes: args.yes, command: "operator revoke-certificate" };
-    question.ensure_can_confirm()?;
+    let question = ConfirmationPrompt::new(args.yes, "operator revoke-certificate")?;
     let certificate = certificate::read(&args.file)?;
     let whose = certificate.names.join(", ");
     let impact =
@@ -51,6 +52,6 @@ pub(super) async fn revoke(args: &RevokeArgs, globals: &GlobalArgs) -> CliResult
         expires_at: Some(prost_types::Timestamp { seconds: certificate.ends_s, nanos: 0 }),
     };
     let answer = globals.client()?.revoke_certificate(request).await?;
-    let json = json!({"log_index": answer.log_index, "replayed": answer.replayed});
+    let json = change_json!(answer);
     Ok(CommandOutput::new(json, format!("the certificate of {whose} is refused")))
 }

@@ -1,25 +1,15 @@
 //! `conclave operator confirm-restore`.
 
-use clap::Args;
 use conclave_client::v1;
 use conclave_core::health::alarms::AlarmKind;
-use serde_json::json;
 
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
+use crate::io::output::change_json;
 use crate::io::output::{CliResult, CommandOutput};
 
-/// Arguments of `operator confirm-restore`.
-#[derive(Debug, Args)]
-pub struct ConfirmArgs {
-    /// Do not ask for confirmation
-    #[arg(long)]
-    yes: bool,
-}
-
-pub(super) async fn run(args: &ConfirmArgs, globals: &GlobalArgs) -> CliResult {
-    let question = ConfirmationPrompt { yes: args.yes, command: "operator confirm-restore" };
-    question.ensure_can_confirm()?;
+pub(super) async fn run(yes: bool, globals: &GlobalArgs) -> CliResult {
+    let question = ConfirmationPrompt::new(yes, "operator confirm-restore")?;
     let client = globals.client()?;
     let alarms = client.status(None).await?.cluster.unwrap_or_default().alarms;
     let waiting = alarms.iter().find(|alarm| alarm.kind == AlarmKind::RestoreUnconfirmed.as_str());
@@ -31,6 +21,6 @@ pub(super) async fn run(args: &ConfirmArgs, globals: &GlobalArgs) -> CliResult {
     question.ask(&impact).await?;
     let request = v1::ConfirmRestoreRequest { request_id: globals.request_id() };
     let answer = client.confirm_restore(request).await?;
-    let json = json!({"log_index": answer.log_index, "replayed": answer.replayed});
+    let json = change_json!(answer);
     Ok(CommandOutput::new(json, "the restore is confirmed: all deletion timers run"))
 }

@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use clap::Args;
 use conclave_client::v1;
 use serde_json::json;
 
@@ -12,23 +11,13 @@ use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::offline::OfflineRunner;
 
-/// Arguments of `operator drill`.
-#[derive(Debug, Args)]
-pub struct DrillArgs {
-    /// File with the share; `-`: stdin. Without this option you type it on the terminal; it is not shown
-    #[arg(long, value_name = "FILE")]
-    share_file: Option<PathBuf>,
-}
-
 pub(super) async fn run(
-    args: &DrillArgs,
+    share_file: Option<PathBuf>,
     globals: &GlobalArgs,
     offline: OfflineRunner,
 ) -> CliResult {
     let custodian = CustodianClient::new(globals, offline)?;
-    let share = ShareInputArgs { share_files: args.share_file.iter().cloned().collect() }
-        .read_one()
-        .await?;
+    let share = ShareInputArgs { share_files: Vec::from_iter(share_file) }.read_one().await?;
     let v1::DrillAnswer { index, epoch, .. } = custodian.sign(share, None).await?;
     let text = format!(
         "share {index} of epoch {epoch} is good\nThe share was not sent: it signed a challenge on this machine.\n"

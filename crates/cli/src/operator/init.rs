@@ -52,11 +52,17 @@ pub(super) async fn run(args: InitArgs, globals: &GlobalArgs) -> CliResult {
     check(&args, share_output::can_show(globals))?;
     let client = globals.client()?;
     let share_files = open_share_files(&args)?;
-    let token_file = match &args.token_out {
-        Some(path) => Some(OutFile::create(path, OverwritePolicy::Keep)?),
-        None => None,
+    let create = |path| OutFile::create(path, OverwritePolicy::Keep);
+    let token_file = args.token_out.as_deref().map(create).transpose()?;
+    let request = v1::InitRequest {
+        shares: args.shares,
+        threshold: args.threshold,
+        recipients: args.recipients.clone(),
+        admin_ttl_s: args.admin_ttl.as_secs(),
+        admin_never_expires: false,
+        allow_single_share: args.allow_single_share,
     };
-    let mut answer = client.init(request(&args)).await?;
+    let mut answer = client.init(request).await?;
     if answer.shares.len() as u64 != u64::from(args.shares) {
         return Err(wrong_count(answer.shares.len()));
     }
@@ -116,17 +122,6 @@ fn open_share_files(args: &InitArgs) -> Result<Option<ShareFiles>, CliError> {
     }
 }
 
-fn request(args: &InitArgs) -> v1::InitRequest {
-    v1::InitRequest {
-        shares: args.shares,
-        threshold: args.threshold,
-        recipients: args.recipients.clone(),
-        admin_ttl_s: args.admin_ttl.as_secs(),
-        admin_never_expires: false,
-        allow_single_share: args.allow_single_share,
-    }
-}
-
 async fn hand_out(
     args: &InitArgs,
     answer: &v1::InitAnswer,
@@ -134,10 +129,8 @@ async fn hand_out(
     token_file: Option<OutFile>,
 ) -> CliResult {
     let shown = share_output::hand_out(share_files, &answer.shares, args.qr).await?;
-    let token_path = match token_file {
-        Some(file) => Some(write_token(file, &answer.admin_token)?),
-        None => None,
-    };
+    let write = |file: OutFile| file.finish_with_line(&answer.admin_token, OverwritePolicy::Keep);
+    let token_path = token_file.map(write).transpose()?;
     let json = json!({
         "cluster_id": answer.cluster_id,
         "keyspace_id": answer.keyspace_id,
@@ -145,16 +138,10 @@ async fn hand_out(
         "threshold": answer.threshold,
         "shares_files": shown,
         "token_file": token_path.as_ref().map(|path| path.display().to_string()),
-        "admin_expires_at": time_text(answer.admin_expires_at.as_ref()),
+        "admin_expires_at": time_text(answer.admin_expires_at),
         "log_index": answer.log_index,
     });
     Ok(CommandOutput::new(json, summary(answer, &shown, token_path.as_deref())))
-}
-
-pub(super) fn write_token(mut file: OutFile, token: &str) -> Result<PathBuf, CliError> {
-    file.write(token.as_bytes())?;
-    file.write(b"\n")?;
-    file.finish(OverwritePolicy::Keep)
 }
 
 fn summary(answer: &v1::InitAnswer, shares: &[String], token: Option<&Path>) -> String {
@@ -162,7 +149,7 @@ fn summary(answer: &v1::InitAnswer, shares: &[String], token: Option<&Path>) -> 
     if !shares.is_empty() {
         text.push_str(&format!("shares: {}\n", shares.join(", ")));
     }
-    let expiry = time_text(answer.admin_expires_at.as_ref());
+    let expiry = time_text(answer.admin_expires_at);
     let expiry = expiry.map(|time| format!(", until {time}")).unwrap_or_default();
     match token {
         Some(path) => {

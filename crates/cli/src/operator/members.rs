@@ -5,11 +5,13 @@ use std::path::PathBuf;
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
 use crate::io::files::{OutFile, OverwritePolicy};
+use crate::io::output::change_json;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
-use crate::io::values::{time_json, time_text};
+use crate::io::values::time_json;
+use crate::io::values::time_or_empty;
 use crate::status;
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
@@ -20,55 +22,39 @@ pub enum MembersSubcommand {
     /// List the nodes that take part
     List,
     /// Let a new node take part, or one that has lost its data
-    Add(AddArgs),
+    Add {
+        /// Number of the node, as in its configuration
+        #[arg(value_name = "NODE")]
+        node: u32,
+        /// For a new node: write a join token to this file (mode 0600), for `cluster.join_token_file` in its
+        /// configuration. Without this, lets a node in that waits because it has lost its data
+        #[arg(long, value_name = "FILE")]
+        token_out: Option<PathBuf>,
+        /// Let nobody else in than the member that the node's own log names
+        #[arg(long, value_name = "ID", conflicts_with = "token_out")]
+        member: Option<String>,
+    },
     /// Give a node a vote, once it has caught up
-    Promote(NodeArg),
+    Promote {
+        /// Number of the node
+        #[arg(value_name = "NODE")]
+        node: u32,
+    },
     /// Remove a node for good: its certificates are refused, and its number is never used again
-    Remove(RemoveArgs),
+    Remove {
+        /// Number of the node
+        #[arg(value_name = "NODE")]
+        node: u32,
+        /// Do not ask for confirmation
+        #[arg(long)]
+        yes: bool,
+    },
     /// Let another node lead
-    TransferLeader(TransferLeaderArgs),
-}
-
-/// Arguments of `operator members add`.
-#[derive(Debug, Args)]
-pub struct AddArgs {
-    /// Number of the node, as in its configuration
-    #[arg(value_name = "NODE")]
-    node: u32,
-    /// For a new node: write a join token to this file (mode 0600), for `cluster.join_token_file` in its
-    /// configuration. Without this, lets a node in that waits because it has lost its data
-    #[arg(long, value_name = "FILE")]
-    token_out: Option<PathBuf>,
-    /// Let nobody else in than the member that the node's own log names
-    #[arg(long, value_name = "ID", conflicts_with = "token_out")]
-    member: Option<String>,
-}
-
-/// The node that a verb is about.
-#[derive(Debug, Args)]
-pub struct NodeArg {
-    /// Number of the node
-    #[arg(value_name = "NODE")]
-    node: u32,
-}
-
-/// Arguments of `operator members remove`.
-#[derive(Debug, Args)]
-pub struct RemoveArgs {
-    /// Number of the node
-    #[arg(value_name = "NODE")]
-    node: u32,
-    /// Do not ask for confirmation
-    #[arg(long)]
-    yes: bool,
-}
-
-/// Arguments of `operator members transfer-leader`.
-#[derive(Debug, Args)]
-pub struct TransferLeaderArgs {
-    /// Number of the node that is to lead [default: one that can]
-    #[arg(value_name = "NODE")]
-    node: Option<u32>,
+    TransferLeader {
+        /// Number of the node that is to lead [default: one that can]
+        #[arg(value_name = "NODE")]
+        node: Option<u32>,
+    },
 }
 
 pub(super) async fn run(verb: MembersSubcommand, globals: &GlobalArgs) -> CliResult {
@@ -78,18 +64,17 @@ pub(super) async fn run(verb: MembersSubcommand, globals: &GlobalArgs) -> CliRes
             let (json, text) = members(&client).await?;
             Ok(CommandOutput::new(json!({"members": json}), text))
         }
-        MembersSubcommand::Add(AddArgs { node, token_out: None, member }) => {
+        MembersSubcommand::Add { node, token_out: None, member } => {
             add(node, member.unwrap_or_default(), globals, &client).await
         }
-        MembersSubcommand::Add(AddArgs { node, token_out: Some(path), .. }) => {
+        MembersSubcommand::Add { node, token_out: Some(path), .. } => {
             invite(node, path, globals, &client).await
         }
-        MembersSubcommand::Promote(NodeArg { node }) => {
+        MembersSubcommand::Promote { node } => {
             change(node, v1::MemberChange::Voter, globals, &client).await
         }
-        MembersSubcommand::Remove(RemoveArgs { node, yes }) => {
-            let question = ConfirmationPrompt { yes, command: "operator members remove" };
-            question.ensure_can_confirm()?;
+        MembersSubcommand::Remove { node, yes } => {
+            let question = ConfirmationPrompt::new(yes, "operator members remove")?;
             question
                 .ask(&format!(
                     "Node {node} is removed for good: its certificates are refused, and no other node can have its \
@@ -98,7 +83,7 @@ pub(super) async fn run(verb: MembersSubcommand, globals: &GlobalArgs) -> CliRes
                 .await?;
             change(node, v1::MemberChange::Removed, globals, &client).await
         }
-        MembersSubcommand::TransferLeader(TransferLeaderArgs { node }) => {
+        MembersSubcommand::TransferLeader { node } => {
             change(node.unwrap_or(0), v1::MemberChange::Leader, globals, &client).await
         }
     }
@@ -107,11 +92,8 @@ pub(super) async fn run(verb: MembersSubcommand, globals: &GlobalArgs) -> CliRes
 async fn add(node: u32, member_id: String, globals: &GlobalArgs, client: &Client) -> CliResult {
     let request = v1::AddMemberRequest { request_id: globals.request_id(), node, member_id };
     let answer = client.add_member(request).await?;
-    let json = json!({
-        "member": {"id": answer.node, "member_id": answer.member_id},
-        "log_index": answer.log_index,
-        "replayed": answer.replayed,
-    });
+    let member = json!({"id": answer.node, "member_id": answer.member_id});
+    let json = change_json!(answer, "member": member);
     let text = format!(
         "node {node} catches up as member {}, and votes then if it did before; see `conclave status`",
         answer.member_id
@@ -120,27 +102,22 @@ async fn add(node: u32, member_id: String, globals: &GlobalArgs, client: &Client
 }
 
 async fn invite(node: u32, path: PathBuf, globals: &GlobalArgs, client: &Client) -> CliResult {
-    let mut file = OutFile::create(&path, OverwritePolicy::Keep)?;
+    let file = OutFile::create(&path, OverwritePolicy::Keep)?;
     let request = v1::InviteMemberRequest { request_id: globals.request_id(), node };
     let answer = client.invite_member(request).await?;
     let token = Zeroizing::new(answer.token);
     if token.is_empty() {
         return Err(super::shown_once("join token").into());
     }
-    file.write(token.as_bytes())?;
-    file.write(b"\n")?;
-    let path = file.finish(OverwritePolicy::Keep)?;
-    let json = json!({
-        "member": {"id": node, "token_file": path.display().to_string(),
-            "token_expires_at": time_json(answer.expires_at.as_ref())},
-        "log_index": answer.log_index,
-        "replayed": answer.replayed,
-    });
+    let path = file.finish_with_line(&token, OverwritePolicy::Keep)?;
+    let (file, expiry) = (path.display().to_string(), time_json(answer.expires_at));
+    let member = json!({"id": node, "token_file": file, "token_expires_at": expiry});
+    let json = change_json!(answer, "member": member);
     let text = format!(
         "{} holds a join token for node {node}, good once and until {}.\nIn the configuration of node {node}, set \
          cluster.join and cluster.join_token_file; then start it.",
         path.display(),
-        time_text(answer.expires_at.as_ref()).unwrap_or_default(),
+        time_or_empty(answer.expires_at),
     );
     Ok(CommandOutput::new(json, text))
 }
@@ -154,12 +131,7 @@ async fn change(
     let request = v1::ChangeMemberRequest { request_id: globals.request_id(), node, to: to.into() };
     let answer = client.change_member(request).await?;
     let (listed, table) = members(client).await?;
-    let json = json!({
-        "members": listed,
-        "done": answer.done,
-        "log_index": answer.log_index,
-        "replayed": answer.replayed,
-    });
+    let json = change_json!(answer, "members": listed, "done": answer.done);
     let text = match answer.done {
         true => table,
         false => {
@@ -191,7 +163,7 @@ async fn members(client: &Client) -> Result<(Vec<Value>, String), conclave_clien
             "state": status::state(node),
             "last_log_index": node.last_log_index,
             "behind": behind(node),
-            "certificate_expires_at": time_json(node.certificate_expires_at.as_ref()),
+            "certificate_expires_at": time_json(node.certificate_expires_at),
         })
     };
     let row = |node: &v1::NodeStatus| {
@@ -201,7 +173,7 @@ async fn members(client: &Client) -> Result<(Vec<Value>, String), conclave_clien
             role(node).to_owned(),
             status::state(node).to_owned(),
             behind(node).map(|entries| entries.to_string()).unwrap_or_default(),
-            time_text(node.certificate_expires_at.as_ref()).unwrap_or_default(),
+            time_or_empty(node.certificate_expires_at),
         ]
     };
     let header = ["NODE", "MEMBER", "ROLE", "STATE", "BEHIND", "CERTIFICATE EXPIRES"];

@@ -22,7 +22,11 @@ use conclave_client::{Error, Reason};
 
 use crate::globals::GlobalArgs;
 use crate::io::output::CliResult;
+use crate::io::values::text_json;
 use crate::offline::OfflineRunner;
+use conclave_client::v1::MemberSeal;
+use serde_json::json;
+use std::path::PathBuf;
 
 /// Verbs of `operator`.
 #[derive(Debug, Subcommand)]
@@ -32,7 +36,11 @@ pub enum OperatorSubcommand {
     /// Submit shares of the root key until the cluster is unsealed
     Unseal(unseal::UnsealArgs),
     /// Prove that a share is there and readable, without sending it
-    Drill(drill::DrillArgs),
+    Drill {
+        /// File with the share; `-`: stdin. Without this option you type it on the terminal; it is not shown
+        #[arg(long, value_name = "FILE")]
+        share_file: Option<PathBuf>,
+    },
     /// Replace the root key and its shares: for other custodians, another threshold, or a lost share
     #[command(subcommand)]
     Rekey(rekey_and_rotate::RekeySubcommand),
@@ -43,7 +51,11 @@ pub enum OperatorSubcommand {
     #[command(subcommand)]
     Recover(recover::RecoverSubcommand),
     /// Seal the cluster: every node removes the keys from its memory
-    Seal(seal::SealArgs),
+    Seal {
+        /// Do not ask for confirmation
+        #[arg(long)]
+        yes: bool,
+    },
     /// Change which nodes take part
     #[command(subcommand)]
     Members(members::MembersSubcommand),
@@ -59,9 +71,17 @@ pub enum OperatorSubcommand {
     /// Refuse a certificate that was stolen or lost
     RevokeCertificate(certificates::RevokeArgs),
     /// Put cluster time forward to the clocks of the nodes: keys that are due by then are destroyed
-    AcceptTime(accept_time::AcceptArgs),
+    AcceptTime {
+        /// Do not ask for confirmation
+        #[arg(long)]
+        yes: bool,
+    },
     /// After a restore or recover-quorum, restart the timers that erase destroyed keys and purge closed instances
-    ConfirmRestore(confirm_restore::ConfirmArgs),
+    ConfirmRestore {
+        /// Do not ask for confirmation
+        #[arg(long)]
+        yes: bool,
+    },
 }
 
 pub(crate) async fn run(
@@ -72,21 +92,21 @@ pub(crate) async fn run(
     match verb {
         OperatorSubcommand::Init(args) => init::run(args, globals).await,
         OperatorSubcommand::Unseal(args) => unseal::run(&args, globals, offline).await,
-        OperatorSubcommand::Drill(args) => drill::run(&args, globals, offline).await,
+        OperatorSubcommand::Drill { share_file } => drill::run(share_file, globals, offline).await,
         OperatorSubcommand::Rekey(verb) => rekey_and_rotate::rekey(verb, globals, offline).await,
         OperatorSubcommand::RotateWrappingKey(verb) => {
             rekey_and_rotate::rotate(verb, globals, offline).await
         }
         OperatorSubcommand::Recover(verb) => recover::run(verb, globals, offline).await,
-        OperatorSubcommand::Seal(args) => seal::run(&args, globals).await,
+        OperatorSubcommand::Seal { yes } => seal::run(yes, globals).await,
         OperatorSubcommand::Members(verb) => members::run(verb, globals).await,
         OperatorSubcommand::Snapshot(verb) => snapshot::run(verb, globals, offline).await,
         OperatorSubcommand::RecoverQuorum(args) => snapshot::recover_quorum(args, offline).await,
         OperatorSubcommand::Diagnose => diagnose::run(globals).await,
         OperatorSubcommand::Reload => certificates::reload(globals).await,
         OperatorSubcommand::RevokeCertificate(args) => certificates::revoke(&args, globals).await,
-        OperatorSubcommand::AcceptTime(args) => accept_time::accept(&args, globals).await,
-        OperatorSubcommand::ConfirmRestore(args) => confirm_restore::run(&args, globals).await,
+        OperatorSubcommand::AcceptTime { yes } => accept_time::accept(yes, globals).await,
+        OperatorSubcommand::ConfirmRestore { yes } => confirm_restore::run(yes, globals).await,
     }
 }
 
@@ -112,18 +132,18 @@ pub(crate) fn interruption(verb: &OperatorSubcommand) -> Option<Error> {
             "interrupted; what was already sent may have been counted, and the ceremony goes on",
             "`conclave status` says how far it is and what to do; a share is never counted twice",
         ),
-        OperatorSubcommand::Drill(_) => (
+        OperatorSubcommand::Drill { .. } => (
             "interrupted; the drill may not have been counted",
             "run `conclave operator drill` again",
         ),
-        OperatorSubcommand::Seal(_)
+        OperatorSubcommand::Seal { .. }
         | OperatorSubcommand::Snapshot(_)
         | OperatorSubcommand::Members(_)
         | OperatorSubcommand::Diagnose
         | OperatorSubcommand::Reload
         | OperatorSubcommand::RevokeCertificate(_)
-        | OperatorSubcommand::ConfirmRestore(_)
-        | OperatorSubcommand::AcceptTime(_) => return None,
+        | OperatorSubcommand::ConfirmRestore { .. }
+        | OperatorSubcommand::AcceptTime { .. } => return None,
     };
     Some(Error::new(Reason::Interrupted, message, next))
 }
@@ -135,8 +155,8 @@ fn shown_once(what: &str) -> Error {
 }
 
 /// Formats the seal state of each member as text: `node 1 unsealed, node 2 unreachable`.
-fn members_text(members: &[conclave_client::v1::MemberSeal]) -> String {
-    let one = |member: &conclave_client::v1::MemberSeal| {
+fn members_text(members: &[MemberSeal]) -> String {
+    let one = |member: &MemberSeal| {
         let seal = match member.sealed {
             Some(true) => "sealed",
             Some(false) => "unsealed",
@@ -148,7 +168,7 @@ fn members_text(members: &[conclave_client::v1::MemberSeal]) -> String {
 }
 
 /// Formats the seal state of each member as JSON; `sealed` is `null` for an unreachable member.
-fn members_json(members: &[conclave_client::v1::MemberSeal]) -> Vec<serde_json::Value> {
-    let one = |member: &conclave_client::v1::MemberSeal| serde_json::json!({"id": member.id, "sealed": member.sealed, "why": crate::io::values::text_json(&member.why)});
+fn members_json(members: &[MemberSeal]) -> Vec<serde_json::Value> {
+    let one = |member: &MemberSeal| json!({"id": member.id, "sealed": member.sealed, "why": text_json(&member.why)});
     members.iter().map(one).collect()
 }

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use super::custodian::{self, CustodianClient};
-use super::init::write_token;
 use super::share_input::ShareInputArgs;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
@@ -128,7 +127,9 @@ async fn start(
     custodian
         .sign(args.given.read_one().await?, Some(CustodianIntent::StartRecovery(goal)))
         .await?;
-    let path = token.map(|(file, token)| write_token(file, &token.encode())).transpose()?;
+    let path =
+        token.map(|(file, token)| file.finish_with_line(&token.encode(), OverwritePolicy::Keep));
+    let path = path.transpose()?;
     // Compute the id locally, so that a malicious node cannot get the other custodians to sign for its own token.
     let id = goal.id().to_string();
     let mut text = format!("read this id to the other custodians: {id}\n");

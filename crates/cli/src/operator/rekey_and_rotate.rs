@@ -126,11 +126,8 @@ pub(super) async fn rekey(
     globals: &GlobalArgs,
     offline: OfflineRunner,
 ) -> CliResult {
-    let at = RenewalCommands {
-        kind: REKEY,
-        globals,
-        custodian: CustodianClient::new(globals, offline)?,
-    };
+    let custodian = CustodianClient::new(globals, offline)?;
+    let at = RenewalCommands { kind: REKEY, globals, custodian };
     match verb {
         RekeySubcommand::Start(args) => at.start_rekey(args).await,
         RekeySubcommand::Share(args) => at.deal(&args).await,
@@ -149,11 +146,8 @@ pub(super) async fn rotate(
     globals: &GlobalArgs,
     offline: OfflineRunner,
 ) -> CliResult {
-    let at = RenewalCommands {
-        kind: ROTATE,
-        globals,
-        custodian: CustodianClient::new(globals, offline)?,
-    };
+    let custodian = CustodianClient::new(globals, offline)?;
+    let at = RenewalCommands { kind: ROTATE, globals, custodian };
     match verb {
         RotateWrappingKeySubcommand::Start => {
             let request = v1::RotateWrappingKeyRequest { request_id: globals.request_id() };
@@ -180,8 +174,7 @@ struct RenewalCommands<'a> {
 
 impl RenewalCommands<'_> {
     async fn start_rekey(&self, args: StartArgs) -> CliResult {
-        let question = ConfirmationPrompt { yes: args.yes, command: "operator rekey start" };
-        question.ensure_can_confirm()?;
+        let question = ConfirmationPrompt::new(args.yes, "operator rekey start")?;
         question.ask("The cluster gets a new root key and new shares. The present shares stop working when all new ones are proven.").await?;
         let request = v1::RekeyRequest {
             request_id: self.globals.request_id(),

@@ -1,6 +1,5 @@
 //! `conclave operator seal`.
 
-use clap::Args;
 use conclave_client::v1;
 use serde_json::json;
 
@@ -10,19 +9,10 @@ use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::values::counted;
 
-/// Arguments of `operator seal`.
-#[derive(Debug, Args)]
-pub struct SealArgs {
-    /// Do not ask for confirmation
-    #[arg(long)]
-    yes: bool,
-}
-
-pub(super) async fn run(args: &SealArgs, globals: &GlobalArgs) -> CliResult {
-    let question = ConfirmationPrompt { yes: args.yes, command: "operator seal" };
-    question.ensure_can_confirm()?;
+pub(super) async fn run(yes: bool, globals: &GlobalArgs) -> CliResult {
+    let question = ConfirmationPrompt::new(yes, "operator seal")?;
     let client = globals.client()?;
-    if !args.yes {
+    if !yes {
         question.ask(&impact(&client.status(None).await?)).await?;
     }
     let answer = client.seal(v1::SealRequest { request_id: globals.request_id() }).await?;

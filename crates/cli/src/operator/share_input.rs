@@ -30,7 +30,13 @@ pub struct ShareInputArgs {
 impl ShareInputArgs {
     /// Fails if there is neither a share file nor a terminal. Call before contacting any node.
     pub(super) fn check(&self) -> Result<(), CliError> {
-        if self.share_files.is_empty() { needs_terminal() } else { Ok(()) }
+        if !self.share_files.is_empty() || output::can_prompt() {
+            return Ok(());
+        }
+        Err(CliError::usage(
+            "there is no terminal to type a share on",
+            "give --share-file FILE, or --share-file - and the share on stdin",
+        ))
     }
 
     /// Reads and validates all shares, so that a damaged one is found before any is used.
@@ -52,17 +58,6 @@ impl ShareInputArgs {
         let only = shares.pop().filter(|_| shares.is_empty());
         only.ok_or_else(|| CliError::usage("several shares were given", "give only your own share"))
     }
-}
-
-/// Fails unless there is a terminal on which a share can be typed.
-fn needs_terminal() -> Result<(), CliError> {
-    if output::can_prompt() {
-        return Ok(());
-    }
-    Err(CliError::usage(
-        "there is no terminal to type a share on",
-        "give --share-file FILE, or --share-file - and the share on stdin",
-    ))
 }
 
 /// Reads the shares in a file, or from stdin if `path` is `-`.

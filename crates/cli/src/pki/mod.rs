@@ -19,7 +19,8 @@ use crate::error::CliError;
 use crate::io::files::{self, OutFile, OverwritePolicy};
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
-use crate::io::values::{time_json, time_text};
+use crate::io::values::time_json;
+use crate::io::values::time_or_empty;
 
 pub use authority::init;
 pub use issue::{CertificateSubject, issue};
@@ -31,20 +32,16 @@ pub const DEFAULT_DAYS: u32 = 365;
 #[derive(Debug, Subcommand)]
 pub enum PkiSubcommand {
     /// Create the certificate authority of a cluster: ca.pem and ca.key
-    Init(InitArgs),
+    Init {
+        /// Directory for the files (0700, files 0600)
+        #[arg(long)]
+        dir: PathBuf,
+        /// Name of the cluster
+        #[arg(long, value_name = "NAME")]
+        cluster: String,
+    },
     /// Issue a certificate to a node, an operator or a principal
     Issue(IssueArgs),
-}
-
-/// Arguments of `pki init`.
-#[derive(Debug, Args)]
-pub struct InitArgs {
-    /// Directory for the files (0700, files 0600)
-    #[arg(long)]
-    dir: PathBuf,
-    /// Name of the cluster
-    #[arg(long, value_name = "NAME")]
-    cluster: String,
 }
 
 /// Arguments of `pki issue`.
@@ -88,10 +85,10 @@ pub struct CertFiles {
 
 pub(crate) fn run(verb: PkiSubcommand) -> CliResult {
     match verb {
-        PkiSubcommand::Init(args) => {
-            let files = init(&args.dir, &args.cluster).map_err(failure)?;
+        PkiSubcommand::Init { dir, cluster } => {
+            let files = init(&dir, &cluster).map_err(CliError::of_local_work)?;
             let json = json!({
-                "cluster": args.cluster,
+                "cluster": cluster,
                 "ca_cert": files.cert.display().to_string(),
                 "ca_key": files.key.display().to_string(),
             });
@@ -99,15 +96,15 @@ pub(crate) fn run(verb: PkiSubcommand) -> CliResult {
         }
         PkiSubcommand::Issue(args) => {
             let subject = subject(args.subject, args.hosts)?;
-            let files = issue(&args.dir, &subject, args.days).map_err(failure)?;
+            let files = issue(&args.dir, &subject, args.days).map_err(CliError::of_local_work)?;
             let ends_s = certificate::read(&files.cert)?.ends_s;
             let ends = Timestamp { seconds: ends_s, nanos: 0 };
             let json = json!({
                 "cert": files.cert.display().to_string(),
                 "key": files.key.display().to_string(),
-                "expires_at": time_json(Some(&ends)),
+                "expires_at": time_json(Some(ends)),
             });
-            let expires = ("expires", time_text(Some(&ends)).unwrap_or_default());
+            let expires = ("expires", time_or_empty(Some(ends)));
             Ok(CommandOutput::new(json, text(&files) + &table::fields(&[expires])))
         }
     }
@@ -131,14 +128,6 @@ fn text(files: &CertFiles) -> String {
         ("certificate", files.cert.display().to_string()),
         ("key", files.key.display().to_string()),
     ])
-}
-
-/// Classifies `INVALID_ARGUMENT` as a usage error and any other error as a failed operation.
-fn failure(error: Error) -> CliError {
-    match error.reason {
-        Reason::InvalidArgument => CliError::Usage(Box::new(error)),
-        _ => CliError::Call(Box::new(error)),
-    }
 }
 
 /// Writes key and certificate: both or none. Existing files are not overwritten.

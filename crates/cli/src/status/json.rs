@@ -31,7 +31,7 @@ fn cluster(cluster: &v1::ClusterStatus, full: bool) -> Value {
         "term": full.then_some(cluster.term),
         "voters": cluster.voters,
         "learners": cluster.learners,
-        "cluster_time": time_json(cluster.cluster_time.as_ref()),
+        "cluster_time": time_json(cluster.cluster_time),
         "time_jump": cluster.time_jump.as_ref().map(time_jump),
         "alarms": cluster.alarms.iter().map(alarm).collect::<Vec<_>>(),
         "feature_level": full.then_some(cluster.feature_level),
@@ -39,14 +39,14 @@ fn cluster(cluster: &v1::ClusterStatus, full: bool) -> Value {
 }
 
 fn time_jump(jump: &v1::TimeJump) -> Value {
-    json!({"held_s": jump.held_s, "since": time_json(jump.since.as_ref())})
+    json!({"held_s": jump.held_s, "since": time_json(jump.since)})
 }
 
 fn alarm(alarm: &v1::Alarm) -> Value {
     json!({
         "kind": alarm.kind,
         "node": (alarm.node != 0).then_some(alarm.node),
-        "since": time_json(alarm.since.as_ref()),
+        "since": time_json(alarm.since),
         "text": alarm.text,
         "next": crate::advice::with_cli_names(&alarm.next),
     })
@@ -66,7 +66,7 @@ fn node(node: &v1::NodeStatus) -> Value {
         "applied_index": node.applied_index,
         "state_digest": node.state_digest,
         "clock_skew_ms": node.clock_skew_ms,
-        "certificate_expires_at": time_json(node.certificate_expires_at.as_ref()),
+        "certificate_expires_at": time_json(node.certificate_expires_at),
     })
 }
 

@@ -4,7 +4,8 @@ use conclave_client::v1;
 use serde_json::{Value, json};
 
 use crate::io::output::CommandOutput;
-use crate::io::values::{counted, text_json, time_json, time_text};
+use crate::io::values::time_or_empty;
+use crate::io::values::{counted, text_json, time_json};
 
 /// The values of `Renewal::kind`: a rekey, or a rotation of the wrapping key.
 pub(crate) const REKEY: &str = "rekey";
@@ -40,7 +41,8 @@ pub(crate) fn ceremony_text(ceremony: &v1::Ceremony) -> String {
             "node {collector} collected the shares of the {kind} ceremony and has lost them: all custodians give theirs again"
         );
     }
-    let (so_far, expiry) = (so_far(accepted, *needed, "accepted"), time(ceremony.expires_at));
+    let (so_far, expiry) =
+        (so_far(accepted, *needed, "accepted"), time_or_empty(ceremony.expires_at));
     format!("{kind} ceremony on node {collector}: {so_far}, until {expiry}")
 }
 
@@ -65,7 +67,7 @@ pub(crate) fn plan(renewal: &v1::Renewal) -> String {
 }
 
 pub(crate) fn progress(seal: &v1::SealStatus, renewal: &v1::Renewal) -> String {
-    let expiry = time(renewal.expires_at);
+    let expiry = time_or_empty(renewal.expires_at);
     let nodes = match (renewal.stage.as_str(), &seal.rewrap) {
         ("collecting", _) => {
             let mine =
@@ -136,11 +138,11 @@ fn recovery_text(recovery: &v1::Recovery, needed: u32) -> String {
     text + &match recovery.due_at {
         Some(_) => format!(
             "; it takes effect at {}\n  next: wait; or a Manager stops it: conclave operator recover stop",
-            time(recovery.due_at)
+            time_or_empty(recovery.due_at)
         ),
         None => format!(
             "; the ceremony expires at {}\n  next: other custodians sign: conclave operator recover prove --id ID",
-            time(recovery.expires_at)
+            time_or_empty(recovery.expires_at)
         ),
     }
 }
@@ -156,15 +158,11 @@ fn so_far(indexes: &[u32], needed: u32, what: &str) -> String {
     format!("{} of {needed} {what}{which}", indexes.len())
 }
 
-fn time(time: Option<prost_types::Timestamp>) -> String {
-    time_text(time.as_ref()).unwrap_or_default()
-}
-
 pub(super) fn seal_json(seal: &v1::SealStatus, full: bool) -> Value {
     let custodian = |custodian: &v1::Custodian| {
         json!({
             "index": custodian.index,
-            "last_proven_at": time_json(custodian.last_proven_at.as_ref()),
+            "last_proven_at": time_json(custodian.last_proven_at),
         })
     };
     json!({
@@ -188,7 +186,7 @@ fn ceremony_json(ceremony: &v1::Ceremony) -> Value {
         "collector_lost": ceremony.collector_lost,
         "accepted": ceremony.accepted,
         "needed": ceremony.needed,
-        "expires_at": time_json(ceremony.expires_at.as_ref()),
+        "expires_at": time_json(ceremony.expires_at),
     })
 }
 
@@ -198,7 +196,7 @@ fn renewal_json(renewal: &v1::Renewal) -> Value {
         "id": renewal.id,
         "kind": renewal.kind,
         "stage": renewal.stage,
-        "expires_at": time_json(renewal.expires_at.as_ref()),
+        "expires_at": time_json(renewal.expires_at),
         "shares": some(renewal.shares),
         "threshold": some(renewal.threshold),
         "recipients": renewal.recipients,
@@ -215,7 +213,7 @@ fn recovery_json(recovery: &v1::Recovery) -> Value {
         "started_by": recovery.started_by,
         "signed": recovery.signed,
         "against": recovery.against,
-        "expires_at": time_json(recovery.expires_at.as_ref()),
-        "due_at": time_json(recovery.due_at.as_ref()),
+        "expires_at": time_json(recovery.expires_at),
+        "due_at": time_json(recovery.due_at),
     })
 }

@@ -5,6 +5,7 @@ use conclave_client::v1;
 use super::json;
 use crate::advice::with_cli_names;
 use crate::io::table;
+use crate::io::values::time_or_empty;
 use crate::io::values::{counted, time_text};
 
 pub(super) fn status(status: &v1::StatusAnswer) -> String {
@@ -16,7 +17,7 @@ pub(super) fn status(status: &v1::StatusAnswer) -> String {
     }
     for alarm in &cluster.alarms {
         let v1::Alarm { kind, node, since, text: wrong, next } = alarm;
-        let since = time_text(since.as_ref()).unwrap_or_default();
+        let since = time_or_empty(*since);
         let whose = if *node == 0 { String::new() } else { format!(", node {node}") };
         text.push_str(&format!("alarm {kind}{whose}: {wrong} (since {since})\n"));
         text.push_str(&format!("  next: {}\n", with_cli_names(next)));
@@ -142,7 +143,7 @@ fn nodes(nodes: &[v1::NodeStatus]) -> String {
             number(node.applied_index),
             digest.chars().take(16).collect(),
             node.clock_skew_ms.map(|ms| format!("{ms} ms")).unwrap_or_default(),
-            date(node.certificate_expires_at.as_ref()),
+            date(node.certificate_expires_at),
             node.version.clone().unwrap_or_default(),
         ]
     });
@@ -152,7 +153,7 @@ fn nodes(nodes: &[v1::NodeStatus]) -> String {
 }
 
 /// Formats the date part of a timestamp, as shown for certificate expiry.
-fn date(at: Option<&prost_types::Timestamp>) -> String {
+fn date(at: Option<prost_types::Timestamp>) -> String {
     time_text(at).map_or(String::new(), |time| time.chars().take(10).collect())
 }
 

@@ -4,30 +4,23 @@ use conclave_proto::{rpc, v1};
 
 use crate::client::Client;
 use crate::error::Error;
+use crate::forward::forward_calls;
 
 /// Calls of `conclave.v1.Keys` about resources, history and impact.
 impl Client {
-    /// Registers a resource that the key protects, or updates its registration.
-    ///
-    /// # Errors
-    /// `NOT_FOUND`, `KEY_STATE`, `RETENTION` for another principal's registration that prevents deletion,
-    /// `INVALID_ARGUMENT`, or an error common to all calls.
-    pub async fn register_resource(
-        &self,
-        request: v1::RegisterResourceRequest,
-    ) -> Result<v1::KeyAnswer, Error> {
-        self.change::<rpc::RegisterResource>(request).await
-    }
+    forward_calls! {
+        /// Registers a resource that the key protects, or updates its registration.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `KEY_STATE`, `RETENTION` for another principal's registration that prevents deletion,
+        /// `INVALID_ARGUMENT`, or an error common to all calls.
+        fn register_resource(RegisterResourceRequest) -> KeyAnswer = change(RegisterResource);
 
-    /// Removes a resource registration. One that prevents deletion can be removed only by its creator.
-    ///
-    /// # Errors
-    /// `NOT_FOUND` for the key or the registration, `KEY_STATE`, `RETENTION`, or an error common to all calls.
-    pub async fn unregister_resource(
-        &self,
-        request: v1::UnregisterResourceRequest,
-    ) -> Result<v1::KeyAnswer, Error> {
-        self.change::<rpc::UnregisterResource>(request).await
+        /// Removes a resource registration. One that prevents deletion can be removed only by its creator.
+        ///
+        /// # Errors
+        /// `NOT_FOUND` for the key or the registration, `KEY_STATE`, `RETENTION`, or an error common to all calls.
+        fn unregister_resource(UnregisterResourceRequest) -> KeyAnswer = change(UnregisterResource);
     }
 
     /// Returns the history of a key, oldest entry first, including refused commands.

@@ -102,7 +102,7 @@ impl Client {
         is_good: fn(&R::Answer) -> bool,
     ) -> Result<R::Answer, Error> {
         let mut call = EncodedCall::new::<_, R::Answer>(R::PATH, &request);
-        call.reason = self.approval_reason();
+        call.reason = self.approval_reason.clone();
         let is_good = move |answer: &AnyResponse| answer.downcast_ref().is_some_and(is_good);
         let answer = self.run(kind, &call, &is_good).await?;
         Ok(*answer.downcast().expect("the call decodes its answer as this type"))
@@ -124,21 +124,21 @@ impl Client {
         call: &EncodedCall,
         is_good: &(dyn Fn(&AnyResponse) -> bool + Sync),
     ) -> Result<AnyResponse, Error> {
-        let mut end = Instant::now() + self.timeout();
+        let mut end = Instant::now() + self.inner.timeout;
         let mut poor = None;
         let is_repeat = kind.request_id().is_some_and(|id| id.seen_index.is_some());
         let mut kind = kind;
-        kind.saw(self.caller().index());
+        kind.saw(self.inner.caller.index());
         let mut seen = FailedAttempts::default();
         let mut pause = INITIAL_BACKOFF;
         loop {
-            let mut waiting = self.nodes().len();
+            let mut waiting = self.inner.nodes.len();
             for place in self.order() {
                 let left = end.saturating_duration_since(Instant::now());
                 if left < SHORTEST_ATTEMPT {
                     return poor.ok_or_else(|| seen.verdict(kind));
                 }
-                let node = &self.nodes()[place];
+                let node = &self.inner.nodes[place];
                 let is_first = !is_repeat && !seen.may_have_run;
                 let time = CallDeadline { end, waiting };
                 waiting -= 1;
@@ -171,7 +171,7 @@ impl Client {
             }
             let left = end.saturating_duration_since(Instant::now());
             let wait = seen.retry_after.take().unwrap_or(pause).max(pause);
-            if !seen.should_retry_round(self.nodes().len()) || left < wait + SHORTEST_ATTEMPT {
+            if !seen.should_retry_round(self.inner.nodes.len()) || left < wait + SHORTEST_ATTEMPT {
                 return Err(seen.verdict(kind));
             }
             sleep(wait).await;
@@ -189,7 +189,7 @@ impl Client {
         call: &EncodedCall,
         time: CallDeadline,
     ) -> AttemptOutcome {
-        let caller = self.caller();
+        let caller = &self.inner.caller;
         let RetryKind::Mutation { id: RequestId { id, seen_index }, is_new } = *kind else {
             return caller.attempt(node, call, caller.index(), time.budget(*kind)).await;
         };

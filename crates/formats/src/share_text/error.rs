@@ -2,6 +2,9 @@
 
 use crate::limits::MAX_SHARE_TEXT;
 
+/// The number of base32 lines in a share.
+pub(super) const LINES: usize = 3;
+
 /// An error from parsing the text format of a share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ShareTextError {

@@ -23,6 +23,7 @@ use std::fmt;
 use zeroize::Zeroizing;
 
 pub use crate::share_header::ShareHeader;
+use error::LINES;
 pub use error::ShareTextError;
 
 /// A share with its header, for the text format that custodians keep. Zeroized on drop. It cannot be cloned or
@@ -53,8 +54,6 @@ pub enum SharesTextError {
 
 /// Base32 characters of a line without its check characters.
 const LINE_SYMBOLS: usize = 20;
-/// The number of base32 lines in a share.
-const LINES: usize = 3;
 /// Bytes of the digest over the whole share.
 const DIGEST_LEN: usize = 4;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use super::error::{ConfigError, ConfigErrors};
-use super::{Config, InitialMember, SmtpTls};
+use super::{Config, SmtpTls};
 
 /// The minimum number of heartbeats per election timeout. With fewer, one lost message can depose the leader.
 const HEARTBEATS_PER_ELECTION: u64 = 3;
@@ -20,15 +20,11 @@ pub fn check(config: &Config) -> Result<(), ConfigErrors> {
     errors.extend(refuses_itself(config));
     errors.extend(sinks(config));
     errors.extend(smtp(config));
-    let advertised = [
-        ("api.advertise", &config.api.advertise, &config.api.listen, config.api_advertise()),
-        ("peer.advertise", &config.peer.advertise, &config.peer.listen, config.peer_advertise()),
-    ];
-    for (field, given, listen, used) in advertised {
-        errors.extend(unreachable(field, listen, used));
-        let entry = config.own_entry().map(|member| entry_address(member, field));
-        errors.extend(disagrees(field, given.as_deref(), entry));
-    }
+    let (api, peer, own) = (&config.api, &config.peer, config.own_entry());
+    errors.extend(unreachable("api.advertise", &api.listen, config.api_advertise()));
+    errors.extend(disagrees("api.advertise", api.advertise.as_ref(), own.map(|it| &it.api)));
+    errors.extend(unreachable("peer.advertise", &peer.listen, config.peer_advertise()));
+    errors.extend(disagrees("peer.advertise", peer.advertise.as_ref(), own.map(|it| &it.peer)));
     ConfigErrors::unless_empty(errors)
 }
 
@@ -119,22 +115,14 @@ fn members(config: &Config) -> Vec<ConfigError> {
     let mut ids = BTreeSet::new();
     let mut addresses = BTreeSet::new();
     for member in members {
+        let value = format!("{{id = {}, …}}", member.id);
         if !ids.insert(member.id) {
-            errors.push(ConfigError::value(
-                FIELD,
-                &format!("{{id = {}, …}}", member.id),
-                "the id appears twice",
-                "each id once",
-            ));
+            errors.push(ConfigError::value(FIELD, &value, "the id appears twice", "each id once"));
         }
         for address in [&member.peer, &member.api] {
             if !addresses.insert(address) {
-                errors.push(ConfigError::value(
-                    FIELD,
-                    &format!("{{id = {}, …}}", member.id),
-                    &format!("the address \"{address}\" appears twice"),
-                    "each address once",
-                ));
+                let problem = format!("the address \"{address}\" appears twice");
+                errors.push(ConfigError::value(FIELD, &value, &problem, "each address once"));
             }
         }
     }
@@ -174,11 +162,7 @@ fn unreachable(field: &str, listen: &str, used: &str) -> Option<ConfigError> {
     })
 }
 
-fn entry_address<'a>(member: &'a InitialMember, field: &str) -> &'a str {
-    if field == "api.advertise" { &member.api } else { &member.peer }
-}
-
-fn disagrees(field: &str, given: Option<&str>, entry: Option<&str>) -> Option<ConfigError> {
+fn disagrees(field: &str, given: Option<&String>, entry: Option<&String>) -> Option<ConfigError> {
     let (given, entry) = (given?, entry?);
     (given != entry).then(|| {
         ConfigError::value(

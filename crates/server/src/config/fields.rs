@@ -188,12 +188,22 @@ impl ValueKind {
             }
             (ValueKind::Flag, Value::Boolean(_)) => None,
             (ValueKind::OperatorNames, Value::Array(list)) => {
-                list.iter().find_map(operator_problem)
+                (!all_texts(list, |name| names::principal_name(name).is_ok()))
+                    .then_some("not a list of operator names")
             }
             (ValueKind::Members, Value::Array(_)) => Some("too many members"),
-            (ValueKind::NodeIds, Value::Array(list)) => list.iter().find_map(node_problem),
-            (ValueKind::Places, Value::Array(list)) => list.iter().find_map(place_problem),
-            (ValueKind::Networks, Value::Array(list)) => list.iter().find_map(network_problem),
+            (ValueKind::NodeIds, Value::Array(list)) => {
+                let is_id = |id| ValueKind::NODE_ID.check(name, id).is_empty();
+                (!list.iter().all(is_id)).then_some("not a list of node ids")
+            }
+            (ValueKind::Places, Value::Array(list)) => {
+                (!all_texts(list, |text| AllowedDestination::try_from(text.to_owned()).is_ok()))
+                    .then_some("not a list of networks and hosts")
+            }
+            (ValueKind::Networks, Value::Array(list)) => {
+                (!all_texts(list, |text| IpNetwork::try_from(text.to_owned()).is_ok()))
+                    .then_some("not a list of networks and addresses")
+            }
             (_, Value::String(text)) => self.text_problem(text),
             _ => Some("not of the right type"),
         };
@@ -221,14 +231,7 @@ impl ValueKind {
             ValueKind::HostPort => host_port_problem(text),
             ValueKind::OneOf(words) => (!words.contains(&text)).then_some("not a known value"),
             ValueKind::SinkAddress => AuditSinkAddress::try_from(text.to_owned()).err(),
-            ValueKind::Number(..)
-            | ValueKind::Flag
-            | ValueKind::Members
-            | ValueKind::Sinks
-            | ValueKind::OperatorNames
-            | ValueKind::NodeIds
-            | ValueKind::Places
-            | ValueKind::Networks => Some("not of the right type"),
+            _ => Some("not of the right type"),
         }
     }
 }
@@ -260,24 +263,8 @@ fn check_table(
     errors
 }
 
-fn operator_problem(name: &Value) -> Option<&'static str> {
-    let good = name.as_str().is_some_and(|name| names::principal_name(name).is_ok());
-    (!good).then_some("not a list of operator names")
-}
-
-fn node_problem(id: &Value) -> Option<&'static str> {
-    let good = id.as_integer().is_some_and(|id| u32::try_from(id).is_ok_and(|id| id > 0));
-    (!good).then_some("not a list of node ids")
-}
-
-fn place_problem(place: &Value) -> Option<&'static str> {
-    let place = place.as_str().map(|text| AllowedDestination::try_from(text.to_owned()));
-    place.is_none_or(|place| place.is_err()).then_some("not a list of networks and hosts")
-}
-
-fn network_problem(network: &Value) -> Option<&'static str> {
-    let network = network.as_str().map(|text| IpNetwork::try_from(text.to_owned()));
-    network.is_none_or(|network| network.is_err()).then_some("not a list of networks and addresses")
+fn all_texts(list: &[Value], is_valid: fn(&str) -> bool) -> bool {
+    list.iter().all(|value| value.as_str().is_some_and(is_valid))
 }
 
 /// Parses a listen address. Port 0 is rejected, because the port must be known in advance.

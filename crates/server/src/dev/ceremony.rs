@@ -23,13 +23,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The maximum number of unseal ceremonies. A member that missed one ceremony needs another.
 const MAX_UNSEAL_ATTEMPTS: usize = 3;
 
-/// Identifies the development cluster once it is unsealed.
-pub struct UnsealedDevCluster {
-    /// The cluster id.
-    pub id: String,
-}
-
-/// Initialises the cluster unless a confirmed initialisation exists, and unseals all of its nodes.
+/// Initialises the cluster unless a confirmed initialisation exists, and unseals all of its nodes. Returns the
+/// cluster id.
 ///
 /// # Errors
 /// Fails if the cluster does not respond, or the shares in the folder do not unseal it.
@@ -37,7 +32,7 @@ pub async fn open(
     folder: &DevClusterFolder,
     layout: &DevPortLayout,
     progress: &StartupProgress,
-) -> Result<UnsealedDevCluster, ExitError> {
+) -> Result<String, ExitError> {
     let ceremony =
         DevCeremonyRunner { folder, client: operator(folder, layout)?, nodes: layout.nodes.len() };
     progress.step("waiting for a leader");
@@ -60,8 +55,8 @@ pub async fn open(
             }
             Err(error) => return Err(error.into()),
         }
-        if let Some(cluster) = ceremony.opened().await? {
-            return Ok(cluster);
+        if let Some(cluster_id) = ceremony.opened().await? {
+            return Ok(cluster_id);
         }
     }
     Err(ExitError::refused(
@@ -168,14 +163,14 @@ impl DevCeremonyRunner<'_> {
     }
 
     /// Waits until every node is unsealed. Returns `None` if a node is still sealed at the timeout.
-    async fn opened(&self) -> Result<Option<UnsealedDevCluster>, ExitError> {
+    async fn opened(&self) -> Result<Option<String>, ExitError> {
         let asked = async {
             loop {
                 let status = self.wait_for_all_nodes().await?;
                 let cluster = status.cluster.unwrap_or_default();
                 if status.nodes.iter().all(|node| node.sealed == Some(false)) && cluster.initialized
                 {
-                    return Ok(Some(UnsealedDevCluster { id: cluster.id }));
+                    return Ok(Some(cluster.id));
                 }
                 sleep(POLL_INTERVAL).await;
             }

@@ -97,7 +97,7 @@ async fn start_and_smoke_test(
     progress.step(&format!("starting {} nodes", layout.nodes.len()));
     nodes.start(folder, layout).await?;
     let opened = async {
-        let cluster = ceremony::open(folder, layout, &progress).await?;
+        let cluster_id = ceremony::open(folder, layout, &progress).await?;
         progress.step("scheduling backups");
         // In a folder from an earlier release, a policy or a disabled principal can block this; that is not fatal.
         if let Err(failure) = backups::schedule(folder, layout).await {
@@ -105,14 +105,15 @@ async fn start_and_smoke_test(
         }
         progress.step("key \"demo\": encrypting, decrypting and comparing a file");
         let round = demo::run(folder, layout).await?;
-        Ok::<_, ExitError>((cluster, round))
+        Ok::<_, ExitError>((cluster_id, round))
     };
-    let (cluster, round) = tokio::select! {
+    let (cluster_id, round) = tokio::select! {
         opened = opened => opened?,
         ended = nodes.next_exit() => return Err(report::exited_during_startup(folder, &ended)),
     };
     progress.done();
-    let made = report::DevClusterInfo { cluster: &cluster, key_id: &round.key_id, clock_rate };
+    let made =
+        report::DevClusterInfo { cluster_id: &cluster_id, key_id: &round.key_id, clock_rate };
     report::write(folder, layout, nodes, &made)?;
     let screen = report::screen(folder, layout, nodes, round.equal);
     let mut out = std::io::stdout();

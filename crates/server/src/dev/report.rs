@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::json;
 
 use super::backups::OPERATOR;
-use super::ceremony::{SHARES, THRESHOLD, UnsealedDevCluster};
+use super::ceremony::{SHARES, THRESHOLD};
 use super::demo::ALIAS;
 use super::folder::DevClusterFolder;
 use super::layout::{DevNodePorts, DevPortLayout};
@@ -15,7 +15,7 @@ use crate::failure::ExitError;
 
 /// Facts about the started cluster that are written to `dev.json`.
 pub struct DevClusterInfo<'a> {
-    pub cluster: &'a UnsealedDevCluster,
+    pub cluster_id: &'a str,
     /// The id of the key `demo`.
     pub key_id: &'a str,
     pub clock_rate: u32,
@@ -54,7 +54,7 @@ fn dev_json(
     };
     let shares: Vec<_> = (1..=SHARES).map(|index| folder.share(index)).collect();
     json!({
-        "cluster_id": made.cluster.id,
+        "cluster_id": made.cluster_id,
         "nodes": layout.nodes.iter().zip(nodes.pids()).map(node).collect::<Vec<_>>(),
         "shares": shares,
         "threshold": THRESHOLD,

@@ -150,7 +150,7 @@ mod tests {
             port,
             tls: SmtpTls::None,
             from: Some("keys@example.com".to_owned()),
-            ..SmtpConfig::default()
+            ..toml::from_str("").unwrap()
         };
         let (to, subject) = ("ann@example.com".to_owned(), "subject".to_owned());
         let mail = MailNotification { to, subject, text: "text".to_owned(), id: "1@x".to_owned() };

@@ -18,12 +18,10 @@ use http::header::CONTENT_TYPE;
 use http::{Request, Uri};
 use http_body_util::Full;
 use hyper::body::Bytes;
-use hyper_rustls::HttpsConnectorBuilder;
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::dns::Name;
 use hyper_util::rt::TokioExecutor;
-use rustls::crypto::aws_lc_rs::default_provider;
 use tokio::net::lookup_host;
 use tokio::runtime::Builder;
 use tokio::sync::{Semaphore, oneshot};
@@ -31,6 +29,7 @@ use tokio::time::timeout;
 use tower::Service;
 
 use crate::config::{AllowedDestination, Config, SmtpConfig};
+use crate::outbound_client::connector_builder;
 use crate::outbound_client::with_causes;
 
 mod mail;
@@ -124,15 +123,7 @@ async fn deliver(allowed: &WebhookAllowlist, post: WebhookRequest) -> Result<(),
     http.enforce_http(false);
     http.set_connect_timeout(Some(WEBHOOK_CONNECT_TIMEOUT));
     // Loading the system's root certificates is blocking file I/O.
-    let builder = tokio::task::spawn_blocking(|| {
-        HttpsConnectorBuilder::new().with_provider_and_native_roots(default_provider())
-    });
-    let builder = builder.await.map_err(|error| error.to_string())?;
-    let connector = builder
-        .map_err(|error| format!("the trusted authorities of this machine: {error}"))?
-        .https_or_http()
-        .enable_http1()
-        .wrap_connector(http);
+    let connector = connector_builder().await?.wrap_connector(http);
     let client = Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build(connector);
     let request = Request::post(&post.url)
         .header(CONTENT_TYPE, "application/json")
@@ -299,7 +290,7 @@ mod tests {
     #[test]
     fn mail_goes_only_to_domains_that_the_operator_names() {
         let (host, from) = (Some("mail".to_owned()), Some("keys@Example.com".to_owned()));
-        let smtp = SmtpConfig { host, from, ..SmtpConfig::default() };
+        let smtp = SmtpConfig { host, from, ..toml::from_str("").unwrap() };
         let allowed =
             WebhookAllowlist([AllowedDestination::Host("partner.example".to_owned())].into());
         let carrier = SmtpWebhookTransport { smtp, allowed, lookups: Semaphore::new(1) };

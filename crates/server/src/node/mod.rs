@@ -4,7 +4,7 @@ pub(crate) mod command;
 pub(crate) mod data_dir;
 mod join;
 mod reload;
-mod repair;
+pub(crate) mod repair;
 mod seal_observer;
 
 use crate::audit::journals::NodeAuditLogs;
@@ -25,7 +25,7 @@ use crate::process::systemd_notify::{self, notify};
 use crate::process::watchdog::{Watchdog, WatchdogProbe};
 use crate::restore::ledger::RevocationLogObserver;
 use crate::tls::NodeTls;
-use crate::{exit, outbound_client, restore};
+use crate::{exit, outbound_client};
 use conclave_api::json::HttpFrontend;
 use conclave_console::{Console, ConsoleTransport};
 use conclave_core::health::alarms::Alarms;

@@ -163,7 +163,8 @@ pub async fn clean_up(data_dir: &Path, member: &RaftNode) {
     std::future::pending().await
 }
 
-fn remove(path: &Path) -> io::Result<()> {
+/// Removes a file, or a directory with its contents.
+pub fn remove(path: &Path) -> io::Result<()> {
     if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }
 }
 

@@ -1,7 +1,7 @@
 //! Maintains the revocation log, the file `ledger` in the data directory; see [`conclave_core::restore::ledger`]. A
 //! node writes a change's lines before it responds to the request, and syncs them shortly afterwards.
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -95,7 +95,7 @@ impl RevocationLogObserver {
     }
 
     fn mark(&self, until_ms: u64) {
-        let mut ledger = self.lock();
+        let mut ledger = self.ledger.lock();
         // If the file was deleted, drop the handle so that the next applied entry recreates the file.
         ledger.take_if(|_| self.disk.exists(LEDGER_FILE).is_ok_and(|exists| !exists));
         let Some(open) = ledger.as_mut() else { return };
@@ -110,7 +110,7 @@ impl RevocationLogObserver {
     /// only logged: a later restore would merely know less, and would report that.
     fn update(&self, records: &dyn RecordsRead, index: u64, touched: Option<&[TouchedRecordKey]>) {
         let Some(cluster) = self.identity.current().cluster_id else { return };
-        let mut ledger = self.lock();
+        let mut ledger = self.ledger.lock();
         let updated = match (ledger.take(), touched) {
             (Some(open), _) if index <= open.writer.index() => Ok(Some(open)),
             (Some(mut open), Some(touched)) if open.file.length() <= open.most_bytes => {
@@ -142,10 +142,6 @@ impl RevocationLogObserver {
             let _ = written.send((ledger.file.clone(), ledger.is_unsynced.clone()));
         }
         Ok(())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<RevocationLogFile>> {
-        self.ledger.lock()
     }
 }
 

@@ -4,15 +4,14 @@ pub(crate) mod ledger;
 mod summary;
 
 use crate::node::data_dir::restore_marker::{READY, RESTORE_MARKER_FILE, UNFINISHED};
+use crate::node::repair;
 use std::fs::{self, File};
-use std::future::Future;
 use std::io::{self, Read, Seek, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::pin::Pin;
 use std::sync::Arc;
 
-use conclave_cli::offline::{OfflineResult, OfflineTask};
+use conclave_cli::offline::OfflineResult;
 use conclave_client::{Error, Reason};
 use conclave_core::backup::{
     self, BackupFormatError, BackupHeader, BackupIncrement, BackupSignature,
@@ -22,14 +21,11 @@ use conclave_core::restore::LedgerGapPolicy;
 use conclave_core::restore::ledger::LedgerSet;
 use conclave_core::state::State;
 use conclave_core::state::records::{RecordsRead, Table};
-use conclave_crypto::seal::commitment::sign;
-use conclave_crypto::seal::share::Share;
 use conclave_raft::restore::force_new_cluster::OfflineNodeFiles;
 use conclave_storage::{
     DirectoryLock, Disk, FatalHook, FsDisk, LOCK_FILE, SnapshotItem, SnapshotReader, ThreadSpawner,
     read_small_file, write_small_file_atomically,
 };
-use data_encoding::BASE64;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -100,21 +96,12 @@ impl BackupIncrementReader {
 }
 
 /// An error while reading the header or an increment of a backup file.
+#[derive(Debug, thiserror::Error)]
 enum BackupReadError {
-    Header(BackupFormatError),
-    Io(io::Error),
-}
-
-impl From<BackupFormatError> for BackupReadError {
-    fn from(error: BackupFormatError) -> BackupReadError {
-        BackupReadError::Header(error)
-    }
-}
-
-impl From<io::Error> for BackupReadError {
-    fn from(error: io::Error) -> BackupReadError {
-        BackupReadError::Io(error)
-    }
+    #[error(transparent)]
+    Header(#[from] BackupFormatError),
+    #[error(transparent)]
+    Io(#[from] io::Error),
 }
 
 impl BackupReadError {
@@ -203,17 +190,8 @@ impl OpenedBackup {
     }
 
     fn text(&self) -> String {
-        let BackupHeader {
-            cluster,
-            cluster_name,
-            node,
-            at_ms,
-            index,
-            epoch,
-            shares,
-            threshold,
-            ..
-        } = &self.header;
+        let BackupHeader { cluster, cluster_name, node, at_ms, index, .. } = &self.header;
+        let BackupHeader { epoch, shares, threshold, .. } = &self.header;
         format!(
             "cluster {cluster_name} ({cluster}) as of {}, log index {index}, made by node {node}\n\
              opens with {threshold} of {shares} shares of epoch {epoch}\n{}",
@@ -276,13 +254,7 @@ pub(crate) async fn restore(
         return Err(Error::new(Reason::LocalFile, message, next));
     }
     let name = path.display().to_string();
-    match build(backup, &name, &disk, ledgers, accepted_s).await {
-        Ok(done) => Ok(done),
-        Err(error) => {
-            clear(data_dir);
-            Err(error)
-        }
-    }
+    build(backup, &name, &disk, ledgers, accepted_s).await.inspect_err(|_| clear(data_dir))
 }
 
 /// Returns whether the directory holds only the leftovers of an interrupted restore. A directory that a node has used
@@ -300,9 +272,7 @@ fn clear(data_dir: &Path) {
         entries.map(|entry| entry.path()).filter(|path| !path.ends_with(LOCK_FILE)).collect();
     paths.sort_by_key(|path| path.ends_with(RESTORE_MARKER_FILE));
     for path in paths {
-        let is_directory = path.is_dir();
-        let removed = if is_directory { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
-        if removed.is_err() {
+        if repair::remove(&path).is_err() {
             break;
         }
     }
@@ -411,7 +381,7 @@ fn unknown(
 }
 
 /// The inputs of `recover-quorum`.
-struct QuorumRecoveryInputs {
+pub(crate) struct QuorumRecoveryInputs {
     /// The time of the newest entry, in milliseconds since the Unix epoch.
     newest_ms: u64,
     ledgers: LedgerSet,

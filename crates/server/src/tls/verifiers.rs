@@ -49,6 +49,33 @@ impl ReloadableTrustStore {
     }
 }
 
+/// Delegates the checks of handshake signatures to a verifier of the trust store in the field `$store`.
+macro_rules! delegate_signature_checks {
+    ($store:tt, $verifier:ident) => {
+        fn verify_tls12_signature(
+            &self,
+            message: &[u8],
+            certificate: &CertificateDer<'_>,
+            signature: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, Error> {
+            self.$store.0.load().$verifier.verify_tls12_signature(message, certificate, signature)
+        }
+
+        fn verify_tls13_signature(
+            &self,
+            message: &[u8],
+            certificate: &CertificateDer<'_>,
+            signature: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, Error> {
+            self.$store.0.load().$verifier.verify_tls13_signature(message, certificate, signature)
+        }
+
+        fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+            self.$store.0.load().$verifier.supported_verify_schemes()
+        }
+    };
+}
+
 /// Verifies the client certificates of inbound connections.
 ///
 /// Rejects long chains before path building: about 50 KB of mutually signed certificates would keep the verifier, and
@@ -85,27 +112,7 @@ impl ClientCertVerifier for InboundCertVerifier {
         &[]
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.trusted.0.load().clients.verify_tls12_signature(message, certificate, signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.trusted.0.load().clients.verify_tls13_signature(message, certificate, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.trusted.0.load().clients.supported_verify_schemes()
-    }
+    delegate_signature_checks!(trusted, clients);
 }
 
 /// Verifies the server certificates of the peers to which this node connects.
@@ -124,25 +131,5 @@ impl ServerCertVerifier for PeerServerCertVerifier {
         self.0.0.load().servers.verify_server_cert(leaf, between, name, ocsp, now)
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.0.load().servers.verify_tls12_signature(message, certificate, signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.0.load().servers.verify_tls13_signature(message, certificate, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.0.load().servers.supported_verify_schemes()
-    }
+    delegate_signature_checks!(0, servers);
 }

@@ -62,7 +62,7 @@ pub(crate) use locks_of;
 /// written.
 pub(crate) struct SyncPacedFile {
     /// If present and its flag is set, writes wait for free space instead of failing on a full disk.
-    patient: Option<(Arc<dyn Disk>, WaitForSpaceFlag)>,
+    on_full_disk: Option<(Arc<dyn Disk>, WaitForSpaceFlag)>,
     file: Box<dyn StorageBackend>,
     unsynced: AtomicU64,
     at_most: u64,
@@ -71,12 +71,16 @@ pub(crate) struct SyncPacedFile {
 impl SyncPacedFile {
     /// Wraps `file` so that it is synced as soon as `at_most` bytes are unsynced.
     pub(crate) fn new(file: Box<dyn StorageBackend>, at_most: u64) -> SyncPacedFile {
-        SyncPacedFile { patient: None, file, unsynced: AtomicU64::new(0), at_most }
+        SyncPacedFile { on_full_disk: None, file, unsynced: AtomicU64::new(0), at_most }
     }
 
-    /// Makes writes wait for free space on a full disk once the `patience` flag is set.
-    pub(crate) fn patient(self, disk: Arc<dyn Disk>, patience: WaitForSpaceFlag) -> SyncPacedFile {
-        SyncPacedFile { patient: Some((disk, patience)), ..self }
+    /// Makes writes wait for free space on a full disk once the `may_wait` flag is set.
+    pub(crate) fn waiting_for_space(
+        self,
+        disk: Arc<dyn Disk>,
+        may_wait: WaitForSpaceFlag,
+    ) -> SyncPacedFile {
+        SyncPacedFile { on_full_disk: Some((disk, may_wait)), ..self }
     }
 }
 
@@ -110,8 +114,8 @@ impl StorageBackend for SyncPacedFile {
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let write = || self.file.write(offset, data);
-        match &self.patient {
-            Some((disk, patience)) if patience.load(Ordering::Relaxed) => {
+        match &self.on_full_disk {
+            Some((disk, may_wait)) if may_wait.load(Ordering::Relaxed) => {
                 retry_while_disk_full(&**disk, write)?
             }
             _ => write()?,

@@ -1,6 +1,5 @@
 //! The snapshot directory, which holds temporary files for snapshots that are being built, sent or received.
 
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -64,11 +63,5 @@ impl SnapshotStore {
             writer.write_chunk(&chunk?)?;
         }
         writer.finish()
-    }
-}
-
-impl fmt::Debug for SnapshotStore {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("SnapshotStore")
     }
 }

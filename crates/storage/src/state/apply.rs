@@ -3,7 +3,6 @@
 use std::array;
 use std::cell::RefCell;
 use std::collections::HashMap;
-use std::fmt;
 use std::ops::Bound;
 
 use conclave_core::state::records::{Record, Records, RecordsRead, Table};
@@ -141,11 +140,5 @@ impl Records for ApplyTxn {
         // Move the old value out of the cache, since later reads will see the new one.
         let seen = || self.seen.get_mut()[usize::from(table.number())].remove(key);
         changed.or_else(seen).unwrap_or_else(|| self.base.get(table, key))
-    }
-}
-
-impl fmt::Debug for ApplyTxn {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("ApplyTxn")
     }
 }

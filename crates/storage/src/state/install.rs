@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::lock::StateLockGuard;
 use super::{CurrentStateVersion, DATABASE_OPTIONS, STATE_FILE, StateFile};
-use crate::checksum::sealed;
+use crate::checksum::with_checksum;
 use crate::database::{self, StagedDatabase};
 use crate::limits::INSTALL_BATCH_BYTES;
 use crate::snapshot::{SnapshotError, SnapshotFile, SnapshotItem, SnapshotReader};
@@ -99,12 +99,6 @@ impl Drop for StagedStateFile {
     }
 }
 
-impl fmt::Debug for StagedStateFile {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("NewState")
-    }
-}
-
 /// Writes the snapshot's items in bounded transactions, without syncing, and returns the digest of its records.
 fn fill(new: &Database, snapshot: &mut SnapshotReader) -> Result<StateDigest, SnapshotError> {
     let mut digest = StateDigest::default();
@@ -172,7 +166,7 @@ fn write_records(
     for item in group {
         if let SnapshotItem::Record { table, key, value } = item {
             let place = tables::file_key(*table, key);
-            open.insert(place.as_slice(), sealed(table.name(), key, value).as_slice())?;
+            open.insert(place.as_slice(), with_checksum(table.name(), key, value).as_slice())?;
         }
     }
     Ok(())
@@ -183,7 +177,7 @@ fn write_applied(write: &WriteTransaction, group: &[SnapshotItem]) -> Result<(),
     let mut open = write.open_table(tables::APPLIED)?;
     for item in group {
         if let SnapshotItem::Applied { name, value } = item {
-            let stored = sealed(tables::APPLIED_NAME, name.as_bytes(), value);
+            let stored = with_checksum(tables::APPLIED_NAME, name.as_bytes(), value);
             open.insert(name.as_str(), stored.as_slice())?;
         }
     }
@@ -195,4 +189,10 @@ fn sync(new: &Database) -> Result<(), redb::Error> {
     write.set_durability(Durability::Immediate)?;
     write.set_two_phase_commit(true);
     Ok(write.commit()?)
+}
+
+impl fmt::Debug for StagedStateFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("StagedStateFile")
+    }
 }

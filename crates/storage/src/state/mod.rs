@@ -15,7 +15,6 @@ mod sorted_runs;
 mod write;
 
 use parking_lot::RwLock;
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -235,18 +234,6 @@ pub struct SyncedChanges {
     _frozen: Arc<UnsyncedOverlay>,
 }
 
-impl fmt::Debug for SyncedChanges {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Synced")
-    }
-}
-
-impl fmt::Debug for PendingSync {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("PendingSync")
-    }
-}
-
 impl SharedStateFile {
     fn stop(&self, what: &str, error: &redb::Error) -> ! {
         self.stopped.store(true, Ordering::Release);
@@ -256,10 +243,4 @@ impl SharedStateFile {
 
 fn stop(fatal: &FatalHook, what: &str, error: &redb::Error) -> ! {
     fatal.stop(&format!("{STATE_FILE}: {what}: {error}"))
-}
-
-impl fmt::Debug for StateFile {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("StateFile")
-    }
 }

@@ -9,7 +9,7 @@ use conclave_core::state::records::{Record, Table};
 use redb::{Database, ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable};
 
 use super::{STATE_FILE, stop};
-use crate::checksum::{damaged, opened};
+use crate::checksum::{damaged, verified};
 use crate::error::DataLossKind;
 use crate::fatal::FatalHook;
 use crate::tables;
@@ -107,7 +107,7 @@ impl OnDiskState {
     }
 
     fn checked(&self, table: &str, key: &[u8], stored: &[u8]) -> Vec<u8> {
-        match opened(table, key, stored) {
+        match verified(table, key, stored) {
             Some(value) => value.to_vec(),
             None => self.fatal.stop_lost(DataLossKind::State, &damaged(STATE_FILE, table, key)),
         }

@@ -7,7 +7,7 @@ use conclave_core::state::records::Table;
 use redb::{Database, Durability, ReadableTable};
 
 use super::overlay::UnsyncedOverlay;
-use crate::checksum::sealed;
+use crate::checksum::with_checksum;
 use crate::disk::rest;
 use crate::tables;
 
@@ -33,7 +33,7 @@ impl KeyedChange<'_> {
 
     /// Returns the checksummed value to store, or `None` for a removal.
     fn stored(&self) -> Option<Vec<u8>> {
-        self.value.map(|value| sealed(self.table.name(), self.key, value))
+        self.value.map(|value| with_checksum(self.table.name(), self.key, value))
     }
 }
 
@@ -69,7 +69,7 @@ pub(super) fn write(database: &Database, committed: &UnsyncedOverlay) -> Result<
     }
     let mut applied = write.open_table(tables::APPLIED)?;
     for (name, value) in committed.applied() {
-        let stored = sealed(tables::APPLIED_NAME, name.as_bytes(), value);
+        let stored = with_checksum(tables::APPLIED_NAME, name.as_bytes(), value);
         applied.insert(name.as_str(), stored.as_slice())?;
     }
     drop(applied);

@@ -2,6 +2,7 @@
 
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
+use crate::io::pagination;
 use crate::io::table;
 use clap::Args;
 use conclave_client::{Client, v1};
@@ -28,20 +29,13 @@ pub struct AcceptArgs {
 }
 
 pub(super) async fn list(arg: TenantScope, client: &Client) -> CliResult {
-    let mut request = v1::ListUnacceptedApproversRequest {
-        scope: arg.scope,
-        limit: 1_000,
-        cursor: String::new(),
+    let page = async |cursor| {
+        let scope = arg.scope.clone();
+        let request = v1::ListUnacceptedApproversRequest { scope, limit: 1_000, cursor };
+        let page = client.list_unaccepted_approvers(request).await?;
+        Ok((page.entitlements, page.next_cursor))
     };
-    let mut all = Vec::new();
-    loop {
-        let page = client.list_unaccepted_approvers(request.clone()).await?;
-        all.extend(page.entitlements);
-        request.cursor = page.next_cursor;
-        if request.cursor.is_empty() {
-            break;
-        }
-    }
+    let all = pagination::all(page).await?;
     let each = |it: &v1::Entitlement| json!({"principal": it.principal, "index": it.index, "description": it.description});
     let json = json!({"unaccepted": all.iter().map(each).collect::<Vec<Value>>()});
     let rows = all.into_iter().map(|it| [it.principal, it.index.to_string(), it.description]);

@@ -4,7 +4,9 @@ mod acceptance;
 
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
+use crate::io::output::change_json;
 use crate::io::output::{CliResult, CommandOutput};
+use crate::io::pagination;
 use crate::io::table;
 use crate::io::values::{parse_seconds, seconds_text, text_json};
 use clap::{Args, Subcommand};
@@ -92,19 +94,15 @@ pub(crate) async fn run(verb: PolicySubcommand, globals: &GlobalArgs) -> CliResu
 async fn list(client: &Client) -> CliResult {
     let v1::ListApprovalPoliciesAnswer { mut policies, log_index } =
         client.list_approval_policies().await?;
-    let mut request = v1::ListKeyApprovalPoliciesRequest { limit: 1_000, cursor: String::new() };
-    loop {
-        let page = match client.list_key_approval_policies(request.clone()).await {
+    let page = async |cursor| {
+        let request = v1::ListKeyApprovalPoliciesRequest { limit: 1_000, cursor };
+        match client.list_key_approval_policies(request).await {
             // Nodes of earlier releases cannot list the policies of keys.
-            Err(error) if error.code_name() == "UNIMPLEMENTED" => break,
-            page => page?,
-        };
-        policies.extend(page.policies);
-        request.cursor = page.next_cursor;
-        if request.cursor.is_empty() {
-            break;
+            Err(error) if error.code_name() == "UNIMPLEMENTED" => Ok(Default::default()),
+            page => page.map(|page| (page.policies, page.next_cursor)),
         }
-    }
+    };
+    policies.extend(pagination::all(page).await?);
     let listed = |policy: &v1::ApprovalPolicy| {
         let mut json = policy_json(policy);
         json["missing_approvers"] = policy.missing_approvers.into();
@@ -116,8 +114,7 @@ async fn list(client: &Client) -> CliResult {
 
 async fn set(args: SetArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
     if args.scope.starts_with("key:") || args.existing_keys {
-        let question = ConfirmationPrompt { yes: args.yes, command: "policy set" };
-        question.ensure_can_confirm()?;
+        let question = ConfirmationPrompt::new(args.yes, "policy set")?;
         question.ask("A key keeps its approval policy for good: nobody can remove it.").await?;
     }
     let request = v1::SetApprovalPolicyRequest {
@@ -156,11 +153,7 @@ pub(crate) fn shown(scope: &str, answer: &v1::ApprovalPolicyAnswer) -> CommandOu
 }
 
 fn json(answer: &v1::ApprovalPolicyAnswer) -> Value {
-    json!({
-        "policy": answer.policy.as_ref().map(policy_json),
-        "log_index": answer.log_index,
-        "replayed": answer.replayed,
-    })
+    change_json!(answer, "policy": answer.policy.as_ref().map(policy_json))
 }
 
 fn text(scope: &str, answer: &v1::ApprovalPolicyAnswer) -> String {

@@ -42,7 +42,7 @@ pub(crate) struct DeletionWindowArgs {
 
 /// A whole policy.
 #[derive(Debug, Args)]
-pub(crate) struct DeletionPolicyArgs {
+pub struct DeletionPolicyArgs {
     /// Start from this preset
     #[arg(long, value_parser = PossibleValuesParser::new(["layered", "scheduled", "soft-delete"]))]
     preset: Option<String>,

@@ -8,7 +8,8 @@ use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
 use crate::io::files::{OutFile, OverwritePolicy};
 use crate::io::output::{CliResult, CommandOutput};
-use crate::io::values::{parse_time, time_json, time_text};
+use crate::io::values::time_or_empty;
+use crate::io::values::{parse_time, time_json};
 use crate::offline::{OfflineRunner, OfflineTask};
 use clap::{Args, Subcommand};
 use conclave_client::{Client, Error, v1};
@@ -18,7 +19,11 @@ use serde_json::json;
 #[derive(Debug, Subcommand)]
 pub enum SnapshotSubcommand {
     /// Save a backup of the whole cluster to a file
-    Save(SaveArgs),
+    Save {
+        /// Where to write the backup (mode 0600)
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+    },
     /// Show of which cluster a backup is, from when, and which shares open it
     Inspect(FileArg),
     /// Check every byte of a backup; needs neither shares nor a cluster
@@ -30,15 +35,20 @@ pub enum SnapshotSubcommand {
     /// Make the data directory of a new cluster from a backup
     ///
     /// Start the node on it, unseal it with the shares of the backup, and let other nodes join it.
-    Restore(RestoreArgs),
-}
-
-/// Arguments of `operator snapshot save`.
-#[derive(Debug, Args)]
-pub struct SaveArgs {
-    /// Where to write the backup (mode 0600)
-    #[arg(long, value_name = "FILE")]
-    out: PathBuf,
+    Restore {
+        /// The backup
+        file: PathBuf,
+        /// Data directory of the node, as in its configuration: there must be none, or an empty one
+        #[arg(long, value_name = "DIR")]
+        data_dir: PathBuf,
+        /// File `ledger` from the data directory of an old node: the revocations and protections after the backup. May be
+        /// given several times
+        #[arg(long = "ledger", value_name = "FILE")]
+        ledgers: Vec<PathBuf>,
+        /// Accept that nothing is known of what happened to keys after this time: all of them come back Disabled
+        #[arg(long, value_name = "TIME", value_parser = parse_time)]
+        accept_ledger_as_of: Option<prost_types::Timestamp>,
+    },
 }
 
 /// The backup that a verb is about.
@@ -46,23 +56,6 @@ pub struct SaveArgs {
 pub struct FileArg {
     /// The backup
     file: PathBuf,
-}
-
-/// Arguments of `operator snapshot restore`.
-#[derive(Debug, Args)]
-pub struct RestoreArgs {
-    /// The backup
-    file: PathBuf,
-    /// Data directory of the node, as in its configuration: there must be none, or an empty one
-    #[arg(long, value_name = "DIR")]
-    data_dir: PathBuf,
-    /// File `ledger` from the data directory of an old node: the revocations and protections after the backup. May be
-    /// given several times
-    #[arg(long = "ledger", value_name = "FILE")]
-    ledgers: Vec<PathBuf>,
-    /// Accept that nothing is known of what happened to keys after this time: all of them come back Disabled
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    accept_ledger_as_of: Option<prost_types::Timestamp>,
 }
 
 /// Arguments of `operator recover-quorum`.
@@ -86,16 +79,11 @@ pub(super) async fn run(
     offline: OfflineRunner,
 ) -> CliResult {
     let work = match verb {
-        SnapshotSubcommand::Save(SaveArgs { out }) => return save(&out, globals, offline).await,
+        SnapshotSubcommand::Save { out } => return save(&out, globals, offline).await,
         SnapshotSubcommand::Schedule(args) => return schedule::run(args, globals).await,
         SnapshotSubcommand::Inspect(FileArg { file }) => OfflineTask::Inspect { file },
         SnapshotSubcommand::Verify(FileArg { file }) => OfflineTask::Verify { file },
-        SnapshotSubcommand::Restore(RestoreArgs {
-            file,
-            data_dir,
-            ledgers,
-            accept_ledger_as_of,
-        }) => {
+        SnapshotSubcommand::Restore { file, data_dir, ledgers, accept_ledger_as_of } => {
             let accepted_s = accept_ledger_as_of.map(|time| time.seconds);
             OfflineTask::Restore { file, data_dir, ledgers, accepted_s }
         }
@@ -119,14 +107,14 @@ async fn save(out: &Path, globals: &GlobalArgs, offline: OfflineRunner) -> CliRe
         let last = fetch(&client, first, |part| file.write(part)).await?;
         offline(OfflineTask::Verify { file: file.path().to_owned() }).await?;
         let path = file.finish(OverwritePolicy::Replace)?.display().to_string();
-        let made_at = last.made_at.as_ref();
+        let made_at = last.made_at;
         let json = json!({"backup": {
             "file": path,
             "bytes": last.length,
             "made_at": time_json(made_at),
             "log_index": last.log_index,
         }});
-        let made_at = time_text(made_at).unwrap_or_default();
+        let made_at = time_or_empty(made_at);
         let text =
             format!("{path} holds the cluster as of {made_at} (log index {})", last.log_index);
         return Ok(CommandOutput::new(json, text));
@@ -156,8 +144,7 @@ async fn fetch(
 
 pub(super) async fn recover_quorum(args: RecoverArgs, offline: OfflineRunner) -> CliResult {
     let RecoverArgs { data_dir, ledgers, yes } = args;
-    let question = ConfirmationPrompt { yes, command: "operator recover-quorum" };
-    question.ensure_can_confirm()?;
+    let question = ConfirmationPrompt::new(yes, "operator recover-quorum")?;
     let (_, impact) =
         offline(OfflineTask::Survey { data_dir: data_dir.clone(), ledgers: ledgers.clone() })
             .await?;

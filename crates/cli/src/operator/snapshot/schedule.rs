@@ -9,6 +9,7 @@ use serde_json::json;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
+use crate::io::output::change_json;
 use crate::io::output::{self, CliResult, CommandOutput};
 use crate::io::table;
 use crate::io::values::{backup_json, backup_text, counted, parse_seconds, seconds_text};
@@ -52,16 +53,12 @@ pub(super) async fn run(args: ScheduleArgs, globals: &GlobalArgs) -> CliResult {
         }
         false => client.get_backup_schedule().await?,
     };
-    let json = json!({
-        "schedule": answer.schedule.as_ref().map(|schedule| json!({
-            "every_s": schedule.every_s,
-            "keep": schedule.keep,
-            "folder": schedule.folder,
-        })),
-        "newest": answer.newest.as_ref().map(backup_json),
-        "log_index": answer.log_index,
-        "replayed": answer.replayed,
-    });
+    let schedule = answer
+        .schedule
+        .as_ref()
+        .map(|it| json!({"every_s": it.every_s, "keep": it.keep, "folder": it.folder}));
+    let newest = answer.newest.as_ref().map(backup_json);
+    let json = change_json!(answer, "schedule": schedule, "newest": newest);
     let mut text = match answer.schedule {
         None => "nodes make no backups by themselves\n".to_owned(),
         Some(v1::BackupSchedule { every_s, keep, folder }) => format!(

@@ -69,13 +69,13 @@ async fn migrate(
     let keys = old.convert_state(&mut records)?;
     let seal = State(&records).seal().ok_or_else(|| old.not_initialized())?;
     records.finish();
-    let last = old.last_log_id();
+    let last = old.log.last;
     files
         .begin_converted(ACTION, restore::lineage(), last.term, last.index)
         .await
         .map_err(failed)?;
     old.copy_journals(&**staging.disk())?;
-    let (cluster_name, node_id) = (old.cluster_name(), old.node_id());
+    let (cluster_name, node_id) = (&old.identity.cluster_name, old.identity.node_id);
     data_dir::create_identity(&**staging.disk(), cluster_name, node_id, &SystemEntropy)
         .map_err(failed)?;
     restore::mark_ready(staging.disk())?;
@@ -96,26 +96,22 @@ async fn migrate(
 
 /// Summarises the old node's log position as JSON and text, so that the operator can choose which node to migrate.
 fn describe(old: &Format1Directory) -> (Value, String) {
-    let last = old.last_log_id();
+    let last = old.log.last;
     let json = json!({
-        "cluster_name": old.cluster_name(),
-        "node": old.node_id(),
+        "cluster_name": old.identity.cluster_name,
+        "node": old.identity.node_id,
         "term": last.term,
         "log_index": last.index,
-        "replayed_entries": old.unapplied_entries(),
-        "use_records": old.use_records(),
-        "discarded_incomplete_write": old.has_incomplete_write(),
+        "replayed_entries": old.log.unapplied,
+        "use_records": old.use_records,
+        "discarded_incomplete_write": old.has_incomplete_write,
         "data_dir": null,
     });
     let mut text = format!(
         "Node {} of cluster {}: term {}, log index {} (entries not yet in the state file: {}).\n",
-        old.node_id(),
-        old.cluster_name(),
-        last.term,
-        last.index,
-        old.unapplied_entries(),
+        old.identity.node_id, old.identity.cluster_name, last.term, last.index, old.log.unapplied,
     );
-    if old.has_incomplete_write() {
+    if old.has_incomplete_write {
         text.push_str("The last write to its log is incomplete and is not included.\n");
     }
     (json, text)

@@ -94,18 +94,33 @@ impl DataDir {
                 format!("{}: what is damaged cannot be put aside: {error}", path.display());
             ExitError::refused(problem, "check the disk")
         };
-        let anew = repair::quarantine_damaged_files(path).map_err(not_repaired)?;
+        let kept_id = repair::quarantine_damaged_files(path).map_err(not_repaired)?;
         let begins_anew = restore_marker::starts_new_cluster(&disk).map_err(|error| {
             let problem = format!("{}: the directory is not ready: {error}", path.display());
             ExitError::refused(problem, "run that command again, or use another directory")
         })?;
         let directory = DataDirOpener { config, disk: Arc::new(disk), begins_anew };
-        let identity = directory.identity(entropy, anew)?;
+        let identity = directory.identity(entropy, kept_id)?;
         repair::finish(path).map_err(not_repaired)?;
         let node_key = directory.node_key()?;
         let identity =
             Arc::new(IdentityFile { disk: directory.disk.clone(), current: Mutex::new(identity) });
         Ok(DataDir { disk: directory.disk, node_key, identity, begins_anew, lock })
+    }
+}
+
+impl DataDirIdentity {
+    /// Creates the identity of a node that belongs to no cluster yet.
+    fn new(cluster_name: &str, node_id: u32, member_id: u64) -> DataDirIdentity {
+        DataDirIdentity {
+            keyspace_id: None,
+            cluster_id: None,
+            cluster_name: cluster_name.to_owned(),
+            node_id,
+            member_id,
+            format: FORMAT,
+            joined: None,
+        }
     }
 }
 
@@ -149,15 +164,7 @@ impl DataDir {
     /// Returns an identity file for a fresh test directory.
     pub fn identity_for_tests(path: &Path) -> IdentityFile {
         let disk = Arc::new(FsDisk::open(path).unwrap());
-        let identity = DataDirIdentity {
-            keyspace_id: None,
-            cluster_id: None,
-            cluster_name: "dev".to_owned(),
-            node_id: 1,
-            member_id: 7,
-            format: FORMAT,
-            joined: None,
-        };
+        let identity = DataDirIdentity::new("dev", 1, 7);
         IdentityFile { disk, current: Mutex::new(identity) }
     }
 }
@@ -173,7 +180,7 @@ impl DataDirOpener<'_> {
     fn identity(
         &self,
         entropy: &dyn Entropy,
-        anew: Option<u64>,
+        kept_id: Option<u64>,
     ) -> Result<DataDirIdentity, ExitError> {
         let has_log = self.disk.exists(LOG_DIRECTORY);
         let has_log = has_log.map_err(|error| self.io(LOG_DIRECTORY, &error))?;
@@ -182,7 +189,7 @@ impl DataDirOpener<'_> {
         let identity = match bytes {
             Some(bytes) => self.parse(&bytes)?,
             None if has_log && !self.begins_anew => return Err(self.incomplete(IDENTITY_FILE)),
-            None => return self.make(entropy, anew),
+            None => return self.make(entropy, kept_id),
         };
         self.refuse_another_owner(&identity)?;
         if identity.cluster_id.is_some() && !has_log {
@@ -191,24 +198,26 @@ impl DataDirOpener<'_> {
         Ok(identity)
     }
 
-    /// Creates the identity, writing the node key first so that an identity always implies a key. If `anew` holds a
+    /// Creates the identity, writing the node key first so that an identity always implies a key. If `kept_id` holds a
     /// member id, a repaired node is rejoining under the id that an Operator admitted, and keeps its key.
-    fn make(&self, entropy: &dyn Entropy, anew: Option<u64>) -> Result<DataDirIdentity, ExitError> {
-        if anew.is_none() {
+    fn make(
+        &self,
+        entropy: &dyn Entropy,
+        kept_id: Option<u64>,
+    ) -> Result<DataDirIdentity, ExitError> {
+        if kept_id.is_none() {
             let key = NodeKey::generate(entropy);
             write_small_file_atomically(&*self.disk, KEY_FILE, key.to_stored().expose())
                 .map_err(|error| self.io(KEY_FILE, &error))?;
         }
-        let identity = DataDirIdentity {
-            keyspace_id: None,
-            cluster_id: None,
-            cluster_name: self.config.cluster.name.clone(),
-            node_id: self.config.node.id,
-            member_id: anew.unwrap_or_else(|| random_member_id(entropy)),
-            format: FORMAT,
-            // After a repair that lost its Raft state, the node must rejoin the existing cluster, not bootstrap.
-            joined: repair::has_lost_its_log(&self.config.node.data_dir).then(Vec::new),
-        };
+        let Config { cluster, node, .. } = self.config;
+        let mut identity = DataDirIdentity::new(
+            &cluster.name,
+            node.id,
+            kept_id.unwrap_or_else(|| random_member_id(entropy)),
+        );
+        // After a repair that lost its Raft state, the node must rejoin the existing cluster, not bootstrap.
+        identity.joined = repair::has_lost_its_log(&node.data_dir).then(Vec::new);
         write(&*self.disk, &identity).map_err(|error| self.io(IDENTITY_FILE, &error))?;
         Ok(identity)
     }
@@ -304,16 +313,7 @@ pub fn create_identity(
     entropy: &dyn Entropy,
 ) -> std::io::Result<()> {
     write_small_file_atomically(disk, KEY_FILE, NodeKey::generate(entropy).to_stored().expose())?;
-    let identity = DataDirIdentity {
-        keyspace_id: None,
-        cluster_id: None,
-        cluster_name: cluster_name.to_owned(),
-        node_id,
-        member_id: random_member_id(entropy),
-        format: FORMAT,
-        joined: None,
-    };
-    write(disk, &identity)
+    write(disk, &DataDirIdentity::new(cluster_name, node_id, random_member_id(entropy)))
 }
 
 fn parse(bytes: &[u8]) -> Result<DataDirIdentity, String> {
@@ -359,7 +359,7 @@ const CHECKSUM_LINE_PREFIX: &str = "  \"check\": \"";
 
 fn check(text: &str) -> String {
     let digest = CanonicalHasher::new("conclave node.json v1").text(text).finish();
-    digest[..8].iter().map(|byte| format!("{byte:02x}")).collect()
+    data_encoding::HEXLOWER.encode(&digest[..8])
 }
 
 /// Returns whether the checksum of `node.json` matches. Files from earlier builds have none and are accepted.

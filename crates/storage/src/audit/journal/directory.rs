@@ -1,6 +1,6 @@
 //! Manages the data-plane audit segments in `audit/`: naming, creation, and the total size limit.
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -126,7 +126,7 @@ impl SegmentDirectory {
             Err(HeaderError::Newer(found)) => return Err(newer(id, found)),
             Err(HeaderError::Damaged(_)) => 0,
         };
-        self.closed().insert(id, ClosedAuditSegment { begun_ms, bytes });
+        self.closed.lock().insert(id, ClosedAuditSegment { begun_ms, bytes });
         Ok(())
     }
 
@@ -187,12 +187,12 @@ impl SegmentDirectory {
 
     /// Returns the creation time of each closed segment.
     pub(super) fn begun(&self) -> Vec<(SegmentId, u64)> {
-        self.closed().iter().map(|(id, closed)| (*id, closed.begun_ms)).collect()
+        self.closed.lock().iter().map(|(id, closed)| (*id, closed.begun_ms)).collect()
     }
 
     /// Returns the file name and length of each closed segment.
     pub(super) fn lengths(&self) -> Vec<(String, ExpectedFileLength)> {
-        let closed = self.closed();
+        let closed = self.closed.lock();
         closed
             .iter()
             .map(|(id, segment)| (name(*id), ExpectedFileLength::Exactly(segment.bytes)))
@@ -201,14 +201,14 @@ impl SegmentDirectory {
 
     /// Updates the index to match a closed segment that was deleted or modified externally.
     pub(super) fn has_changed(&self, changed: &str) -> io::Result<()> {
-        let id = self.closed().keys().copied().find(|id| name(*id) == changed);
+        let id = self.closed.lock().keys().copied().find(|id| name(*id) == changed);
         let Some(id) = id else { return Ok(()) };
         let length = match self.open(id) {
             Ok(file) => Some(file.len()?),
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(error),
         };
-        let mut closed = self.closed();
+        let mut closed = self.closed.lock();
         match (length, closed.get_mut(&id)) {
             (Some(bytes), Some(segment)) => segment.bytes = bytes,
             _ => drop(closed.remove(&id)),
@@ -218,7 +218,7 @@ impl SegmentDirectory {
 
     /// Records a full segment as closed.
     pub(super) fn close(&self, id: SegmentId, closed: ClosedAuditSegment) {
-        self.closed().insert(id, closed);
+        self.closed.lock().insert(id, closed);
     }
 
     /// Returns the size at which a segment is rotated. It is reduced under a small size limit, so that the active
@@ -235,7 +235,7 @@ impl SegmentDirectory {
     /// Deletes the oldest segments until the closed ones, plus all active ones at full size, fit the size limit.
     pub(super) fn make_room(&self, left: u64) {
         let open = left + self.segment_bytes() * self.workers();
-        let mut closed = self.closed();
+        let mut closed = self.closed.lock();
         while closed.values().map(|segment| segment.bytes).sum::<u64>() + open
             > self.config.keep_bytes
         {
@@ -255,10 +255,6 @@ impl SegmentDirectory {
                 ),
             }
         }
-    }
-
-    fn closed(&self) -> MutexGuard<'_, BTreeMap<SegmentId, ClosedAuditSegment>> {
-        self.closed.lock()
     }
 }
 

@@ -149,9 +149,3 @@ impl AuditJournals {
         }
     }
 }
-
-impl std::fmt::Debug for AuditJournals {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Journals").field("workers", &self.journals.len()).finish()
-    }
-}

@@ -1,6 +1,6 @@
 //! One worker's data-plane audit journal: appending records and rotating segments.
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -73,7 +73,7 @@ impl JournalFile {
 
     /// Returns the active segment's id, creation time and file handle.
     pub(super) fn segment(&self) -> (SegmentId, (u64, Arc<dyn StorageBackend>)) {
-        let active = self.active();
+        let active = self.active.lock();
         ((self.worker, active.number), (active.begun_ms, active.file.clone()))
     }
 
@@ -85,14 +85,14 @@ impl JournalFile {
 
     /// Returns the active segment's file name and minimum length.
     pub(super) fn length(&self) -> (String, ExpectedFileLength) {
-        let active = self.active();
+        let active = self.active.lock();
         (name((self.worker, active.number)), ExpectedFileLength::AtLeast(active.bytes))
     }
 
     /// If `changed` is the active segment, recreates its file from the open handle, which survives deletion. If the
     /// contents are corrupt, the file is kept as it is and the journal rotates to a new segment.
     pub(super) fn put_back(&self, changed: &str) -> io::Result<()> {
-        let mut active = self.active();
+        let mut active = self.active.lock();
         let id = (self.worker, active.number);
         if name(id) != changed {
             return Ok(());
@@ -116,7 +116,7 @@ impl JournalFile {
     /// Syncs the active segment if it is dirty, without holding the lock during the sync.
     pub(super) fn sync(&self) {
         let (file, end) = {
-            let mut active = self.active();
+            let mut active = self.active.lock();
             if !std::mem::take(&mut active.dirty) {
                 return;
             }
@@ -163,7 +163,7 @@ impl JournalFile {
     /// If the last write failed, tests whether the journal is writable again.
     pub(super) fn probe(&self) {
         if self.cannot_write() {
-            let active = self.active();
+            let active = self.active.lock();
             let result = active.probe();
             self.told(&active, &result);
         }
@@ -219,10 +219,6 @@ impl JournalFile {
             _ => {}
         }
     }
-
-    fn active(&self) -> MutexGuard<'_, ActiveAuditSegment> {
-        self.active.lock()
-    }
 }
 
 impl AuditJournal for JournalFile {
@@ -230,7 +226,7 @@ impl AuditJournal for JournalFile {
         if self.directory.is_held_up.load(Ordering::Acquire) {
             return Err(JournalBlocked);
         }
-        let mut active = self.active();
+        let mut active = self.active.lock();
         let was_dirty = active.dirty;
         let result = self.try_append(&mut active, uses);
         if result.is_err() || self.cannot_write() {
@@ -248,7 +244,7 @@ impl AuditJournal for JournalFile {
 
     fn durable(&self) -> Option<BoxFuture<'_, ()>> {
         self.directory.config.answers_wait.then(|| {
-            let written = self.active().position.next_seq;
+            let written = self.active.lock().position.next_seq;
             Box::pin(async move {
                 let mut synced = self.synced.subscribe();
                 // This fails only once the journal is dropped, and then no response is sent anyway.

@@ -31,7 +31,6 @@ use conclave_storage::{Disk, ReadOnlyDatabase};
 use rustix::fs::{FlockOperation, flock};
 use serde::Deserialize;
 
-use entries::LogId;
 use log::Format1LogTail;
 
 const LOCK_FILE: &str = "LOCK";
@@ -53,19 +52,21 @@ const USE_ANOTHER: &str =
 /// A verified format 1 data directory. Its lock keeps a node from starting on it while this value exists.
 pub struct Format1Directory {
     path: PathBuf,
-    identity: Format1Identity,
+    pub identity: Format1Identity,
     state: ReadOnlyDatabase,
-    log: Format1LogTail,
-    has_incomplete_write: bool,
-    use_records: u64,
+    pub log: Format1LogTail,
+    /// Whether the last write to the log was discarded.
+    pub has_incomplete_write: bool,
+    /// The number of records in the data-plane audit log.
+    pub use_records: u64,
     _lock: Option<File>,
 }
 
 /// The fields of `node.json` that carry over. The new cluster and its first member get new ids.
 #[derive(Deserialize)]
-struct Format1Identity {
-    cluster_name: String,
-    node_id: u32,
+pub struct Format1Identity {
+    pub cluster_name: String,
+    pub node_id: u32,
     format: u32,
 }
 
@@ -113,36 +114,6 @@ impl Format1Directory {
             _lock: lock,
         };
         if has_seal { Ok(directory) } else { Err(directory.not_initialized()) }
-    }
-
-    /// `cluster.name` of the node.
-    pub fn cluster_name(&self) -> &str {
-        &self.identity.cluster_name
-    }
-
-    /// `node.id` of the node.
-    pub fn node_id(&self) -> u32 {
-        self.identity.node_id
-    }
-
-    /// The last entry of the log.
-    pub fn last_log_id(&self) -> LogId {
-        self.log.last
-    }
-
-    /// Returns the number of Raft log entries not yet applied to the state file.
-    pub fn unapplied_entries(&self) -> u64 {
-        self.log.unapplied
-    }
-
-    /// Returns the number of records in the data-plane audit log.
-    pub fn use_records(&self) -> u64 {
-        self.use_records
-    }
-
-    /// Whether the last write to the log was discarded.
-    pub fn has_incomplete_write(&self) -> bool {
-        self.has_incomplete_write
     }
 
     /// Writes the state as of the last entry of the log into empty `records`, and returns the number of keys.
