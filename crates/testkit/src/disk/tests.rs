@@ -183,7 +183,7 @@ fn a_failed_write_changes_nothing_and_all_later_ones_fail() {
     file.write(0, b"OLD").unwrap();
     for _ in 0..2 {
         let error = file.write(0, b"new").unwrap_err();
-        assert_eq!(error.to_string(), "simulated I/O error in write");
+        assert_eq!(error.to_string(), "I/O error: simulated I/O error in write");
     }
     file.set_len(2).unwrap();
     file.sync_data().unwrap();
