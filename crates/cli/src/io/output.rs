@@ -1,5 +1,6 @@
 //! The one place that writes to stdout and stderr.
 
+use clap::ValueEnum;
 use std::io::{self, IsTerminal, Write};
 
 use conclave_client::Error;
@@ -9,7 +10,6 @@ use serde_json::{Value, json};
 use crate::advice::with_cli_names;
 use crate::error::CliError;
 use crate::exit;
-use crate::globals::OutputFormat;
 
 /// The output of a completed command, in JSON and text form, with its exit code.
 #[derive(Debug)]
@@ -58,6 +58,14 @@ impl CommandOutput {
         }
     }
 }
+
+/// Builds a JSON object from the given fields, followed by the `log_index` and `replayed` of `$answer`.
+macro_rules! change_json {
+    ($answer:expr $(, $name:literal: $value:expr)* $(,)?) => {
+        serde_json::json!({$($name: $value,)* "log_index": $answer.log_index, "replayed": $answer.replayed})
+    };
+}
+pub(crate) use change_json;
 
 /// The JSON form of an error.
 pub(crate) fn error_json(error: &Error) -> Value {
@@ -139,6 +147,15 @@ pub(crate) fn stdout_is_terminal() -> bool {
 /// Whether the user can be prompted: both stdin and stderr are terminals. Always false in unit tests.
 pub(crate) fn can_prompt() -> bool {
     !cfg!(test) && io::stdin().is_terminal() && io::stderr().is_terminal()
+}
+
+/// The form of results.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum OutputFormat {
+    /// For people.
+    Table,
+    /// One JSON value, stable.
+    Json,
 }
 
 #[cfg(test)]

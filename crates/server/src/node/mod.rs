@@ -5,7 +5,7 @@ pub(crate) mod data_dir;
 mod front_ends;
 mod join;
 mod reload;
-mod repair;
+pub(crate) mod repair;
 mod seal_observer;
 
 use crate::audit::journals::NodeAuditLogs;
@@ -26,7 +26,7 @@ use crate::process::systemd_notify::{self, notify};
 use crate::process::watchdog::{Watchdog, WatchdogProbe};
 use crate::restore::ledger::RevocationLogObserver;
 use crate::tls::NodeTls;
-use crate::{exit, outbound_client, restore};
+use crate::{exit, outbound_client};
 use conclave_core::health::alarms::Alarms;
 use conclave_core::ports::platform::{Entropy, random_uuid};
 use conclave_core::ports::replica::Member;
@@ -38,7 +38,7 @@ use conclave_raft::{
 use conclave_service::config::{ApiConfig, TlsReloadHook};
 use conclave_service::node::{NodeComponents, Services};
 use conclave_storage::{DataLossKind, FatalHook, LOST_NODE, LogOptions, ThreadSpawner};
-use data_dir::{DataDir, DataDirIdentity};
+use data_dir::{DataDir, DataDirIdentity, restore_marker};
 use reload::ReloadableConfig;
 use seal_observer::SealChangeObserver;
 use std::io::Write;
@@ -127,8 +127,11 @@ async fn live(
         start(files, directory, sockets.peer, &hang_up, alarms.clone())?;
     let sinks =
         AuditSinks::start(config, &journals.files, &services).map_err(|e| cannot_run(&e))?;
-    let on =
-        front_ends::Switches { console: config.console.enabled, key_protect: true, json: true };
+    let on = front_ends::Switches {
+        console: config.console.enabled,
+        key_protect: config.key_protect.enabled,
+        json: config.json.enabled,
+    };
     let routes = |journal| conclave_api::routes(&services, journal);
     let routers = journals.of_workers().map(|journal| {
         listen::behind_proxies(front_ends::api(routes(journal), on), &config.api.trusted_proxies)
@@ -318,7 +321,7 @@ fn start(
     let member = RunningNode::start(raft, seams, tls.peer()?, peer_listener)
         .map_err(|error| storage(config, &error))?;
     if begins_anew {
-        restore::remove_restore_marker(&*files_of_node).map_err(|error| cannot_run(&error))?;
+        restore_marker::remove(&*files_of_node).map_err(|error| cannot_run(&error))?;
     }
     let services = Services::new(shared, Arc::new(member.node().clone()));
     Ok(StartedNodeParts { member, services, journals, ledger, _lock: lock })

@@ -1,21 +1,17 @@
 //! Offline implementation of `conclave operator snapshot` and `recover-quorum`; no running cluster is needed.
-//!
-//! A data directory that will start a new cluster contains a marker file. While the marker says "unfinished", the node
-//! refuses to start. Once it says "ready", the first start makes the node the only member and removes the marker.
 
 pub(crate) mod ledger;
 mod summary;
 
-use crate::audit::verify;
+use crate::node::data_dir::restore_marker::{READY, RESTORE_MARKER_FILE, UNFINISHED};
+use crate::node::repair;
 use std::fs::{self, File};
-use std::future::Future;
 use std::io::{self, Read, Seek, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::pin::Pin;
 use std::sync::Arc;
 
-use conclave_cli::offline::{OfflineResult, OfflineTask};
+use conclave_cli::offline::OfflineResult;
 use conclave_client::{Error, Reason};
 use conclave_core::backup::{
     self, BackupFormatError, BackupHeader, BackupIncrement, BackupSignature,
@@ -25,14 +21,11 @@ use conclave_core::restore::LedgerGapPolicy;
 use conclave_core::restore::ledger::LedgerSet;
 use conclave_core::state::State;
 use conclave_core::state::records::{RecordsRead, Table};
-use conclave_crypto::seal::commitment::sign;
-use conclave_crypto::seal::share::Share;
 use conclave_raft::restore::force_new_cluster::OfflineNodeFiles;
 use conclave_storage::{
     DirectoryLock, Disk, FatalHook, FsDisk, LOCK_FILE, SnapshotItem, SnapshotReader, ThreadSpawner,
     read_small_file, write_small_file_atomically,
 };
-use data_encoding::BASE64;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -41,68 +34,6 @@ use self::summary::RestoreSummary;
 use crate::exit;
 use crate::node::data_dir::{self, IDENTITY_FILE, KEY_FILE};
 use crate::process::system::{SystemClock, SystemEntropy};
-
-const RESTORE_MARKER_FILE: &str = "anew";
-const UNFINISHED: &[u8] = b"unfinished\n";
-const READY: &[u8] = b"ready\n";
-
-/// Returns whether this data directory is marked to start a new cluster.
-///
-/// # Errors
-/// Fails if the restore or quorum recovery was interrupted, or if the marker file cannot be read.
-pub fn starts_new_cluster(disk: &dyn Disk) -> io::Result<bool> {
-    match read_small_file(disk, RESTORE_MARKER_FILE)? {
-        None => Ok(false),
-        Some(mark) if mark == READY => Ok(true),
-        Some(_) => {
-            Err(io::Error::other("a restore, or recover-quorum, was interrupted: run it again"))
-        }
-    }
-}
-
-/// Removes the restore marker once the new cluster has started.
-///
-/// # Errors
-/// Returns any I/O error.
-pub fn remove_restore_marker(disk: &dyn Disk) -> io::Result<()> {
-    disk.remove(RESTORE_MARKER_FILE)?;
-    disk.sync_dir("")
-}
-
-/// Runs a CLI operation that needs no running cluster, such as a restore or an audit log check.
-pub fn offline(work: OfflineTask) -> Pin<Box<dyn Future<Output = OfflineResult>>> {
-    Box::pin(async move {
-        match work {
-            OfflineTask::Inspect { file } => inspect(&file),
-            OfflineTask::Verify { file } => verify(&file),
-            OfflineTask::Restore { file, data_dir, ledgers, accepted_s } => {
-                restore(&file, &data_dir, &ledgers, accepted_s).await
-            }
-            OfflineTask::Survey { data_dir, ledgers } => {
-                survey(&data_dir, &ledgers).await.map(|(done, _)| done)
-            }
-            OfflineTask::VerifyAudit { folder, anchors } => {
-                verify::check(&folder, anchors.as_deref())
-            }
-            OfflineTask::Sign { share, keyspace, message } => {
-                let epoch = share.header().epoch;
-                let share = Share::from_text(&share).map_err(|error| {
-                    Error::new(
-                        Reason::ShareDamaged,
-                        error.to_string(),
-                        "compare it with the original",
-                    )
-                })?;
-                let signature = sign(keyspace, epoch, &share, &message);
-                Ok((BASE64.encode(&signature).into(), String::new()))
-            }
-            OfflineTask::RecoverQuorum { data_dir, ledgers } => recover(&data_dir, &ledgers).await,
-            OfflineTask::MigrateData { from, data_dir, discard_incomplete_write } => {
-                crate::migrate::data::run(from, data_dir, discard_incomplete_write).await
-            }
-        }
-    })
-}
 
 /// An opened backup.
 struct OpenedBackup {
@@ -165,21 +96,12 @@ impl BackupIncrementReader {
 }
 
 /// An error while reading the header or an increment of a backup file.
+#[derive(Debug, thiserror::Error)]
 enum BackupReadError {
-    Header(BackupFormatError),
-    Io(io::Error),
-}
-
-impl From<BackupFormatError> for BackupReadError {
-    fn from(error: BackupFormatError) -> BackupReadError {
-        BackupReadError::Header(error)
-    }
-}
-
-impl From<io::Error> for BackupReadError {
-    fn from(error: io::Error) -> BackupReadError {
-        BackupReadError::Io(error)
-    }
+    #[error(transparent)]
+    Header(#[from] BackupFormatError),
+    #[error(transparent)]
+    Io(#[from] io::Error),
 }
 
 impl BackupReadError {
@@ -268,17 +190,8 @@ impl OpenedBackup {
     }
 
     fn text(&self) -> String {
-        let BackupHeader {
-            cluster,
-            cluster_name,
-            node,
-            at_ms,
-            index,
-            epoch,
-            shares,
-            threshold,
-            ..
-        } = &self.header;
+        let BackupHeader { cluster, cluster_name, node, at_ms, index, .. } = &self.header;
+        let BackupHeader { epoch, shares, threshold, .. } = &self.header;
         format!(
             "cluster {cluster_name} ({cluster}) as of {}, log index {index}, made by node {node}\n\
              opens with {threshold} of {shares} shares of epoch {epoch}\n{}",
@@ -288,12 +201,12 @@ impl OpenedBackup {
     }
 }
 
-fn inspect(path: &Path) -> OfflineResult {
+pub(crate) fn inspect(path: &Path) -> OfflineResult {
     let backup = OpenedBackup::open(path)?;
     Ok((json!({"backup": backup.json()}), backup.text()))
 }
 
-fn verify(path: &Path) -> OfflineResult {
+pub(crate) fn verify(path: &Path) -> OfflineResult {
     let mut backup = OpenedBackup::open(path)?;
     let name = path.display().to_string();
     // Only the small `Meta` table is loaded: it holds the keyspace id and public key that `check` compares.
@@ -321,7 +234,7 @@ fn verify(path: &Path) -> OfflineResult {
     Ok((json!({"ok": true, "backup": json}), text))
 }
 
-async fn restore(
+pub(crate) async fn restore(
     path: &Path,
     data_dir: &Path,
     ledgers: &[PathBuf],
@@ -341,13 +254,7 @@ async fn restore(
         return Err(Error::new(Reason::LocalFile, message, next));
     }
     let name = path.display().to_string();
-    match build(backup, &name, &disk, ledgers, accepted_s).await {
-        Ok(done) => Ok(done),
-        Err(error) => {
-            clear(data_dir);
-            Err(error)
-        }
-    }
+    build(backup, &name, &disk, ledgers, accepted_s).await.inspect_err(|_| clear(data_dir))
 }
 
 /// Returns whether the directory holds only the leftovers of an interrupted restore. A directory that a node has used
@@ -365,9 +272,7 @@ fn clear(data_dir: &Path) {
         entries.map(|entry| entry.path()).filter(|path| !path.ends_with(LOCK_FILE)).collect();
     paths.sort_by_key(|path| path.ends_with(RESTORE_MARKER_FILE));
     for path in paths {
-        let is_directory = path.is_dir();
-        let removed = if is_directory { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
-        if removed.is_err() {
+        if repair::remove(&path).is_err() {
             break;
         }
     }
@@ -476,7 +381,7 @@ fn unknown(
 }
 
 /// The inputs of `recover-quorum`.
-struct QuorumRecoveryInputs {
+pub(crate) struct QuorumRecoveryInputs {
     /// The time of the newest entry, in milliseconds since the Unix epoch.
     newest_ms: u64,
     ledgers: LedgerSet,
@@ -484,7 +389,7 @@ struct QuorumRecoveryInputs {
 }
 
 /// Checks the directory and the ledgers without changing anything, and says what `recover-quorum` would do.
-async fn survey(
+pub(crate) async fn survey(
     data_dir: &Path,
     ledgers: &[PathBuf],
 ) -> Result<((Value, String), QuorumRecoveryInputs), Error> {
@@ -526,7 +431,7 @@ async fn survey(
     Ok(((json, text), QuorumRecoveryInputs { newest_ms, ledgers, notes }))
 }
 
-async fn recover(data_dir: &Path, paths: &[PathBuf]) -> OfflineResult {
+pub(crate) async fn recover(data_dir: &Path, paths: &[PathBuf]) -> OfflineResult {
     let ((mut json, _), QuorumRecoveryInputs { newest_ms, ledgers, notes }) =
         survey(data_dir, paths).await?;
     let (disk, _lock) = lock_data_dir(data_dir)?;

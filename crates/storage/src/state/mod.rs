@@ -5,17 +5,16 @@
 //! changes of many entries once, in key order. After a crash the file holds the state and metadata of the last sync.
 
 mod apply;
+mod export;
 mod install;
 mod lock;
 mod on_disk;
 mod overlay;
 mod read;
 mod sorted_runs;
-pub(crate) mod tables;
 mod write;
 
 use parking_lot::RwLock;
-use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -27,12 +26,14 @@ use crate::disk::Disk;
 use crate::error::OpenError;
 use crate::fatal::FatalHook;
 use crate::limits::{STATE_CACHE_BYTES, UNSYNCED_BYTES};
+use crate::tables;
 use lock::{StateLock, StateLockGuard};
 use on_disk::OnDiskState;
 use overlay::{BatchChanges, TableLowerBounds, UnsyncedOverlay};
 use read::StateVersion;
 
 pub use apply::ApplyTxn;
+pub use export::SnapshotStream;
 pub use install::StagedStateFile;
 pub use read::ReadTxn;
 
@@ -233,18 +234,6 @@ pub struct SyncedChanges {
     _frozen: Arc<UnsyncedOverlay>,
 }
 
-impl fmt::Debug for SyncedChanges {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Synced")
-    }
-}
-
-impl fmt::Debug for PendingSync {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("PendingSync")
-    }
-}
-
 impl SharedStateFile {
     fn stop(&self, what: &str, error: &redb::Error) -> ! {
         self.stopped.store(true, Ordering::Release);
@@ -254,10 +243,4 @@ impl SharedStateFile {
 
 fn stop(fatal: &FatalHook, what: &str, error: &redb::Error) -> ! {
     fatal.stop(&format!("{STATE_FILE}: {what}: {error}"))
-}
-
-impl fmt::Debug for StateFile {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("StateFile")
-    }
 }
