@@ -65,7 +65,7 @@ pub enum Outcome {
 
 /// One call of one client.
 #[derive(Clone, Debug, Serialize)]
-pub struct HistoryEvent {
+pub struct RecordedCall {
     /// Number of the client.
     pub client: u32,
     /// Id of the node that the request was sent to.
@@ -87,7 +87,7 @@ pub struct HistoryEvent {
 /// A thread-safe, append-only record of client calls.
 pub struct History {
     start: Instant,
-    events: Mutex<Vec<HistoryEvent>>,
+    events: Mutex<Vec<RecordedCall>>,
 }
 
 impl Default for History {
@@ -103,19 +103,19 @@ impl History {
     }
 
     /// Adds an event.
-    pub fn record(&self, event: HistoryEvent) {
+    pub fn record(&self, event: RecordedCall) {
         self.lock().push(event);
     }
 
     /// All events so far, in the order in which they were invoked.
-    pub fn events(&self) -> Vec<HistoryEvent> {
+    pub fn events(&self) -> Vec<RecordedCall> {
         let mut events = self.lock().clone();
         events.sort_by_key(|event| event.invoked);
         events
     }
 
     /// Counts the events that match `which`.
-    pub fn count(&self, which: impl Fn(&HistoryEvent) -> bool) -> usize {
+    pub fn count(&self, which: impl Fn(&RecordedCall) -> bool) -> usize {
         self.lock().iter().filter(|event| which(event)).count()
     }
 
@@ -130,7 +130,7 @@ impl History {
     }
 
     // Ignore lock poisoning: a panic elsewhere does not invalidate the recorded events.
-    fn lock(&self) -> MutexGuard<'_, Vec<HistoryEvent>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<RecordedCall>> {
         self.events.lock()
     }
 }

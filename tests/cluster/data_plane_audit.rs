@@ -12,7 +12,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use conclave_core::audit::journal::{
-    AuditOutcome, JournalFrameError, JournalRecord, LINK_BYTES, Operation, read_frame,
+    AuditOutcome, DataPlaneRecord, JournalFrameError, LINK_BYTES, Operation, read_frame,
 };
 use conclave_harness::sdk::{ClusterConnector, NodeSession};
 use conclave_harness::workload::block_on;
@@ -72,7 +72,7 @@ fn a_stranger_is_recorded(cluster: &mut Cluster, node: u32) -> Result<()> {
     stranger.refused(&["encrypt", "used"], 1, "UNAUTHENTICATED")?;
     cluster.node(node).terminate()?;
     let records = records(cluster.node(node).dir())?;
-    let is_refused = |record: &&JournalRecord| {
+    let is_refused = |record: &&DataPlaneRecord| {
         record.verdict == AuditOutcome::Refused
             && record.reason.as_deref() == Some("UNAUTHENTICATED")
     };
@@ -133,9 +133,9 @@ impl SizedEncryptLoad {
 }
 
 /// Counts the audit records of successful `Encrypt` requests by plaintext size.
-fn encrypted(records: &[Vec<JournalRecord>]) -> BTreeMap<u64, usize> {
+fn encrypted(records: &[Vec<DataPlaneRecord>]) -> BTreeMap<u64, usize> {
     let mut sizes = BTreeMap::new();
-    let done = |record: &&JournalRecord| {
+    let done = |record: &&DataPlaneRecord| {
         let under_a_key = record.key.is_some() && record.version == Some(1);
         record.operation == Operation::Encrypt && record.verdict == AuditOutcome::Ok && under_a_key
     };
@@ -146,7 +146,7 @@ fn encrypted(records: &[Vec<JournalRecord>]) -> BTreeMap<u64, usize> {
 }
 
 /// Reads the records of each audit segment of a stopped node, and checks that they are consecutive.
-fn records(node: &Path) -> Result<Vec<Vec<JournalRecord>>> {
+fn records(node: &Path) -> Result<Vec<Vec<DataPlaneRecord>>> {
     let mut names: Vec<_> = fs::read_dir(node.join("data/audit"))?
         .map(|entry| entry.map(|entry| entry.path()))
         .collect::<std::io::Result<_>>()?;

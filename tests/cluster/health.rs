@@ -188,7 +188,7 @@ fn wiped_node_is_readmitted(cluster: &mut Cluster, lost: u32, others: [u32; 2]) 
         ensure(out.code == 1 && out.stderr.contains(reason), || out.describe())
     };
     refused(&olga, lost, "NOT_FOUND")?;
-    members::begins_anew(cluster, lost)?;
+    members::is_forced_new(cluster, lost)?;
     let sealed = members::add(&cluster.cli_at(leader).token(&token), lost)?;
     ensure(sealed.code == 3 && sealed.stderr.contains("SEALED"), || sealed.describe())?;
     refused(&olga, leader, "ALREADY_EXISTS")?;

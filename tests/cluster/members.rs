@@ -19,7 +19,7 @@ pub fn add(cli: &CliRunner, id: u32) -> Result<CliOutput> {
 }
 
 /// Wipes and starts a stopped node, and waits until it logs the command that admits it.
-pub fn begins_anew(cluster: &mut Cluster, id: u32) -> Result<()> {
+pub fn is_forced_new(cluster: &mut Cluster, id: u32) -> Result<()> {
     fs::remove_dir_all(&cluster.node(id).config().data_dir)?;
     cluster.node(id).spawn()?;
     let log_file = cluster.node(id).log_file();
@@ -154,7 +154,7 @@ fn every_node_loses_its_data_one_after_the_other() -> Result<()> {
         cluster.node(id).kill9()?;
         let others = cluster.others(&[id]);
         cluster.wait_leader(&others)?;
-        begins_anew(&mut cluster, id)?;
+        is_forced_new(&mut cluster, id)?;
         let added = add(&cluster.cli_for(&others).token(&token), id)?;
         ensure(added.code == 0, || added.describe())?;
         votes_again(&cluster, &cluster.cli_for(&others), id)?;

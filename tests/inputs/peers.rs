@@ -15,7 +15,8 @@ use conclave_proto::peer::peer_client::PeerClient;
 use conclave_proto::peer::{Frame, Letter};
 use conclave_raft::transport::grpc::DIRECT;
 use conclave_raft::transport::messages::{
-    DirectRequest, LeaderTerm, PROTOCOL, PeerHeader, PeerIntroduction, PeerRequest, RaftProgress,
+    LeaderTerm, PROTOCOL, PeerHeader, PeerIntroduction, PeerRequest, PeerRequestWithHeader,
+    RaftProgress,
 };
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::pem::PemObject;
@@ -219,7 +220,7 @@ impl StolenNodeIdentity<'_> {
 
     /// Encodes a request as a length-prefixed frame for a direct connection.
     fn frame(&self, request: PeerRequest) -> Result<Vec<u8>> {
-        let body = codec::encode(&DirectRequest { header: self.header()?, request });
+        let body = codec::encode(&PeerRequestWithHeader { header: self.header()?, request });
         Ok([&(body.len() as u16).to_be_bytes()[..], &body].concat())
     }
 

@@ -16,12 +16,12 @@ macro_rules! handlers {
                     &self,
                     request: tonic::Request<conclave_proto::v1::$request>,
                 ) -> Result<tonic::Response<conclave_proto::v1::$answer>, tonic::Status> {
-                    let call = self.gate.call(&request).inspect_err(|error| {
-                        self.gate.audit_early_refusal(request.extensions(), stringify!($rpc), error);
+                    let call = self.ctx.call(&request).inspect_err(|error| {
+                        self.ctx.audit_early_refusal(request.extensions(), stringify!($rpc), error);
                     })?;
                     let answer = $holder::$method(self, &call, request.$take()).await;
                     let answer = answer.inspect_err(|error| {
-                        self.gate.audit_refusal(&call, stringify!($rpc), error);
+                        self.ctx.audit_refusal(&call, stringify!($rpc), error);
                     });
                     Ok(tonic::Response::new(answer?))
                 }

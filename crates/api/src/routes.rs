@@ -12,11 +12,11 @@ use crate::keys::KeysService;
 use crate::middleware::{AuthRequirement, GrpcMiddleware};
 use crate::operator::OperatorService;
 use crate::operator::membership::MembershipHandler;
-use conclave_core::audit::journal::AuditJournal;
+use conclave_core::audit::journal::DataPlaneLog;
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_proto::PUBLIC_DESCRIPTORS;
 use conclave_proto::dispatch::Server;
-use conclave_service::audit::journal_writer::JournalWriter;
+use conclave_service::audit::journal_writer::DataPlaneLogWriter;
 use conclave_service::limits::MAX_UNAUTHENTICATED_MESSAGE;
 use conclave_service::node::{NodeComponents, Services};
 use std::sync::Arc;
@@ -29,11 +29,11 @@ use tonic_health::pb::health_server::HealthServer;
 ///
 /// Crypto operations are audited in `journal`. Each runtime has its own routes and audit log, and calls that
 /// complete in the same scheduler pass share one write.
-pub fn routes(services: &Services, journal: Arc<dyn AuditJournal>) -> Routes {
-    let (node, handlers) = (&services.0, Handlers(&services.0));
-    let gate = || node.gate.clone();
+pub fn routes(services: &Services, journal: Arc<dyn DataPlaneLog>) -> Routes {
+    let (node, handlers) = (&services.0, GrpcServiceFactory(&services.0));
+    let ctx = || node.ctx.clone();
     let rounds = Arc::default();
-    let journal = node.watch.journaled(journal);
+    let journal = node.watch.audit_writer(journal);
     let open = AuthRequirement::Open;
     let keys = Server::new(handlers.keys(), MAX_MESSAGE);
     let crypto = Server::new(handlers.crypto(journal.clone()), MAX_MESSAGE);
@@ -50,70 +50,70 @@ pub fn routes(services: &Services, journal: Arc<dyn AuditJournal>) -> Routes {
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
         .build_v1()
         .expect("the descriptors were made by this build");
-    let mut routes = Routes::new(GrpcMiddleware::new(keys, gate(), &rounds, open))
-        .add_service(GrpcMiddleware::new(crypto, gate(), &rounds, open))
-        .add_service(GrpcMiddleware::new(access, gate(), &rounds, open))
-        .add_service(GrpcMiddleware::new(instances, gate(), &rounds, open))
-        .add_service(GrpcMiddleware::new(approvals, gate(), &rounds, open))
-        .add_service(GrpcMiddleware::new(audit, gate(), &rounds, open))
-        .add_service(GrpcMiddleware::new(events, gate(), &rounds, open))
-        .add_service(GrpcMiddleware::new(operator, gate(), &rounds, open))
-        .add_service(GrpcMiddleware::new(health, gate(), &rounds, open))
+    let mut routes = Routes::new(GrpcMiddleware::new(keys, ctx(), &rounds, open))
+        .add_service(GrpcMiddleware::new(crypto, ctx(), &rounds, open))
+        .add_service(GrpcMiddleware::new(access, ctx(), &rounds, open))
+        .add_service(GrpcMiddleware::new(instances, ctx(), &rounds, open))
+        .add_service(GrpcMiddleware::new(approvals, ctx(), &rounds, open))
+        .add_service(GrpcMiddleware::new(audit, ctx(), &rounds, open))
+        .add_service(GrpcMiddleware::new(events, ctx(), &rounds, open))
+        .add_service(GrpcMiddleware::new(operator, ctx(), &rounds, open))
+        .add_service(GrpcMiddleware::new(health, ctx(), &rounds, open))
         .add_service(GrpcMiddleware::new(
             reflection,
-            gate(),
+            ctx(),
             &rounds,
             AuthRequirement::Authenticated,
         ));
-    if node.gate.config.development {
+    if node.ctx.config.development {
         let bench = Server::new(BenchService(handlers.crypto(journal)), MAX_MESSAGE);
-        routes = routes.add_service(GrpcMiddleware::new(bench, gate(), &rounds, open));
+        routes = routes.add_service(GrpcMiddleware::new(bench, ctx(), &rounds, open));
     }
     routes.prepare()
 }
 
 /// Builds the handlers of each gRPC service from the components of a node.
-pub(crate) struct Handlers<'a>(pub(crate) &'a NodeComponents);
+pub(crate) struct GrpcServiceFactory<'a>(pub(crate) &'a NodeComponents);
 
-impl Handlers<'_> {
+impl GrpcServiceFactory<'_> {
     pub(crate) fn keys(&self) -> KeysService {
-        let NodeComponents { gate, entropy, mutations, key_use, backups, .. } = self.0.clone();
-        KeysService { gate, entropy, mutations, key_use, backups }
+        let NodeComponents { ctx, entropy, mutations, key_use, backups, .. } = self.0.clone();
+        KeysService { ctx, entropy, mutations, key_use, backups }
     }
 
-    pub(crate) fn crypto(&self, journal: Arc<JournalWriter>) -> CryptoService {
-        let NodeComponents { gate, entropy, key_use, .. } = self.0.clone();
-        CryptoService { gate, entropy, key_use, journal }
+    pub(crate) fn crypto(&self, journal: Arc<DataPlaneLogWriter>) -> CryptoService {
+        let NodeComponents { ctx, entropy, key_use, .. } = self.0.clone();
+        CryptoService { ctx, entropy, key_use, journal }
     }
 
     pub(crate) fn access(&self) -> AccessService {
-        let NodeComponents { gate, entropy, mutations, .. } = self.0.clone();
-        AccessService { gate, entropy, mutations }
+        let NodeComponents { ctx, entropy, mutations, .. } = self.0.clone();
+        AccessService { ctx, entropy, mutations }
     }
 
     pub(crate) fn instances(&self) -> InstancesService {
-        let NodeComponents { gate, entropy, mutations, .. } = self.0.clone();
-        InstancesService { gate, entropy, mutations }
+        let NodeComponents { ctx, entropy, mutations, .. } = self.0.clone();
+        InstancesService { ctx, entropy, mutations }
     }
 
     pub(crate) fn approvals(&self) -> ApprovalsService {
-        let NodeComponents { gate, mutations, .. } = self.0.clone();
-        ApprovalsService { gate, mutations }
+        let NodeComponents { ctx, mutations, .. } = self.0.clone();
+        ApprovalsService { ctx, mutations }
     }
 
     pub(crate) fn audit(&self) -> AuditService {
-        AuditService { gate: self.0.gate.clone() }
+        AuditService { ctx: self.0.ctx.clone() }
     }
 
     pub(crate) fn events(&self) -> EventsService {
-        let NodeComponents { gate, entropy, mutations, key_use, tests, .. } = self.0.clone();
-        EventsService::new(gate, entropy, mutations, key_use, tests)
+        let NodeComponents { ctx, entropy, mutations, key_use, tests, .. } = self.0.clone();
+        EventsService::new(ctx, entropy, mutations, key_use, tests)
     }
 
     pub(crate) fn operator(&self) -> OperatorService {
-        let NodeComponents { gate, ceremonies, watch, mutations, entropy, backups, .. } =
+        let NodeComponents { ctx, ceremonies, watch, mutations, entropy, backups, .. } =
             self.0.clone();
-        let members = MembershipHandler { gate: gate.clone(), entropy, mutations };
-        OperatorService { gate, ceremonies, watch, members, backups }
+        let members = MembershipHandler { ctx: ctx.clone(), entropy, mutations };
+        OperatorService { ctx, ceremonies, watch, members, backups }
     }
 }

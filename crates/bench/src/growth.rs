@@ -8,7 +8,7 @@
 use crate::args::BenchOptions;
 use crate::baseline::fsync;
 use crate::cpu::ResourceMeter;
-use crate::load::{self, LoadPacing, LoadSample};
+use crate::load::{self, LoadPacing, MeasurementSample};
 use crate::machine::{self, MachineInfo};
 use crate::plan::{PerformanceTarget, ROUNDS};
 use crate::report::median;
@@ -80,9 +80,9 @@ pub struct GrowthRow {
 
 /// The measurements taken at one key count (few or many).
 struct KeyCountSamples {
-    fsync: Option<LoadSample>,
-    one: LoadSample,
-    all: LoadSample,
+    fsync: Option<MeasurementSample>,
+    one: MeasurementSample,
+    all: MeasurementSample,
     /// CPU time of all nodes per key whose timer fired, in microseconds.
     tick_us: Option<f64>,
 }
@@ -178,7 +178,7 @@ impl<'a> GrowthBench<'a> {
         &self,
         lifecycle: &KeyToggleWorkload<'_>,
         span: Duration,
-    ) -> Result<LoadSample, Error> {
+    ) -> Result<MeasurementSample, Error> {
         load::measure(lifecycle, LoadPacing::InFlight(IN_FLIGHT), span, &self.target.pids).await
     }
 
@@ -216,7 +216,7 @@ impl<'a> GrowthBench<'a> {
     async fn disturbed(
         &self,
         lifecycle: &KeyToggleWorkload<'_>,
-        full: &LoadSample,
+        full: &MeasurementSample,
         loaded_per_s: f64,
     ) -> Result<(f64, f64), Error> {
         let pace = LoadPacing::Rate(full.rate() / 2.0);
@@ -275,9 +275,9 @@ async fn wait_for(moment: Timestamp) {
 fn compare(
     few: &KeyCountSamples,
     many: &KeyCountSamples,
-    all_over: Option<&LoadSample>,
+    all_over: Option<&MeasurementSample>,
 ) -> Vec<GrowthRow> {
-    let cpu = |sample: &LoadSample| {
+    let cpu = |sample: &MeasurementSample| {
         sample.cost.cpu_s.filter(|_| sample.calls > 0).map(|s| 1e6 * s / sample.calls as f64)
     };
     // Express the latency as a multiple of the fsync latency measured in the same minute.

@@ -33,7 +33,7 @@ use serde_json::{Value, json};
 
 /// The result of a benchmark, in both output formats.
 #[derive(Debug)]
-pub struct BenchResults {
+pub struct RenderedBenchReport {
     /// The report with all rounds.
     pub json: Value,
     /// The medians as a table.
@@ -50,15 +50,15 @@ pub fn measure<'a>(
     options: &'a BenchOptions,
     keys: Option<u64>,
     progress: &'a dyn Fn(&str),
-) -> LocalBoxFuture<'a, Result<BenchResults, Error>> {
+) -> LocalBoxFuture<'a, Result<RenderedBenchReport, Error>> {
     Box::pin(async move {
         if let Some(keys) = keys {
             let growth = growth::run(options, keys, progress).await?;
-            return Ok(BenchResults { json: json!(growth), text: text::of_growth(&growth) });
+            return Ok(RenderedBenchReport { json: json!(growth), text: text::of_growth(&growth) });
         }
         let measured = plan::chosen(&options.only)?;
         let target = target::TargetCluster::find(options).await?;
         let report = rounds::run(&target, &measured, options.span, progress).await?;
-        Ok(BenchResults { json: json!(report), text: text::of_report(&report) })
+        Ok(RenderedBenchReport { json: json!(report), text: text::of_report(&report) })
     })
 }

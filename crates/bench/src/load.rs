@@ -25,7 +25,7 @@ const MAX_LATENCY_NS: u64 = 60_000_000_000;
 
 /// The result of one measurement in one round.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct LoadSample {
+pub struct MeasurementSample {
     /// Number of completed calls.
     pub calls: u64,
     /// Duration of the measurement in seconds.
@@ -69,14 +69,14 @@ pub async fn measure(
     pace: LoadPacing,
     span: Duration,
     pids: &[i32],
-) -> Result<LoadSample, Error> {
+) -> Result<MeasurementSample, Error> {
     drive(subject, pace, StopCondition::After(WARM_UP)).await?;
     let before = subject.syncs().await;
     let meter = ResourceMeter::begin(pids);
     let timed = drive(subject, pace, StopCondition::After(span)).await?;
     let sample = timed.sample(meter.end());
     let syncs = subject.syncs().await.zip(before).map(|(now, before)| now.saturating_sub(before));
-    Ok(LoadSample { syncs, ..sample })
+    Ok(MeasurementSample { syncs, ..sample })
 }
 
 /// Measures `subject` until `work` completes, and returns both results.
@@ -87,7 +87,7 @@ pub async fn measure_beside<T>(
     subject: &impl BenchWorkload,
     pace: LoadPacing,
     work: impl Future<Output = T>,
-) -> Result<(LoadSample, T), Error> {
+) -> Result<(MeasurementSample, T), Error> {
     let is_done = Cell::new(false);
     let work = async {
         let result = work.await;
@@ -100,7 +100,7 @@ pub async fn measure_beside<T>(
 }
 
 /// Measures the resource use of the processes while no calls are made for `span`.
-pub(crate) async fn rest(span: Duration, pids: &[i32]) -> LoadSample {
+pub(crate) async fn rest(span: Duration, pids: &[i32]) -> MeasurementSample {
     let meter = ResourceMeter::begin(pids);
     let begun = Instant::now();
     sleep(span).await;
@@ -111,7 +111,7 @@ pub(crate) async fn rest(span: Duration, pids: &[i32]) -> LoadSample {
 pub(crate) async fn measure_blocking(
     mut work: impl FnMut() -> Result<(), Error> + Send + 'static,
     span: Duration,
-) -> Result<LoadSample, Error> {
+) -> Result<MeasurementSample, Error> {
     let meter = ResourceMeter::begin(&[]);
     let timed = tokio::task::spawn_blocking(move || {
         let timed = LatencyRecorder::new(Instant::now());
@@ -209,10 +209,10 @@ impl LatencyRecorder {
         self.latencies.borrow_mut().saturating_record(took.max(1));
     }
 
-    fn sample(&self, cost: ResourceUsage) -> LoadSample {
+    fn sample(&self, cost: ResourceUsage) -> MeasurementSample {
         let latencies = self.latencies.borrow();
         let micros = |quantile| latencies.value_at_quantile(quantile) as f64 / 1_000.0;
-        LoadSample {
+        MeasurementSample {
             calls: latencies.len(),
             seconds: self.begun.elapsed().as_secs_f64(),
             median_us: micros(0.5),

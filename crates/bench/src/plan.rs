@@ -7,7 +7,7 @@ use conclave_proto::v1::EchoDepth;
 
 /// A named workload and the load at which it is measured.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Measurement {
+pub struct MeasurementSpec {
     /// Name of the measurement in the report.
     pub name: &'static str,
     pub(crate) work: WorkloadKind,
@@ -124,7 +124,7 @@ const ETCD: &str = "etcd_put_64";
 const FSYNC: &str = "fsync";
 
 /// All measurements in the order that a round runs them. Each is placed close to its baseline.
-pub const MEASUREMENTS: [Measurement; 23] = [
+pub const MEASUREMENTS: [MeasurementSpec; 23] = [
     measure("idle", WorkloadKind::Idle, 0),
     measure("cipher", WorkloadKind::Cipher, 1),
     measure(ECHO, WorkloadKind::Echo(EchoDepth::Bare), 64),
@@ -186,12 +186,12 @@ pub const ROWS: [ReportRowSpec; 32] = [
     row("idle_memory", "idle", RowMetric::Memory).most(80.0),
 ];
 
-const fn measure(name: &'static str, work: WorkloadKind, in_flight: usize) -> Measurement {
-    Measurement { name, work, load: LoadLevel::InFlight(in_flight) }
+const fn measure(name: &'static str, work: WorkloadKind, in_flight: usize) -> MeasurementSpec {
+    MeasurementSpec { name, work, load: LoadLevel::InFlight(in_flight) }
 }
 
-const fn half(name: &'static str, work: WorkloadKind, of: &'static str) -> Measurement {
-    Measurement { name, work, load: LoadLevel::HalfOf(of) }
+const fn half(name: &'static str, work: WorkloadKind, of: &'static str) -> MeasurementSpec {
+    MeasurementSpec { name, work, load: LoadLevel::HalfOf(of) }
 }
 
 const fn row(name: &'static str, of: &'static str, figure: RowMetric) -> ReportRowSpec {
@@ -221,7 +221,7 @@ impl ReportRowSpec {
 ///
 /// # Errors
 /// `INVALID_ARGUMENT` if a name matches no row.
-pub(crate) fn chosen(only: &[String]) -> Result<Vec<Measurement>, Error> {
+pub(crate) fn chosen(only: &[String]) -> Result<Vec<MeasurementSpec>, Error> {
     let known = |name: &String| ROWS.iter().any(|row| row.name == name.as_str());
     if let Some(unknown) = only.iter().find(|name| !known(name)) {
         let names: Vec<_> = ROWS.iter().map(|row| row.name).collect();

@@ -5,9 +5,9 @@ use crate::baseline::cipher::cipher;
 use crate::baseline::etcd::{self, EtcdBaseline};
 use crate::baseline::fsync;
 use crate::baseline::openbao::{self, OpenBaoBaseline};
-use crate::load::{self, LoadPacing, LoadSample};
+use crate::load::{self, LoadPacing, MeasurementSample};
 use crate::machine;
-use crate::plan::{LoadLevel, Measurement, ROUNDS, WorkloadKind};
+use crate::plan::{LoadLevel, MeasurementSpec, ROUNDS, WorkloadKind};
 use crate::report::{BenchReport, RoundSamples};
 use crate::target::TargetCluster;
 use crate::workloads::{
@@ -33,7 +33,7 @@ struct BenchRunner<'a> {
 /// along with their report rows.
 pub(crate) async fn run(
     target: &TargetCluster,
-    measured: &[Measurement],
+    measured: &[MeasurementSpec],
     span: Duration,
     progress: impl Fn(&str),
 ) -> Result<BenchReport, Error> {
@@ -41,7 +41,7 @@ pub(crate) async fn run(
     let wires = ClusterConnections::open(target).await?;
     let bench = BenchRunner::prepare(target, &wires, measured).await?;
     let have_echo = wires.have_echo().await;
-    let possible = |measurement: &&Measurement| bench.can(measurement.work, have_echo);
+    let possible = |measurement: &&MeasurementSpec| bench.can(measurement.work, have_echo);
     let measured: Vec<_> = measured.iter().filter(possible).collect();
     let mut rounds = Vec::new();
     for number in 1..=ROUNDS {
@@ -61,7 +61,7 @@ impl<'a> BenchRunner<'a> {
     async fn prepare(
         target: &'a TargetCluster,
         wires: &'a ClusterConnections,
-        measured: &[Measurement],
+        measured: &[MeasurementSpec],
     ) -> Result<BenchRunner<'a>, Error> {
         workloads::prepare_key(&target.client).await?;
         let in_flight = |work: WorkloadKind| {
@@ -114,10 +114,10 @@ impl<'a> BenchRunner<'a> {
 
     async fn measure(
         &self,
-        measurement: &Measurement,
+        measurement: &MeasurementSpec,
         round: &RoundSamples,
         span: Duration,
-    ) -> Result<LoadSample, Error> {
+    ) -> Result<MeasurementSample, Error> {
         let pace = match measurement.load {
             LoadLevel::InFlight(count) => LoadPacing::InFlight(count),
             LoadLevel::HalfOf(whole) => LoadPacing::Rate(round[whole].rate() / 2.0),
@@ -157,7 +157,7 @@ impl<'a> BenchRunner<'a> {
     }
 }
 
-fn while_measured(measurement: &Measurement, mut error: Error) -> Error {
+fn while_measured(measurement: &MeasurementSpec, mut error: Error) -> Error {
     error.message = format!("{} cannot be measured: {}", measurement.name, error.message);
     error
 }

@@ -7,7 +7,7 @@ use indicatif::ProgressBar;
 
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::files::{OutFile, OverwritePolicy};
+use crate::io::files::{AtomicOutputFile, OverwritePolicy};
 use crate::io::output::{CliResult, CommandOutput};
 
 /// How often the spinner is redrawn: rarely, so that it does not disturb the measurement.
@@ -23,8 +23,10 @@ pub(crate) async fn run(args: BenchArgs, globals: &GlobalArgs) -> CliResult {
         only: args.only,
     };
     // Created before the measurement, so that a wrong path fails at once.
-    let file =
-        args.json.map(|path| OutFile::create(&path, OverwritePolicy::Replace)).transpose()?;
+    let file = args
+        .json
+        .map(|path| AtomicOutputFile::create(&path, OverwritePolicy::Replace))
+        .transpose()?;
     let spinner = ProgressBar::new_spinner();
     spinner.enable_steady_tick(SPINNER_INTERVAL);
     let progress = |step: &str| spinner.set_message(step.to_owned());

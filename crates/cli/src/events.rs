@@ -19,19 +19,19 @@ use serde_json::{Value, json};
 #[derive(Debug, Subcommand)]
 pub enum NotifySubcommand {
     /// Subscribe a webhook or a mail address to events that you may know yourself
-    Add(AddArgs),
+    Add(AddSubscriptionArgs),
     /// List your subscriptions, and how many events wait for each; an Administrator sees all
     List,
     /// Remove a subscription
-    Remove(NameArg),
+    Remove(SubscriptionNameArg),
     /// Send a message to a subscription now
-    Test(NameArg),
+    Test(SubscriptionNameArg),
 }
 
 /// Arguments of `notify add`.
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("to").required(true).args(["webhook", "email"]))]
-pub struct AddArgs {
+pub struct AddSubscriptionArgs {
     /// Name of the subscription: 1 to 64 characters of a-z 0-9 . _ @ -
     name: String,
     /// URL of the webhook; the configuration of the nodes must allow it (notice.allow)
@@ -50,7 +50,7 @@ pub struct AddArgs {
 
 /// The subscription that a verb is about.
 #[derive(Debug, Args)]
-pub struct NameArg {
+pub struct SubscriptionNameArg {
     /// Name of the subscription; OWNER/NAME if several principals use that name
     name: String,
 }
@@ -65,11 +65,11 @@ pub(crate) async fn run(verb: NotifySubcommand, globals: &GlobalArgs) -> CliResu
             let json = json!({"subscriptions": subscriptions, "log_index": answer.log_index});
             return Ok(CommandOutput::new(json, list_text(&answer.subscriptions)));
         }
-        NotifySubcommand::Test(NameArg { name }) => {
+        NotifySubcommand::Test(SubscriptionNameArg { name }) => {
             return Ok(tested(&name, &client.test_subscription(&name).await?));
         }
         NotifySubcommand::Add(args) => client.add_subscription(request(request_id, args)?).await?,
-        NotifySubcommand::Remove(NameArg { name }) => {
+        NotifySubcommand::Remove(SubscriptionNameArg { name }) => {
             client.remove_subscription(v1::RemoveSubscriptionRequest { request_id, name }).await?
         }
     };
@@ -81,8 +81,11 @@ pub(crate) async fn run(verb: NotifySubcommand, globals: &GlobalArgs) -> CliResu
     Ok(CommandOutput::new(json, text))
 }
 
-fn request(request_id: String, args: AddArgs) -> Result<v1::AddSubscriptionRequest, CliError> {
-    let AddArgs { name, webhook, secret_file, email, events } = args;
+fn request(
+    request_id: String,
+    args: AddSubscriptionArgs,
+) -> Result<v1::AddSubscriptionRequest, CliError> {
+    let AddSubscriptionArgs { name, webhook, secret_file, email, events } = args;
     let to = match (webhook, secret_file, email) {
         (Some(url), Some(file), _) => {
             let secret = files::read(&file)?;

@@ -14,7 +14,7 @@ pub(crate) struct PageLayout {
     /// The name of the signed-in principal.
     pub(crate) person: String,
     /// The signed-in principal's permissions at cluster scope.
-    pub(crate) may: Permissions,
+    pub(crate) may: UserPermissions,
     pub(crate) said: Option<FlashMessage>,
     pub(crate) refused: Option<PageError>,
     pub(crate) hidden: HiddenFormFields,
@@ -27,7 +27,7 @@ impl PageLayout {
     ) -> Result<PageLayout, ConsoleError> {
         let request = v1::ListPermissionsRequest { scope: "cluster".to_owned() };
         let answer = visit.call::<rpc::ListPermissions>(request).await?;
-        let (may, said) = (Permissions::of(&answer), FlashMessage::of(visit));
+        let (may, said) = (UserPermissions::of(&answer), FlashMessage::of(visit));
         Ok(PageLayout { place, person: answer.principal, may, said, ..PageLayout::empty(visit) })
     }
 
@@ -37,7 +37,7 @@ impl PageLayout {
         PageLayout {
             place: "",
             person: String::new(),
-            may: Permissions::default(),
+            may: UserPermissions::default(),
             said: None,
             refused: visit.refused.clone(),
             hidden,
@@ -47,11 +47,13 @@ impl PageLayout {
 
 /// The actions that the user may perform in one scope, each with the number of approvers it requires.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Permissions(BTreeMap<String, u32>);
+pub(crate) struct UserPermissions(BTreeMap<String, u32>);
 
-impl Permissions {
-    pub(crate) fn of(answer: &v1::ListPermissionsAnswer) -> Permissions {
-        Permissions(answer.permissions.iter().map(|it| (it.action.clone(), it.approvers)).collect())
+impl UserPermissions {
+    pub(crate) fn of(answer: &v1::ListPermissionsAnswer) -> UserPermissions {
+        UserPermissions(
+            answer.permissions.iter().map(|it| (it.action.clone(), it.approvers)).collect(),
+        )
     }
 
     pub(crate) fn has(&self, action: &str) -> bool {

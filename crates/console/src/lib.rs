@@ -25,20 +25,20 @@ use response::{ConsoleResponse, ROOT};
 use std::sync::Arc;
 use tonic::body::Body;
 
-pub use session::ConsoleTransport;
+pub use session::ConsoleTlsMode;
 
 /// Maximum size of a form body in bytes. The largest form has a description and a few names.
 const FORM_BYTES: usize = 64 * 1024;
 
 /// The web console front end.
 pub struct Console {
-    transport: ConsoleTransport,
+    transport: ConsoleTlsMode,
     clock: Arc<dyn Clock>,
 }
 
 impl Console {
     /// Creates the front end.
-    pub fn new(transport: ConsoleTransport, clock: Arc<dyn Clock>) -> Console {
+    pub fn new(transport: ConsoleTlsMode, clock: Arc<dyn Clock>) -> Console {
         Console { transport, clock }
     }
 

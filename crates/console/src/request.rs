@@ -2,7 +2,7 @@
 
 use crate::error::{ConsoleError, PageError, if_permitted};
 use crate::response::ROOT;
-use crate::session::ConsoleTransport;
+use crate::session::ConsoleTlsMode;
 use conclave_core::ports::platform::Clock;
 use conclave_formats::approval_reason;
 use conclave_formats::token::Token;
@@ -34,7 +34,7 @@ pub(crate) struct ConsoleRequest {
     pub(crate) without_session: InProcessClient,
     /// The id of the session in the request's cookie, if any.
     pub(crate) session: Option<Uuid>,
-    pub(crate) transport: ConsoleTransport,
+    pub(crate) transport: ConsoleTlsMode,
     /// Whether the request is same-origin, that is, sent by a page of this console.
     is_from_here: bool,
     /// Whether the request is cross-site, in which case the browser withholds the session cookie.
@@ -51,7 +51,7 @@ impl ConsoleRequest {
         parts: Parts,
         body: &[u8],
         client: InProcessClient,
-        transport: ConsoleTransport,
+        transport: ConsoleTlsMode,
         clock: Arc<dyn Clock>,
     ) -> ConsoleRequest {
         let Parts { method, uri, headers, .. } = parts;

@@ -5,19 +5,19 @@ use http::{HeaderMap, HeaderValue};
 
 /// How browsers reach the console.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ConsoleTransport {
+pub enum ConsoleTlsMode {
     /// Over TLS, like all other API traffic.
     Tls,
     /// On the same machine, without TLS: for development.
     Loopback,
 }
 
-impl ConsoleTransport {
+impl ConsoleTlsMode {
     /// The session cookie's name. With the `__Host-` prefix, only this host can set it, and only over TLS.
     fn cookie_name(self) -> &'static str {
         match self {
-            ConsoleTransport::Tls => "__Host-conclave",
-            ConsoleTransport::Loopback => "conclave",
+            ConsoleTlsMode::Tls => "__Host-conclave",
+            ConsoleTlsMode::Loopback => "conclave",
         }
     }
 
@@ -33,7 +33,7 @@ impl ConsoleTransport {
     /// Builds the session cookie, or for `None` the cookie that removes it. It lasts until the browser closes, but the
     /// cluster may expire the session sooner.
     pub(crate) fn cookie(self, secret: Option<&str>) -> HeaderValue {
-        let secure = if self == ConsoleTransport::Tls { "; Secure" } else { "" };
+        let secure = if self == ConsoleTlsMode::Tls { "; Secure" } else { "" };
         let expiry = if secret.is_none() { "; Max-Age=0" } else { "" };
         let (name, secret) = (self.cookie_name(), secret.unwrap_or_default());
         let text = format!("{name}={secret}; Path=/; HttpOnly; SameSite=Strict{secure}{expiry}");

@@ -5,16 +5,16 @@
 use uuid::Uuid;
 
 /// An encoding under construction.
-pub(crate) struct CanonicalFields(Vec<u8>);
+pub(crate) struct CanonicalEncoder(Vec<u8>);
 
-impl CanonicalFields {
+impl CanonicalEncoder {
     /// Starts an encoding with a domain separation label.
-    pub(crate) fn new(label: &str) -> CanonicalFields {
-        CanonicalFields(Vec::new()).bytes(label.as_bytes())
+    pub(crate) fn new(label: &str) -> CanonicalEncoder {
+        CanonicalEncoder(Vec::new()).bytes(label.as_bytes())
     }
 
     /// Adds a variable-length field. Callers must limit external input to far below 4 GiB.
-    pub(crate) fn bytes(mut self, field: &[u8]) -> CanonicalFields {
+    pub(crate) fn bytes(mut self, field: &[u8]) -> CanonicalEncoder {
         let len =
             u32::try_from(field.len()).expect("authenticated fields are bounded by limits.rs");
         self.0.reserve(4 + field.len());
@@ -24,22 +24,22 @@ impl CanonicalFields {
     }
 
     /// Adds an id.
-    pub(crate) fn uuid(self, field: Uuid) -> CanonicalFields {
+    pub(crate) fn uuid(self, field: Uuid) -> CanonicalEncoder {
         self.bytes(field.as_bytes())
     }
 
     /// Adds a one-byte integer field.
-    pub(crate) fn u8(self, field: u8) -> CanonicalFields {
+    pub(crate) fn u8(self, field: u8) -> CanonicalEncoder {
         self.bytes(&[field])
     }
 
     /// Adds a number, big endian.
-    pub(crate) fn u32(self, field: u32) -> CanonicalFields {
+    pub(crate) fn u32(self, field: u32) -> CanonicalEncoder {
         self.bytes(&field.to_be_bytes())
     }
 
     /// Adds a number, big endian.
-    pub(crate) fn u64(self, field: u64) -> CanonicalFields {
+    pub(crate) fn u64(self, field: u64) -> CanonicalEncoder {
         self.bytes(&field.to_be_bytes())
     }
 
@@ -55,7 +55,7 @@ mod tests {
 
     #[test]
     fn the_form_is_pinned() {
-        let encoding = CanonicalFields::new("ab").u8(1).u32(2).u64(3).bytes(b"").finish();
+        let encoding = CanonicalEncoder::new("ab").u8(1).u32(2).u64(3).bytes(b"").finish();
         let expected: &[u8] = &[
             0, 0, 0, 2, b'a', b'b', 0, 0, 0, 1, 1, 0, 0, 0, 4, 0, 0, 0, 2, 0, 0, 0, 8, 0, 0, 0, 0,
             0, 0, 0, 3, 0, 0, 0, 0,
@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn moving_a_byte_between_fields_changes_the_encoding() {
-        let encode = |a: &[u8], b: &[u8]| CanonicalFields::new("x").bytes(a).bytes(b).finish();
+        let encode = |a: &[u8], b: &[u8]| CanonicalEncoder::new("x").bytes(a).bytes(b).finish();
         assert_ne!(encode(b"ab", b"c"), encode(b"a", b"bc"));
         assert_ne!(encode(b"", b"abc"), encode(b"abc", b""));
     }

@@ -11,9 +11,9 @@ use crate::hierarchy::wrap::{MaterialContext, WrappingKeyContext, unwrap_materia
 use crate::identity::node_key::NodeKey;
 use crate::identity::token;
 use crate::seal::commitment::commitment;
-use crate::seal::handover::{HandoverContext, HandoverKey, HandoverPurpose};
+use crate::seal::handover::{HandoverContext, HandoverPurpose, HandoverReceiverKeyPair};
 use crate::seal::root_key_shares::deal;
-use crate::seal::shamir::SharePlan;
+use crate::seal::shamir::ShamirParams;
 use crate::seal::share::Share;
 use crate::testing::FixedEntropy;
 use crate::{Algorithm, KeyMaterial, RootKey, SecretBytes, WrappingKey};
@@ -51,7 +51,7 @@ fn wrapping_is_golden() {
 
 #[test]
 fn dealing_is_golden() {
-    let plan = SharePlan::new(3, 2).unwrap();
+    let plan = ShamirParams::new(3, 2).unwrap();
     let dealing = deal(&FixedEntropy::counting(), KEYSPACE, 1, plan);
     let mut seen = GoldenVectors::default();
     seen.text("keyspace-id", &KEYSPACE.to_string());
@@ -109,7 +109,7 @@ fn a_recorded_handover_opens() {
         let line = recorded.lines().find_map(|line| line.strip_prefix(name)).unwrap();
         unhex(line.trim_start_matches(": "))
     };
-    let receiver = HandoverKey::generate(&FixedEntropy::new(&field("private-key")));
+    let receiver = HandoverReceiverKeyPair::generate(&FixedEntropy::new(&field("private-key")));
     assert_eq!(receiver.public_key()[..], field("public-key"));
     let context = HandoverContext {
         purpose: HandoverPurpose::WrappingKeys,

@@ -61,7 +61,7 @@ impl Router {
     }
 
     /// Serves a request that is not gRPC. Not generic, so that it is compiled in this crate.
-    fn serve(self, request: Request<Body>) -> BoxFuture<'static, Served> {
+    fn serve(self, request: Request<Body>) -> BoxFuture<'static, RouterResult> {
         Box::pin(async move {
             let (mut parts, body) = request.into_parts();
             let Some(front_end) = self.front_ends.iter().find(|it| it.matches(&parts)) else {
@@ -74,7 +74,7 @@ impl Router {
     }
 }
 
-type Served = Result<Response<Body>, Infallible>;
+type RouterResult = Result<Response<Body>, Infallible>;
 
 impl<B> Service<Request<B>> for Router
 where
@@ -83,7 +83,7 @@ where
 {
     type Response = Response<Body>;
     type Error = Infallible;
-    type Future = Either<<Routes as Service<Request<B>>>::Future, BoxFuture<'static, Served>>;
+    type Future = Either<<Routes as Service<Request<B>>>::Future, BoxFuture<'static, RouterResult>>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
         Service::<Request<B>>::poll_ready(&mut self.routes, context)

@@ -29,7 +29,7 @@ pub struct RaftConfig {
     /// Whether a damaged state file was moved aside, so that the state must be fetched from a peer.
     pub lost_state: bool,
     /// Whether the state was restored without members and this node is to become the first; see [`crate::restore::force_new_cluster`].
-    pub begins_anew: bool,
+    pub is_forced_new: bool,
     /// The join token secret with which this node requests admission to a cluster that does not know it.
     pub join_secret: Option<JoinSecret>,
     /// Time between heartbeats of the leader.

@@ -5,7 +5,7 @@ use std::io;
 
 /// Why a member could not be opened.
 #[derive(Debug, thiserror::Error)]
-pub enum StartError {
+pub enum MemberOpenError {
     /// The data directory cannot be used.
     #[error(transparent)]
     Storage(#[from] OpenError),
@@ -36,6 +36,10 @@ pub enum StartError {
 }
 
 /// Fails if a cluster at feature level `needed` is too new for a release that supports `supported`.
-pub(crate) fn check_feature_level(needed: u32, supported: u32) -> Result<(), StartError> {
-    if needed > supported { Err(StartError::NewerCluster { needed, supported }) } else { Ok(()) }
+pub(crate) fn check_feature_level(needed: u32, supported: u32) -> Result<(), MemberOpenError> {
+    if needed > supported {
+        Err(MemberOpenError::NewerCluster { needed, supported })
+    } else {
+        Ok(())
+    }
 }

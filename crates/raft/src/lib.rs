@@ -31,7 +31,7 @@ mod validate;
 mod write;
 
 pub use config::{ClockRate, InitialMember, LOG_KEPT, RaftConfig, RaftDependencies};
-pub use error::StartError;
+pub use error::MemberOpenError;
 pub use node::RaftNode;
 pub use node::start::RunningNode;
 pub use peer_handler::PeerRequestHandler;

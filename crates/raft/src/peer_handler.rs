@@ -3,18 +3,19 @@
 use crate::adapter::codec;
 use crate::adapter::types::{AppendRequest, AppendResponse, SeededRuntime, last_of};
 use crate::apply::{Raft, SnapshotData};
-use crate::audit::audit_files::AuditArchiver;
+use crate::audit::audit_files::ControlAuditArchiver;
 use crate::local::LocalMember;
-use crate::membership::MembershipManager;
+use crate::membership::PeerTracker;
 use crate::membership::admission::PeerAuthLevel;
 use crate::read::ReadBarrier;
-use crate::read::read_index::VoterConfirmation;
-use crate::replication::Replication;
+use crate::read::read_index::PiggybackedVote;
+use crate::replication::SharedReplicationState;
 use crate::replication::log_store::stored_vote;
 use crate::restore::rebuild_state::StateRebuilder;
 use crate::status::StatusReporter;
 use crate::transport::messages::{
-    InstallSnapshotResponse, PeerHeader, PeerRequest, PeerResponse, ProposalOutcome, SnapshotHead,
+    InstallSnapshotResponse, PeerHeader, PeerRequest, PeerResponse, ProposalOutcome,
+    SnapshotHeaderFrame,
 };
 use crate::transport::{PeerCertIdentity, PeerHandler, PeerRejection, rejection};
 use crate::validate::PeerValidator;
@@ -51,13 +52,13 @@ const STARTING: &str = "the member is starting or stopping";
 pub struct PeerRequestHandler {
     pub(crate) local: Arc<LocalMember>,
     pub(crate) status: Arc<StatusReporter>,
-    pub(crate) replication: Arc<Replication>,
+    pub(crate) replication: Arc<SharedReplicationState>,
     pub(crate) validator: Arc<PeerValidator>,
     pub(crate) proposer: Arc<Proposer>,
     pub(crate) reads: Arc<ReadBarrier>,
-    pub(crate) membership: Arc<MembershipManager>,
+    pub(crate) membership: Arc<PeerTracker>,
     pub(crate) rebuilder: Arc<StateRebuilder>,
-    pub(crate) audit: Arc<AuditArchiver>,
+    pub(crate) audit: Arc<ControlAuditArchiver>,
 }
 
 impl PeerHandler for PeerRequestHandler {
@@ -105,7 +106,7 @@ impl PeerHandler for PeerRequestHandler {
     fn snapshot(
         &self,
         from: PeerHeader,
-        head: SnapshotHead,
+        head: SnapshotHeaderFrame,
         mut chunks: BoxStream<'static, Result<Vec<u8>, PeerRejection>>,
     ) -> BoxFuture<'_, Result<InstallSnapshotResponse, PeerRejection>> {
         Box::pin(async move {
@@ -170,7 +171,7 @@ impl PeerRequestHandler {
             }
             PeerRequest::ReadIndex(newest) => {
                 self.replication.commit_notifier.is_wanted();
-                let confirmation = VoterConfirmation { voter: from.member, newest };
+                let confirmation = PiggybackedVote { voter: from.member, newest };
                 Ok(match self.reads.read_index_here(Some(confirmation)).await {
                     Some(barrier) => PeerResponse::ReadIndex(barrier),
                     None => PeerResponse::NotNow("this member does not lead".to_owned()),

@@ -1,6 +1,6 @@
 //! The part of a node's configuration that the API services use.
 
-use crate::ports::{AuditStorage, FetchIssuerKeys, HostCheckHook, NotificationTransportHandle};
+use crate::ports::{AuditLogHandles, FetchIssuerKeys, HostCheckHook, NotificationTransportHandle};
 use arc_swap::ArcSwap;
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
@@ -32,7 +32,7 @@ pub struct ApiConfig {
     /// Runs the host checks for the `Diagnose` RPC.
     pub diagnose: HostCheckHook,
     /// This node's audit log storage.
-    pub audit: AuditStorage,
+    pub audit: AuditLogHandles,
     /// The transport for mail and webhook notifications.
     pub notices: NotificationTransportHandle,
     /// Ids of nodes whose messages this node rejects, whatever their cluster membership.
@@ -70,7 +70,7 @@ impl ApiConfig {
             readmissions_per_day: 0,
             reload: TlsReloadHook::default(),
             diagnose: HostCheckHook::default(),
-            audit: AuditStorage::default(),
+            audit: AuditLogHandles::default(),
             notices: NotificationTransportHandle::default(),
             refused: BlockedNodeIds::default(),
             calls_per_source: None,

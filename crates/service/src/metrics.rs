@@ -24,16 +24,16 @@ pub(crate) const PAGE: usize = 1_000;
 /// Metric labels: the name of an operation or command, and its outcome.
 type OutcomeLabels = [(&'static str, &'static str); 2];
 /// An array with one element per `AuditOutcome`.
-type ByVerdict<T> = [T; AuditOutcome::ALL.len()];
+type PerAuditOutcome<T> = [T; AuditOutcome::ALL.len()];
 
 /// The counters and histograms that this node updates as events occur.
 pub struct Metrics {
     pub(crate) counted: Registry,
     /// Latency histograms of data-plane operations, in the order of `Operation::ALL`.
-    operations: [Option<ByVerdict<Histogram>>; Operation::ALL.len()],
+    operations: [Option<PerAuditOutcome<Histogram>>; Operation::ALL.len()],
     commands: Family<OutcomeLabels, Counter>,
     /// Cached counter handles for each command that this node has proposed, by command name.
-    given: Mutex<BTreeMap<&'static str, ByVerdict<Counter>>>,
+    given: Mutex<BTreeMap<&'static str, PerAuditOutcome<Counter>>>,
     command_times: Histogram,
     /// The latency of batched read barriers.
     pub(crate) barriers: Histogram,

@@ -1,7 +1,7 @@
 //! The transport interface for notifications. Its implementation knows the mail server and the allowed destinations.
 
-use conclave_core::audit::journal::AuditJournal;
-use conclave_core::audit::journal::files::AuditStore;
+use conclave_core::audit::journal::DataPlaneLog;
+use conclave_core::audit::journal::files::AuditFileReader;
 use conclave_core::ports::BoxFuture;
 use std::future::Future;
 use std::pin::Pin;
@@ -62,16 +62,16 @@ impl std::fmt::Debug for NotificationTransportHandle {
 
 /// This node's audit storage, apart from the per-thread data-plane logs of the threads that serve clients.
 #[derive(Clone, Default)]
-pub struct AuditStorage {
+pub struct AuditLogHandles {
     /// Read access to this node's audit log files.
-    pub files: Option<Arc<dyn AuditStore>>,
+    pub files: Option<Arc<dyn AuditFileReader>>,
     /// The audit log for refused calls.
-    pub refusals: Option<Arc<dyn AuditJournal>>,
+    pub refusals: Option<Arc<dyn DataPlaneLog>>,
     /// The audit log for copies of the state, such as backups written or downloaded.
-    pub copies: Option<Arc<dyn AuditJournal>>,
+    pub copies: Option<Arc<dyn DataPlaneLog>>,
 }
 
-impl std::fmt::Debug for AuditStorage {
+impl std::fmt::Debug for AuditLogHandles {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("AuditRecords")
     }

@@ -8,7 +8,7 @@ use conclave_core::state::records::MemoryRecords;
 
 use super::history::{History, KeyNo, TokenNo};
 use super::plan::SimulationPlan;
-use super::recorder::GuardedDeletionAttempt;
+use super::recorder::DualControlDeletionCase;
 use conclave_testkit::trace::Micros;
 
 /// Everything recorded about a run: the input to the invariant checks.
@@ -29,7 +29,7 @@ pub struct RunEvidence {
     /// The IDs of the workload's short-lived keys, where a client has learned them.
     pub short: BTreeMap<KeyNo, KeyId>,
     /// The keys whose deletion requires a second person's approval, and who requests or approves it.
-    pub guarded: BTreeMap<KeyId, GuardedDeletionAttempt>,
+    pub guarded: BTreeMap<KeyId, DualControlDeletionCase>,
     /// Every incarnation (start to stop) of every node, in start order.
     pub lives: Vec<IncarnationRecord>,
     /// The final state of each member, except members that stay down.
@@ -39,7 +39,7 @@ pub struct RunEvidence {
     /// For each term, the IDs of the members that sent append requests as its leader.
     pub leaders: BTreeMap<u64, BTreeSet<u64>>,
     /// The results of the liveness probes that ran after all faults were healed.
-    pub probes: Vec<LivenessProbe>,
+    pub probes: Vec<LivenessProbeResult>,
     /// Impossible responses that clients received, such as a wrong plaintext.
     pub absurd: Vec<String>,
     /// Data-plane operations that succeeded without an audit record.
@@ -66,7 +66,7 @@ pub struct RestoreCheckResults {
     /// The node that supplied the newest revocation log for the restore.
     pub ledger_of: u32,
     /// The decryption attempts on the restored cluster.
-    pub decryptions: Vec<DecryptionAttempts>,
+    pub decryptions: Vec<DecryptProbeResults>,
     /// The guest tokens that were accepted.
     pub working_tokens: BTreeSet<TokenNo>,
 }
@@ -75,16 +75,16 @@ pub struct RestoreCheckResults {
 #[derive(Debug, Default)]
 pub struct RenewalCheckResults {
     /// Every set of shares that the custodians have received.
-    pub sets: Vec<ShareSetProofs>,
+    pub sets: Vec<ShareProofSubmissions>,
     /// The epochs of the sets that unsealed the cluster.
     pub unsealing: Vec<u32>,
     /// The decryption attempts after the cluster was unsealed again.
-    pub decryptions: Vec<DecryptionAttempts>,
+    pub decryptions: Vec<DecryptProbeResults>,
 }
 
 /// A record of the proofs of possession that the custodians submitted for one set of shares.
 #[derive(Clone, Debug, Default)]
-pub struct ShareSetProofs {
+pub struct ShareProofSubmissions {
     /// The epoch of the share set.
     pub epoch: u32,
     /// Indexes of the shares for which a proof may have reached the cluster.
@@ -95,7 +95,7 @@ pub struct ShareSetProofs {
 
 /// The results of two attempts to decrypt one ciphertext. An error holds the rejection reason.
 #[derive(Clone, Debug)]
-pub struct DecryptionAttempts {
+pub struct DecryptProbeResults {
     /// The key that produced the ciphertext.
     pub key: KeyId,
     /// The key version that produced the ciphertext.
@@ -150,7 +150,7 @@ pub struct MemberFinalState {
 
 /// The result of a liveness probe: an operation that must succeed once all faults are healed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LivenessProbe {
+pub struct LivenessProbeResult {
     /// A description of the probed operation.
     pub what: String,
     /// Why the probe failed, or `None` if it succeeded.

@@ -17,7 +17,7 @@ pub struct HistoryRecorder {
 
 /// How the clients try to delete a key whose deletion requires a second person's approval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum GuardedDeletionAttempt {
+pub enum DualControlDeletionCase {
     /// One person tries alone. The deletion must never happen.
     Alone,
     /// Two people try together. The deletion may or may not complete.
@@ -36,7 +36,7 @@ pub struct ClientObservations {
     /// The IDs of the short-lived keys, by key number.
     pub short: BTreeMap<KeyNo, KeyId>,
     /// The keys whose deletion requires approval, and how the clients tried to delete each.
-    pub guarded: BTreeMap<KeyId, GuardedDeletionAttempt>,
+    pub guarded: BTreeMap<KeyId, DualControlDeletionCase>,
     /// Number of successful encryptions with keys that have a usage limit, by key and version.
     pub encryptions: BTreeMap<(KeyId, u32), u64>,
     /// Descriptions of impossible responses, such as a wrong plaintext.
@@ -77,7 +77,7 @@ impl HistoryRecorder {
     }
 
     /// Records how the clients are trying to delete a key whose deletion requires approval.
-    pub fn guard(&self, key: KeyId, guarded: GuardedDeletionAttempt) {
+    pub fn guard(&self, key: KeyId, guarded: DualControlDeletionCase) {
         self.trace.tell(|| format!("key {key} is deleted {guarded:?}"));
         self.inner().guarded.insert(key, guarded);
     }

@@ -5,10 +5,10 @@ use std::fmt;
 use conclave_core::state::State;
 
 use super::checker::overlap::ConcurrencyStats;
-use super::evidence::{DecryptionAttempts, NodeStopReason, RunEvidence};
+use super::evidence::{DecryptProbeResults, NodeStopReason, RunEvidence};
 use super::invariants;
 use super::net::NetStats;
-use super::plan::Maintenance;
+use super::plan::MaintenancePlan;
 use super::violation::Violation;
 use conclave_testkit::trace::{Micros, Trace};
 
@@ -54,7 +54,7 @@ impl SimulationReport {
             overlap: ConcurrencyStats::of(&evidence.history),
             net,
             lives: evidence.lives.len(),
-            maintenance: (evidence.plan.maintenance != Maintenance::default())
+            maintenance: (evidence.plan.maintenance != MaintenancePlan::default())
                 .then(|| MaintenanceCounts::of(evidence)),
             violated_by_ms: (!violations.is_empty()).then(|| violated_by_ms(evidence)),
             violations,
@@ -127,7 +127,7 @@ impl MaintenanceCounts {
         let limit = evidence.plan.maintenance.usage_limit;
         let limited = evidence.encryptions.keys();
         let limited = limited.filter_map(|&(key, version)| state.version(key, version));
-        let decrypted = |tried: &[DecryptionAttempts]| {
+        let decrypted = |tried: &[DecryptProbeResults]| {
             tried.iter().filter(|it| it.after_enabling.is_ok()).count()
         };
         let (renewed, restored) = (&evidence.after_renewals, evidence.restored.iter().flatten());

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::cluster::{ELECTION, HEARTBEAT, PROGRESS_TIMEOUT, SimCluster};
-use super::evidence::{LivenessProbe, MemberFinalState, RunEvidence};
+use super::evidence::{LivenessProbeResult, MemberFinalState, RunEvidence};
 use super::history::Action;
 use super::maintenance::MaintenanceTasks;
 use super::nemesis::Nemesis;
@@ -170,7 +170,7 @@ impl SimulationRun {
     }
 
     /// Probes that some node passes a read barrier within four maximum election timeouts after the last fault is healed.
-    async fn probe_availability(&self) -> LivenessProbe {
+    async fn probe_availability(&self) -> LivenessProbeResult {
         let within: Duration = 4 * 2 * ELECTION;
         let served = async {
             loop {
@@ -182,7 +182,7 @@ impl SimulationRun {
                 sleep(HEARTBEAT / 10).await;
             }
         };
-        LivenessProbe {
+        LivenessProbeResult {
             what: format!("within {within:?} somebody is served"),
             failure: timeout(within, served).await.err().map(|_| "nobody was".to_owned()),
         }
@@ -194,12 +194,12 @@ impl SimulationRun {
         workload: &Workload,
         clients: &mut JoinSet<()>,
         dice: &mut SeededRng,
-    ) -> Vec<LivenessProbe> {
+    ) -> Vec<LivenessProbeResult> {
         let within = Duration::from_millis(self.plan.liveness_ms);
         let mut probes = Vec::new();
         let ended =
             timeout(PROGRESS_TIMEOUT, async { while clients.join_next().await.is_some() {} }).await;
-        probes.push(LivenessProbe {
+        probes.push(LivenessProbeResult {
             what: "every call comes to an end".to_owned(),
             failure: ended.err().map(|_| "some are still waiting".to_owned()),
         });
@@ -209,7 +209,7 @@ impl SimulationRun {
             }
             let mut client = workload.client(LIVENESS_CLIENT + node, next(dice));
             let failure = client.probe_liveness(node, within).await;
-            probes.push(LivenessProbe {
+            probes.push(LivenessProbeResult {
                 what: format!("node {node} changes and uses a key"),
                 failure,
             });
@@ -268,7 +268,7 @@ impl SimulationRun {
         &self,
         ready: Micros,
         healed: Micros,
-        probes: Vec<LivenessProbe>,
+        probes: Vec<LivenessProbeResult>,
         ends: Vec<MemberFinalState>,
     ) -> RunEvidence {
         let recorded = self.recorder.take();

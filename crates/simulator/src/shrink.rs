@@ -1,6 +1,6 @@
 //! Shrinks a failing plan to a smaller one that still fails: first fewer faults, then a simpler cluster.
 
-use super::plan::{Fault, Maintenance, ScheduledFault, SimulationPlan};
+use super::plan::{Fault, MaintenancePlan, ScheduledFault, SimulationPlan};
 
 /// How long a shortened run continues past the violation. With fewer faults, the same failure may occur slightly later.
 const SLACK_MS: u64 = 1_000;
@@ -110,7 +110,7 @@ impl<F: FnMut(&SimulationPlan) -> Option<u64>> PlanShrinker<F> {
     }
 
     fn simplify(&mut self) {
-        let removals: [fn(&mut Maintenance); 3] =
+        let removals: [fn(&mut MaintenancePlan); 3] =
             [|it| it.usage_limit = None, |it| it.renewals.clear(), |it| it.backups = None];
         for remove in removals {
             let mut candidate = self.best.clone();
@@ -270,7 +270,7 @@ mod tests {
             holds.then_some(small.safety_ms + 1)
         };
         let small = shrink(&plan, needed, PLENTY);
-        let maintenance = Maintenance::default();
+        let maintenance = MaintenancePlan::default();
         let expected =
             SimulationPlan { clients: 5, keys: 2, faults: Vec::new(), maintenance, ..plan };
         assert_eq!(small, expected);

@@ -27,7 +27,7 @@ struct FatalHookState {
 
 /// The panic payload with which [`FatalHook::stop`] unwinds if the hook returns.
 #[derive(Debug)]
-pub struct StorageStopped(
+pub struct FatalPanicPayload(
     /// Why storage stopped.
     pub String,
 );
@@ -64,7 +64,7 @@ impl FatalHook {
     }
 
     /// Raises the hook and never returns. If the hook returns, the calling thread or task unwinds with
-    /// [`StorageStopped`], which terminates the process in a build with `panic = "abort"`.
+    /// [`FatalPanicPayload`], which terminates the process in a build with `panic = "abort"`.
     pub fn stop(&self, reason: &str) -> ! {
         self.raise(reason);
         unwind(reason)
@@ -83,7 +83,7 @@ impl FatalHook {
 }
 
 fn unwind(reason: &str) -> ! {
-    std::panic::resume_unwind(Box::new(StorageStopped(reason.to_owned())))
+    std::panic::resume_unwind(Box::new(FatalPanicPayload(reason.to_owned())))
 }
 
 impl fmt::Debug for FatalHook {

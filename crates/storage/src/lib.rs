@@ -1,7 +1,7 @@
 //! Durable storage: the Raft log, the state file, snapshots, and their data directory. No other crate syncs.
 //!
 //! Reading order: [`seams`] (assumptions about the disk), [`LogFile`] (one ordered queue, group commit), [`StateFile`]
-//! (state machine transactions, synced periodically), [`snapshot::SnapshotStore`], [`AuditJournals`] (the data-plane audit
+//! (state machine transactions, synced periodically), [`snapshot::SnapshotTempDir`], [`AuditJournals`] (the data-plane audit
 //! log, written before responses are sent). This crate knows nothing about Raft (terms, votes and membership are opaque
 //! bytes), the meaning of records, or ciphers.
 //!
@@ -25,7 +25,7 @@ mod read_only;
 mod tables;
 
 pub use audit::control_plane::{AuditGap, ControlAuditFiles};
-pub use audit::journal::{AUDIT_DIRECTORY, AuditJournals, JournalConfig, JournalFile};
+pub use audit::journal::{AUDIT_DIRECTORY, AuditJournals, JournalConfig, WorkerAuditJournal};
 pub use audit::{AuditLogFiles, AuditScrubState};
 pub use disk::append_only_file::AppendOnlyFile;
 pub use disk::file_system::{FsDisk, syncs};
@@ -35,11 +35,11 @@ pub use disk::small_file::{
 };
 pub use disk::{Disk, OpenMode, Spawner, ThreadPriority, ThreadSpawner};
 pub use error::{DataLossKind, LOST_NODE, OpenError};
-pub use fatal::{FatalHook, StorageStopped};
+pub use fatal::{FatalHook, FatalPanicPayload};
 pub use log::{LOG_DIRECTORY, LogFailure, LogFile, LogOptions, MetaKey};
 pub use read_only::{ReadOnlyDatabase, TableKeyType};
 pub use snapshot::{
-    SNAPSHOT_DIRECTORY, SnapshotError, SnapshotFile, SnapshotItem, SnapshotReader, SnapshotStore,
+    SNAPSHOT_DIRECTORY, SnapshotError, SnapshotFile, SnapshotItem, SnapshotReader, SnapshotTempDir,
     SnapshotWriter,
 };
 pub use state::{

@@ -6,11 +6,11 @@ use conclave_storage::FatalHook;
 
 /// Records the reason passed to the fatal hook instead of terminating the process.
 #[derive(Clone, Debug, Default)]
-pub struct FatalLog {
+pub struct FatalErrorRecorder {
     reason: Arc<Mutex<Option<String>>>,
 }
 
-impl FatalLog {
+impl FatalErrorRecorder {
     /// Returns a fatal hook that records its reason in this log. Each hook records only once.
     pub fn hook(&self) -> FatalHook {
         let log = self.reason.clone();

@@ -12,6 +12,6 @@ pub mod trace;
 
 pub use clock::ManualClock;
 pub use disk::{SMALL_LOG, SimDisk};
-pub use fatal::FatalLog;
+pub use fatal::FatalErrorRecorder;
 pub use seeded_rng::SeededRng;
 pub use spawner::TaskSpawner;

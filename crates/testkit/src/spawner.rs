@@ -2,7 +2,7 @@
 
 use std::io;
 
-use conclave_storage::disk::Task;
+use conclave_storage::disk::SpawnedFuture;
 use conclave_storage::{Spawner, ThreadPriority};
 
 /// Runs background work as a task on the current tokio runtime instead of on a thread, so that a simulation stays
@@ -11,7 +11,7 @@ use conclave_storage::{Spawner, ThreadPriority};
 pub struct TaskSpawner;
 
 impl Spawner for TaskSpawner {
-    fn spawn(&self, _name: &str, _priority: ThreadPriority, task: Task) -> io::Result<()> {
+    fn spawn(&self, _name: &str, _priority: ThreadPriority, task: SpawnedFuture) -> io::Result<()> {
         drop(tokio::spawn(task));
         Ok(())
     }

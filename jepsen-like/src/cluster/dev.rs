@@ -26,7 +26,7 @@ pub struct DevClusterManifest {
     /// Id of the running cluster.
     pub cluster_id: String,
     /// The nodes.
-    pub nodes: Vec<DevNode>,
+    pub nodes: Vec<DevManifestNode>,
     /// Paths of the unseal share files.
     pub shares: Vec<PathBuf>,
     /// Number of shares required to unseal the cluster.
@@ -45,7 +45,7 @@ pub struct DevClusterManifest {
 
 /// One node of `dev.json`.
 #[derive(Clone, Debug, Deserialize)]
-pub struct DevNode {
+pub struct DevManifestNode {
     /// Node id.
     pub id: u32,
     /// Address of the API.
@@ -160,7 +160,7 @@ impl DevClusterProcess {
     }
 
     /// Guards against pid reuse: returns whether the pid is alive and runs with a config file in this directory.
-    fn is_own(&self, node: &DevNode) -> bool {
+    fn is_own(&self, node: &DevManifestNode) -> bool {
         let line = fs::read(format!("/proc/{}/cmdline", node.pid)).unwrap_or_default();
         let config = node.config.to_string_lossy().into_owned();
         !is_gone(node)
@@ -183,14 +183,14 @@ impl Drop for DevClusterProcess {
     }
 }
 
-fn kill(node: &DevNode) -> Result<()> {
+fn kill(node: &DevManifestNode) -> Result<()> {
     let pid = Pid::from_raw(node.pid as i32)
         .ok_or_else(|| Failure::violation("dev.json has pid 0".to_owned()))?;
     Ok(kill_process(pid, Signal::KILL)?)
 }
 
 /// Returns whether the node's process has exited, even if it is still a zombie.
-fn is_gone(node: &DevNode) -> bool {
+fn is_gone(node: &DevManifestNode) -> bool {
     match fs::read_to_string(format!("/proc/{}/stat", node.pid)) {
         Ok(stat) => stat.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with('Z')),
         Err(_) => true,

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use conclave_bench::BenchOptions;
-use conclave_bench::load::{LoadPacing, LoadSample, measure, measure_beside};
+use conclave_bench::load::{LoadPacing, MeasurementSample, measure, measure_beside};
 use conclave_bench::plan::NodeSelector;
 use conclave_bench::target::TargetCluster;
 use conclave_bench::workloads::{
@@ -143,7 +143,7 @@ struct CatchUpLoad<'a> {
 
 impl CatchUpLoad<'_> {
     /// Sends commands as fast as the cluster accepts them, for one measurement period.
-    async fn busy(&self) -> Result<LoadSample> {
+    async fn busy(&self) -> Result<MeasurementSample> {
         measure(&self.commands, LoadPacing::InFlight(IN_FLIGHT), SPAN, &[]).await.map_err(failed)
     }
 
@@ -152,7 +152,7 @@ impl CatchUpLoad<'_> {
         &self,
         rate: f64,
         work: impl Future<Output = T>,
-    ) -> Result<(LoadSample, LoadSample, T)> {
+    ) -> Result<(MeasurementSample, MeasurementSample, T)> {
         let uses = measure_beside(&self.uses, LoadPacing::Rate(USES_PER_S), work);
         let both = measure_beside(&self.commands, LoadPacing::Rate(rate), uses).await;
         let (commands, uses) = both.map_err(failed)?;

@@ -11,7 +11,7 @@ use crate::history::{ClientOperation, History};
 use crate::sdk::{ClusterConnector, NodeSession};
 use crate::wait::wait_until_async;
 use crate::workload::block_on;
-use crate::workload::revocation::{RevocationKeys, change, must_be_refused};
+use crate::workload::revocation::{RevocationTestKeys, change, must_be_refused};
 
 /// Time allowed for the cluster to serve again after a partition starts or heals.
 const SERVES_WITHIN: Duration = Duration::from_secs(40);
@@ -47,7 +47,7 @@ fn leader_alone(
     let access = ClusterConnector::new(cluster, &cluster.ids());
     let history = History::default();
     block_on(async {
-        let keys = RevocationKeys::create(&access, "alone").await?;
+        let keys = RevocationTestKeys::create(&access, "alone").await?;
         let sessions = access.sessions(Duration::from_secs(3))?;
         let on_old = by_node(&sessions, old);
         lab.isolate(old)?;

@@ -7,7 +7,7 @@ use crate::history::{ClientOperation, History};
 use crate::sdk::{ClusterConnector, NodeSession};
 use crate::wait::wait_until_async;
 use crate::workload::revocation::{
-    RevocationCheckMode, RevocationKeys, RevocationStats, change, must_be_refused, rounds,
+    RevocationCheckMode, RevocationStats, RevocationTestKeys, change, must_be_refused, rounds,
 };
 use crate::workload::{block_on, paused_follower};
 use std::time::Duration;
@@ -75,7 +75,7 @@ pub fn on_nodes(
 ) -> Result<RevocationStats> {
     let access = ClusterConnector::new(cluster, nodes);
     block_on(async {
-        let keys = RevocationKeys::create(&access, &fresh_prefix("round")).await?;
+        let keys = RevocationTestKeys::create(&access, &fresh_prefix("round")).await?;
         rounds(&access, &keys, count, context.seed, judge, history).await
     })
 }
@@ -89,7 +89,7 @@ pub fn rounds_with_paused_follower(
 ) -> Result<RevocationStats> {
     let access = ClusterConnector::new(cluster, &cluster.ids());
     block_on(async {
-        let keys = RevocationKeys::create(&access, &fresh_prefix("asleep")).await?;
+        let keys = RevocationTestKeys::create(&access, &fresh_prefix("asleep")).await?;
         paused_follower::rounds(&access, &keys, count, context.seed, history, |node, signal| {
             match signal {
                 Signal::STOP => cluster.node(node).pause(),
@@ -112,7 +112,7 @@ fn leader_paused(cluster: &mut Cluster, number: u64, history: &History) -> Resul
     let everybody = ClusterConnector::new(cluster, &cluster.ids());
     block_on(async {
         let prefix = format!("pause{number}");
-        let keys = RevocationKeys::create(&everybody, &prefix).await?;
+        let keys = RevocationTestKeys::create(&everybody, &prefix).await?;
         let key = keys.get(0);
         let sessions = everybody.sessions(Duration::from_secs(20))?;
         let on_old = session(&sessions, old)?;

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 
 use crate::failure::{Result, ensure};
-use crate::history::{ClientOperation, HistoryEvent, ObservedKey, Outcome};
+use crate::history::{ClientOperation, ObservedKey, Outcome, RecordedCall};
 
 /// The acknowledged changes of one key, plus at most one change whose outcome is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct KeyExpectation {
+pub struct AcknowledgedKeyChanges {
     /// Changes that were acknowledged: operation, request id and log index, in order.
     pub acknowledged: Vec<(ClientOperation, Uuid, u64)>,
     /// The last change, if its outcome is unknown.
@@ -31,8 +31,8 @@ pub struct ExpectedKeyState {
 
 /// Derives each key's expectation from a history, keyed by alias. A refusal is a violation, because clients only
 /// request changes that the key's state permits.
-pub fn expectations(events: &[HistoryEvent]) -> Result<BTreeMap<String, KeyExpectation>> {
-    let mut keys: BTreeMap<String, KeyExpectation> = BTreeMap::new();
+pub fn expectations(events: &[RecordedCall]) -> Result<BTreeMap<String, AcknowledgedKeyChanges>> {
+    let mut keys: BTreeMap<String, AcknowledgedKeyChanges> = BTreeMap::new();
     for event in events {
         let Some(request_id) = event.request_id else { continue };
         let key = keys.entry(event.key.clone()).or_default();
@@ -53,7 +53,7 @@ pub fn expectations(events: &[HistoryEvent]) -> Result<BTreeMap<String, KeyExpec
     Ok(keys)
 }
 
-impl KeyExpectation {
+impl AcknowledgedKeyChanges {
     /// Returns the key's state after the acknowledged changes, or `None` if its creation was not acknowledged.
     pub fn certain(&self) -> Option<ExpectedKeyState> {
         self.acknowledged.iter().fold(None, |shape, (op, _, _)| after(shape, *op))
@@ -111,8 +111,8 @@ mod tests {
     use super::*;
     use std::time::Duration;
 
-    fn event(at: u64, op: ClientOperation, id: u128, outcome: Outcome) -> HistoryEvent {
-        HistoryEvent {
+    fn event(at: u64, op: ClientOperation, id: u128, outcome: Outcome) -> RecordedCall {
+        RecordedCall {
             client: 0,
             node: 1,
             op,

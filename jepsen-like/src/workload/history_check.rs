@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
 
-use super::expected_state::{ExpectedKeyState, KeyExpectation, expectations};
+use super::expected_state::{AcknowledgedKeyChanges, ExpectedKeyState, expectations};
 use crate::failure::{Failure, Result, ensure};
 use crate::history::{History, ObservedKey, Outcome};
 use crate::sdk::{ClusterConnector, NodeSession};
@@ -70,7 +70,7 @@ pub async fn settle(
 async fn check_key(
     session: &NodeSession,
     alias: &str,
-    expected: &KeyExpectation,
+    expected: &AcknowledgedKeyChanges,
 ) -> Result<HistoryCheckCounts> {
     let found = read(session, alias).await?;
     let happened = compare(found.as_ref(), expected)?;
@@ -114,7 +114,7 @@ async fn check_key(
 }
 
 /// Returns whether the pending change took effect, or a violation if the key matches neither possibility.
-fn compare(found: Option<&ObservedKey>, expected: &KeyExpectation) -> Result<bool> {
+fn compare(found: Option<&ObservedKey>, expected: &AcknowledgedKeyChanges) -> Result<bool> {
     let without = check_shape(found, expected.certain(), expected);
     if expected.pending.is_none() {
         return without.map(|()| true);
@@ -129,7 +129,7 @@ fn compare(found: Option<&ObservedKey>, expected: &KeyExpectation) -> Result<boo
 fn check_shape(
     found: Option<&ObservedKey>,
     shape: Option<ExpectedKeyState>,
-    expected: &KeyExpectation,
+    expected: &AcknowledgedKeyChanges,
 ) -> Result<()> {
     let (key, shape) = match (found, shape) {
         (None, None) => return Ok(()),
@@ -154,7 +154,7 @@ fn check_shape(
 /// Checks that each of the workload's keys exists exactly once, and that no other key has its prefix.
 async fn no_other_keys(
     session: &NodeSession,
-    expected: &BTreeMap<String, KeyExpectation>,
+    expected: &BTreeMap<String, AcknowledgedKeyChanges>,
     prefix: &str,
 ) -> Result<()> {
     let aliases = session.aliases().await.map_err(Failure::violation)?;

@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use super::{InFlightCallGuard, block_on};
 use crate::failure::{Failure, Result};
-use crate::history::{ClientOperation, History, HistoryEvent, Outcome};
+use crate::history::{ClientOperation, History, Outcome, RecordedCall};
 use crate::scale::generator;
 use crate::sdk::{ClusterConnector, NodeSession};
 
@@ -162,7 +162,7 @@ impl LifecycleClient {
         if matches!(outcome, Outcome::Changed(_)) {
             self.shared.acknowledged.fetch_add(1, Ordering::SeqCst);
         }
-        self.history.record(HistoryEvent {
+        self.history.record(RecordedCall {
             client: self.client,
             node: session.node,
             op,

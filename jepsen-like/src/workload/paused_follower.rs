@@ -8,7 +8,7 @@ use rand::RngExt;
 use rustix::process::Signal;
 
 use super::revocation::{
-    BackgroundEncryptLoad, REVOCATION_CALL_TIMEOUT, RevocationKeys, RevocationStats, change,
+    BackgroundEncryptLoad, REVOCATION_CALL_TIMEOUT, RevocationStats, RevocationTestKeys, change,
     leader_seen, must_be_refused,
 };
 use crate::failure::{Failure, Result, require};
@@ -24,7 +24,7 @@ const WRITTEN_AFTER: Duration = Duration::from_millis(10);
 /// Runs `count` rounds, stopping at the first violation. `signal` pauses and resumes a node's process.
 pub async fn rounds(
     access: &ClusterConnector,
-    keys: &RevocationKeys,
+    keys: &RevocationTestKeys,
     count: u32,
     seed: u64,
     history: &History,
@@ -102,7 +102,7 @@ async fn one(
 }
 
 /// Makes one call on each connection, so that no round includes a TLS handshake.
-async fn open_all(connections: &[Vec<NodeSession>], keys: &RevocationKeys) -> Result<()> {
+async fn open_all(connections: &[Vec<NodeSession>], keys: &RevocationTestKeys) -> Result<()> {
     for session in connections.iter().flatten() {
         let (outcome, ciphertext) = session.encrypt(keys.get(0).0, b"open").await;
         require(ciphertext.is_some(), || format!("node {}: {outcome:?}", session.node))?;

@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::block_on;
 use crate::failure::{Failure, Result, ensure, require};
-use crate::history::{ClientOperation, History, HistoryEvent, Outcome};
+use crate::history::{ClientOperation, History, Outcome, RecordedCall};
 use crate::scale::generator;
 use crate::sdk::{ClusterConnector, NodeSession};
 use crate::wait::wait_until_async;
@@ -66,13 +66,13 @@ impl RevocationStats {
 }
 
 /// The keys of a revocation run, and a ciphertext of each.
-pub struct RevocationKeys {
+pub struct RevocationTestKeys {
     keys: Vec<(String, Vec<u8>)>,
 }
 
-impl RevocationKeys {
+impl RevocationTestKeys {
     /// Creates the keys and a ciphertext for each through the first node of `access`.
-    pub async fn create(access: &ClusterConnector, prefix: &str) -> Result<RevocationKeys> {
+    pub async fn create(access: &ClusterConnector, prefix: &str) -> Result<RevocationTestKeys> {
         let sessions = access.sessions(REVOCATION_CALL_TIMEOUT)?;
         let session = first(&sessions)?;
         let mut keys = Vec::new();
@@ -89,7 +89,7 @@ impl RevocationKeys {
             .await?;
             keys.push((alias, ciphertext));
         }
-        Ok(RevocationKeys { keys })
+        Ok(RevocationTestKeys { keys })
     }
 
     /// Returns the alias and ciphertext of the key at index `place`, modulo the number of keys.
@@ -102,7 +102,7 @@ impl RevocationKeys {
 /// Runs rounds: disable on one node, use on others, enable again. Stops at the first violation.
 pub async fn rounds(
     access: &ClusterConnector,
-    keys: &RevocationKeys,
+    keys: &RevocationTestKeys,
     rounds: u32,
     seed: u64,
     judge: RevocationCheckMode,
@@ -141,7 +141,7 @@ pub async fn must_be_refused(
     for (op, outcome) in
         [(ClientOperation::Encrypt, &encrypted), (ClientOperation::Decrypt, &decrypted)]
     {
-        history.record(HistoryEvent {
+        history.record(RecordedCall {
             client: 0,
             node: session.node,
             op,
@@ -170,7 +170,7 @@ pub async fn change(session: &NodeSession, op: ClientOperation, alias: &str) -> 
 
 struct RevocationRunner<'a> {
     sessions: Vec<NodeSession>,
-    keys: &'a RevocationKeys,
+    keys: &'a RevocationTestKeys,
     judge: RevocationCheckMode,
     rng: StdRng,
     history: &'a History,

@@ -7,7 +7,7 @@ use conclave_core::ids::CeremonyId;
 use conclave_core::ports::platform::Entropy;
 use conclave_core::seal::model::SealRecord;
 use conclave_crypto::identity::node_key::NodeKey;
-use conclave_crypto::seal::handover::{HandoverContext, HandoverKey, HandoverPurpose};
+use conclave_crypto::seal::handover::{HandoverContext, HandoverPurpose, HandoverReceiverKeyPair};
 use conclave_harness::{Failure, Result, ensure};
 use conclave_raft::transport::messages::{LeaderTerm, PeerRequest, PeerResponse};
 use minicbor::Encode;
@@ -120,7 +120,7 @@ fn seal(thief: &CompromisedNode<'_>, seal: &SealRecord) -> Result<[WireSealReque
         member_id: thief.member,
         seal_generation: generation,
     };
-    let offer = HandoverKey::generate(&AttackerEntropy).offer(&node_key, &context);
+    let offer = HandoverReceiverKeyPair::generate(&AttackerEntropy).offer(&node_key, &context);
     Ok([
         WireSealRequest::CeremonyKey(ceremony, generation),
         WireSealRequest::Share(ceremony, generation, vec![7; 80], 1_000),

@@ -11,7 +11,7 @@ use conclave_core::state::StateMut;
 use conclave_core::state::digest::StateDigest;
 use conclave_harness::{Cluster, Failure, Result};
 use conclave_proto::peer::Frame;
-use conclave_storage::{FsDisk, SnapshotStore, SnapshotStream, StateFile};
+use conclave_storage::{FsDisk, SnapshotStream, SnapshotTempDir, StateFile};
 use minicbor::{Decode, Encode};
 
 use super::peer_client::{WireRaftLogId, WireRaftVote};
@@ -113,7 +113,7 @@ impl StolenDisk {
         let harness = |error: &dyn std::fmt::Display| Failure::harness(error.to_string());
         let WireStateMetadata(last, ..) = self.applied()?;
         let disk = FsDisk::open(&self.dir).map_err(|error| harness(&error))?;
-        let store = SnapshotStore::open(Arc::new(disk)).map_err(|error| harness(&error))?;
+        let store = SnapshotTempDir::open(Arc::new(disk)).map_err(|error| harness(&error))?;
         let stream = SnapshotStream::new(self.state.read(), Vec::new());
         let file = store.build(stream).map_err(|error| harness(&error))?;
         let bytes = file.read_chunk(0, usize::MAX).map_err(|error| harness(&error))?;

@@ -84,10 +84,10 @@ impl AccessService {
         request: &v1::ListBindingsRequest,
     ) -> Result<v1::ListBindingsAnswer, ApiError> {
         let page = PageRequest::new(request.limit, request.cursor)?;
-        let point = self.gate.fresh(call).await?;
+        let point = self.ctx.fresh(call).await?;
         point.judge(call, Action::ListAccess)?;
         let (bindings, next_cursor) = page.select(point.view.bindings(), |binding| binding.id);
-        let snapshot = self.gate.replica().state();
+        let snapshot = self.ctx.replica().state();
         let shown = |binding| render::binding(&State(&*snapshot), &point.view, binding);
         Ok(v1::ListBindingsAnswer {
             bindings: bindings.into_iter().map(shown).collect(),
@@ -103,9 +103,9 @@ impl AccessService {
         let selector = validate::principal(&request.principal)?;
         let action = validate::action(&request.action)?;
         let key = validate::optional_key(&request.key)?;
-        let point = self.gate.fresh(call).await?;
+        let point = self.ctx.fresh(call).await?;
         point.judge(call, Action::ListAccess)?;
-        let snapshot = self.gate.replica().state();
+        let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let record = state
             .principal(selector.resolve(&state)?)
@@ -137,10 +137,10 @@ impl AccessService {
         let (Effect::Binding(id), Some(grant)) = (done.effect, grant) else {
             return Err(unexpected_effect());
         };
-        let snapshot = self.gate.state_at(done.index, &call.deadline).await?;
+        let snapshot = self.ctx.state_at(done.index, &call.deadline).await?;
         let binding = BindingRecord { id, grant, until_ms, since: None };
         Ok(v1::BindingAnswer {
-            binding: Some(render::binding(&State(&*snapshot), &self.gate.view.load(), &binding)),
+            binding: Some(render::binding(&State(&*snapshot), &self.ctx.view.load(), &binding)),
             log_index: done.index,
             replayed: done.replayed,
         })

@@ -6,7 +6,7 @@ use conclave_core::machine::command::{
     AddCredential, AddIssuer, Command, RemoveIssuer, RevokeCredential,
 };
 use conclave_core::machine::outcome::Effect;
-use conclave_core::ports::replica::StateRead;
+use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
 use conclave_proto::{rpc, v1};
 use conclave_service::access::render;
@@ -24,7 +24,7 @@ impl AccessService {
     ) -> Result<v1::PrincipalAnswer, ApiError> {
         let asked = call.asked::<rpc::AddCredential>(request)?;
         let selector = validate::principal(&request.principal)?;
-        let credential = parse::credential(request.credential.as_ref(), &self.gate.config)?;
+        let credential = parse::credential(request.credential.as_ref(), &self.ctx.config)?;
         let (action, on) = (Action::ManagePrincipals, AccessTarget::Cluster);
         let done = self
             .mutations
@@ -87,7 +87,7 @@ impl AccessService {
         let mutation = Mutation { call, asked, action, on };
         let done = self.mutations.run(mutation, &mut |_| Ok(command())).await?;
         let Effect::Issuer = done.effect else { return Err(unexpected_effect()) };
-        let snapshot = self.gate.state_at(done.index, &call.deadline).await?;
+        let snapshot = self.ctx.state_at(done.index, &call.deadline).await?;
         let issuer = State(&*snapshot).issuer(name);
         Ok(v1::IssuerAnswer {
             issuer: issuer.as_ref().map(render::issuer),
@@ -101,11 +101,11 @@ impl AccessService {
         call: &CallContext,
         _: &v1::ListIssuersRequest,
     ) -> Result<v1::ListIssuersAnswer, ApiError> {
-        self.gate.fresh(call).await?.judge(call, Action::ListAccess)?;
-        let snapshot = self.gate.replica().state();
+        self.ctx.fresh(call).await?.judge(call, Action::ListAccess)?;
+        let snapshot = self.ctx.replica().state();
         Ok(v1::ListIssuersAnswer {
             issuers: State(&*snapshot).issuers().iter().map(render::issuer).collect(),
-            log_index: StateRead::applied_index(&*snapshot),
+            log_index: AppliedStateRecords::applied_index(&*snapshot),
         })
     }
 }

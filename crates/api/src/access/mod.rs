@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 /// Implements the `Access` gRPC service. See `proto/conclave/v1/access.proto`.
 pub struct AccessService {
-    pub(crate) gate: Arc<NodeContext>,
+    pub(crate) ctx: Arc<NodeContext>,
     pub(crate) entropy: Arc<dyn Entropy>,
     pub(crate) mutations: Arc<MutationPipeline>,
 }

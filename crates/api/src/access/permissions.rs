@@ -6,7 +6,7 @@ use conclave_core::access::roles::Action;
 use conclave_core::approvals;
 use conclave_core::keys::timers;
 use conclave_core::machine::command::Scope;
-use conclave_core::ports::replica::StateRead;
+use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
@@ -23,9 +23,9 @@ impl AccessService {
     ) -> Result<v1::ListPermissionsAnswer, ApiError> {
         let selector = selector::scope(&request.scope)?;
         let on = AccessTarget::Scope(&selector);
-        let point = self.gate.fresh(call).await?;
+        let point = self.ctx.fresh(call).await?;
         let who = point.authenticate(call)?;
-        let snapshot = self.gate.replica().state();
+        let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let scope = point.scope(call, &state, &selector).ok_or_else(|| on.missing(call))?;
         let place = Resource::of_scope(&state, scope);
@@ -62,7 +62,7 @@ impl AccessService {
             principal: render::name_of(&point.view, who.caller().principal()),
             permissions: permitted.into_iter().map(permission).collect(),
             allowed: allowed.collect(),
-            log_index: StateRead::applied_index(&*snapshot),
+            log_index: AppliedStateRecords::applied_index(&*snapshot),
         })
     }
 }

@@ -10,7 +10,7 @@ use conclave_core::machine::command::{
 };
 use conclave_core::machine::outcome::{Effect, ObjectKind, Refusal};
 use conclave_core::ports::platform::random_uuid;
-use conclave_core::ports::replica::StateRead;
+use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
 use conclave_proto::{rpc, v1};
 use conclave_service::access::render;
@@ -28,7 +28,7 @@ impl AccessService {
     ) -> Result<v1::PrincipalAnswer, ApiError> {
         let asked = call.asked::<rpc::CreatePrincipal>(request)?;
         validate::principal_name(&request.name)?;
-        let certificate = validate::cert_san(&request.cert_san, &self.gate.config)?;
+        let certificate = validate::cert_san(&request.cert_san, &self.ctx.config)?;
         let mail = parse::optional_mail(&request.email)?;
         let id = PrincipalId(random_uuid(&*self.entropy));
         let mutation =
@@ -133,13 +133,13 @@ impl AccessService {
         request: &v1::GetPrincipalRequest,
     ) -> Result<v1::PrincipalAnswer, ApiError> {
         let selector = validate::principal(&request.principal)?;
-        self.gate.fresh(call).await?.judge(call, Action::ListAccess)?;
-        let snapshot = self.gate.replica().state();
+        self.ctx.fresh(call).await?.judge(call, Action::ListAccess)?;
+        let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let id = selector.resolve(&state)?;
         Ok(v1::PrincipalAnswer {
             principal: Some(shown(&state, id)?),
-            log_index: StateRead::applied_index(&*snapshot),
+            log_index: AppliedStateRecords::applied_index(&*snapshot),
             replayed: false,
         })
     }
@@ -151,8 +151,8 @@ impl AccessService {
     ) -> Result<v1::ListPrincipalsAnswer, ApiError> {
         let limit = validate::limit(request.limit)?;
         let after = validate::cursor(&request.cursor)?.map(PrincipalId);
-        self.gate.fresh(call).await?.judge(call, Action::ListAccess)?;
-        let snapshot = self.gate.replica().state();
+        self.ctx.fresh(call).await?.judge(call, Action::ListAccess)?;
+        let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let tokens = all_tokens(&state);
         // Fetch one extra record to detect whether there is another page.
@@ -176,7 +176,7 @@ impl AccessService {
         made: Option<PrincipalId>,
     ) -> Result<v1::PrincipalAnswer, ApiError> {
         let Effect::Principal(id) = done.effect else { return Err(unexpected_effect()) };
-        let snapshot = self.gate.state_at(done.index, &call.deadline).await?;
+        let snapshot = self.ctx.state_at(done.index, &call.deadline).await?;
         Ok(v1::PrincipalAnswer {
             principal: Some(shown(&State(&*snapshot), id)?),
             log_index: done.index,

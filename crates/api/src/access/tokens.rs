@@ -168,9 +168,9 @@ impl AccessService {
             name => Some(validate::principal(name)?),
         };
         let page = PageRequest::new(request.limit, request.cursor)?;
-        let point = self.gate.fresh(call).await?;
+        let point = self.ctx.fresh(call).await?;
         point.judge(call, Action::ListAccess)?;
-        let snapshot = self.gate.replica().state();
+        let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let of: Option<PrincipalId> = of.map(|selector| selector.resolve(&state)).transpose()?;
         let wanted = point.view.tokens().filter(|token| of.is_none_or(|of| token.principal == of));
@@ -185,7 +185,7 @@ impl AccessService {
         done: AppliedMutation,
     ) -> Result<(v1::TokenAnswer, TokenRecord), ApiError> {
         let Effect::Token { token, .. } = done.effect else { return Err(unexpected_effect()) };
-        let snapshot = self.gate.state_at(done.index, &call.deadline).await?;
+        let snapshot = self.ctx.state_at(done.index, &call.deadline).await?;
         let state = State(&*snapshot);
         let record = state.token(token).ok_or(Refusal::NotFound { what: ObjectKind::Token })?;
         let answer = v1::TokenAnswer {

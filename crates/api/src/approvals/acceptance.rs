@@ -24,8 +24,8 @@ impl ApprovalsService {
         let selector = selector::scope(&request.scope)?;
         let limit = validate::limit(request.limit)?;
         let after = validate::position(&request.cursor)?;
-        let point = self.gate.fresh(call).await?;
-        let snapshot = self.gate.replica().state();
+        let point = self.ctx.fresh(call).await?;
+        let snapshot = self.ctx.replica().state();
         let (state, on) = (State(&*snapshot), AccessTarget::Scope(&selector));
         point.authorize_on(call, Action::ListAccess, &state, on)?;
         let scope = point.scope(call, &state, &selector).ok_or_else(|| on.missing(call))?;
@@ -54,7 +54,7 @@ impl ApprovalsService {
         let command = |state: &State<'_>, scope| {
             let principals =
                 named.iter().map(|it| it.resolve(state)).collect::<Result<Vec<_>, _>>()?;
-            let mut entitlements = unaccepted(state, scope, self.gate.local().now.rights_ms())?;
+            let mut entitlements = unaccepted(state, scope, self.ctx.local().now.rights_ms())?;
             let is_named = |it: &Entitlement| {
                 request.indexes.is_empty() || request.indexes.contains(&it.index)
             };
@@ -68,7 +68,7 @@ impl ApprovalsService {
             Ok(Command::AcceptApprovers(AcceptApprovers { scope, entitlements }))
         };
         // Take a read barrier so that a credential just created through another node is included.
-        self.gate.fresh(call).await?;
+        self.ctx.fresh(call).await?;
         self.change_policy::<rpc::AcceptApprovers>(call, request, &request.scope, &command).await
     }
 }

@@ -9,7 +9,7 @@ use conclave_core::approvals::{ApprovalRecord, is_visible_to};
 use conclave_core::ids::{ApprovalId, PrincipalId};
 use conclave_core::machine::command::{Approve, Command, RejectApproval, WithdrawApproval};
 use conclave_core::machine::outcome::{Effect, ObjectKind};
-use conclave_core::ports::replica::StateRead;
+use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
 use conclave_proto::rpc::{Change, Rpc};
 use conclave_proto::v1::approvals_server::Approvals;
@@ -24,7 +24,7 @@ use std::sync::Arc;
 
 /// Implements the `Approvals` gRPC service. See `proto/conclave/v1/approvals.proto`.
 pub struct ApprovalsService {
-    pub(crate) gate: Arc<NodeContext>,
+    pub(crate) ctx: Arc<NodeContext>,
     pub(crate) mutations: Arc<MutationPipeline>,
 }
 
@@ -39,10 +39,10 @@ impl ApprovalsService {
         let limit = validate::limit(request.limit)?;
         let mut after = validate::cursor(&request.cursor)?.map(ApprovalId);
         let wanted = parse::approval_state(&request.state)?;
-        let point = self.gate.fresh(call).await?;
+        let point = self.ctx.fresh(call).await?;
         let who = point.authenticate(call)?;
         let caller = who.caller().principal();
-        let snapshot = self.gate.replica().state();
+        let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let mut approvals = Vec::new();
         loop {
@@ -71,9 +71,9 @@ impl ApprovalsService {
         request: &v1::GetApprovalRequest,
     ) -> Result<v1::ApprovalAnswer, ApiError> {
         let id = validate::approval_id(&request.id)?;
-        let point = self.gate.fresh(call).await?;
+        let point = self.ctx.fresh(call).await?;
         let who = point.authenticate(call)?;
-        let snapshot = self.gate.replica().state();
+        let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let is_seen =
             |record: &ApprovalRecord| is_visible_to(&state, &who, record, point.now.rights_ms());
@@ -81,7 +81,7 @@ impl ApprovalsService {
         let record = record.ok_or_else(|| ApiError::not_found(ObjectKind::Approval, id))?;
         Ok(v1::ApprovalAnswer {
             approval: Some(render::detailed(&state, &point, &record, &who)),
-            log_index: StateRead::applied_index(&*snapshot),
+            log_index: AppliedStateRecords::applied_index(&*snapshot),
             replayed: false,
         })
     }
@@ -126,13 +126,13 @@ impl ApprovalsService {
         let AppliedMutation { index, replayed, effect } =
             self.mutations.decide(call, asked, command(id)).await?;
         let Effect::Approval { approval, .. } = effect else { return Err(unexpected_effect()) };
-        let snapshot = self.gate.state_at(index, &call.deadline).await?;
+        let snapshot = self.ctx.state_at(index, &call.deadline).await?;
         let state = State(&*snapshot);
         let record = state.approval(approval).ok_or_else(unexpected_effect)?;
         Ok(v1::ApprovalAnswer {
             approval: Some(render::approval(
                 &state,
-                &self.gate.local(),
+                &self.ctx.local(),
                 &record,
                 call.principal().unwrap_or(PrincipalId::NOBODY),
             )),

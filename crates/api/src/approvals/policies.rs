@@ -3,14 +3,14 @@
 use super::{ApprovalsService, parse};
 use conclave_core::access::Resource;
 use conclave_core::access::roles::Action;
-use conclave_core::approvals::ApprovalNeed;
+use conclave_core::approvals::PolicyInForce;
 use conclave_core::approvals::policy::ApprovalPolicy;
 use conclave_core::approvals::roster::ApproverRoster;
 use conclave_core::feature_levels;
 use conclave_core::instances::model::InstanceRecord;
 use conclave_core::machine::command::{Command, Scope, SetApprovalPolicy};
-use conclave_core::ports::replica::StateRead;
-use conclave_core::state::{KeyPolicyEntry, State};
+use conclave_core::ports::replica::AppliedStateRecords;
+use conclave_core::state::{KeyApprovalIndexEntry, State};
 use conclave_proto::rpc::{self, Change, Rpc};
 use conclave_proto::v1;
 use conclave_service::access::render;
@@ -29,20 +29,20 @@ impl ApprovalsService {
         call: &CallContext,
         _: &v1::ListApprovalPoliciesRequest,
     ) -> Result<v1::ListApprovalPoliciesAnswer, ApiError> {
-        let point = self.gate.fresh(call).await?;
-        let snapshot = self.gate.replica().state();
+        let point = self.ctx.fresh(call).await?;
+        let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let held = point.held(&point.judge(call, Action::Status)?);
         let sight = Visibility::of(&held, Action::GetInstance, &state);
         let of_instances = state.instances().into_iter().filter_map(|instance| {
             let policy = instance.approvals.filter(|_| sight.has_whole(instance.id))?;
-            Some(ApprovalNeed::of(Scope::Instance(instance.id), policy))
+            Some(PolicyInForce::of(Scope::Instance(instance.id), policy))
         });
         let of_cluster =
-            state.approval_policy().map(|policy| ApprovalNeed::of(Scope::Cluster, policy));
+            state.approval_policy().map(|policy| PolicyInForce::of(Scope::Cluster, policy));
         Ok(v1::ListApprovalPoliciesAnswer {
             policies: listed(&point, &state, of_cluster.into_iter().chain(of_instances)),
-            log_index: StateRead::applied_index(&*snapshot),
+            log_index: AppliedStateRecords::applied_index(&*snapshot),
         })
     }
 
@@ -53,12 +53,12 @@ impl ApprovalsService {
     ) -> Result<v1::ListKeyApprovalPoliciesAnswer, ApiError> {
         let limit = validate::limit(request.limit)?;
         let after = validate::position(&request.cursor)?;
-        let point = self.gate.fresh(call).await?;
-        let snapshot = self.gate.replica().state();
+        let point = self.ctx.fresh(call).await?;
+        let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let held = point.held(&point.judge(call, Action::Status)?);
         let sight = Visibility::of(&held, Action::GetInstance, &state);
-        let is_visible = |entry: &KeyPolicyEntry| {
+        let is_visible = |entry: &KeyApprovalIndexEntry| {
             let key = Resource::of_scope(&state, Scope::Key(entry.key));
             held.permit(Action::GetInstance, key).is_ok()
         };
@@ -68,7 +68,7 @@ impl ApprovalsService {
         let last = page.last().filter(|_| page.len() == limit);
         let next_cursor = last.map_or_else(String::new, |it| render::hex(&it.position));
         let needs =
-            page.into_iter().map(|entry| ApprovalNeed::of(Scope::Key(entry.key), entry.policy));
+            page.into_iter().map(|entry| PolicyInForce::of(Scope::Key(entry.key), entry.policy));
         Ok(v1::ListKeyApprovalPoliciesAnswer {
             policies: listed(&point, &state, needs),
             next_cursor,
@@ -81,8 +81,8 @@ impl ApprovalsService {
         request: &v1::GetApprovalPolicyRequest,
     ) -> Result<v1::ApprovalPolicyAnswer, ApiError> {
         let selector = selector::scope(&request.scope)?;
-        let point = self.gate.fresh(call).await?;
-        let snapshot = self.gate.replica().state();
+        let point = self.ctx.fresh(call).await?;
+        let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let (action, on) = match &selector {
             ScopeSelector::Cluster => (Action::Status, AccessTarget::Cluster),
@@ -96,7 +96,7 @@ impl ApprovalsService {
         let found = stored(&state, scope);
         Ok(v1::ApprovalPolicyAnswer {
             policy: found.map(|it| approvals::render::policy(&state, &point.view, scope, &it)),
-            log_index: StateRead::applied_index(&*snapshot),
+            log_index: AppliedStateRecords::applied_index(&*snapshot),
             ..Default::default()
         })
     }
@@ -149,9 +149,9 @@ impl ApprovalsService {
                 command(&basis.state, *changed.insert(basis.scope(&scope)?))
             })
             .await?;
-        let snapshot = self.gate.state_at(done.index, &call.deadline).await?;
+        let snapshot = self.ctx.state_at(done.index, &call.deadline).await?;
         let scope = changed.ok_or_else(unexpected_effect)?;
-        let (state, point) = (State(&*snapshot), self.gate.local());
+        let (state, point) = (State(&*snapshot), self.ctx.local());
         let found = stored(&state, scope);
         let has_index = state.machine().feature_level() >= feature_levels::ACCEPTED_APPROVERS;
         let uncovered_keys = match (scope, &found) {
@@ -182,7 +182,7 @@ fn own_policies<'a>(
     state: &'a State<'a>,
     instance: InstanceRecord,
     after: &[u8],
-) -> impl Iterator<Item = KeyPolicyEntry> + use<'a> {
+) -> impl Iterator<Item = KeyApprovalIndexEntry> + use<'a> {
     let mut after = after.to_vec();
     std::iter::from_fn(move || {
         loop {
@@ -200,15 +200,15 @@ fn own_policies<'a>(
 fn listed(
     point: &ReadPoint,
     state: &State<'_>,
-    needs: impl Iterator<Item = ApprovalNeed>,
+    needs: impl Iterator<Item = PolicyInForce>,
 ) -> Vec<v1::ApprovalPolicy> {
     let roster = std::cell::LazyCell::new(|| ApproverRoster::read(state, point.now.rights_ms()));
     // As in the unsatisfiable-policy alarm, count the approvers of a key's policy at instance scope.
-    let widened = |need: &ApprovalNeed| {
+    let widened = |need: &PolicyInForce| {
         let instance = Resource::of_scope(state, need.place).instance();
-        ApprovalNeed { place: instance.map_or(Scope::Cluster, Scope::Instance), ..need.clone() }
+        PolicyInForce { place: instance.map_or(Scope::Cluster, Scope::Instance), ..need.clone() }
     };
-    let shown = |need: ApprovalNeed| v1::ApprovalPolicy {
+    let shown = |need: PolicyInForce| v1::ApprovalPolicy {
         missing_approvers: roster.shortfall(&widened(&need)) as u32,
         ..conclave_service::approvals::render::policy(state, &point.view, need.place, &need.policy)
     };

@@ -3,7 +3,7 @@
 use crate::handlers::handlers;
 use conclave_core::access::roles::Action;
 use conclave_core::audit::journal::search::{
-    AuditSearchQuery, AuditSearchResult, RecordCollector, merged,
+    AuditSearchQuery, AuditSearchResult, NewestRecordCollector, merged,
 };
 use conclave_core::state::State;
 use conclave_proto::v1;
@@ -12,7 +12,7 @@ use conclave_service::audit::incremental_read;
 use conclave_service::audit::render::records;
 use conclave_service::audit::search::{AUDIT_READ_BATCH, ask_others, blocking, uses};
 use conclave_service::error::ApiError;
-use conclave_service::peer::messages::{SealPeerReply, SealRequest_};
+use conclave_service::peer::messages::{SealPeerReply, SealPeerRequest};
 use conclave_service::request::call::CallContext;
 use conclave_service::request::node_context::NodeContext;
 use conclave_service::request::read_point::ReadPoint;
@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 /// Implements the `Audit` gRPC service. See `proto/conclave/v1/audit.proto`.
 pub struct AuditService {
-    pub(crate) gate: Arc<NodeContext>,
+    pub(crate) ctx: Arc<NodeContext>,
 }
 
 conclave_proto::audit_calls! { handlers Audit for AuditService, get_ref }
@@ -33,14 +33,14 @@ impl AuditService {
         call: &CallContext,
         request: &v1::ListAuditRequest,
     ) -> Result<v1::ListAuditAnswer, ApiError> {
-        let point = self.gate.fresh(call).await?;
+        let point = self.ctx.fresh(call).await?;
         point.judge(call, Action::ReadAudit)?;
         let search = self.search(call, &point, request)?;
-        let (own, changes) = (uses(&self.gate, search.clone()), self.changes(search.clone()));
+        let (own, changes) = (uses(&self.ctx, search.clone()), self.changes(search.clone()));
         let others = ask_others(
-            &self.gate,
+            &self.ctx,
             call,
-            |_| SealRequest_::Uses(search.clone()),
+            |_| SealPeerRequest::Uses(search.clone()),
             |node, reply| match reply {
                 SealPeerReply::Uses(found) if found.can_be_of(node, &search) => Some(found),
                 _ => None,
@@ -50,7 +50,7 @@ impl AuditService {
         let own = own?;
         let (mut all, mut missing_nodes) = (vec![changes?], Vec::new());
         let mut damaged_nodes =
-            Vec::from_iter(own.damaged.filter(|is| *is).map(|_| self.gate.config.node_id));
+            Vec::from_iter(own.damaged.filter(|is| *is).map(|_| self.ctx.config.node_id));
         all.push(own);
         for (member, found) in others {
             match found {
@@ -67,7 +67,7 @@ impl AuditService {
         }
         let found = merged(&search, all);
         Ok(v1::ListAuditAnswer {
-            records: records(&State(&*self.gate.replica().state()), &point.view, &found.records),
+            records: records(&State(&*self.ctx.replica().state()), &point.view, &found.records),
             looked_back_to: Some(timestamp(found.looked_back_to_ms)),
             kept_since: Some(found.kept_since_ms).filter(|since| *since > 0).map(timestamp),
             missing_nodes,
@@ -80,15 +80,15 @@ impl AuditService {
         call: &CallContext,
         request: &v1::ReadAuditRequest,
     ) -> Result<v1::ReadAuditAnswer, ApiError> {
-        let point = self.gate.fresh(call).await?;
+        let point = self.ctx.fresh(call).await?;
         point.judge(call, Action::ReadAudit)?;
         let filter = request.filter.clone().unwrap_or_default();
         let search = self.search(call, &point, &filter)?;
         let read =
-            incremental_read::read(&self.gate, call, search, &request.after, request.only_new);
+            incremental_read::read(&self.ctx, call, search, &request.after, request.only_new);
         let (portion, next, missing_nodes, damaged_nodes) = read.await?;
         Ok(v1::ReadAuditAnswer {
-            records: records(&State(&*self.gate.replica().state()), &point.view, &portion.records),
+            records: records(&State(&*self.ctx.replica().state()), &point.view, &portion.records),
             next,
             missing_nodes,
             damaged_nodes,
@@ -102,7 +102,7 @@ impl AuditService {
         point: &ReadPoint,
         request: &v1::ListAuditRequest,
     ) -> Result<AuditSearchQuery, ApiError> {
-        let snapshot = self.gate.replica().state();
+        let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let principal = match &request.principal[..] {
             "" => None,
@@ -134,11 +134,11 @@ impl AuditService {
 
     /// Searches the control-plane audit log: recent records in the state, then older ones in local files.
     async fn changes(&self, search: AuditSearchQuery) -> Result<AuditSearchResult, ApiError> {
-        let (replica, files) = (self.gate.replica().clone(), self.gate.config.audit.files.clone());
-        blocking(&self.gate, move || {
+        let (replica, files) = (self.ctx.replica().clone(), self.ctx.config.audit.files.clone());
+        blocking(&self.ctx, move || {
             let snapshot = replica.state();
             let state = State(&*snapshot);
-            let mut newest = RecordCollector::of(&search);
+            let mut newest = NewestRecordCollector::of(&search);
             let mut next = state.machine().next_audit;
             while next > 0 {
                 let from = next.saturating_sub(AUDIT_READ_BATCH);

@@ -31,11 +31,11 @@ impl Bench for BenchService {
         }
         // This audit record is written only at depth `Audited`.
         let mut draft = AuditDraft::new(Operation::Encrypt, request.get_ref().payload.len());
-        let call = self.0.gate.call(&request)?;
+        let call = self.0.ctx.call(&request)?;
         let outcome = self.descend(&call, request.get_ref(), depth, &mut draft).await;
         let outcome = outcome.map(|()| v1::EchoAnswer { payload: request.into_inner().payload });
         if depth == EchoDepth::Audited {
-            let ended = draft.ends(&*self.0.gate.clock, outcome.map(Unaudited::new));
+            let ended = draft.ends(&*self.0.ctx.clock, outcome.map(Unaudited::new));
             return self.0.journal.answer(ended).await;
         }
         Ok(Response::new(outcome?))
@@ -45,7 +45,7 @@ impl Bench for BenchService {
         &self,
         _: Request<v1::CountRequest>,
     ) -> Result<Response<v1::CountAnswer>, Status> {
-        Ok(Response::new(v1::CountAnswer { syncs: (self.0.gate.config.syncs)() }))
+        Ok(Response::new(v1::CountAnswer { syncs: (self.0.ctx.config.syncs)() }))
     }
 }
 
@@ -62,10 +62,10 @@ impl BenchService {
         match depth {
             EchoDepth::Bare => {}
             EchoDepth::Authenticated => {
-                self.0.gate.local().authenticate(call)?;
+                self.0.ctx.local().authenticate(call)?;
             }
             EchoDepth::Barrier => {
-                self.0.gate.fresh(call).await?.authenticate(call)?;
+                self.0.ctx.fresh(call).await?.authenticate(call)?;
             }
             EchoDepth::Permitted => {
                 let selector = validate::key(&request.key)?;

@@ -59,14 +59,14 @@ impl CryptoService {
         mut draft: AuditDraft,
         use_it: impl AsyncFnOnce(&CallContext, &mut AuditDraft) -> Result<Unaudited<T>, ApiError>,
     ) -> Result<T, ApiError> {
-        let outcome = match draft.requested(request).and_then(|()| self.gate.call(request)) {
+        let outcome = match draft.requested(request).and_then(|()| self.ctx.call(request)) {
             Ok(call) => {
                 let outcome = use_it(&call, &mut draft).await;
-                outcome.inspect_err(|error| draft.failed(&self.gate, &call, error))
+                outcome.inspect_err(|error| draft.failed(&self.ctx, &call, error))
             }
             Err(error) => Err(error),
         };
-        self.journal.outcome(draft.ends(&*self.gate.clock, outcome)).await
+        self.journal.outcome(draft.ends(&*self.ctx.clock, outcome)).await
     }
 
     /// Splits a batch request into its items and its metadata, and checks the number of items.
@@ -81,7 +81,7 @@ impl CryptoService {
         if !(1..=MAX_ITEMS).contains(&items.len()) {
             let allowed = format!("{} items were given, allowed are 1 to {MAX_ITEMS}", items.len());
             let error = ApiError::field("items", allowed);
-            self.gate.audit_early_refusal(&extensions, name, &error);
+            self.ctx.audit_early_refusal(&extensions, name, &error);
             return Err(error);
         }
         Ok((items, Request::from_parts(metadata, extensions, ())))

@@ -14,10 +14,10 @@ use conclave_formats::ciphertext::{Envelope, EnvelopeError};
 use conclave_formats::limits::{MAX_ASSOCIATED_DATA, MAX_ENVELOPE, MAX_PLAINTEXT, MAX_RANDOM};
 use conclave_proto::v1::crypto_server::Crypto;
 use conclave_proto::{dispatch, v1};
-use conclave_service::audit::journal_writer::{AuditDraft, JournalWriter, Unaudited};
+use conclave_service::audit::journal_writer::{AuditDraft, DataPlaneLogWriter, Unaudited};
 use conclave_service::error::ApiError;
 use conclave_service::keyring::{
-    DecryptPurpose, KeyUseManager, KeyVersionSelector, RewrapPurpose, not_authentic,
+    DecryptPurpose, KeyUseAuthorizer, KeyVersionSelector, RewrapPurpose, not_authentic,
 };
 use conclave_service::limits::{DATA_KEY_BYTES, DATA_KEY_DEFAULT, RANDOM_DEFAULT};
 use conclave_service::request::call::CallContext;
@@ -29,10 +29,10 @@ use zeroize::Zeroizing;
 
 /// Implements the `Crypto` gRPC service. See `proto/conclave/v1/crypto.proto`.
 pub struct CryptoService {
-    pub(crate) gate: Arc<NodeContext>,
+    pub(crate) ctx: Arc<NodeContext>,
     pub(crate) entropy: Arc<dyn Entropy>,
-    pub(crate) key_use: Arc<KeyUseManager>,
-    pub(crate) journal: Arc<JournalWriter>,
+    pub(crate) key_use: Arc<KeyUseAuthorizer>,
+    pub(crate) journal: Arc<DataPlaneLogWriter>,
 }
 
 /// Generates the `Crypto` handlers. Each parses the call, runs it, writes the audit record and then responds.
@@ -62,16 +62,16 @@ macro_rules! answered {
     };
     ($holder:ident, $request:ident, $method:ident: $operation:ident) => {{
         let mut draft = AuditDraft::new(Operation::$operation, $request.get_ref().size());
-        let call = draft.requested(&$request).and_then(|()| $holder.gate.call(&$request));
+        let call = draft.requested(&$request).and_then(|()| $holder.ctx.call(&$request));
         let outcome = match call {
             Ok(call) => {
                 let request = $request.into_inner();
                 let outcome = CryptoService::$method($holder, &call, request, &mut draft).await;
-                outcome.inspect_err(|error| draft.failed(&$holder.gate, &call, error))
+                outcome.inspect_err(|error| draft.failed(&$holder.ctx, &call, error))
             }
             Err(error) => Err(error),
         };
-        $holder.journal.answer(draft.ends(&*$holder.gate.clock, outcome)).await
+        $holder.journal.answer(draft.ends(&*$holder.ctx.clock, outcome)).await
     }};
 }
 
@@ -231,8 +231,8 @@ impl CryptoService {
         let version = match request.version {
             // Pin the current primary version: the export may need approval, and the key may rotate until then.
             0 => {
-                let point = self.gate.fresh(call).await?;
-                let state = self.gate.replica().state();
+                let point = self.ctx.fresh(call).await?;
+                let state = self.ctx.replica().state();
                 point.key(call, &State(&*state), &selector).map(|key| key.primary_version)
             }
             version => Some(version),
@@ -262,7 +262,7 @@ impl CryptoService {
         let most = u32::try_from(MAX_RANDOM).unwrap_or(u32::MAX);
         let len = validate::number("bytes", request.bytes, RANDOM_DEFAULT, &(1..=most))?;
         draft.bytes(len);
-        self.gate.fresh(call).await?.authorize_data_plane(call, Action::Random, draft)?;
+        self.ctx.fresh(call).await?.authorize_data_plane(call, Action::Random, draft)?;
         let mut bytes = vec![0; len as usize];
         self.entropy.fill(&mut bytes);
         Ok(Unaudited::new(v1::RandomAnswer { bytes }))

@@ -12,7 +12,7 @@ use conclave_core::ids::RecipientId;
 use conclave_core::machine::command::{AddSubscription, Command, RemoveSubscription};
 use conclave_core::machine::outcome::{Effect, ObjectKind};
 use conclave_core::ports::platform::{Entropy, random_uuid};
-use conclave_core::ports::replica::StateRead;
+use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
 use conclave_crypto::hierarchy::wrap::WrapContext;
 use conclave_crypto::identity::webhook::Webhook;
@@ -23,7 +23,7 @@ use conclave_proto::{rpc, v1};
 use conclave_service::error::ApiError;
 use conclave_service::events::test_limiter::SubscriptionTestLimiter;
 use conclave_service::events::{NotificationBuilder, webhook_context};
-use conclave_service::keyring::KeyUseManager;
+use conclave_service::keyring::KeyUseAuthorizer;
 use conclave_service::keys::render;
 use conclave_service::request::call::CallContext;
 use conclave_service::request::mutation::{
@@ -39,10 +39,10 @@ const MAX_EVENTS_COUNTED: usize = 1_000;
 
 /// Implements the `Events` gRPC service. See `proto/conclave/v1/events.proto`.
 pub struct EventsService {
-    gate: Arc<NodeContext>,
+    ctx: Arc<NodeContext>,
     entropy: Arc<dyn Entropy>,
     mutations: Arc<MutationPipeline>,
-    key_use: Arc<KeyUseManager>,
+    key_use: Arc<KeyUseAuthorizer>,
     tests: Arc<SubscriptionTestLimiter>,
 }
 
@@ -56,13 +56,13 @@ enum SubscriptionDestination {
 
 impl EventsService {
     pub(crate) fn new(
-        gate: Arc<NodeContext>,
+        ctx: Arc<NodeContext>,
         entropy: Arc<dyn Entropy>,
         mutations: Arc<MutationPipeline>,
-        key_use: Arc<KeyUseManager>,
+        key_use: Arc<KeyUseAuthorizer>,
         tests: Arc<SubscriptionTestLimiter>,
     ) -> EventsService {
-        EventsService { gate, entropy, mutations, key_use, tests }
+        EventsService { ctx, entropy, mutations, key_use, tests }
     }
 
     async fn add_subscription(
@@ -78,16 +78,16 @@ impl EventsService {
         let asked = call.asked::<rpc::AddSubscription>(&request)?;
         let v1::AddSubscriptionRequest { name, to, events, .. } = request;
         // Authorize first, so that unauthorized callers cannot make this node resolve host names.
-        let point = self.gate.fresh(call).await?;
+        let point = self.ctx.fresh(call).await?;
         let owner = point.judge(call, Action::Status)?.caller().principal();
-        if !has_own_role(&State(&*self.gate.replica().state()), owner, point.now) {
+        if !has_own_role(&State(&*self.ctx.replica().state()), owner, point.now) {
             let message = "a subscription tells what the roles of its owner permit, and you have none of your own: yours come with the groups in your token";
             let next = "ask an Administrator for a role of your own";
             return Err(ApiError::new(Reason::PermissionDenied, message, next));
         }
         parse::subscription(&name)?;
         let topics = parse::topics(&events)?;
-        let state = self.gate.replica().state();
+        let state = self.ctx.replica().state();
         let unknown =
             topics.iter().find(|it| !may_know_of(&State(&*state), owner, **it, point.now));
         if let Some(topic) = unknown {
@@ -132,12 +132,12 @@ impl EventsService {
         to: Option<To>,
         webhook: Option<v1::Webhook>,
     ) -> Result<SubscriptionDestination, ApiError> {
-        let courier = self.gate.config.notices.0.as_ref();
+        let transport = self.ctx.config.notices.0.as_ref();
         let nobody = || Err("this node sends nothing".to_owned());
         match to {
             Some(To::Email(address)) => {
                 let address = parse::mail("email", &address)?;
-                let permitted = courier.map_or_else(nobody, |it| it.permits_mail(&address));
+                let permitted = transport.map_or_else(nobody, |it| it.permits_mail(&address));
                 permitted.map_err(|why| {
                     ApiError::field("email", why).with_next(
                         "an operator sets notice.smtp and notice.allow in the configuration of the nodes",
@@ -148,8 +148,8 @@ impl EventsService {
             Some(To::Webhook(_)) => {
                 let webhook = webhook.unwrap_or_default();
                 let (secret, host) = parse::webhook(&webhook.url, &webhook.secret)?;
-                let permitted = match courier {
-                    Some(courier) => courier.permits(webhook.url.clone()).await,
+                let permitted = match transport {
+                    Some(transport) => transport.permits(webhook.url.clone()).await,
                     None => nobody(),
                 };
                 permitted.map_err(|why| {
@@ -190,8 +190,8 @@ impl EventsService {
         name: &str,
     ) -> Result<v1::SubscriptionAnswer, ApiError> {
         let Effect::Subscription(id) = done.effect else { return Err(unexpected_effect()) };
-        let snapshot = self.gate.state_at(done.index, &call.deadline).await?;
-        let (state, point) = (State(&*snapshot), self.gate.local());
+        let snapshot = self.ctx.state_at(done.index, &call.deadline).await?;
+        let (state, point) = (State(&*snapshot), self.ctx.local());
         let found = state.subscriptions_named(name).into_iter().find(|found| found.id == id);
         Ok(v1::SubscriptionAnswer {
             subscription: found.map(|found| shown(&state, &point, found)),
@@ -206,16 +206,16 @@ impl EventsService {
         request: v1::ListSubscriptionsRequest,
     ) -> Result<v1::ListSubscriptionsAnswer, ApiError> {
         let page = PageRequest::new(request.limit, request.cursor)?;
-        let point = self.gate.fresh(call).await?;
+        let point = self.ctx.fresh(call).await?;
         let who = point.judge(call, Action::Status)?;
-        let snapshot = self.gate.replica().state();
+        let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let seen = state.subscriptions().into_iter().filter(|it| is_seen(&point, &who, it));
         let (seen, next_cursor) = page.select(seen, |subscription| subscription.id.0);
         Ok(v1::ListSubscriptionsAnswer {
             next_cursor,
             subscriptions: seen.into_iter().map(|found| shown(&state, &point, found)).collect(),
-            log_index: StateRead::applied_index(&*snapshot),
+            log_index: AppliedStateRecords::applied_index(&*snapshot),
         })
     }
 
@@ -224,18 +224,18 @@ impl EventsService {
         call: &CallContext,
         request: v1::TestSubscriptionRequest,
     ) -> Result<v1::TestSubscriptionAnswer, ApiError> {
-        let point = self.gate.fresh(call).await?;
+        let point = self.ctx.fresh(call).await?;
         let who = point.judge(call, Action::Status)?;
-        let found = find(&State(&*self.gate.replica().state()), &point, &who, &request.name)?;
-        let now_ms = self.gate.clock.elapsed_ms();
+        let found = find(&State(&*self.ctx.replica().state()), &point, &who, &request.name)?;
+        let now_ms = self.ctx.clock.elapsed_ms();
         self.tests.0.count(who.caller().principal(), now_ms).map_err(|pause| {
             let message = "too many tests one after the other";
             ApiError::new(Reason::RateLimited, message, "wait, then try again")
                 .with_retry_after(pause)
         })?;
-        let desk = NotificationBuilder { gate: &self.gate, key_use: &self.key_use, point: &point };
+        let desk = NotificationBuilder { ctx: &self.ctx, key_use: &self.key_use, point: &point };
         let (outgoing, mut next) = (desk.test(&found)?, 0);
-        let sent = outgoing.send(&self.gate, &mut next);
+        let sent = outgoing.send(&self.ctx, &mut next);
         let sent = tokio::time::timeout(call.deadline.remaining(), sent);
         let why_not = match sent.await {
             Ok(Ok(())) => String::new(),

@@ -85,9 +85,9 @@ async fn unsealed() -> (Arc<FakeCluster>, TestCaller, Vec<String>) {
 
 /// Runs the alarm monitor and the notifier on all nodes for `seconds`.
 async fn run_for(cluster: &FakeCluster, seconds: u64) {
-    let tellers: Vec<_> = cluster.nodes.iter().map(|node| node.shared().teller()).collect();
-    let work = join_all(tellers.iter().map(|teller| async {
-        tokio::join!(teller.run_notifier(), teller.watch.run_alarm_monitor());
+    let tellers: Vec<_> = cluster.nodes.iter().map(|node| node.shared().notifier()).collect();
+    let work = join_all(tellers.iter().map(|notifier| async {
+        tokio::join!(notifier.run_notifier(), notifier.watch.run_alarm_monitor());
     }));
     let time = async {
         for _ in 0..seconds {
@@ -123,19 +123,19 @@ async fn a_webhook_is_told_of_everything_in_order_whoever_tells_it() {
 /// Checks that no event is lost when a webhook is down for a while and the delivering node is sealed meanwhile.
 async fn check_nothing_is_left_out() -> Result<(), String> {
     let (cluster, admin, _) = unsealed().await;
-    let courier = BOX.with(Arc::clone);
+    let transport = BOX.with(Arc::clone);
     admin.add_subscription(hook("https://good.example/secret-path")).await.unwrap();
     admin.key("orders").await;
     run_for(&cluster, 10).await;
-    courier.is_down.store(true, Ordering::SeqCst);
+    transport.is_down.store(true, Ordering::SeqCst);
     toggle(&admin, "orders", 2).await;
     run_for(&cluster, 20).await;
     cluster.nodes[0].restart();
-    courier.is_down.store(false, Ordering::SeqCst);
+    transport.is_down.store(false, Ordering::SeqCst);
     let there = admin.at(&cluster.nodes[1]);
     toggle(&there, "orders", 1).await;
     run_for(&cluster, 30).await;
-    let told: Vec<_> = courier.told().into_iter().map(|(_, _, to)| to).collect();
+    let told: Vec<_> = transport.told().into_iter().map(|(_, _, to)| to).collect();
     let (on, off) = ("Enabled", "Disabled");
     let expected = [on, off, on, off, on, off, on];
     if told != expected { Err(format!("it was told {told:?}")) } else { Ok(()) }
@@ -156,7 +156,7 @@ fn a_recipient_that_is_noted_too_early_misses_something() {
 #[tokio::test(start_paused = true)]
 async fn people_get_one_mail_about_all_that_has_happened() {
     let (cluster, admin, _) = unsealed().await;
-    let courier = BOX.with(Arc::clone);
+    let transport = BOX.with(Arc::clone);
     let rita = admin.colleague("rita", "Reader").await;
     let request = v1::UpdatePrincipalRequest {
         request_id: request_id(),
@@ -170,7 +170,7 @@ async fn people_get_one_mail_about_all_that_has_happened() {
     toggle(&admin, "orders", 1).await;
     admin.delete("orders", false).await.unwrap();
     run_for(&cluster, 60).await;
-    let mails = courier.mails.lock().clone();
+    let mails = transport.mails.lock().clone();
     assert!(mails.iter().all(|mail| mail.to == "rita@shop.example"));
     let ids: std::collections::BTreeSet<_> = mails.iter().map(|mail| mail.id.clone()).collect();
     assert_eq!((mails.len(), ids.len()), (2, 2));
@@ -185,7 +185,7 @@ async fn people_get_one_mail_about_all_that_has_happened() {
 #[tokio::test(start_paused = true)]
 async fn a_webhook_that_is_down_is_seen_and_holds_up_nobody_else() {
     let (cluster, admin, _) = unsealed().await;
-    let courier = BOX.with(Arc::clone);
+    let transport = BOX.with(Arc::clone);
     admin.add_subscription(hook("https://good.example/hook")).await.unwrap();
     let keys = v1::AddSubscriptionRequest {
         request_id: request_id(),
@@ -194,10 +194,10 @@ async fn a_webhook_that_is_down_is_seen_and_holds_up_nobody_else() {
         events: vec!["key.state_changed".to_owned()],
     };
     admin.add_subscription(keys).await.unwrap();
-    courier.is_down.store(true, Ordering::SeqCst);
+    transport.is_down.store(true, Ordering::SeqCst);
     admin.key("orders").await;
     run_for(&cluster, 60).await;
-    assert_eq!(courier.mails.lock().len(), 1);
+    assert_eq!(transport.mails.lock().len(), 1);
     let listed = admin.list_subscriptions(v1::ListSubscriptionsRequest::default()).await.unwrap();
     let shown: Vec<_> =
         listed.subscriptions.iter().map(|it| (&*it.name, &*it.why, it.waiting)).collect();
@@ -210,11 +210,11 @@ async fn a_webhook_that_is_down_is_seen_and_holds_up_nobody_else() {
 #[tokio::test(start_paused = true)]
 async fn an_alarm_is_not_over_because_its_node_says_nothing_for_a_moment() {
     let (cluster, admin, _) = unsealed().await;
-    let courier = BOX.with(Arc::clone);
+    let transport = BOX.with(Arc::clone);
     admin.add_subscription(hook("https://good.example/hook")).await.unwrap();
     let (node, since_ms) = (&cluster.nodes[2], cluster.clock.wall_ms());
     node.alarms.raise(AlarmKind::DiskSlow, "the disk is slow", "look", since_ms);
-    let told = || courier.told().into_iter().map(|(_, topic, _)| topic).collect::<Vec<_>>();
+    let told = || transport.told().into_iter().map(|(_, topic, _)| topic).collect::<Vec<_>>();
     run_for(&cluster, 60).await;
     for _ in 0..3 {
         node.set_up(false);
@@ -231,19 +231,19 @@ async fn an_alarm_is_not_over_because_its_node_says_nothing_for_a_moment() {
 #[tokio::test(start_paused = true)]
 async fn a_recipient_learns_that_it_missed_something_whenever_it_is_back() {
     let (cluster, admin, _) = unsealed().await;
-    let courier = BOX.with(Arc::clone);
+    let transport = BOX.with(Arc::clone);
     admin.add_subscription(hook("https://good.example/hook")).await.unwrap();
     admin.key("orders").await;
     // Simulate eight days without deliveries, as if the cluster had been sealed.
     cluster.clock.advance_ms(8 * 24 * 3_600_000);
     toggle(&admin, "orders", 1).await;
-    courier.is_down.store(true, Ordering::SeqCst);
+    transport.is_down.store(true, Ordering::SeqCst);
     run_for(&cluster, 10).await;
-    courier.is_down.store(false, Ordering::SeqCst);
+    transport.is_down.store(false, Ordering::SeqCst);
     run_for(&cluster, 60).await;
     toggle(&admin, "orders", 1).await;
     run_for(&cluster, 60).await;
-    let posts = courier.posts.lock().clone();
+    let posts = transport.posts.lock().clone();
     let body = |post: &WebhookRequest| serde_json::from_str::<Value>(&post.body).unwrap();
     let said: Vec<_> = posts.iter().map(|post| body(post)["data"]["missed_some"] == true).collect();
     assert_eq!(said, [true, true, false, false]);
@@ -252,10 +252,10 @@ async fn a_recipient_learns_that_it_missed_something_whenever_it_is_back() {
 #[tokio::test(start_paused = true)]
 async fn nobody_is_missed_who_has_no_rights_any_more() {
     let (cluster, admin, _) = unsealed().await;
-    let courier = BOX.with(Arc::clone);
+    let transport = BOX.with(Arc::clone);
     let wendy = admin.colleague("wendy", "Writer").await;
     wendy.add_subscription(hook("https://good.example/hook")).await.unwrap();
-    courier.is_down.store(true, Ordering::SeqCst);
+    transport.is_down.store(true, Ordering::SeqCst);
     admin.key("orders").await;
     run_for(&cluster, 60).await;
     let why = async || {
@@ -274,7 +274,7 @@ async fn nobody_is_missed_who_has_no_rights_any_more() {
 #[tokio::test]
 async fn a_subscription_is_checked_tested_and_told_nobody_else() {
     let (_, admin, _) = unsealed().await;
-    let courier = BOX.with(Arc::clone);
+    let transport = BOX.with(Arc::clone);
     let good = hook("https://good.example/T0/secret");
     for (wrong, field) in [
         (hook("https://bad.example"), "webhook.url"),
@@ -307,9 +307,9 @@ async fn a_subscription_is_checked_tested_and_told_nobody_else() {
 
     let test = || v1::TestSubscriptionRequest { name: "hook".to_owned() };
     let tested = admin.test_subscription(test()).await.unwrap();
-    assert_eq!((&*tested.why_not, &*courier.told()[0].1), ("", "test"));
-    assert_eq!(courier.posts.lock()[0].url, "https://good.example/T0/secret");
-    courier.is_down.store(true, Ordering::SeqCst);
+    assert_eq!((&*tested.why_not, &*transport.told()[0].1), ("", "test"));
+    assert_eq!(transport.posts.lock()[0].url, "https://good.example/T0/secret");
+    transport.is_down.store(true, Ordering::SeqCst);
     assert_eq!(admin.test_subscription(test()).await.unwrap().why_not, "it is down");
 
     let wendy = admin.colleague("wendy", "Writer").await;
@@ -373,7 +373,7 @@ async fn principals_may_give_their_subscriptions_the_same_name() {
 #[tokio::test(start_paused = true)]
 async fn an_approver_is_told_what_a_request_is_about() {
     let (cluster, admin, _) = unsealed().await;
-    let courier = BOX.with(Arc::clone);
+    let transport = BOX.with(Arc::clone);
     let mary = admin.colleague("mary", "Manager").await;
     let key = admin.key("orders").await;
     admin.register("orders", "s3:archive", false).await.unwrap();
@@ -397,7 +397,7 @@ async fn an_approver_is_told_what_a_request_is_about() {
     requester.delete("orders", true).await.unwrap_err();
     run_for(&cluster, 5).await;
 
-    let mail = courier.mails.lock().pop().unwrap();
+    let mail = transport.mails.lock().pop().unwrap();
     for line in [
         "\nCommand:  delete key orders (1 version, protects 1 resource) of instance\n",
         "\nInstance: default\n",
@@ -411,7 +411,7 @@ async fn an_approver_is_told_what_a_request_is_about() {
         assert!(mail.text.contains(line), "{line:?} is missing:\n{}", mail.text);
     }
     assert!(!mail.subject.contains("moved"), "{}", mail.subject);
-    let message: Value = serde_json::from_str(&courier.posts.lock().pop().unwrap().body).unwrap();
+    let message: Value = serde_json::from_str(&transport.posts.lock().pop().unwrap().body).unwrap();
     let (data, impact) = (&message["data"], &message["data"]["impact"]);
     assert_eq!([&data["reason"], &data["instance"], &data["key_id"]], [&why, "default", &key]);
     assert_eq!(impact["recent"][0]["principal"], "admin");

@@ -15,7 +15,7 @@ use conclave_core::machine::command::{
 };
 use conclave_core::machine::outcome::Effect;
 use conclave_core::ports::platform::{Entropy, random_uuid};
-use conclave_core::ports::replica::StateRead;
+use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
 use conclave_proto::v1::instances_server::Instances;
 use conclave_proto::{rpc, v1};
@@ -32,7 +32,7 @@ use std::sync::Arc;
 
 /// Implements the `Instances` gRPC service. See `proto/conclave/v1/instances.proto`.
 pub struct InstancesService {
-    pub(crate) gate: Arc<NodeContext>,
+    pub(crate) ctx: Arc<NodeContext>,
     pub(crate) entropy: Arc<dyn Entropy>,
     pub(crate) mutations: Arc<MutationPipeline>,
 }
@@ -171,8 +171,8 @@ impl InstancesService {
         request: &v1::GetInstanceRequest,
     ) -> Result<v1::InstanceAnswer, ApiError> {
         let selector = selector::instance("instance", &request.instance)?;
-        let point = self.gate.fresh(call).await?;
-        let snapshot = self.gate.replica().state();
+        let point = self.ctx.fresh(call).await?;
+        let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let on = AccessTarget::Instance(&selector);
         point.authorize_on(call, Action::GetInstance, &state, on)?;
@@ -180,7 +180,7 @@ impl InstancesService {
         let record = found.ok_or_else(|| on.missing(call))?;
         Ok(v1::InstanceAnswer {
             instance: Some(render::instance(&state, &point.view, &record)),
-            log_index: StateRead::applied_index(&*snapshot),
+            log_index: AppliedStateRecords::applied_index(&*snapshot),
             replayed: false,
         })
     }
@@ -191,8 +191,8 @@ impl InstancesService {
         request: &v1::ListInstancesRequest,
     ) -> Result<v1::ListInstancesAnswer, ApiError> {
         let page = PageRequest::new(request.limit, request.cursor)?;
-        let point = self.gate.fresh(call).await?;
-        let snapshot = self.gate.replica().state();
+        let point = self.ctx.fresh(call).await?;
+        let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let held = point.held(&point.authenticate(call)?);
         let mut found = state.instances();
@@ -207,7 +207,7 @@ impl InstancesService {
         Ok(v1::ListInstancesAnswer {
             instances: found.iter().map(shown).collect(),
             next_cursor,
-            log_index: StateRead::applied_index(&*snapshot),
+            log_index: AppliedStateRecords::applied_index(&*snapshot),
         })
     }
 
@@ -218,9 +218,9 @@ impl InstancesService {
         made: Option<InstanceId>,
     ) -> Result<v1::InstanceAnswer, ApiError> {
         let Effect::Instance(id) = done.effect else { return Err(unexpected_effect()) };
-        let snapshot = self.gate.state_at(done.index, &call.deadline).await?;
+        let snapshot = self.ctx.state_at(done.index, &call.deadline).await?;
         let state = State(&*snapshot);
-        let view = self.gate.view.load();
+        let view = self.ctx.view.load();
         let record = state.instance(id);
         Ok(v1::InstanceAnswer {
             // `None` if the instance has been deleted in the meantime.
@@ -255,11 +255,11 @@ impl InstancesService {
         call: &CallContext,
         _: &v1::GetDeletionFloorRequest,
     ) -> Result<v1::DeletionFloorAnswer, ApiError> {
-        self.gate.fresh(call).await?.judge(call, Action::GetInstance)?;
-        let snapshot = self.gate.replica().state();
+        self.ctx.fresh(call).await?.judge(call, Action::GetInstance)?;
+        let snapshot = self.ctx.replica().state();
         Ok(v1::DeletionFloorAnswer {
             floor_s: State(&*snapshot).machine().deletion_floor_ms / 1_000,
-            log_index: StateRead::applied_index(&*snapshot),
+            log_index: AppliedStateRecords::applied_index(&*snapshot),
             replayed: false,
         })
     }

@@ -8,7 +8,7 @@ use conclave_core::ids::RingId;
 use conclave_core::machine::command::{Command, CreateRing, DeleteRing};
 use conclave_core::machine::outcome::Effect;
 use conclave_core::ports::platform::random_uuid;
-use conclave_core::ports::replica::StateRead;
+use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
 use conclave_proto::{rpc, v1};
 use conclave_service::error::ApiError;
@@ -36,11 +36,11 @@ impl InstancesService {
             })
             .await?;
         let Effect::Ring { instance, ring } = done.effect else { return Err(unexpected_effect()) };
-        let snapshot = self.gate.state_at(done.index, &call.deadline).await?;
+        let snapshot = self.ctx.state_at(done.index, &call.deadline).await?;
         let record = State(&*snapshot).ring(instance, ring);
         Ok(v1::KeyRingAnswer {
             // `None` if the key ring has been deleted in the meantime.
-            ring: record.map(|record| render::ring(&self.gate.view.load(), &record)),
+            ring: record.map(|record| render::ring(&self.ctx.view.load(), &record)),
             log_index: done.index,
             replayed: done.replayed && ring != id,
         })
@@ -77,8 +77,8 @@ impl InstancesService {
         request: &v1::ListKeyRingsRequest,
     ) -> Result<v1::ListKeyRingsAnswer, ApiError> {
         let page = PageRequest::new(request.limit, request.cursor)?;
-        let point = self.gate.fresh(call).await?;
-        let snapshot = self.gate.replica().state();
+        let point = self.ctx.fresh(call).await?;
+        let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let held = point.held(&point.authenticate(call)?);
         let sight = Visibility::of(&held, Action::GetInstance, &state);
@@ -92,7 +92,7 @@ impl InstancesService {
         Ok(v1::ListKeyRingsAnswer {
             next_cursor,
             rings: rings.iter().map(|ring| render::ring(&point.view, ring)).collect(),
-            log_index: StateRead::applied_index(&*snapshot),
+            log_index: AppliedStateRecords::applied_index(&*snapshot),
         })
     }
 }

@@ -19,7 +19,7 @@ use conclave_service::request::selector;
 use conclave_service::request::validate::{self, KeySelector};
 
 /// A request to change one key: its idempotency data, the target key and the action to authorize.
-struct KeyMutation<'a> {
+struct KeyChangeRequest<'a> {
     asked: IdempotencyKey,
     key: &'a KeySelector,
     action: Action,
@@ -91,16 +91,17 @@ impl KeysService {
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<R>(&request)?;
         let key = &validate::key(&request.key)?;
-        self.change_key(call, KeyMutation { asked, key, action }, &|_, key| Ok(command(key))).await
+        self.change_key(call, KeyChangeRequest { asked, key, action }, &|_, key| Ok(command(key)))
+            .await
     }
 
     async fn change_key(
         &self,
         call: &CallContext,
-        change: KeyMutation<'_>,
+        change: KeyChangeRequest<'_>,
         command: &(dyn Fn(&PrepareContext<'_>, KeyId) -> Result<Command, ApiError> + Send + Sync),
     ) -> Result<v1::KeyAnswer, ApiError> {
-        let KeyMutation { asked, key, action } = change;
+        let KeyChangeRequest { asked, key, action } = change;
         let mutation = Mutation { call, asked, action, on: AccessTarget::Key(key) };
         let done = self
             .mutations
@@ -121,7 +122,7 @@ impl KeysService {
         let key = validate::key(&request.key)?;
         let force = request.force;
         let action = Action::DeleteKey;
-        let change = KeyMutation { asked, key: &key, action };
+        let change = KeyChangeRequest { asked, key: &key, action };
         self.change_key(call, change, &|_, key| Ok(Command::DeleteKey(DeleteKey { key, force })))
             .await
     }
@@ -135,7 +136,7 @@ impl KeysService {
         let key = validate::key(&request.key)?;
         let (version, enabled) = (request.version, request.enabled);
         let action = if enabled { Action::EnableKey } else { Action::DisableKey };
-        let change = KeyMutation { asked, key: &key, action };
+        let change = KeyChangeRequest { asked, key: &key, action };
         self.change_key(call, change, &|_, key| {
             Ok(Command::SetVersionEnabled(SetVersionEnabled { key, version, enabled }))
         })
@@ -158,7 +159,7 @@ impl KeysService {
             ring => Some(selector::ring(ring)?),
         };
         let action = Action::UpdateKey;
-        let change = KeyMutation { asked, key: &key, action };
+        let change = KeyChangeRequest { asked, key: &key, action };
         let done = self
             .change_key(call, change, &|basis, key| {
                 // The ring is resolved in the call's instance. A ring outside the key's instance counts as not found.
@@ -209,7 +210,7 @@ impl KeysService {
         let key = validate::key(&request.key)?;
         let alias = validate::some_alias(&request.alias)?;
         let action = Action::ManageAliases;
-        let change = KeyMutation { asked, key: &key, action };
+        let change = KeyChangeRequest { asked, key: &key, action };
         let done = self
             .change_key(call, change, &|_, key| {
                 Ok(Command::SetAlias(SetAlias { key, alias: alias.clone(), present }))
@@ -238,7 +239,7 @@ impl KeysService {
         let usage_limit =
             request.usage_limit.map(|it| UsageLimitChange { uses: it.uses, rotates: !it.refuses });
         let action = Action::SetKeyPolicy;
-        let change = KeyMutation { asked, key: &key, action };
+        let change = KeyChangeRequest { asked, key: &key, action };
         self.change_key(call, change, &|_, key| {
             let windows = windows.clone();
             Ok(Command::SetKeyPolicy(SetKeyPolicy { key, rotation, windows, usage_limit }))
@@ -257,7 +258,7 @@ impl KeysService {
         validate::description(&request.description)?;
         let prevent_deletion = request.prevent_deletion;
         let action = Action::RegisterResource;
-        let change = KeyMutation { asked, key: &key, action };
+        let change = KeyChangeRequest { asked, key: &key, action };
         self.change_key(call, change, &|_, key| {
             Ok(Command::RegisterResource(RegisterResource {
                 key,
@@ -278,7 +279,7 @@ impl KeysService {
         let key = validate::key(&request.key)?;
         let resource = validate::registered_resource(&request.resource)?;
         let action = Action::RegisterResource;
-        let change = KeyMutation { asked, key: &key, action };
+        let change = KeyChangeRequest { asked, key: &key, action };
         self.change_key(call, change, &|_, key| {
             Ok(Command::UnregisterResource(UnregisterResource { key, resource: resource.clone() }))
         })

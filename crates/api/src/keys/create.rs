@@ -4,7 +4,7 @@ use super::import::{self, ImportedMaterial};
 use super::{KeysService, parse};
 use conclave_core::access::roles::Action;
 use conclave_core::ids::KeyId;
-use conclave_core::keys::model::MaterialOrigin;
+use conclave_core::keys::model::ImportExportFlags;
 use conclave_core::machine::command::{Command, CreateKey, RotateKey};
 use conclave_core::ports::platform::time_ordered_uuid;
 use conclave_core::state::State;
@@ -55,8 +55,8 @@ impl KeysService {
         };
         let (imported, exportable) =
             (given.is_some(), request.exportable || algorithm == Algorithm::Secret);
-        let origin = (imported || exportable).then_some(MaterialOrigin { imported, exportable });
-        let key = KeyId(time_ordered_uuid(&*self.gate.clock, &*self.entropy));
+        let origin = (imported || exportable).then_some(ImportExportFlags { imported, exportable });
+        let key = KeyId(time_ordered_uuid(&*self.ctx.clock, &*self.entropy));
         let done = self
             .mutations
             .run(Mutation { call, asked, action, on }, &mut |basis| {
@@ -133,8 +133,8 @@ impl KeysService {
         done: AppliedMutation,
         made: Option<KeyId>,
     ) -> Result<v1::KeyAnswer, ApiError> {
-        let snapshot = self.gate.state_at(done.index, &call.deadline).await?;
-        let view = self.gate.view.load();
+        let snapshot = self.ctx.state_at(done.index, &call.deadline).await?;
+        let view = self.ctx.view.load();
         let (id, key) = render::key_after(&State(&*snapshot), &view, &done.effect)
             .ok_or_else(unexpected_effect)?;
         Ok(v1::KeyAnswer {

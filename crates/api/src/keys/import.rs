@@ -9,7 +9,7 @@ use conclave_core::machine::outcome::{Effect, ObjectKind, Refusal};
 use conclave_core::ports::platform::time_ordered_uuid;
 use conclave_core::state::State;
 use conclave_crypto::hierarchy::import::{
-    self, ImportContext, ImportKeyPair, ImportUnwrapper, ImportWrapScheme,
+    self, ImportKeyAad, ImportKeyPair, ImportUnwrapper, ImportWrapScheme,
 };
 use conclave_crypto::hierarchy::wrap::WrapContext;
 use conclave_crypto::{KeyMaterial, SecretBytes};
@@ -97,9 +97,9 @@ impl KeysService {
             ImportedMaterial::Wrapped(wrapped) => wrapped,
         };
         let scheme = scheme(wrapped.scheme())?;
-        let point = self.gate.fresh(call).await?;
+        let point = self.ctx.fresh(call).await?;
         let (params, private) = {
-            let state = self.gate.replica().state();
+            let state = self.ctx.replica().state();
             let state = State(&*state);
             point.authorize_to_request(call, action, &state, on)?;
             // Only callers who can fetch the instance's import parameters may use material wrapped under them.
@@ -153,11 +153,11 @@ impl KeysService {
             most => Some(validate::number("retrievals", most, most, &RETRIEVALS)?),
         };
         let (action, on) = (Action::CreateKey, AccessTarget::Here);
-        let point = self.gate.fresh(call).await?;
-        point.authorize_to_request(call, action, &State(&*self.gate.replica().state()), on)?;
+        let point = self.ctx.fresh(call).await?;
+        point.authorize_to_request(call, action, &State(&*self.ctx.replica().state()), on)?;
         let pair = self.with_rsa(call, new_pair).await?;
         let pair = pair.ok_or_else(|| ApiError::alarm("no RSA key could be made"))?;
-        let id = ImportId(time_ordered_uuid(&*self.gate.clock, &*self.entropy));
+        let id = ImportId(time_ordered_uuid(&*self.ctx.clock, &*self.entropy));
         let mut nonce = [0; NONCE_LEN];
         self.entropy.fill(&mut nonce);
         let done = self
@@ -208,7 +208,7 @@ impl KeysService {
         let Effect::ImportParams { instance, id } = done.effect else {
             return Err(unexpected_effect());
         };
-        let state = self.gate.state_at(done.index, &call.deadline).await?;
+        let state = self.ctx.state_at(done.index, &call.deadline).await?;
         let found = State(&*state).import_params(instance, id);
         let params = found.ok_or_else(no_params)?;
         Ok(render::import_params(params, done.index))
@@ -236,8 +236,8 @@ impl KeysService {
 }
 
 /// Returns the context to which the wrapped private key of a set of import parameters is bound.
-fn place(keyspace: KeyspaceId, instance: InstanceId, id: ImportId) -> ImportContext {
-    ImportContext { keyspace_id: keyspace.0, instance: instance.0, id: id.0 }
+fn place(keyspace: KeyspaceId, instance: InstanceId, id: ImportId) -> ImportKeyAad {
+    ImportKeyAad { keyspace_id: keyspace.0, instance: instance.0, id: id.0 }
 }
 
 #[cfg(not(test))]

@@ -7,7 +7,7 @@ use conclave_core::ids::{InstanceId, KeyId, RingId};
 use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::timers;
-use conclave_core::ports::replica::StateRead;
+use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::{AliasEntry, State};
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
@@ -37,8 +37,8 @@ impl KeysService {
             "" => None,
             ring => Some(selector::ring(ring)?),
         };
-        let point = self.gate.fresh(call).await?;
-        let snapshot = self.gate.replica().state();
+        let point = self.ctx.fresh(call).await?;
+        let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let held = point.held(&point.authenticate(call)?);
         let sight = Visibility::of(&held, Action::ListKeys, &state);
@@ -65,7 +65,7 @@ impl KeysService {
         Ok(v1::ListKeysAnswer {
             keys: records.into_iter().map(|record| self.shown(&state, &point, record)).collect(),
             next_cursor,
-            log_index: StateRead::applied_index(&*snapshot),
+            log_index: AppliedStateRecords::applied_index(&*snapshot),
         })
     }
 
@@ -75,9 +75,9 @@ impl KeysService {
         request: v1::ListUpcomingRequest,
     ) -> Result<v1::ListUpcomingAnswer, ApiError> {
         let limit = validate::limit(request.limit)?;
-        let point = self.gate.fresh(call).await?;
+        let point = self.ctx.fresh(call).await?;
         let held = point.held(&point.authenticate(call)?);
-        let snapshot = self.gate.replica().state();
+        let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let mut instants = Vec::new();
         if held.scopes(Action::ListKeys).next().is_some() {
@@ -94,7 +94,7 @@ impl KeysService {
         });
         Ok(v1::ListUpcomingAnswer {
             keys: keys.take(limit).map(|key| self.shown(&state, &point, key)).collect(),
-            log_index: StateRead::applied_index(&*snapshot),
+            log_index: AppliedStateRecords::applied_index(&*snapshot),
         })
     }
 }
@@ -246,7 +246,7 @@ mod tests {
         for alias in ["key-1", "key-2", "key-3"] {
             admin.key(alias).await;
         }
-        let snapshot = cluster.nodes[0].shared().gate.replica().state();
+        let snapshot = cluster.nodes[0].shared().ctx.replica().state();
         let mut records = MemoryRecords::default();
         for table in Table::ALL {
             for (key, value) in snapshot.range(table, Unbounded, Unbounded, usize::MAX) {

@@ -12,17 +12,17 @@ use crate::handlers::handlers;
 use conclave_core::ports::platform::Entropy;
 use conclave_proto::v1::keys_server::Keys;
 use conclave_service::backup::BackupManager;
-use conclave_service::keyring::KeyUseManager;
+use conclave_service::keyring::KeyUseAuthorizer;
 use conclave_service::request::mutation::MutationPipeline;
 use conclave_service::request::node_context::NodeContext;
 use std::sync::Arc;
 
 /// Implements the `Keys` gRPC service. See `proto/conclave/v1/keys.proto`.
 pub struct KeysService {
-    pub(crate) gate: Arc<NodeContext>,
+    pub(crate) ctx: Arc<NodeContext>,
     pub(crate) entropy: Arc<dyn Entropy>,
     pub(crate) mutations: Arc<MutationPipeline>,
-    pub(crate) key_use: Arc<KeyUseManager>,
+    pub(crate) key_use: Arc<KeyUseAuthorizer>,
     pub(crate) backups: Arc<BackupManager>,
 }
 

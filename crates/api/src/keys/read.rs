@@ -4,7 +4,7 @@ use super::KeysService;
 use conclave_core::access::roles::Action;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::timers;
-use conclave_core::ports::replica::StateRead;
+use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
@@ -14,9 +14,9 @@ use conclave_service::request::read_point::{AccessTarget, ReadPoint};
 use conclave_service::request::validate::{self, KeySelector};
 
 /// A key that the caller may read, with the read point and state snapshot in which it was found.
-pub(super) struct VisibleKey {
+pub(super) struct AuthorizedKeyRead {
     pub(super) point: ReadPoint,
-    pub(super) snapshot: Box<dyn StateRead>,
+    pub(super) snapshot: Box<dyn AppliedStateRecords>,
     pub(super) key: KeyRecord,
 }
 
@@ -26,14 +26,14 @@ impl KeysService {
         call: &CallContext,
         action: Action,
         selector: &KeySelector,
-    ) -> Result<VisibleKey, ApiError> {
-        let point = self.gate.fresh(call).await?;
-        let snapshot = self.gate.replica().state();
+    ) -> Result<AuthorizedKeyRead, ApiError> {
+        let point = self.ctx.fresh(call).await?;
+        let snapshot = self.ctx.replica().state();
         point.authorize_on(call, action, &State(&*snapshot), AccessTarget::Key(selector))?;
         let found = point.key(call, &State(&*snapshot), selector);
         let key = found.and_then(|key| timers::as_of(&key, point.now.at_ms));
         let key = key.ok_or_else(|| AccessTarget::Key(selector).missing(call))?;
-        Ok(VisibleKey { point, snapshot, key })
+        Ok(AuthorizedKeyRead { point, snapshot, key })
     }
 
     pub(super) fn shown(&self, state: &State<'_>, point: &ReadPoint, key: KeyRecord) -> v1::Key {
@@ -47,11 +47,12 @@ impl KeysService {
         request: v1::GetKeyRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let selector = validate::key(&request.key)?;
-        let VisibleKey { point, snapshot, key } = self.see(call, Action::GetKey, &selector).await?;
+        let AuthorizedKeyRead { point, snapshot, key } =
+            self.see(call, Action::GetKey, &selector).await?;
         Ok(v1::KeyAnswer {
             key_id: key.id.to_string(),
             key: Some(self.shown(&State(&*snapshot), &point, key)),
-            log_index: StateRead::applied_index(&*snapshot),
+            log_index: AppliedStateRecords::applied_index(&*snapshot),
             replayed: false,
         })
     }
@@ -62,7 +63,7 @@ impl KeysService {
         request: v1::GetKeyRequest,
     ) -> Result<v1::HistoryAnswer, ApiError> {
         let selector = validate::key(&request.key)?;
-        let VisibleKey { point, snapshot, key } =
+        let AuthorizedKeyRead { point, snapshot, key } =
             self.see(call, Action::GetHistory, &selector).await?;
         let entries = State(&*snapshot).history(key.id);
         let entries = entries.into_iter().map(|entry| render::history(&point.view, entry));
@@ -70,7 +71,7 @@ impl KeysService {
             entries: entries.collect(),
             key_id: key.id.to_string(),
             aliases: key.aliases,
-            log_index: StateRead::applied_index(&*snapshot),
+            log_index: AppliedStateRecords::applied_index(&*snapshot),
         })
     }
 
@@ -80,8 +81,9 @@ impl KeysService {
         request: v1::GetKeyRequest,
     ) -> Result<v1::ImpactAnswer, ApiError> {
         let selector = validate::key(&request.key)?;
-        let VisibleKey { point, snapshot, key } = self.see(call, Action::GetKey, &selector).await?;
-        let log_index = StateRead::applied_index(&*snapshot);
+        let AuthorizedKeyRead { point, snapshot, key } =
+            self.see(call, Action::GetKey, &selector).await?;
+        let log_index = AppliedStateRecords::applied_index(&*snapshot);
         Ok(v1::ImpactAnswer {
             log_index,
             ..conclave_service::keys::impact::impact(&State(&*snapshot), &point, &key)

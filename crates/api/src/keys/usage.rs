@@ -1,11 +1,11 @@
 //! The `GetUsage` RPC: reports how often a key was used, and by which principals.
 
 use super::KeysService;
-use super::read::VisibleKey;
+use super::read::AuthorizedKeyRead;
 use conclave_core::access::roles::Action;
 use conclave_core::keys::usage_counts::UsageRecord;
 use conclave_core::limits::USAGE_DAYS;
-use conclave_core::ports::replica::StateRead;
+use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
 use conclave_core::state::view::StateView;
 use conclave_proto::v1;
@@ -23,7 +23,7 @@ impl KeysService {
         request: v1::GetKeyRequest,
     ) -> Result<v1::UsageAnswer, ApiError> {
         let selector = validate::key(&request.key)?;
-        let VisibleKey { point, snapshot, key } =
+        let AuthorizedKeyRead { point, snapshot, key } =
             self.see(call, Action::GetHistory, &selector).await?;
         let (state, now_ms) = (State(&*snapshot), point.now.at_ms);
         let last = state.last_use(key.id);
@@ -32,7 +32,7 @@ impl KeysService {
             last_used_at: last.as_ref().map(|last| time::timestamp(last.at_ms)),
             days: days.iter().flat_map(|record| day(&point.view, record)).collect(),
             data_keys: last.map_or(0, |last| last.data_keys_since_yesterday(now_ms)),
-            log_index: StateRead::applied_index(&*snapshot),
+            log_index: AppliedStateRecords::applied_index(&*snapshot),
         })
     }
 }

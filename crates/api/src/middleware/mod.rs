@@ -22,7 +22,7 @@ use tower::Service;
 #[derive(Clone)]
 pub struct GrpcMiddleware<S> {
     inner: S,
-    gate: Arc<NodeContext>,
+    ctx: Arc<NodeContext>,
     rounds: Arc<ReadBarrierBatcher>,
     admission: AuthRequirement,
 }
@@ -39,11 +39,11 @@ pub enum AuthRequirement {
 impl<S> GrpcMiddleware<S> {
     pub(crate) fn new(
         inner: S,
-        gate: Arc<NodeContext>,
+        ctx: Arc<NodeContext>,
         rounds: &Arc<ReadBarrierBatcher>,
         admission: AuthRequirement,
     ) -> GrpcMiddleware<S> {
-        GrpcMiddleware { inner, gate, rounds: rounds.clone(), admission }
+        GrpcMiddleware { inner, ctx, rounds: rounds.clone(), admission }
     }
 }
 
@@ -72,17 +72,17 @@ where
         // Use the instance that was polled ready for this request, and keep the fresh clone for the next.
         let fresh = self.inner.clone();
         let mut inner = std::mem::replace(&mut self.inner, fresh);
-        let gate = self.gate.clone();
+        let ctx = self.ctx.clone();
         let shown = self.shown(&request);
         Box::pin(async move {
-            let mut response = match admit(&gate, shown).await {
+            let mut response = match admit(&ctx, shown).await {
                 Err(error) => Status::from(error).into_http(),
                 Ok(()) => inner.call(request).await?,
             };
             if let Some(error) = convert_transport_error(&response) {
                 response = Status::from(error).into_http();
             }
-            let index = HeaderValue::from(gate.view.load().index());
+            let index = HeaderValue::from(ctx.view.load().index());
             response.headers_mut().insert(INDEX, index);
             Ok(response)
         })
@@ -94,17 +94,17 @@ impl<S> GrpcMiddleware<S> {
     /// request body cannot be shared across an await.
     fn shown(&self, request: &Request<Body>) -> Option<Result<CallContext, ApiError>> {
         (self.admission == AuthRequirement::Authenticated)
-            .then(|| self.gate.call_of(request.headers(), request.extensions()))
+            .then(|| self.ctx.call_of(request.headers(), request.extensions()))
     }
 }
 
 async fn admit(
-    gate: &NodeContext,
+    ctx: &NodeContext,
     shown: Option<Result<CallContext, ApiError>>,
 ) -> Result<(), ApiError> {
     let Some(call) = shown.transpose()? else { return Ok(()) };
-    let admitted = gate.fresh(&call).await.and_then(|point| point.authenticate(&call));
-    admitted.map(drop).inspect_err(|error| gate.audit_refusal(&call, "ServerReflectionInfo", error))
+    let admitted = ctx.fresh(&call).await.and_then(|point| point.authenticate(&call));
+    admitted.map(drop).inspect_err(|error| ctx.audit_refusal(&call, "ServerReflectionInfo", error))
 }
 
 /// Converts an error that tonic produced before the handler ran into an `ApiError`. Such errors are recognized by their

@@ -36,7 +36,7 @@ const RESPONSE_MARGIN: Duration = Duration::from_millis(500);
 
 /// Handles the operator RPCs that change cluster membership.
 pub struct MembershipHandler {
-    pub(crate) gate: Arc<NodeContext>,
+    pub(crate) ctx: Arc<NodeContext>,
     pub(crate) entropy: Arc<dyn Entropy>,
     pub(crate) mutations: Arc<MutationPipeline>,
 }
@@ -83,7 +83,7 @@ impl MembershipHandler {
         Ok(v1::InviteMemberAnswer {
             node: node_id,
             token: shown,
-            expires_at: Some(timestamp(self.gate.local().now.rights_ms() + JOIN_TOKEN_MS)),
+            expires_at: Some(timestamp(self.ctx.local().now.rights_ms() + JOIN_TOKEN_MS)),
             log_index: done.index,
             replayed: done.replayed,
         })
@@ -102,11 +102,11 @@ impl MembershipHandler {
                 return Err(ApiError::field("to", "must be VOTER, REMOVED or LEADER"));
             }
         };
-        self.gate.fresh(call).await?.judge(call, Action::ManageMembers)?;
-        let reports = self.gate.replica().report_all(None, REPORT_TIMEOUT).await;
+        self.ctx.fresh(call).await?.judge(call, Action::ManageMembers)?;
+        let reports = self.ctx.replica().report_all(None, REPORT_TIMEOUT).await;
         let member = chosen(&reports, request.node, to)?.clone();
         let (id, node) = (member.member, member.node_id);
-        if to == MemberChange::Removed && id == self.gate.replica().member_id().0 {
+        if to == MemberChange::Removed && id == self.ctx.replica().member_id().0 {
             // A node cannot remove itself, because it would not learn that the removal has completed.
             return Err(ApiError::no_quorum(format!("node {node} does not remove itself"))
                 .with_next("ask another node: `addrs`"));
@@ -149,8 +149,8 @@ impl MembershipHandler {
         let certificate = call.peer.certificate.as_ref();
         let shown = certificate.and_then(|shown| Some((shown.name.as_ref()?, shown.key_sha256)));
         let is_node = shown.is_some_and(|(name, key)| match name {
-            CertName::Node { cluster, id } if *cluster == self.gate.config.cluster_name => {
-                let view = self.gate.view.load();
+            CertName::Node { cluster, id } if *cluster == self.ctx.config.cluster_name => {
+                let view = self.ctx.view.load();
                 u32::try_from(*id).is_ok_and(|id| !view.members().refuses(id, &key))
             }
             _ => false,
@@ -161,7 +161,7 @@ impl MembershipHandler {
                 "set `tls.cert` to the certificate of a node; a removed node needs another number";
             return Err(ApiError::new(Reason::PermissionDenied, message, next));
         }
-        let replica = self.gate.replica();
+        let replica = self.ctx.replica();
         let address = |member: Member| {
             let Member { node_id: id, api, peer, .. } = member;
             v1::MemberAddress { id, api, peer }
@@ -175,10 +175,10 @@ impl MembershipHandler {
 
     /// Reloads this node's TLS certificate and trusted CAs.
     pub(crate) async fn reload(&self, call: &CallContext) -> Result<v1::ReloadAnswer, ApiError> {
-        self.gate.fresh(call).await?.judge(call, Action::ManageMembers)?;
-        if let Some(reload) = &self.gate.config.reload.0 {
+        self.ctx.fresh(call).await?.judge(call, Action::ManageMembers)?;
+        if let Some(reload) = &self.ctx.config.reload.0 {
             reload().map_err(|why| {
-                let node = self.gate.config.node_id;
+                let node = self.ctx.config.node_id;
                 let message = format!(
                     "node {node} goes on with its old files, and refuses the new ones: {why}"
                 );
@@ -189,9 +189,9 @@ impl MembershipHandler {
                 )
             })?;
         }
-        let report = self.gate.replica().report(None, REPORT_TIMEOUT).await;
+        let report = self.ctx.replica().report(None, REPORT_TIMEOUT).await;
         Ok(v1::ReloadAnswer {
-            node: self.gate.config.node_id,
+            node: self.ctx.config.node_id,
             certificate_expires_at: report.certificate_over_ms.map(timestamp),
         })
     }
@@ -210,8 +210,8 @@ impl MembershipHandler {
 
     /// Fails if `node` is already a member and is responding.
     async fn check_not_live_member(&self, call: &CallContext, node: u32) -> Result<(), ApiError> {
-        self.gate.fresh(call).await?.judge(call, Action::ManageMembers)?;
-        let reports = self.gate.replica().report_all(None, REPORT_TIMEOUT).await;
+        self.ctx.fresh(call).await?.judge(call, Action::ManageMembers)?;
+        let reports = self.ctx.replica().report_all(None, REPORT_TIMEOUT).await;
         if answers(&reports).any(|(member, _)| member.node_id == node) {
             let message = format!("node {node} is a member already, and answers");
             let next = "see `Status`; only a new node is added, or one that has lost its data";
@@ -222,7 +222,7 @@ impl MembershipHandler {
 
     /// Returns the member that is waiting to join as `node`. `member_id` selects one if there are several.
     fn applicant(&self, node: u32, member_id: &str) -> Result<Member, ApiError> {
-        let waiting = self.gate.replica().applicants(node);
+        let waiting = self.ctx.replica().applicants(node);
         let ids: Vec<_> = waiting.iter().map(|it| format!("{:016x}", it.member)).collect();
         let is_meant = |id: &String| member_id.is_empty() || id == member_id;
         let mut meant = waiting.into_iter().zip(&ids).filter(|(_, id)| is_meant(id));
@@ -256,11 +256,12 @@ impl MembershipHandler {
         let deadline = call.deadline.remaining().saturating_sub(RESPONSE_MARGIN);
         let done = async {
             loop {
-                let view = self.gate.view.load_full();
-                let wishes = view.members();
-                let mut wished = wishes.coming.iter().chain(&wishes.leaving).map(|it| it.member);
-                let is_wished = wished.any(|it| it == member) || wishes.successor == Some(member);
-                if view.index() >= since && !is_wished {
+                let view = self.ctx.view.load_full();
+                let members = view.members();
+                let mut desired = members.coming.iter().chain(&members.leaving).map(|it| it.member);
+                let is_desired =
+                    desired.any(|it| it == member) || members.successor == Some(member);
+                if view.index() >= since && !is_desired {
                     return;
                 }
                 tokio::time::sleep(POLL_INTERVAL).await;

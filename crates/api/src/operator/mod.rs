@@ -20,7 +20,7 @@ use zeroize::Zeroizing;
 
 /// Implements the `Operator` gRPC service. See `proto/conclave/v1/operator.proto`.
 pub struct OperatorService {
-    pub(crate) gate: Arc<NodeContext>,
+    pub(crate) ctx: Arc<NodeContext>,
     pub(crate) ceremonies: Arc<CeremonyCoordinator>,
     pub(crate) watch: Arc<ClusterHealth>,
     pub(crate) members: MembershipHandler,

@@ -11,7 +11,7 @@ use crate::events::EventsService;
 use crate::instances::InstancesService;
 use crate::keys::KeysService;
 use crate::operator::OperatorService;
-use crate::routes::Handlers;
+use crate::routes::GrpcServiceFactory;
 use conclave_formats::names::CertName;
 use conclave_proto::v1;
 use conclave_proto::v1::access_server::Access;
@@ -53,35 +53,35 @@ pub struct TestCaller {
 /// Accessors for a fake node's gRPC services.
 impl FakeNode {
     fn keys(&self) -> KeysService {
-        Handlers(&self.shared()).keys()
+        GrpcServiceFactory(&self.shared()).keys()
     }
 
     fn access(&self) -> AccessService {
-        Handlers(&self.shared()).access()
+        GrpcServiceFactory(&self.shared()).access()
     }
 
     fn instances(&self) -> InstancesService {
-        Handlers(&self.shared()).instances()
+        GrpcServiceFactory(&self.shared()).instances()
     }
 
     fn approvals(&self) -> ApprovalsService {
-        Handlers(&self.shared()).approvals()
+        GrpcServiceFactory(&self.shared()).approvals()
     }
 
     fn audit(&self) -> AuditService {
-        Handlers(&self.shared()).audit()
+        GrpcServiceFactory(&self.shared()).audit()
     }
 
     fn events(&self) -> EventsService {
-        Handlers(&self.shared()).events()
+        GrpcServiceFactory(&self.shared()).events()
     }
 
     fn operator(&self) -> OperatorService {
-        Handlers(&self.shared()).operator()
+        GrpcServiceFactory(&self.shared()).operator()
     }
 
     fn crypto(&self) -> CryptoService {
-        Handlers(&self.shared()).crypto(self.journaled())
+        GrpcServiceFactory(&self.shared()).crypto(self.audit_writer())
     }
 
     fn bench(&self) -> BenchService {

@@ -9,16 +9,16 @@ use conclave_core::machine::outcome::Applied;
 use conclave_core::ports::BoxFuture;
 use conclave_core::ports::platform::Clock;
 use conclave_core::ports::replica::{
-    Barrier, Member, MemberIncarnation, NodeReport, NodeRole, PeerSealHandler, ProposeError,
-    Replica, StateRead, StateSnapshotFile, Unavailable,
+    AppliedStateRecords, Barrier, Member, MemberIncarnation, NodeReport, NodeRole, PeerSealHandler,
+    ProposeError, Replica, StateSnapshotFile, Unavailable,
 };
 use conclave_core::seal::model::SealRecord;
 use conclave_core::state::digest::StateDigest;
 use conclave_core::state::records::{MemoryRecords, Record, RecordsRead, Table};
-use conclave_core::state::view::NoRecords;
+use conclave_core::state::view::EmptyRecordStore;
 use conclave_core::state::{State, StateMut};
 use conclave_crypto::identity::node_key::NodeKey;
-use conclave_service::audit::journal_writer::JournalWriter;
+use conclave_service::audit::journal_writer::DataPlaneLogWriter;
 use conclave_service::config::ApiConfig;
 use conclave_service::node::{NodeComponents, Services};
 use conclave_service::testing::{FakeJournal, ManualClock, SeededEntropy};
@@ -59,7 +59,7 @@ pub struct FakeNode {
 struct VolatileNodeState {
     shared: NodeComponents,
     services: Option<Services>,
-    journaled: Option<Arc<JournalWriter>>,
+    audit_writer: Option<Arc<DataPlaneLogWriter>>,
 }
 
 struct FakeStateMachine {
@@ -88,7 +88,7 @@ impl FakeNode {
             running: RwLock::new(VolatileNodeState {
                 shared: shared(id, settings, 0, clock),
                 services: None,
-                journaled: None,
+                audit_writer: None,
             }),
             state: Mutex::new(FakeStateMachine {
                 records: MemoryRecords::default(),
@@ -111,10 +111,10 @@ impl FakeNode {
         let state = self.state.lock();
         let mut running = self.running.write();
         let observer = running.shared.observer();
-        observer.installed(&NoRecords, 0);
+        observer.installed(&EmptyRecordStore, 0);
         observer.installed(&state.records, state.index);
         let replica = Arc::new(FakeReplica(self.clone()));
-        running.journaled = Some(running.shared.watch.journaled(self.journal.clone()));
+        running.audit_writer = Some(running.shared.watch.audit_writer(self.journal.clone()));
         running.services = Some(Services::new(running.shared.clone(), replica));
     }
 
@@ -124,7 +124,7 @@ impl FakeNode {
         let fresh = VolatileNodeState {
             shared: shared(self.id, self.settings, restarts, &self.clock),
             services: None,
-            journaled: None,
+            audit_writer: None,
         };
         *self.running.write() = fresh;
         self.attach();
@@ -146,8 +146,8 @@ impl FakeNode {
         self.running.read().shared.clone()
     }
 
-    pub fn journaled(&self) -> Arc<JournalWriter> {
-        self.running.read().journaled.clone().unwrap()
+    pub fn audit_writer(&self) -> Arc<DataPlaneLogWriter> {
+        self.running.read().audit_writer.clone().unwrap()
     }
 
     pub fn services(&self) -> Services {
@@ -338,7 +338,7 @@ impl Replica for FakeReplica {
         self.0.cluster().time()
     }
 
-    fn state(&self) -> Box<dyn StateRead> {
+    fn state(&self) -> Box<dyn AppliedStateRecords> {
         let state = self.0.state.lock();
         Box::new(FakeStateSnapshot { records: state.records.clone(), index: state.index })
     }
@@ -423,7 +423,7 @@ impl RecordsRead for FakeStateSnapshot {
     }
 }
 
-impl StateRead for FakeStateSnapshot {
+impl AppliedStateRecords for FakeStateSnapshot {
     fn applied_index(&self) -> u64 {
         self.index
     }

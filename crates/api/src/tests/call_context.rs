@@ -135,7 +135,7 @@ async fn a_digest_covers_all_that_was_asked() {
     let asked = |instance: &str, id: u128, force: bool| {
         let caller = if instance.is_empty() { admin.clone() } else { admin.in_instance(instance) };
         let request = caller.request(());
-        let call = cluster.nodes[0].shared().gate.call(&request).unwrap();
+        let call = cluster.nodes[0].shared().ctx.call(&request).unwrap();
         let request_id = uuid::Uuid::from_u128(id).to_string();
         let delete = v1::DeleteKeyRequest { request_id, key: "orders".to_owned(), force };
         let digest = call.asked::<rpc::DeleteKey>(&delete).unwrap().digest;

@@ -1,10 +1,12 @@
 use crate::testing::{FakeCluster, FakeJournal, TestCaller, reason, request_id as fresh_id};
-use conclave_core::audit::journal::{JournalRecord, Operation};
+use conclave_core::audit::journal::{DataPlaneRecord, Operation};
 use conclave_core::ids::PrincipalId;
 use conclave_core::mutants::Mutant;
 use conclave_formats::ciphertext::Envelope;
 use conclave_proto::v1;
-use conclave_service::audit::journal_writer::{AuditDraft, JournalWriter, REQUEST_ID, Unaudited};
+use conclave_service::audit::journal_writer::{
+    AuditDraft, DataPlaneLogWriter, REQUEST_ID, Unaudited,
+};
 use conclave_service::error::ApiError;
 use conclave_service::health::readiness::NotReady;
 use futures::future::{join_all, poll_immediate};
@@ -25,7 +27,7 @@ fn encrypt(plaintext: &[u8]) -> v1::EncryptRequest {
 /// A summary of an audit record: operation, verdict, reason, whether it has a key, version and byte count.
 type AuditRecordSummary = (&'static str, &'static str, String, bool, Option<u32>, u64);
 
-fn told(recorded: &JournalRecord) -> AuditRecordSummary {
+fn told(recorded: &DataPlaneRecord) -> AuditRecordSummary {
     (
         recorded.operation.as_str(),
         recorded.verdict.as_str(),
@@ -191,10 +193,10 @@ async fn calls_of_one_turn_share_a_write() {
 #[tokio::test]
 async fn a_batch_is_written_when_its_first_caller_goes_away() {
     let file = Arc::new(FakeJournal::default());
-    let journaled = JournalWriter::new(file.clone(), None, Arc::default(), Arc::default());
+    let audit_writer = DataPlaneLogWriter::new(file.clone(), None, Arc::default(), Arc::default());
     let recorded = || AuditDraft::new(Operation::Random, 1).recorded;
-    let mut first = Box::pin(journaled.record(recorded()));
-    let mut second = Box::pin(journaled.record(recorded()));
+    let mut first = Box::pin(audit_writer.record(recorded()));
+    let mut second = Box::pin(audit_writer.record(recorded()));
     assert_eq!(poll_immediate(&mut first).await, None);
     assert_eq!(poll_immediate(&mut second).await, None);
     assert_eq!(file.take_writes(), [] as [usize; 0]);
@@ -207,8 +209,12 @@ async fn a_batch_is_written_when_its_first_caller_goes_away() {
 #[tokio::test]
 async fn whoever_is_refused_has_a_record_elsewhere() {
     let [uses, refusals] = [(), ()].map(|()| Arc::new(FakeJournal::default()));
-    let journaled =
-        JournalWriter::new(uses.clone(), Some(refusals.clone()), Arc::default(), Arc::default());
+    let audit_writer = DataPlaneLogWriter::new(
+        uses.clone(),
+        Some(refusals.clone()),
+        Arc::default(),
+        Arc::default(),
+    );
     let clock = crate::testing::ManualClock::new();
     for (reason, is_judged, counts) in [
         (conclave_formats::Reason::Unauthenticated, true, [0, 1]),
@@ -220,7 +226,7 @@ async fn whoever_is_refused_has_a_record_elsewhere() {
         draft.by(PrincipalId(Uuid::from_u128(1)));
         draft.set_view_index(is_judged.into());
         let ended = draft.ends(&clock, outcome);
-        journaled.outcome(ended).await.unwrap_err();
+        audit_writer.outcome(ended).await.unwrap_err();
         assert_eq!([uses.take().len(), refusals.take().len()], counts, "{reason:?}");
     }
 }

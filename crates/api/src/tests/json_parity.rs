@@ -2,7 +2,7 @@
 //! same requests, one over each protocol.
 
 use crate::testing::{FakeCluster, TestCaller};
-use conclave_core::audit::journal::JournalRecord;
+use conclave_core::audit::journal::DataPlaneRecord;
 use conclave_front::{Connect, Router};
 use conclave_proto::PUBLIC_DESCRIPTORS;
 use data_encoding::BASE64_NOPAD;
@@ -39,7 +39,7 @@ impl ProtocolTestCluster {
     }
 
     /// Returns the side effects of a call: the replicated log and the data-plane audit records.
-    fn traces(&self) -> (String, Vec<JournalRecord>) {
+    fn traces(&self) -> (String, Vec<DataPlaneRecord>) {
         let entries = format!("{:?}", self.cluster.entries_after(0));
         (entries, self.cluster.nodes[0].journal.take())
     }

@@ -220,7 +220,7 @@ async fn fetched_keys_are_renewed_and_outlive_their_issuer_for_a_day() {
     const MINUTE_MS: u64 = 60_000;
     let (old, new) = (TestJwtSigner::new("old", 1), TestJwtSigner::new("new", 2));
     let (cluster, _) = company(String::new()).await;
-    let view = cluster.nodes[0].shared().gate.view.load_full();
+    let view = cluster.nodes[0].shared().ctx.view.load_full();
     let issuers = Arc::new(JwtVerifier::new(fetch, cluster.clock.clone()));
     // Returns whether a JWT from this signer is accepted, and the number of key fetches so far.
     let shows = async |signer: &TestJwtSigner| {

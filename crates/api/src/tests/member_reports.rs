@@ -12,7 +12,7 @@ async fn whoever_asks_while_others_wait_shares_the_next_round() {
     let mut waiting = std::pin::pin!(watch.reports(REPORT_TIMEOUT));
     assert!(futures::poll!(waiting.as_mut()).is_pending());
     // Simulate another caller's round of reports that started after this request arrived.
-    *running = Some((watch.gate.clock.elapsed_ms() + 1, Vec::new()));
+    *running = Some((watch.ctx.clock.elapsed_ms() + 1, Vec::new()));
     drop(running);
     assert!(waiting.await.is_empty());
     cluster.clock.advance_ms(2);

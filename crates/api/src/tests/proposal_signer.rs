@@ -35,7 +35,7 @@ async fn a_sealed_node_commands_nothing_and_says_so() {
 #[tokio::test]
 async fn what_nobody_has_proven_is_refused_whoever_proposes_it() {
     let (cluster, _, _) = proving(1).await;
-    let seal = cluster.nodes[0].shared().gate.view.load().seal().unwrap().clone();
+    let seal = cluster.nodes[0].shared().ctx.view.load().seal().unwrap().clone();
     let (principal, token) = seal.first_admin;
     let caller = Caller::Principal { principal, credential: CredentialRef::Token(token) };
     let forged = Proposal {
@@ -66,9 +66,8 @@ async fn many_commands_at_once_are_all_proven() {
 #[tokio::test]
 async fn an_upgraded_cluster_proves_from_the_next_unseal_on() {
     let (cluster, admin, shares) = FakeCluster::unsealed(2).await;
-    let has_key = || {
-        State(&*cluster.nodes[0].shared().gate.replica().state()).machine().command_key.is_some()
-    };
+    let has_key =
+        || State(&*cluster.nodes[0].shared().ctx.replica().state()).machine().command_key.is_some();
     cluster.upgrade();
     admin.key("orders").await;
     assert!(!has_key());

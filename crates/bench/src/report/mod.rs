@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::load::LoadSample;
+use crate::load::MeasurementSample;
 use crate::machine::MachineInfo;
 use crate::plan::{MEASUREMENTS, ROWS, ReportRowSpec, RowMetric};
 
 /// The samples of one round, by measurement name.
-pub(crate) type RoundSamples = BTreeMap<&'static str, LoadSample>;
+pub(crate) type RoundSamples = BTreeMap<&'static str, MeasurementSample>;
 
 /// The benchmark report, as `--json` writes it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -34,7 +34,7 @@ pub struct MeasurementResult {
     pub name: String,
     /// What was measured.
     #[serde(flatten)]
-    pub sample: LoadSample,
+    pub sample: MeasurementSample,
 }
 
 /// One summary row of the report: a metric's median over all rounds, compared with its baseline.
@@ -110,7 +110,7 @@ pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> Option<f64> {
     }
 }
 
-impl LoadSample {
+impl MeasurementSample {
     /// Returns the calls per second.
     pub(crate) fn rate(&self) -> f64 {
         self.calls as f64 / self.seconds
@@ -118,7 +118,7 @@ impl LoadSample {
 }
 
 impl RowMetric {
-    fn of(self, sample: &LoadSample) -> Option<f64> {
+    fn of(self, sample: &MeasurementSample) -> Option<f64> {
         let calls = Some(sample.calls as f64).filter(|calls| *calls > 0.0);
         match self {
             RowMetric::Rate => Some(sample.rate()),
@@ -149,14 +149,14 @@ mod tests {
     use super::*;
     use crate::cpu::ResourceUsage;
 
-    fn sample(calls: u64, median_us: f64, cpu_s: f64) -> LoadSample {
+    fn sample(calls: u64, median_us: f64, cpu_s: f64) -> MeasurementSample {
         let cost = ResourceUsage {
             cpu_s: Some(cpu_s),
             idle_percent: Some(25.0),
             ..ResourceUsage::default()
         };
         let p99_us = 3.0 * median_us;
-        LoadSample { calls, seconds: 2.0, median_us, p99_us, syncs: Some(3 * calls), cost }
+        MeasurementSample { calls, seconds: 2.0, median_us, p99_us, syncs: Some(3 * calls), cost }
     }
 
     fn report(rounds: &[RoundSamples]) -> BenchReport {

@@ -43,12 +43,12 @@ pub enum PrincipalSubcommand {
     /// List all principals
     List,
     /// Show a principal with its groups and credentials
-    Show(NameArg),
+    Show(PrincipalNameArg),
     /// Disable a principal: all of its credentials are refused
-    Disable(NameArg),
+    Disable(PrincipalNameArg),
     /// Add principals to groups and remove them
     #[command(subcommand)]
-    Group(GroupSubcommand),
+    Group(GroupMemberSubcommand),
     /// Add what a principal authenticates or signs with, and revoke it
     #[command(subcommand)]
     Credential(CredentialSubcommand),
@@ -56,27 +56,27 @@ pub enum PrincipalSubcommand {
 
 /// The principal that a verb is about.
 #[derive(Debug, Args)]
-pub struct NameArg {
+pub struct PrincipalNameArg {
     /// Name or id
     name: String,
 }
 
 /// Verbs of `principal group`.
 #[derive(Debug, Subcommand)]
-pub enum GroupSubcommand {
+pub enum GroupMemberSubcommand {
     /// Add a principal to a group
-    Add(GroupArgs),
+    Add(GroupMembershipArgs),
     /// Remove a principal from a group
-    Remove(GroupArgs),
+    Remove(GroupMembershipArgs),
 }
 
 /// Verbs of `principal credential`.
 #[derive(Debug, Subcommand)]
 pub enum CredentialSubcommand {
     /// Add client certificates, the subject of an issuer, or a key that signs approvals; tokens come from `token create`
-    Add(CredentialArgs),
+    Add(AddCredentialArgs),
     /// List the credentials of a principal, tokens included
-    List(NameArg),
+    List(PrincipalNameArg),
     /// Revoke a credential; it is refused from then on
     Revoke {
         /// Id of the credential, as `principal credential list` shows it
@@ -87,7 +87,7 @@ pub enum CredentialSubcommand {
 /// Arguments of `principal credential add`.
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("credential").required(true).args(["cert_san", "jwt_sub", "signing_key"]))]
-pub struct CredentialArgs {
+pub struct AddCredentialArgs {
     /// Name or id of the principal
     name: String,
     /// SAN URI of client certificates
@@ -103,7 +103,7 @@ pub struct CredentialArgs {
 
 /// A group and a principal.
 #[derive(Debug, Args)]
-pub struct GroupArgs {
+pub struct GroupMembershipArgs {
     /// Name of the group
     group: String,
     /// Name or id of the principal
@@ -143,10 +143,10 @@ pub(crate) async fn run(verb: PrincipalSubcommand, globals: &GlobalArgs) -> CliR
         PrincipalSubcommand::Credential(CredentialSubcommand::Revoke { credential_id }) => {
             revoke(&client, request_id, credential_id).await?
         }
-        PrincipalSubcommand::Group(GroupSubcommand::Add(args)) => {
+        PrincipalSubcommand::Group(GroupMemberSubcommand::Add(args)) => {
             client.add_to_group(group_request(request_id, args)).await?
         }
-        PrincipalSubcommand::Group(GroupSubcommand::Remove(args)) => {
+        PrincipalSubcommand::Group(GroupMemberSubcommand::Remove(args)) => {
             client.remove_from_group(group_request(request_id, args)).await?
         }
     };
@@ -157,7 +157,7 @@ pub(crate) async fn run(verb: PrincipalSubcommand, globals: &GlobalArgs) -> CliR
 
 fn credential_request(
     request_id: String,
-    args: CredentialArgs,
+    args: AddCredentialArgs,
 ) -> Result<v1::AddCredentialRequest, CliError> {
     let credential = match (args.cert_san, args.jwt_sub, args.signing_key) {
         (Some(uri), ..) => Some(Credential::CertSan(uri)),
@@ -185,7 +185,7 @@ async fn revoke(
     Ok(v1::PrincipalAnswer { principal: found.principal, log_index, replayed })
 }
 
-fn group_request(request_id: String, args: GroupArgs) -> v1::GroupRequest {
+fn group_request(request_id: String, args: GroupMembershipArgs) -> v1::GroupRequest {
     v1::GroupRequest { request_id, group: args.group, principal: args.name }
 }
 

@@ -29,13 +29,13 @@ pub enum RoleSubcommand {
     /// Bind a role to a principal or a group
     Bind {
         #[command(flatten)]
-        binding: BindingArgs,
+        binding: RoleSubjectScopeArgs,
         /// When the binding ends, for example 2026-12-31T00:00:00Z
         #[arg(long, value_name = "TIME", value_parser = parse_time)]
         until: Option<prost_types::Timestamp>,
     },
     /// Remove a role binding
-    Unbind(BindingArgs),
+    Unbind(RoleSubjectScopeArgs),
     /// List all role bindings, or one page of them
     List(PageArgs),
     /// Check whether a principal may perform an action, and why; exit code 0 either way
@@ -51,7 +51,7 @@ pub enum RoleSubcommand {
 
 /// What names a binding.
 #[derive(Debug, Args)]
-pub struct BindingArgs {
+pub struct RoleSubjectScopeArgs {
     /// The role
     #[arg(value_parser = PossibleValuesParser::new(ROLES))]
     role: String,
@@ -76,13 +76,13 @@ struct SubjectArgs {
 pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult {
     let (client, request_id) = (globals.client()?, globals.request_id());
     match verb {
-        RoleSubcommand::Bind { binding: BindingArgs { role, subject, scope }, until } => {
+        RoleSubcommand::Bind { binding: RoleSubjectScopeArgs { role, subject, scope }, until } => {
             use v1::bind_role_request::Subject::{Group, Principal};
             let subject = subject.principal.map(Principal).or(subject.group.map(Group));
             let request = v1::BindRoleRequest { request_id, role, subject, scope, until };
             Ok(binding_answer(client.bind_role(request).await?))
         }
-        RoleSubcommand::Unbind(BindingArgs { role, subject, scope }) => {
+        RoleSubcommand::Unbind(RoleSubjectScopeArgs { role, subject, scope }) => {
             use v1::unbind_role_request::Subject::{Group, Principal};
             let subject = subject.principal.map(Principal).or(subject.group.map(Group));
             let request = v1::UnbindRoleRequest { request_id, role, subject, scope };

@@ -4,7 +4,7 @@ use super::certificate;
 use crate::approvals;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::files::{OutFile, OverwritePolicy};
+use crate::io::files::{AtomicOutputFile, OverwritePolicy};
 use crate::io::output::{self, CliResult, CommandOutput};
 use crate::io::pagination::{self, PageArgs};
 use crate::io::table;
@@ -99,7 +99,7 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
         Some(path) => certificate::read(path)?.sha256,
         None => Vec::new(),
     };
-    let file = OutFile::create(&args.token_out, OverwritePolicy::Keep)?;
+    let file = AtomicOutputFile::create(&args.token_out, OverwritePolicy::Keep)?;
     let request = v1::CreateTokenRequest {
         request_id: globals.request_id(),
         principal: args.principal,
@@ -130,7 +130,7 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
 async fn renew(args: RenewArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
     let is_own = globals.token_file.as_ref() == Some(&args.token_out);
     let existing = if is_own { OverwritePolicy::Replace } else { OverwritePolicy::Keep };
-    let file = OutFile::create(&args.token_out, existing)?;
+    let file = AtomicOutputFile::create(&args.token_out, existing)?;
     let (request_id, ttl_s) = (globals.request_id(), args.ttl.as_secs());
     let answer = client.renew_token(v1::RenewTokenRequest { request_id, ttl_s }).await?;
     let secret = Zeroizing::new(answer.secret);

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::access::signing;
 use crate::error::CliError;
-use crate::io::files::{self, OutFile, OverwritePolicy};
+use crate::io::files::{self, AtomicOutputFile, OverwritePolicy};
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
 use conclave_client::{Error, Reason, v1};
@@ -67,12 +67,12 @@ pub(super) fn statement(approval: &v1::Approval) -> Option<ApprovalStatement> {
 pub(super) fn command(statement: &ApprovalStatement) -> Option<String> {
     codec::decode::<Command>(&statement.command)
         .ok()
-        .map(|command| describe(&command, &IdOnlyNames))
+        .map(|command| describe(&command, &OfflineNameResolver))
 }
 
-struct IdOnlyNames;
+struct OfflineNameResolver;
 
-impl NameResolver for IdOnlyNames {
+impl NameResolver for OfflineNameResolver {
     fn time(&self, at_ms: u64) -> String {
         let time = i64::try_from(at_ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
         time.map_or_else(|| "after the year 9999".to_owned(), |time| time.to_string())
@@ -109,7 +109,7 @@ pub(super) fn write(approval: &v1::Approval, path: &Path) -> Result<(), CliError
         signatures: signed.collect(),
     };
     let text = serde_json::to_string_pretty(&bundle).unwrap_or_default();
-    let file = OutFile::create(path, OverwritePolicy::Replace)?;
+    let file = AtomicOutputFile::create(path, OverwritePolicy::Replace)?;
     file.finish_with_line(&text, OverwritePolicy::Replace)?;
     Ok(())
 }

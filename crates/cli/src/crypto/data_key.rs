@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::files::{OutFile, OverwritePolicy};
+use crate::io::files::{AtomicOutputFile, OverwritePolicy};
 use crate::io::input::AadArgs;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
@@ -46,9 +46,9 @@ pub(crate) async fn run(args: DataKeyArgs, globals: &GlobalArgs) -> CliResult {
             "give two different files",
         ));
     }
-    let mut wrapped_file = OutFile::create(&args.wrapped_out, OverwritePolicy::Replace)?;
+    let mut wrapped_file = AtomicOutputFile::create(&args.wrapped_out, OverwritePolicy::Replace)?;
     let plain_file = match &args.plain_out {
-        Some(path) => Some(OutFile::create(path, OverwritePolicy::Replace)?),
+        Some(path) => Some(AtomicOutputFile::create(path, OverwritePolicy::Replace)?),
         None => None,
     };
     let answer = client.generate_data_key(&args.key, args.bytes, aad).await?;

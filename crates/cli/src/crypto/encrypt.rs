@@ -29,11 +29,11 @@ pub struct EncryptArgs {
     /// Format of the ciphertext [default: text up to 64 KiB, binary above]. Text is one line
     /// `conclave:v1:…`; binary has no limit of length
     #[arg(long, value_enum)]
-    format: Option<CipherFormat>,
+    format: Option<CiphertextEncoding>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum CipherFormat {
+enum CiphertextEncoding {
     Text,
     Binary,
 }
@@ -44,12 +44,12 @@ pub(crate) async fn run(args: EncryptArgs, globals: &GlobalArgs) -> CliResult {
     let input = Input::open(args.file.as_deref())?;
     let target = OutputTarget::open(args.out.as_deref())?;
     let (start, rest) = match input.start(MAX_PLAINTEXT).await? {
-        InputPrefix::Whole(plain) if args.format != Some(CipherFormat::Binary) => {
+        InputPrefix::Whole(plain) if args.format != Some(CiphertextEncoding::Binary) => {
             let answer = client.encrypt(&args.key, take(plain), aad).await?;
             return put_text(&answer, target, globals);
         }
         InputPrefix::Whole(plain) => (plain, Input::empty()),
-        InputPrefix::Partial(..) if args.format == Some(CipherFormat::Text) => {
+        InputPrefix::Partial(..) if args.format == Some(CiphertextEncoding::Text) => {
             return Err(too_large());
         }
         InputPrefix::Partial(plain, rest) => (plain, rest),

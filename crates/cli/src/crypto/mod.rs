@@ -14,7 +14,7 @@ use conclave_client::{Error, Reason};
 
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::files::{OutFile, OverwritePolicy};
+use crate::io::files::{AtomicOutputFile, OverwritePolicy};
 use crate::io::output;
 use crate::io::output::CliResult;
 
@@ -48,7 +48,7 @@ pub(crate) async fn run(verb: CryptoSubcommand, globals: &GlobalArgs) -> CliResu
 
 /// The destination of a command's raw output: a file or stdout.
 enum OutputTarget {
-    File(OutFile),
+    File(AtomicOutputFile),
     Stdout,
 }
 
@@ -56,7 +56,9 @@ impl OutputTarget {
     /// Opens the output file, if any. Call before the request, so that a bad path fails before there is a result.
     fn open(path: Option<&std::path::Path>) -> Result<Self, CliError> {
         Ok(match path {
-            Some(path) => OutputTarget::File(OutFile::create(path, OverwritePolicy::Replace)?),
+            Some(path) => {
+                OutputTarget::File(AtomicOutputFile::create(path, OverwritePolicy::Replace)?)
+            }
             None => OutputTarget::Stdout,
         })
     }

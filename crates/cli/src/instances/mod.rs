@@ -30,17 +30,17 @@ pub enum InstanceSubcommand {
     /// Show an instance: its deletion policy and how many keys are in each state
     Show(NameArg),
     /// Change the deletion policy for new keys; existing keys keep theirs
-    Policy(PolicyArgs),
+    Policy(SetDeletionPolicyArgs),
     /// Limit how many keys an instance may have, and how many calls about it a node answers; for Administrators
     Quota(QuotaArgs),
     /// Close an instance, with the approval of a second principal: none of its keys can be used any more; after 72h,
     /// or the floor of the cluster if that is longer, they are purged and the instance is deleted
-    Close(DeleteArgs),
+    Close(DeleteOrCloseArgs),
     /// Reopen an instance that was closed; its keys are as they were
     Reopen(NameArg),
     /// Delete an instance without keys, or with only destroyed keys past their purge floor; purging
     /// those takes the role KeyPurge
-    Delete(DeleteArgs),
+    Delete(DeleteOrCloseArgs),
     /// Show or set the deletion floor of the cluster: the minimum of grace period plus restore window for
     /// every deletion policy that is set from then on
     Floor {
@@ -60,7 +60,7 @@ pub struct NameArg {
 /// Arguments of `instance policy`.
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args(POLICY_FLAGS).args(WINDOW_FLAGS))]
-pub struct PolicyArgs {
+pub struct SetDeletionPolicyArgs {
     /// Name or id
     name: String,
     #[command(flatten)]
@@ -83,7 +83,7 @@ pub struct QuotaArgs {
 
 /// Arguments of `instance delete` and `instance close`.
 #[derive(Debug, Args)]
-pub struct DeleteArgs {
+pub struct DeleteOrCloseArgs {
     /// Name or id
     name: String,
     /// Do not ask for confirmation
@@ -118,7 +118,7 @@ pub(crate) async fn run(verb: InstanceSubcommand, globals: &GlobalArgs) -> CliRe
             let request = v1::SetQuotaRequest { request_id, instance, keys, calls_per_second };
             client.set_quota(request).await?
         }
-        InstanceSubcommand::Policy(PolicyArgs { name, policy }) => {
+        InstanceSubcommand::Policy(SetDeletionPolicyArgs { name, policy }) => {
             let (instance, policy) = (name, policy.change());
             client
                 .set_instance_policy(v1::SetInstancePolicyRequest { request_id, instance, policy })
@@ -159,7 +159,7 @@ async fn floor(duration: Option<u64>, globals: &GlobalArgs, client: &Client) -> 
     Ok(CommandOutput::new(json, seconds_text(answer.floor_s)))
 }
 
-impl DeleteArgs {
+impl DeleteOrCloseArgs {
     /// Shows the `impact` of `command` on the instance and asks for confirmation, unless `--yes` was given.
     async fn confirm(
         &self,

@@ -9,8 +9,8 @@ use tempfile::NamedTempFile;
 use crate::error::CliError;
 
 /// An output file, written under a temporary name in the target directory with mode 0600. If dropped before
-/// [`OutFile::finish`], the temporary file is removed.
-pub(crate) struct OutFile {
+/// [`AtomicOutputFile::finish`], the temporary file is removed.
+pub(crate) struct AtomicOutputFile {
     temporary: NamedTempFile,
     target: PathBuf,
 }
@@ -24,7 +24,7 @@ pub(crate) enum OverwritePolicy {
     Keep,
 }
 
-impl OutFile {
+impl AtomicOutputFile {
     /// Creates the temporary file, which also checks that the directory is writable.
     pub(crate) fn create(target: &Path, existing: OverwritePolicy) -> Result<Self, CliError> {
         match std::fs::metadata(target) {
@@ -42,7 +42,7 @@ impl OutFile {
             .suffix(".tmp")
             .tempfile_in(directory(target))
             .map_err(|error| CliError::file(target, "written", &error))?;
-        Ok(OutFile { temporary, target: target.to_owned() })
+        Ok(AtomicOutputFile { temporary, target: target.to_owned() })
     }
 
     /// Returns the path of the temporary file.
@@ -78,7 +78,7 @@ impl OutFile {
     /// Syncs the file and renames it to its final path. With [`OverwritePolicy::Keep`], fails if that path has been created in
     /// the meantime.
     pub(crate) fn finish(self, existing: OverwritePolicy) -> Result<PathBuf, CliError> {
-        let OutFile { temporary, target } = self;
+        let AtomicOutputFile { temporary, target } = self;
         let failed = |error: &dyn std::fmt::Display| CliError::file(&target, "written", error);
         temporary.as_file().sync_all().map_err(|error| failed(&error))?;
         match existing {
@@ -148,7 +148,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let target = dir.path().join("out");
         std::fs::write(&target, "old").unwrap();
-        let mut file = OutFile::create(&target, OverwritePolicy::Replace).unwrap();
+        let mut file = AtomicOutputFile::create(&target, OverwritePolicy::Replace).unwrap();
         file.write(b"new").unwrap();
         assert_eq!(std::fs::read(&target).unwrap(), b"old");
         file.finish(OverwritePolicy::Replace).unwrap();
@@ -162,7 +162,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let target = dir.path().join("out");
         std::fs::write(&target, "old").unwrap();
-        let mut file = OutFile::create(&target, OverwritePolicy::Replace).unwrap();
+        let mut file = AtomicOutputFile::create(&target, OverwritePolicy::Replace).unwrap();
         file.write(b"half").unwrap();
         file.handle().unwrap().write_all(b"more").unwrap();
         drop(file);
@@ -174,11 +174,14 @@ mod tests {
     fn what_must_not_be_overwritten_is_not() {
         let dir = tempfile::tempdir().unwrap();
         let target = dir.path().join("out");
-        let early = OutFile::create(&target, OverwritePolicy::Keep).unwrap();
+        let early = AtomicOutputFile::create(&target, OverwritePolicy::Keep).unwrap();
         std::fs::write(&target, "old").unwrap();
         let refused = early.finish(OverwritePolicy::Keep).unwrap_err();
         assert!(refused.error().message.contains("never overwritten"));
-        assert_eq!(OutFile::create(&target, OverwritePolicy::Keep).err().unwrap().exit_code(), 2);
+        assert_eq!(
+            AtomicOutputFile::create(&target, OverwritePolicy::Keep).err().unwrap().exit_code(),
+            2
+        );
         assert_eq!(std::fs::read(&target).unwrap(), b"old");
         assert_eq!(names(dir.path()), ["out"]);
     }
@@ -191,7 +194,7 @@ mod tests {
             (dir.path().to_owned(), 2),
             (dir.path().join("no/out"), 1),
         ] {
-            let failure = OutFile::create(&path, OverwritePolicy::Replace).err().unwrap();
+            let failure = AtomicOutputFile::create(&path, OverwritePolicy::Replace).err().unwrap();
             assert_eq!(failure.exit_code(), code, "{}", path.display());
         }
     }

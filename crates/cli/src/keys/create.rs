@@ -12,7 +12,7 @@ use crate::io::values::{parse_duration, parse_label, parse_time};
 #[derive(Debug, Args)]
 pub struct CreateArgs {
     #[command(flatten)]
-    new: NewKeyArgs,
+    new: KeyAttributeArgs,
     /// Rotate the key automatically at this interval, 1d to 730d
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     rotate_every: Option<Duration>,
@@ -20,7 +20,7 @@ pub struct CreateArgs {
 
 /// What can be said of a new key, wherever its material comes from.
 #[derive(Debug, Args)]
-pub(super) struct NewKeyArgs {
+pub(super) struct KeyAttributeArgs {
     /// 2 to 90 characters of A-Z a-z 0-9 _ -, not a UUID
     pub(super) alias: Option<String>,
     #[arg(long, default_value = "", hide_default_value = true, help = algorithm_help())]

@@ -9,7 +9,7 @@ use conclave_client::{Client, Error, Reason, v1};
 
 /// A key, and whether to ask.
 #[derive(Debug, Args)]
-pub struct ConfirmedKeyArgs {
+pub struct KeyConfirmationArgs {
     /// Key id (UUID) or alias
     key: String,
     /// Do not ask for confirmation
@@ -21,7 +21,7 @@ pub struct ConfirmedKeyArgs {
 #[derive(Debug, Args)]
 pub struct DeleteArgs {
     #[command(flatten)]
-    sure: ConfirmedKeyArgs,
+    sure: KeyConfirmationArgs,
     /// Delete the key even if resources are registered, unless one was registered with --prevent-deletion
     #[arg(long)]
     force: bool,
@@ -39,7 +39,7 @@ pub(super) async fn delete(
     Ok(client.delete_key(v1::DeleteKeyRequest { request_id, key, force }).await?)
 }
 
-impl ConfirmedKeyArgs {
+impl KeyConfirmationArgs {
     /// Shows the key and the command's impact, and asks for confirmation, unless `--yes` was given.
     pub(super) async fn confirm(
         self,

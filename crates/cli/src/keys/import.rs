@@ -4,10 +4,10 @@
 
 use std::path::PathBuf;
 
-use super::create::NewKeyArgs;
+use super::create::KeyAttributeArgs;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::files::{self, OutFile, OverwritePolicy};
+use crate::io::files::{self, AtomicOutputFile, OverwritePolicy};
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
 use crate::io::values::time_json;
@@ -28,8 +28,8 @@ const PEM_LINE: usize = 64;
 #[derive(Debug, Args)]
 pub struct ImportParamsArgs {
     /// How the key will be wrapped: `aes-kwp` takes secrets of more than 446 bytes, too
-    #[arg(long, value_enum, default_value_t = ImportSchemeArg::RsaOaepSha256)]
-    scheme: ImportSchemeArg,
+    #[arg(long, value_enum, default_value_t = ImportWrapSchemeArg::RsaOaepSha256)]
+    scheme: ImportWrapSchemeArg,
     /// Write the public key to this file, as PEM
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
@@ -37,7 +37,7 @@ pub struct ImportParamsArgs {
 
 /// How a key is wrapped for the way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum ImportSchemeArg {
+enum ImportWrapSchemeArg {
     /// RSA-OAEP with SHA-256
     RsaOaepSha256,
     /// An AES-256 key with RSA-OAEP and SHA-256, then the key under it with AES-KWP (RFC 5649)
@@ -48,7 +48,7 @@ enum ImportSchemeArg {
 #[derive(Debug, Args)]
 pub struct ImportArgs {
     #[command(flatten)]
-    new: NewKeyArgs,
+    new: KeyAttributeArgs,
     /// The wrapped key
     #[arg(long, value_name = "FILE")]
     wrapped_file: PathBuf,
@@ -75,7 +75,7 @@ pub(super) async fn params(
     globals: &GlobalArgs,
     client: &Client,
 ) -> CliResult {
-    let mut file = OutFile::create(&args.out, OverwritePolicy::Replace)?;
+    let mut file = AtomicOutputFile::create(&args.out, OverwritePolicy::Replace)?;
     let request = v1::CreateImportParamsRequest {
         request_id: globals.request_id(),
         valid_s: 0,
@@ -137,7 +137,7 @@ pub(super) async fn import(
 }
 
 pub(super) async fn export(args: ExportArgs, client: &Client) -> CliResult {
-    let mut file = OutFile::create(&args.out, OverwritePolicy::Replace)?;
+    let mut file = AtomicOutputFile::create(&args.out, OverwritePolicy::Replace)?;
     let answer = client.export_key(&args.key).await?;
     let material = Zeroizing::new(answer.material);
     file.write(&material)?;
@@ -165,8 +165,8 @@ fn read_params(path: &std::path::Path) -> Result<(String, v1::ImportScheme), Cli
     let mut words = text.split_whitespace();
     let (magic, id, scheme) = (words.next(), words.next(), words.next());
     let known = [
-        (ImportSchemeArg::RsaOaepSha256, v1::ImportScheme::RsaOaepSha256),
-        (ImportSchemeArg::AesKwp, v1::ImportScheme::AesKwp),
+        (ImportWrapSchemeArg::RsaOaepSha256, v1::ImportScheme::RsaOaepSha256),
+        (ImportWrapSchemeArg::AesKwp, v1::ImportScheme::AesKwp),
     ];
     let scheme = known.into_iter().find(|(name, _)| scheme == Some(&scheme_name(*name)));
     match (magic, id, scheme) {
@@ -181,6 +181,6 @@ fn read_params(path: &std::path::Path) -> Result<(String, v1::ImportScheme), Cli
 }
 
 /// Returns the command-line name of the wrapping scheme.
-fn scheme_name(scheme: ImportSchemeArg) -> String {
+fn scheme_name(scheme: ImportWrapSchemeArg) -> String {
     scheme.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }

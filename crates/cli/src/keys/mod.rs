@@ -56,11 +56,11 @@ pub enum KeySubcommand {
     /// Enable a disabled key, or all of them
     Enable(enable::EnableArgs),
     /// Disable a key on every node: it neither encrypts nor decrypts
-    Disable(deletion::ConfirmedKeyArgs),
+    Disable(deletion::KeyConfirmationArgs),
     /// Enable a disabled version of a key
-    VersionEnable(update::VersionArgs),
+    VersionEnable(update::ToggleVersionArgs),
     /// Disable one version of a key; the primary version cannot be disabled
-    VersionDisable(update::VersionArgs),
+    VersionDisable(update::ToggleVersionArgs),
     /// Change the description, labels or key ring of a key
     Update(update::UpdateArgs),
     /// Add or remove aliases of a key
@@ -94,11 +94,11 @@ pub enum KeySubcommand {
     /// Cancel the deletion of a key during its grace period
     CancelDeletion(KeyArg),
     /// Destroy a key now and skip the rest of its grace period
-    DeleteNow(deletion::ConfirmedKeyArgs),
+    DeleteNow(deletion::KeyConfirmationArgs),
     /// Restore a destroyed key during its restore window
     Restore(KeyArg),
     /// Permanently remove a destroyed key; only a tombstone is left
-    Purge(deletion::ConfirmedKeyArgs),
+    Purge(deletion::KeyConfirmationArgs),
 }
 
 /// The key that a verb is about.
@@ -111,7 +111,7 @@ pub struct KeyArg {
 pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let request = |arg: KeyArg| v1::KeyRequest { request_id: globals.request_id(), key: arg.key };
-    let set_enabled = |update::VersionArgs { key, version }, enabled| {
+    let set_enabled = |update::ToggleVersionArgs { key, version }, enabled| {
         let request_id = globals.request_id();
         client.set_version_enabled(v1::SetVersionEnabledRequest {
             request_id,

@@ -27,7 +27,7 @@ pub struct UpdateArgs {
 
 /// Arguments of `key version-enable` and `key version-disable`.
 #[derive(Debug, Args)]
-pub struct VersionArgs {
+pub struct ToggleVersionArgs {
     /// Key id (UUID) or alias
     pub(super) key: String,
     /// Number of the version

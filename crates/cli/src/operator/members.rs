@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
-use crate::io::files::{OutFile, OverwritePolicy};
+use crate::io::files::{AtomicOutputFile, OverwritePolicy};
 use crate::io::output::change_json;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
@@ -102,7 +102,7 @@ async fn add(node: u32, member_id: String, globals: &GlobalArgs, client: &Client
 }
 
 async fn invite(node: u32, path: PathBuf, globals: &GlobalArgs, client: &Client) -> CliResult {
-    let file = OutFile::create(&path, OverwritePolicy::Keep)?;
+    let file = AtomicOutputFile::create(&path, OverwritePolicy::Keep)?;
     let request = v1::InviteMemberRequest { request_id: globals.request_id(), node };
     let answer = client.invite_member(request).await?;
     let token = Zeroizing::new(answer.token);

@@ -63,7 +63,7 @@ pub enum OperatorSubcommand {
     #[command(subcommand)]
     Snapshot(snapshot::SnapshotSubcommand),
     /// Begin a new cluster with the only data directory that is left, when most nodes are lost for good
-    RecoverQuorum(snapshot::RecoverArgs),
+    RecoverQuorum(snapshot::RecoverQuorumArgs),
     /// Let each node in --addr look at its machine and at the others, and say what to do
     Diagnose,
     /// Let each node in --addr read its certificate and the trusted authorities again

@@ -6,7 +6,7 @@ use super::custodian::{self, CustodianClient};
 use super::share_input::ShareInputArgs;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::files::{OutFile, OverwritePolicy};
+use crate::io::files::{AtomicOutputFile, OverwritePolicy};
 use crate::io::output::{self, CliResult};
 use crate::offline::OfflineRunner;
 use crate::status::seal;
@@ -27,7 +27,7 @@ pub enum RecoverSubcommand {
     /// A custodian starts a recovery. The share signs this, and is not sent
     Start(StartArgs),
     /// Another custodian signs for it; with the last one needed the public delay of 24 hours begins
-    Prove(SignArgs),
+    Prove(ProveShareArgs),
     /// Show the recoveries that are under way
     Status,
     /// Stop it: as a Manager, or with as many shares as it takes to unseal
@@ -58,7 +58,7 @@ pub struct StartArgs {
 
 /// Arguments of `recover prove`.
 #[derive(Debug, Args)]
-pub struct SignArgs {
+pub struct ProveShareArgs {
     /// Id of the recovery, as whoever has started it has told you [default: the only one]
     #[arg(long, value_name = "ID")]
     id: Option<Uuid>,
@@ -70,7 +70,7 @@ pub struct SignArgs {
 #[derive(Debug, Args)]
 pub struct StopArgs {
     #[command(flatten)]
-    sign: SignArgs,
+    sign: ProveShareArgs,
     /// Act as a custodian, not as a Manager; --share-file implies this
     #[arg(long)]
     with_share: bool,
@@ -121,7 +121,7 @@ async fn start(
         Some(id) => (RecoveryGoal::Approval(ApprovalId(id)), None),
         None => {
             let (goal, token) = new_token()?;
-            (goal, Some((OutFile::create(&args.token_out, OverwritePolicy::Keep)?, token)))
+            (goal, Some((AtomicOutputFile::create(&args.token_out, OverwritePolicy::Keep)?, token)))
         }
     };
     custodian
@@ -157,7 +157,7 @@ fn new_token() -> Result<(RecoveryGoal, Token), CliError> {
 /// Signs for or against a recovery with the given shares, stopping at the threshold. Returns the recovery's id.
 async fn sign(
     custodian: &CustodianClient,
-    args: &SignArgs,
+    args: &ProveShareArgs,
     is_for: bool,
 ) -> Result<String, CliError> {
     args.given.check()?;

@@ -26,9 +26,9 @@ const NEW_SHARES: &str = "new-shares";
 #[derive(Debug, Subcommand)]
 pub enum RekeySubcommand {
     /// An Administrator says which shares there are to be
-    Start(StartArgs),
+    Start(StartRekeyArgs),
     /// A custodian gives an old share; whoever gives the last one gets the new shares, to hand them out
-    Share(RekeyShareArgs),
+    Share(SubmitRekeyShareArgs),
     /// A new custodian proves that the new share has arrived; with the last proof the old shares stop working
     Prove(ShareInputArgs),
     /// Switch to the new shares though not all are proven. An Administrator asks, and a Manager must agree
@@ -45,7 +45,7 @@ pub enum RotateWrappingKeySubcommand {
     /// An Administrator asks the custodians for their shares
     Start,
     /// A custodian gives a share; after the last one the nodes rewrap everything in the background
-    Share(ShareArgs),
+    Share(SubmitShareArgs),
     /// Show how far it is, and what comes next
     Status(StatusArgs),
     /// Cancel it while shares are missing. A share signs this, and is not sent
@@ -54,7 +54,7 @@ pub enum RotateWrappingKeySubcommand {
 
 /// Arguments of `rekey start`.
 #[derive(Debug, Args)]
-pub struct StartArgs {
+pub struct StartRekeyArgs {
     /// Number of new shares [default: one for each recipient, or as many as now]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=MAX_SHARES as i64))]
     shares: Option<u32>,
@@ -78,7 +78,7 @@ pub struct StartArgs {
 
 /// Arguments of `share`.
 #[derive(Debug, Args)]
-pub struct ShareArgs {
+pub struct SubmitShareArgs {
     #[command(flatten)]
     given: ShareInputArgs,
     /// Send nothing unless the ceremony has this id, which the Administrator has told you
@@ -88,9 +88,9 @@ pub struct ShareArgs {
 
 /// Arguments of `rekey share`.
 #[derive(Debug, Args)]
-pub struct RekeyShareArgs {
+pub struct SubmitRekeyShareArgs {
     #[command(flatten)]
-    share: ShareArgs,
+    share: SubmitShareArgs,
     /// Directory for the new shares, one file (0600) for each. Without this option encrypted shares go to ./new-shares,
     /// and others are shown on the terminal, one by one
     #[arg(long, value_name = "DIR")]
@@ -127,7 +127,7 @@ pub(super) async fn rekey(
     offline: OfflineRunner,
 ) -> CliResult {
     let custodian = CustodianClient::new(globals, offline)?;
-    let at = RenewalCommands { kind: REKEY, globals, custodian };
+    let at = RenewalCeremonyRunner { kind: REKEY, globals, custodian };
     match verb {
         RekeySubcommand::Start(args) => at.start_rekey(args).await,
         RekeySubcommand::Share(args) => at.deal(&args).await,
@@ -147,7 +147,7 @@ pub(super) async fn rotate(
     offline: OfflineRunner,
 ) -> CliResult {
     let custodian = CustodianClient::new(globals, offline)?;
-    let at = RenewalCommands { kind: ROTATE, globals, custodian };
+    let at = RenewalCeremonyRunner { kind: ROTATE, globals, custodian };
     match verb {
         RotateWrappingKeySubcommand::Start => {
             let request = v1::RotateWrappingKeyRequest { request_id: globals.request_id() };
@@ -166,14 +166,14 @@ pub(super) async fn rotate(
 }
 
 /// Runs the CLI side of one kind of renewal ceremony: a rekey or a wrapping-key rotation.
-struct RenewalCommands<'a> {
+struct RenewalCeremonyRunner<'a> {
     kind: &'static str,
     globals: &'a GlobalArgs,
     custodian: CustodianClient,
 }
 
-impl RenewalCommands<'_> {
-    async fn start_rekey(&self, args: StartArgs) -> CliResult {
+impl RenewalCeremonyRunner<'_> {
+    async fn start_rekey(&self, args: StartRekeyArgs) -> CliResult {
         let question = ConfirmationPrompt::new(args.yes, "operator rekey start")?;
         question.ask("The cluster gets a new root key and new shares. The present shares stop working when all new ones are proven.").await?;
         let request = v1::RekeyRequest {
@@ -188,7 +188,7 @@ impl RenewalCommands<'_> {
         Ok(self.done(json!({"id": id}), "").await)
     }
 
-    async fn deal(&self, args: &RekeyShareArgs) -> CliResult {
+    async fn deal(&self, args: &SubmitRekeyShareArgs) -> CliResult {
         args.share.given.check()?;
         let renewal = self.running(args.share.id).await?;
         if renewal.epoch != 0 && !args.again {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use super::qr;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::files::{self, OutFile, OverwritePolicy};
+use crate::io::files::{self, AtomicOutputFile, OverwritePolicy};
 use crate::io::{output, prompt};
 use conclave_client::v1::DealtShare;
 use zeroize::Zeroizing;
@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 /// One file for each share. All are opened before any share exists, so that no share is lost because its
 /// file cannot be written.
 pub(super) struct ShareFiles {
-    files: Vec<OutFile>,
+    files: Vec<AtomicOutputFile>,
 }
 
 impl ShareFiles {
@@ -21,7 +21,10 @@ impl ShareFiles {
     pub(super) fn create(dir: &Path, count: u32, ending: &str) -> Result<Self, CliError> {
         files::make_private_dir(dir)?;
         let open = |index| {
-            OutFile::create(&dir.join(format!("share-{index}.{ending}")), OverwritePolicy::Keep)
+            AtomicOutputFile::create(
+                &dir.join(format!("share-{index}.{ending}")),
+                OverwritePolicy::Keep,
+            )
         };
         Ok(ShareFiles { files: (1..=count).map(open).collect::<Result<_, _>>()? })
     }

@@ -16,7 +16,7 @@ use zeroize::Zeroizing;
 
 use crate::access::certificate;
 use crate::error::CliError;
-use crate::io::files::{self, OutFile, OverwritePolicy};
+use crate::io::files::{self, AtomicOutputFile, OverwritePolicy};
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
 use crate::io::values::time_json;
@@ -141,8 +141,8 @@ fn write_pair(
         CertFiles { cert: dir.join(format!("{stem}.pem")), key: dir.join(format!("{stem}.key")) };
     let write = || -> Result<(), CliError> {
         files::make_private_dir(dir)?;
-        let mut cert_file = OutFile::create(&paths.cert, OverwritePolicy::Keep)?;
-        let mut key_file = OutFile::create(&paths.key, OverwritePolicy::Keep)?;
+        let mut cert_file = AtomicOutputFile::create(&paths.cert, OverwritePolicy::Keep)?;
+        let mut key_file = AtomicOutputFile::create(&paths.key, OverwritePolicy::Keep)?;
         cert_file.write(cert.as_bytes())?;
         key_file.write(key.as_bytes())?;
         key_file.finish(OverwritePolicy::Keep)?;

@@ -60,7 +60,7 @@ struct KeyHistoryRow {
 
 #[derive(Default)]
 struct UsageChart {
-    bars: Vec<UsageChartBar>,
+    bars: Vec<UsageChartSegment>,
     /// The legend rows: colour index, principal, operation and use count.
     users: Vec<(usize, String, String, u64)>,
     total: u64,
@@ -68,7 +68,7 @@ struct UsageChart {
 }
 
 /// One segment of a stacked bar in the usage chart: the uses of one colour's principals on one day.
-struct UsageChartBar {
+struct UsageChartSegment {
     x: usize,
     y: u64,
     height: u64,
@@ -208,7 +208,7 @@ fn counted(usage: &v1::UsageAnswer, now_ms: u64) -> UsageChart {
             // Round up, so that even a single use is visible.
             let height = (count * HEIGHT).div_ceil(most);
             y = y.saturating_sub(height);
-            UsageChartBar { x: at * WIDTH, y, height, colour, day: day.clone(), count: *count }
+            UsageChartSegment { x: at * WIDTH, y, height, colour, day: day.clone(), count: *count }
         })
     });
     let mut rows: Vec<_> = users

@@ -3,7 +3,7 @@
 use super::recent_uses::RecentUses;
 use crate::display::{HtmlTime, name_of, span, time};
 use crate::error::{ConsoleError, PageError, PageResult, if_permitted};
-use crate::layout::{FlashMessage, PageLayout, Permissions};
+use crate::layout::{FlashMessage, PageLayout, UserPermissions};
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;
@@ -105,7 +105,7 @@ const KEY_ACTIONS: [KeyActionSpec; 8] = [
 /// Returns the actions that the user may perform or request in the key's current state, each with the number of
 /// approvers that it requires.
 pub(super) fn choices(permitted: &v1::ListPermissionsAnswer) -> Vec<(&'static KeyActionSpec, u32)> {
-    let may = Permissions::of(permitted);
+    let may = UserPermissions::of(permitted);
     let is_possible = |deed: &&KeyActionSpec| {
         may.has(deed.action) && permitted.allowed.iter().any(|allowed| allowed == deed.allowed)
     };
@@ -152,7 +152,7 @@ pub(super) async fn ask(visit: &ConsoleRequest, key: &str, deed: &str) -> PageRe
         deed,
         id: found.id.clone(),
         name: name_of(&found).to_owned(),
-        approvers: Permissions::of(&permitted).approvers(deed.action),
+        approvers: UserPermissions::of(&permitted).approvers(deed.action),
         way_back,
         back_until,
         uses,

@@ -2,7 +2,7 @@
 
 use crate::display::{KeyStateLabel, name_of, query_string, time};
 use crate::error::{ConsoleError, PageError, PageResult, if_permitted};
-use crate::layout::{PageLayout, Permissions};
+use crate::layout::{PageLayout, UserPermissions};
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;
@@ -35,7 +35,7 @@ struct InstanceSelection {
     ring: String,
     instances: Vec<String>,
     rings: Vec<String>,
-    may: Permissions,
+    may: UserPermissions,
 }
 
 #[derive(Template)]
@@ -74,7 +74,7 @@ impl InstanceSelection {
             visit.peek::<rpc::ListPermissions>(scope),
         )?;
         let rings = rings.rings.into_iter().map(|ring| ring.name).collect();
-        let (ring, may) = (ring.to_owned(), Permissions::of(&permitted));
+        let (ring, may) = (ring.to_owned(), UserPermissions::of(&permitted));
         Ok(InstanceSelection { instance, ring, instances, rings, may })
     }
 }

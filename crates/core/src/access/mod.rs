@@ -19,7 +19,7 @@ use crate::state::State;
 use caller::{Caller, CredentialRef};
 use credentials::Credential;
 use grant::{Scope, Subject};
-use model::{BindingRecord, PrincipalRecord, SessionBinding, TokenRecord};
+use model::{BindingRecord, PrincipalRecord, SessionConstraints, TokenRecord};
 use roles::{Action, Role};
 use std::collections::BTreeSet;
 
@@ -76,7 +76,7 @@ impl AccessLookup for State<'_> {
 pub struct Authenticated {
     caller: Caller,
     /// The console session, if the caller presented a session token.
-    session: Option<Box<SessionBinding>>,
+    session: Option<Box<SessionConstraints>>,
     groups: BTreeSet<String>,
 }
 
@@ -267,7 +267,7 @@ fn check_credential(
     principal: PrincipalId,
     credential: &CredentialRef,
     now_ms: u64,
-) -> Result<Option<Box<SessionBinding>>, Refusal> {
+) -> Result<Option<Box<SessionConstraints>>, Refusal> {
     match credential {
         CredentialRef::Token(id) => {
             let token = facts.token(*id).ok_or(Refusal::CredentialInvalid)?;

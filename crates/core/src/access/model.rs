@@ -88,10 +88,10 @@ pub struct TokenRecord {
     pub since: Option<u64>,
     /// The secret that the last renewal replaced, which stays valid for a short time.
     #[n(9)]
-    pub former: Option<FormerSecret>,
+    pub former: Option<PreviousTokenSecret>,
     /// The conditions for the session's validity, if this is a session token.
     #[n(10)]
-    pub session: Option<Box<SessionBinding>>,
+    pub session: Option<Box<SessionConstraints>>,
     /// Inherited log indexes, if the owner created the token; see [`crate::approvals::entitlement::Entitlement::index`].
     #[n(11)]
     pub inherited: Option<BTreeSet<u64>>,
@@ -101,7 +101,7 @@ impl Encodable for TokenRecord {}
 
 /// The conditions on which a console session depends, in addition to its own expiry time.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct SessionBinding {
+pub struct SessionConstraints {
     /// The credential used to sign in. The session becomes invalid when that credential does.
     #[n(0)]
     pub begun_with: CredentialRef,
@@ -115,7 +115,7 @@ pub struct SessionBinding {
 
 /// A token's previous secret, which a renewal has replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct FormerSecret {
+pub struct PreviousTokenSecret {
     /// SHA-256 of the previous secret.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub hash: [u8; 32],

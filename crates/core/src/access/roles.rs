@@ -131,7 +131,7 @@ macro_rules! actions {
             const fn spec(self) -> ActionSpec {
                 match self {
                     $(Action::$name => ActionSpec {
-                        effect: ActionEffect::$effect,
+                        effect: ActionAccessKind::$effect,
                         risk: ActionRisk::$risk,
                         since: $since,
                         roles: &[$(Role::$role),+],
@@ -216,14 +216,14 @@ actions! {
 
 /// A row of the permission matrix.
 struct ActionSpec {
-    effect: ActionEffect,
+    effect: ActionAccessKind,
     risk: ActionRisk,
     since: u32,
     roles: &'static [Role],
 }
 
 /// Whether an action only reads, changes the replicated state, or uses a key outside the state machine.
-enum ActionEffect {
+enum ActionAccessKind {
     Read,
     Change,
     Use,
@@ -248,12 +248,12 @@ impl Action {
 
     /// Whether the action is a cryptographic use of a key, which runs on a node outside the state machine.
     pub const fn is_use(self) -> bool {
-        matches!(self.spec().effect, ActionEffect::Use)
+        matches!(self.spec().effect, ActionAccessKind::Use)
     }
 
     /// Whether the action mutates the replicated state.
     pub fn is_change(self) -> bool {
-        matches!(self.spec().effect, ActionEffect::Change)
+        matches!(self.spec().effect, ActionAccessKind::Change)
     }
 
     /// Whether the approval preset `dual-destructive` covers the action.

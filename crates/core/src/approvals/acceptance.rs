@@ -7,7 +7,7 @@
 
 use super::entitlement::{Entitlement, EntitlementKind};
 use super::requirements::{
-    ApprovalNeed, ApprovalPolicySource, bindings_with_groups, in_force_within,
+    ApprovalPolicySource, PolicyInForce, bindings_with_groups, in_force_within,
 };
 use super::statement::ApproverSignature;
 use super::{ApprovalRecord, PrivilegeImpact};
@@ -40,7 +40,7 @@ pub(super) struct AcceptedEntitlements {
 impl AcceptedEntitlements {
     pub(super) fn by(
         state: &State<'_>,
-        need: &ApprovalNeed,
+        need: &PolicyInForce,
         who: PrincipalId,
     ) -> AcceptedEntitlements {
         let upgraded_at = state.machine().acceptances_since;
@@ -194,7 +194,7 @@ pub(crate) fn accept_newcomer(step: &mut ApplyContext, request: &ApprovalRecord)
     let needs = in_force_within(&state, place);
     let all_have_agreed = needs.iter().all(|need| need.policy.counts(*role));
     // Otherwise an Administrator could unbind a known approver, create a token for it and request the role again.
-    let is_unknown = |need: &ApprovalNeed| {
+    let is_unknown = |need: &PolicyInForce| {
         let accepted = AcceptedEntitlements::by(&state, need, who.id);
         accepted.indexes.is_empty() && who.since.is_some_and(|since| since >= accepted.from)
     };

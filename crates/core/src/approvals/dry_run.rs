@@ -18,7 +18,7 @@ pub(crate) fn dry_run_command(
     who: &Authenticated,
     command: &dyn CommandRules,
 ) -> Result<(), Refusal> {
-    let mut records = DryRunRecords { under: &*step.state.0, changed: BTreeMap::new() };
+    let mut records = DryRunOverlay { under: &*step.state.0, changed: BTreeMap::new() };
     let mut rehearsal = ApplyContext {
         state: &mut StateMut(&mut records),
         machine: &mut step.machine.clone(),
@@ -30,12 +30,12 @@ pub(crate) fn dry_run_command(
 }
 
 /// A copy-on-write layer over other records. `None` in `changed` marks a deleted record.
-struct DryRunRecords<'a> {
+struct DryRunOverlay<'a> {
     under: &'a dyn RecordsRead,
     changed: BTreeMap<(Table, Vec<u8>), Option<Vec<u8>>>,
 }
 
-impl RecordsRead for DryRunRecords<'_> {
+impl RecordsRead for DryRunOverlay<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         match self.changed.get(&(table, key.to_vec())) {
             Some(changed) => changed.clone(),
@@ -80,7 +80,7 @@ fn is_before(key: &[u8], to: Bound<&[u8]>) -> bool {
     }
 }
 
-impl Records for DryRunRecords<'_> {
+impl Records for DryRunOverlay<'_> {
     fn put(&mut self, table: Table, key: &[u8], value: Vec<u8>) {
         self.changed.insert((table, key.to_vec()), Some(value));
     }
@@ -103,7 +103,7 @@ mod tests {
             below.put(Table::Keys, &[key], vec![key]);
         }
         let (before, mut changed) = (below.clone(), below.clone());
-        let mut overlay = DryRunRecords { under: &below, changed: BTreeMap::new() };
+        let mut overlay = DryRunOverlay { under: &below, changed: BTreeMap::new() };
         for records in [&mut overlay as &mut dyn Records, &mut changed] {
             records.delete(Table::Keys, &[2]);
             records.put(Table::Keys, &[4], vec![44]);

@@ -3,7 +3,7 @@
 
 use super::policy::ApprovalPolicy;
 use crate::ids::InstanceId;
-use crate::instances::model::{InstanceRecord, PolicySweep};
+use crate::instances::model::{InstanceRecord, KeyPolicySweepCursor};
 use crate::keys::model::KeyRecord;
 use crate::machine::context::ApplyContext;
 use crate::{keys, limits};
@@ -26,7 +26,7 @@ pub(crate) fn cover_existing(step: &mut ApplyContext, instance: InstanceRecord) 
 }
 
 fn start(step: &mut ApplyContext, instance: InstanceRecord, covers: bool) {
-    let sweep = Some(PolicySweep { after: None, covers });
+    let sweep = Some(KeyPolicySweepCursor { after: None, covers });
     step.state.put_instance(&InstanceRecord { sweep, ..instance });
     step.machine.sweeps_policies = Some(true);
 }
@@ -49,7 +49,7 @@ pub(crate) fn sweep_next(step: &mut ApplyContext) {
 /// Processes the next batch of an instance's keys. Returns whether the sweep is finished.
 fn sweep(step: &mut ApplyContext, id: InstanceId) -> bool {
     let Some(mut instance) = step.read().instance(id) else { return true };
-    let Some(PolicySweep { after, covers }) = instance.sweep else { return true };
+    let Some(KeyPolicySweepCursor { after, covers }) = instance.sweep else { return true };
     let ids = step.read().keys_of(id, after, limits::KEYS_PER_BULK);
     let wanted = instance.approvals.clone().filter(|_| covers);
     for id in &ids {
@@ -60,7 +60,8 @@ fn sweep(step: &mut ApplyContext, id: InstanceId) -> bool {
         }
     }
     let is_done = ids.len() < limits::KEYS_PER_BULK;
-    instance.sweep = (!is_done).then(|| PolicySweep { after: ids.last().copied(), covers });
+    instance.sweep =
+        (!is_done).then(|| KeyPolicySweepCursor { after: ids.last().copied(), covers });
     if is_done {
         instance.key_approvals = None;
     }

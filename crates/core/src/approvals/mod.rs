@@ -29,7 +29,7 @@ mod votes;
 pub(crate) use dry_run::dry_run_command;
 pub use privilege_impact::PrivilegeImpact;
 pub use record::{Approval, ApprovalRecord, ApprovalState};
-pub use requirements::{ApprovalNeed, ApprovalPolicySource, approvers};
+pub use requirements::{ApprovalPolicySource, PolicyInForce, approvers};
 pub use votes::awaits;
 pub(crate) use votes::{
     awaits_requester, check_approver, check_requester, check_signature, has_enough_approvals,
@@ -53,7 +53,7 @@ use requirements::{in_force, key_of, needs};
 
 /// The properties of a command that determine which approvals it needs.
 #[derive(Clone, Copy)]
-pub(crate) struct GuardedCommand<'a> {
+pub(crate) struct ApprovalCheckInput<'a> {
     pub(crate) action: Action,
     pub(crate) scope: Scope,
     pub(crate) stake: &'a PrivilegeImpact,
@@ -77,12 +77,12 @@ impl ApprovalRecord {
         now_ms < self.expires_at_ms && self.state_at(state, now_ms) == ApprovalState::Open
     }
 
-    fn guarded(&self) -> GuardedCommand<'_> {
-        GuardedCommand { action: self.action, scope: self.scope, stake: &self.stake }
+    fn guarded(&self) -> ApprovalCheckInput<'_> {
+        ApprovalCheckInput { action: self.action, scope: self.scope, stake: &self.stake }
     }
 
     /// The policies that the request must currently satisfy.
-    pub fn needs(&self, state: &State<'_>) -> Vec<ApprovalNeed> {
+    pub fn needs(&self, state: &State<'_>) -> Vec<PolicyInForce> {
         needs(state, self.guarded())
     }
 }
@@ -111,7 +111,7 @@ fn basis(state: &State<'_>, scope: Scope) -> [u8; 32] {
 }
 
 /// Returns the policies that the command must satisfy before it executes; empty if it needs no approval.
-pub(crate) fn needed(step: &ApplyContext, guarded: GuardedCommand<'_>) -> Vec<ApprovalNeed> {
+pub(crate) fn needed(step: &ApplyContext, guarded: ApprovalCheckInput<'_>) -> Vec<PolicyInForce> {
     // Members of older releases would execute the command directly, and the replicas would diverge.
     let is_known = step.machine.feature_level() >= crate::feature_levels::APPROVALS;
     let is_free = |key: &KeyRecord| key.approvals.is_none();
@@ -127,8 +127,8 @@ pub(crate) fn ask(
     step: &mut ApplyContext,
     who: &Authenticated,
     name: &str,
-    guarded: GuardedCommand<'_>,
-    needs: &[ApprovalNeed],
+    guarded: ApprovalCheckInput<'_>,
+    needs: &[PolicyInForce],
     command: Vec<u8>,
 ) -> Result<ApprovalId, Refusal> {
     // Only principals can request approvals; the other kinds of caller have their own commands.
@@ -237,7 +237,7 @@ pub fn is_visible_to(
 ) -> bool {
     let held = HeldRoles::of(state, who, now_ms);
     let on = |scope: Scope| held.on(Resource::of_scope(state, scope));
-    let approves = |need: ApprovalNeed| on(need.place).any(|role| need.policy.is_approver(role));
+    let approves = |need: PolicyInForce| on(need.place).any(|role| need.policy.is_approver(role));
     who.caller().principal() == record.requested_by
         || on(record.scope).next().is_some()
         || record.needs(state).into_iter().any(approves)

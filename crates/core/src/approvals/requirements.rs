@@ -1,7 +1,7 @@
 //! Determines which approval policies a command must satisfy.
 
 use super::policy::{ApprovalPolicy, CoveredActions};
-use super::{GuardedCommand, PrivilegeImpact, acceptance};
+use super::{ApprovalCheckInput, PrivilegeImpact, acceptance};
 use crate::access::grant::{Scope, Subject};
 use crate::access::model::BindingRecord;
 use crate::access::roles::{Action, Role};
@@ -12,7 +12,7 @@ use crate::state::State;
 
 /// An approval policy that a command must satisfy, with the scope in which it applies.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ApprovalNeed {
+pub struct PolicyInForce {
     /// The policy.
     pub policy: ApprovalPolicy,
     /// The scope in which approvers must hold the policy's role.
@@ -21,7 +21,7 @@ pub struct ApprovalNeed {
     pub source: ApprovalPolicySource,
 }
 
-/// The owner of the policy in a [`ApprovalNeed`].
+/// The owner of the policy in a [`PolicyInForce`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ApprovalPolicySource {
     /// The cluster-wide policy.
@@ -32,31 +32,32 @@ pub enum ApprovalPolicySource {
     BuiltIn,
 }
 
-impl ApprovalNeed {
+impl PolicyInForce {
     /// Creates the requirement for the policy that is stored in the scope `place`.
-    pub fn of(place: Scope, policy: ApprovalPolicy) -> ApprovalNeed {
+    pub fn of(place: Scope, policy: ApprovalPolicy) -> PolicyInForce {
         let source = if place == Scope::Cluster {
             ApprovalPolicySource::Cluster
         } else {
             ApprovalPolicySource::Tenant
         };
-        ApprovalNeed { policy, place, source }
+        PolicyInForce { policy, place, source }
     }
 }
 
 /// How many principals must agree to an action in a scope, the requester included; 0 if no approval is required. The
 /// [`PrivilegeImpact`] of a command can require more.
 pub fn approvers(state: &State<'_>, action: Action, scope: Scope) -> u8 {
-    let needs = needs(state, GuardedCommand { action, scope, stake: &PrivilegeImpact::Nothing });
+    let needs =
+        needs(state, ApprovalCheckInput { action, scope, stake: &PrivilegeImpact::Nothing });
     needs.iter().map(|need| need.policy.quorum.get()).max().unwrap_or_default()
 }
 
 /// The policies that a command must satisfy.
-pub(super) fn needs(state: &State<'_>, command: GuardedCommand<'_>) -> Vec<ApprovalNeed> {
+pub(super) fn needs(state: &State<'_>, command: ApprovalCheckInput<'_>) -> Vec<PolicyInForce> {
     if Mutant::NobodyIsAsked.active() {
         return Vec::new();
     }
-    let GuardedCommand { action, scope, stake } = command;
+    let ApprovalCheckInput { action, scope, stake } = command;
     let mut needs = in_force(state, scope, key_of(state, scope).as_ref());
     needs.retain(|need| need.policy.covers(action) || evades(stake, need));
     let counting = |role: Role, scope: Scope| {
@@ -84,7 +85,7 @@ pub(super) fn needs(state: &State<'_>, command: GuardedCommand<'_>) -> Vec<Appro
     }
     if matches!(stake, PrivilegeImpact::Promise | PrivilegeImpact::AllKeys(_)) {
         let policy = ApprovalPolicy::dual(CoveredActions::Actions([action].into()));
-        needs.push(ApprovalNeed { policy, place: scope, source: ApprovalPolicySource::BuiltIn });
+        needs.push(PolicyInForce { policy, place: scope, source: ApprovalPolicySource::BuiltIn });
     }
     needs.sort();
     needs.dedup();
@@ -92,7 +93,7 @@ pub(super) fn needs(state: &State<'_>, command: GuardedCommand<'_>) -> Vec<Appro
 }
 
 /// Whether a command on a key would bypass a policy that does not cover the command's own action.
-fn evades(stake: &PrivilegeImpact, need: &ApprovalNeed) -> bool {
+fn evades(stake: &PrivilegeImpact, need: &PolicyInForce) -> bool {
     match stake {
         PrivilegeImpact::Material => need.policy.needs_secret_material(),
         // The cluster's policy also covers the key that gets the alias next, but that key's material may be known.
@@ -112,7 +113,7 @@ pub(super) fn in_force(
     state: &State<'_>,
     scope: Scope,
     key: Option<&KeyRecord>,
-) -> Vec<ApprovalNeed> {
+) -> Vec<PolicyInForce> {
     let own = match scope {
         Scope::Cluster => None,
         Scope::Instance(id) | Scope::Ring(id, _) => state.instance(id).and_then(|it| it.approvals),
@@ -120,12 +121,12 @@ pub(super) fn in_force(
     };
     of_cluster(state, scope)
         .into_iter()
-        .chain(own.map(|policy| ApprovalNeed::of(scope, policy)))
+        .chain(own.map(|policy| PolicyInForce::of(scope, policy)))
         .collect()
 }
 
 /// The policies that a command on a whole scope must satisfy. For an instance, this includes its keys' policies.
-pub(super) fn in_force_within(state: &State<'_>, scope: Scope) -> Vec<ApprovalNeed> {
+pub(super) fn in_force_within(state: &State<'_>, scope: Scope) -> Vec<PolicyInForce> {
     let instances = match scope {
         Scope::Cluster if acceptance::is_required(state) => Vec::new(),
         Scope::Cluster => state.instances(),
@@ -137,7 +138,7 @@ pub(super) fn in_force_within(state: &State<'_>, scope: Scope) -> Vec<ApprovalNe
         let unindexed = instance.key_approvals.unwrap_or_default();
         let of_keys = state.key_policy_classes(instance.id).into_iter().map(|entry| entry.policy);
         let policies = instance.approvals.into_iter().chain(unindexed).chain(of_keys);
-        policies.map(move |policy| ApprovalNeed::of(place, policy))
+        policies.map(move |policy| PolicyInForce::of(place, policy))
     };
     of_cluster(state, scope)
         .into_iter()
@@ -145,8 +146,8 @@ pub(super) fn in_force_within(state: &State<'_>, scope: Scope) -> Vec<ApprovalNe
         .collect()
 }
 
-fn of_cluster(state: &State<'_>, place: Scope) -> Option<ApprovalNeed> {
-    state.approval_policy().map(|policy| ApprovalNeed {
+fn of_cluster(state: &State<'_>, place: Scope) -> Option<PolicyInForce> {
+    state.approval_policy().map(|policy| PolicyInForce {
         policy,
         place,
         source: ApprovalPolicySource::Cluster,

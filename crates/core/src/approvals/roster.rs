@@ -2,7 +2,7 @@
 
 use super::acceptance::{self, AcceptedEntitlements};
 use super::entitlement::Entitlement;
-use super::requirements::{ApprovalNeed, bindings_with_groups, in_force_within};
+use super::requirements::{PolicyInForce, bindings_with_groups, in_force_within};
 use crate::access::Resource;
 use crate::access::credentials::Credential;
 use crate::access::grant::{Scope, Subject};
@@ -40,7 +40,7 @@ impl<'a> ApproverRoster<'a> {
     }
 
     /// How many approvers a cluster or instance policy lacks. Each needs an accepted role and login credential.
-    pub fn shortfall(&self, need: &ApprovalNeed) -> usize {
+    pub fn shortfall(&self, need: &PolicyInForce) -> usize {
         let quorum = usize::from(need.policy.quorum.get());
         let mut able = BTreeSet::new();
         for (who, binding) in self.holders(need) {
@@ -78,7 +78,7 @@ impl<'a> ApproverRoster<'a> {
     }
 
     /// The bindings that make their holders approvers.
-    fn holders(&self, need: &ApprovalNeed) -> Vec<(&PrincipalRecord, &BindingRecord)> {
+    fn holders(&self, need: &PolicyInForce) -> Vec<(&PrincipalRecord, &BindingRecord)> {
         let scopes = BTreeSet::from([Scope::Cluster, need.place]);
         let bound = scopes.iter().filter_map(|scope| self.bindings.get(scope)).flatten();
         let approving = bound.filter(|(_, binding)| need.policy.is_approver(binding.grant.role));
@@ -137,7 +137,7 @@ pub(super) fn live_tokens(
 }
 
 /// Refuses a new policy that has too few approvers. They do not need login credentials yet.
-pub(crate) fn check_satisfiable(step: &ApplyContext, need: &ApprovalNeed) -> Result<(), Refusal> {
+pub(crate) fn check_satisfiable(step: &ApplyContext, need: &PolicyInForce) -> Result<(), Refusal> {
     let (state, policy) = (step.read(), &need.policy);
     let on = Resource::of_scope(&state, need.place);
     let needed = policy.quorum.get();

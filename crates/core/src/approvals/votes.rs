@@ -2,7 +2,7 @@
 
 use super::acceptance::{self, AcceptedEntitlements};
 use super::entitlement::Entitlement;
-use super::requirements::{ApprovalNeed, ApprovalPolicySource, bindings_with_groups};
+use super::requirements::{ApprovalPolicySource, PolicyInForce, bindings_with_groups};
 use super::statement::ApproverSignature;
 use super::{Approval, ApprovalRecord, may_request};
 use crate::access::caller::{Caller, CredentialRef};
@@ -41,7 +41,7 @@ enum VoteValidity {
 
 impl ApprovalVote<'_> {
     /// An approver needs the policy's role, and must have had it before the request.
-    fn as_approver(self, need: &ApprovalNeed) -> VoteValidity {
+    fn as_approver(self, need: &PolicyInForce) -> VoteValidity {
         let before = |since: Option<u64>| since.is_none_or(|at| at < self.request.requested_index);
         if self.who.disabled || !before(self.who.since) {
             return VoteValidity::NoRole;
@@ -60,7 +60,7 @@ impl ApprovalVote<'_> {
     }
 
     /// Checks the requester like a voter: its request counts as a vote, so a fake requester would replace an approver.
-    fn as_requester(self, need: &ApprovalNeed) -> VoteValidity {
+    fn as_requester(self, need: &PolicyInForce) -> VoteValidity {
         if need.source == ApprovalPolicySource::BuiltIn || !acceptance::is_required(self.state) {
             return VoteValidity::Counts;
         }
@@ -76,7 +76,7 @@ impl ApprovalVote<'_> {
     /// The best verdict of the principal's current bindings that qualify.
     fn through(
         self,
-        need: &ApprovalNeed,
+        need: &PolicyInForce,
         qualifies: impl Fn(&BindingRecord) -> bool,
     ) -> VoteValidity {
         let ApprovalVote { state, who, .. } = self;
@@ -265,7 +265,7 @@ pub(crate) fn has_enough_approvals(step: &ApplyContext, request: &ApprovalRecord
 impl ApprovalRecord {
     /// The largest number of votes that any applicable policy still lacks; `None` if no policy applies any more.
     pub fn missing_votes(&self, state: &State<'_>, now: EntryTime) -> Option<usize> {
-        let missing = |need: &ApprovalNeed| {
+        let missing = |need: &PolicyInForce| {
             usize::from(need.policy.quorum.get()).saturating_sub(count(state, now, self, need))
         };
         self.needs(state).iter().map(missing).max()
@@ -278,7 +278,7 @@ fn count(
     state: &State<'_>,
     now: EntryTime,
     request: &ApprovalRecord,
-    need: &ApprovalNeed,
+    need: &PolicyInForce,
 ) -> usize {
     let (asks, signed) = (has_own_role(state, now, request), need.policy.signed);
     let mut agree: Vec<PrincipalId> = Vec::new();

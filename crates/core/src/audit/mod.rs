@@ -9,11 +9,11 @@ pub mod model;
 use crate::feature_levels::AUDIT_FILES;
 use crate::ids::{KeyId, PrincipalId, RequestId};
 use crate::limits;
-use crate::machine::model::{AuditRetention, MachineRecord};
+use crate::machine::model::{MachineRecord, RetainedAuditRange};
 use crate::state::StateMut;
 use crate::state::records::Table;
 use facts::AuditFacts;
-pub use model::{AuditFileProgress, AuditRecord, JournalHead};
+pub use model::{AuditFileProgress, AuditRecord, WorkerAuditLogHead};
 
 /// The action name of anchor records, which store the chain heads of the data-plane audit logs.
 pub const ANCHOR: &str = "AnchorAudit";
@@ -42,7 +42,7 @@ pub(crate) fn append_with(
     state: &mut StateMut<'_>,
     machine: &mut MachineRecord,
     draft: AuditRecordDraft<'_>,
-    journals: Option<Vec<JournalHead>>,
+    journals: Option<Vec<WorkerAuditLogHead>>,
     about: AuditFacts,
 ) {
     // Members of older releases do not store the attributes.
@@ -85,6 +85,6 @@ pub(crate) fn append_with(
 /// Notes that members have written the audit records before `floor` to files, so the state may prune them.
 pub(crate) fn note_archived(machine: &mut MachineRecord, floor: u64) {
     let first = machine.audit_begins();
-    let kept = machine.kept_audit.get_or_insert(AuditRetention { first, floor: first });
+    let kept = machine.kept_audit.get_or_insert(RetainedAuditRange { first, floor: first });
     kept.floor = kept.floor.max(floor.min(machine.next_audit));
 }

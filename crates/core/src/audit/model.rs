@@ -39,7 +39,7 @@ pub struct AuditRecord {
     pub request: RequestId,
     /// The chain heads of data-plane audit logs. Anchoring them here makes earlier records tamper-evident.
     #[n(9)]
-    pub journals: Option<Vec<JournalHead>>,
+    pub journals: Option<Vec<WorkerAuditLogHead>>,
     /// Further attributes of the command; `None` if it has none or an older release wrote the record.
     #[n(10)]
     pub about: Option<AuditFacts>,
@@ -53,12 +53,12 @@ pub struct AuditFileProgress {
     pub changes: u64,
     /// The durable heads of the node's data-plane audit logs.
     #[n(1)]
-    pub journals: Vec<JournalHead>,
+    pub journals: Vec<WorkerAuditLogHead>,
 }
 
 /// The durable head of one worker thread's data-plane audit log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct JournalHead {
+pub struct WorkerAuditLogHead {
     /// The id of the member that writes the log.
     #[n(0)]
     pub member: u64,

@@ -69,8 +69,8 @@ pub fn may_know_of(state: &State<'_>, owner: PrincipalId, topic: Topic, now: Ent
     let held = |it: PrincipalRecord| HeldRoles::by(state, owner, &it.groups, now.rights_ms());
     let Some(held) = state.principal(owner).map(held) else { return false };
     // Approval topics list no action: eligibility to approve is checked for each request.
-    let told_to = topic.required_actions();
-    told_to.is_empty() || told_to.iter().any(|action| held.scopes(*action).next().is_some())
+    let required = topic.required_actions();
+    required.is_empty() || required.iter().any(|action| held.scopes(*action).next().is_some())
 }
 
 impl NotificationRecipient {

@@ -45,12 +45,12 @@ pub struct InstanceRecord {
     pub quota: Option<Quota>,
     /// The progress of a running sweep over the approval policies of the instance's keys.
     #[n(11)]
-    pub sweep: Option<PolicySweep>,
+    pub sweep: Option<KeyPolicySweepCursor>,
 }
 
 /// The progress of a sweep over the keys of an instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct PolicySweep {
+pub struct KeyPolicySweepCursor {
     /// The last key that the sweep has processed.
     #[n(0)]
     pub after: Option<KeyId>,
@@ -174,14 +174,14 @@ pub struct ImportParams {
     pub expires_at_ms: u64,
     /// The limit on how often the parameters can be retrieved, or `None` for no limit.
     #[n(7)]
-    pub retrievals: Option<RetrievalLimit>,
+    pub retrievals: Option<ImportParamsFetchLimit>,
 }
 
 impl Encodable for ImportParams {}
 
 /// A limit on how many times key import parameters can be retrieved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct RetrievalLimit {
+pub struct ImportParamsFetchLimit {
     /// The total number of retrievals allowed.
     #[n(0)]
     pub most: u32,

@@ -192,7 +192,7 @@ pub enum EventKind {
         goal: RecoveryGoal,
         /// The new status of the recovery.
         #[n(1)]
-        news: RecoveryProgress,
+        news: CustodianRecoveryStatus,
     },
     /// A rekey has started, or its shares have become valid.
     #[n(14)]
@@ -205,7 +205,7 @@ pub enum EventKind {
 
 /// The status of a break-glass recovery, as reported in an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum RecoveryProgress {
+pub enum CustodianRecoveryStatus {
     /// The recovery was announced, and the delay before it takes effect has started.
     #[n(0)]
     Begun {

@@ -48,7 +48,7 @@ operations! {
     Encrypt = 1 => OperationSpec::KeyUse(KeyUseSpec {
         action: Action::Encrypt,
         lifecycle: KeyAction::Encrypt,
-        key: KeyRequirement::Kind(KeyKind::Aead),
+        key: RequiredKeyKind::Kind(KeyKind::Aead),
         counts_against_limit: true,
         bypassed_by_export: false,
     }),
@@ -56,7 +56,7 @@ operations! {
     Decrypt = 2 => OperationSpec::KeyUse(KeyUseSpec {
         action: Action::Decrypt,
         lifecycle: KeyAction::Decrypt,
-        key: KeyRequirement::Kind(KeyKind::Aead),
+        key: RequiredKeyKind::Kind(KeyKind::Aead),
         counts_against_limit: false,
         bypassed_by_export: true,
     }),
@@ -68,7 +68,7 @@ operations! {
     Rewrap = 5 => OperationSpec::KeyUse(KeyUseSpec {
         action: Action::Rewrap,
         lifecycle: KeyAction::Rewrap,
-        key: KeyRequirement::Kind(KeyKind::Aead),
+        key: RequiredKeyKind::Kind(KeyKind::Aead),
         counts_against_limit: true,
         bypassed_by_export: false,
     }),
@@ -76,12 +76,12 @@ operations! {
     ExportKey = 6 => OperationSpec::KeyUse(KeyUseSpec {
         action: Action::ExportKey,
         lifecycle: KeyAction::Export,
-        key: KeyRequirement::Exportable,
+        key: RequiredKeyKind::Exportable,
         counts_against_limit: false,
         bypassed_by_export: false,
     }),
     /// Any other call that a node refused. The reason begins with the name of the call, see
-    /// [`crate::audit::journal::JournalRecord::names`].
+    /// [`crate::audit::journal::DataPlaneRecord::names`].
     Call = 7 => OperationSpec::AuditOnly,
     /// A caller downloaded a backup.
     ReadBackup = 8 => OperationSpec::AuditOnly,
@@ -110,7 +110,7 @@ pub struct KeyUseSpec {
     /// The row of the lifecycle table that says in which key states the operation is allowed.
     pub lifecycle: KeyAction,
     /// The keys that support the operation.
-    pub key: KeyRequirement,
+    pub key: RequiredKeyKind,
     /// Whether the operation protects new data with the primary version, and so counts against a usage limit.
     pub counts_against_limit: bool,
     /// Whether exported material would let a caller achieve what an approval policy on this operation prevents. Such a
@@ -120,7 +120,7 @@ pub struct KeyUseSpec {
 
 /// The keys that support an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum KeyRequirement {
+pub enum RequiredKeyKind {
     /// Keys whose algorithm is of this kind.
     Kind(KeyKind),
     /// Keys of any algorithm that were created as exportable.

@@ -22,12 +22,12 @@ pub struct UsageRecord {
     pub version: u32,
     /// The counters by principal and operation, in order of first use.
     #[n(2)]
-    pub uses: Vec<OperationCount>,
+    pub uses: Vec<PrincipalOperationCount>,
 }
 
 /// The usage counter for one principal and one operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct OperationCount {
+pub struct PrincipalOperationCount {
     /// The principal. [`PrincipalId::NOBODY`] aggregates all principals beyond the daily limit.
     #[n(0)]
     pub principal: PrincipalId,
@@ -45,8 +45,8 @@ pub struct OperationCount {
 impl Encodable for UsageRecord {}
 
 impl UsageRecord {
-    pub(crate) fn add(&mut self, used: OperationCount) {
-        let same = |it: &&mut OperationCount| {
+    pub(crate) fn add(&mut self, used: PrincipalOperationCount) {
+        let same = |it: &&mut PrincipalOperationCount| {
             (it.principal, it.operation) == (used.principal, used.operation)
         };
         if let Some(before) = self.uses.iter_mut().find(same) {
@@ -56,7 +56,7 @@ impl UsageRecord {
         }
         let is_new = self.uses.iter().all(|it| it.principal != used.principal);
         if is_new && used.principal != PrincipalId::NOBODY && self.is_full() {
-            return self.add(OperationCount { principal: PrincipalId::NOBODY, ..used });
+            return self.add(PrincipalOperationCount { principal: PrincipalId::NOBODY, ..used });
         }
         self.uses.push(used);
     }
@@ -104,9 +104,9 @@ pub fn hour_of(at_ms: u64) -> u32 {
 
 /// The last usage report counted for each member, which prevents counting a report twice.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct UsageReportsRecord(#[n(0)] pub BTreeMap<u64, UsageReportId>);
+pub struct LastUsageReportIds(#[n(0)] pub BTreeMap<u64, UsageReportId>);
 
-impl Encodable for UsageReportsRecord {}
+impl Encodable for LastUsageReportIds {}
 
 /// Identifies the newest usage report of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]

@@ -2,7 +2,7 @@
 
 use super::lifecycle::{self, KeyState, LifecycleStatus};
 use super::model::{KeyRecord, VersionRecord};
-use super::operation::{KeyRequirement, Operation};
+use super::operation::{Operation, RequiredKeyKind};
 use crate::access::roles::Action;
 use crate::access::{Authorized, Resource};
 use crate::approvals::policy::ApprovalPolicy;
@@ -110,10 +110,10 @@ pub(crate) fn check_key(
         return Err(Refusal::KeyState { state, action, allowed: key.allowed(now_ms) });
     }
     let problem = match spec.key {
-        KeyRequirement::Exportable => {
+        RequiredKeyKind::Exportable => {
             (!key.origin().exportable).then_some(KeyKindProblem::NotExportable)
         }
-        KeyRequirement::Kind(kind) => (kind != key.algorithm.spec().kind).then(|| wrong_kind(key)),
+        RequiredKeyKind::Kind(kind) => (kind != key.algorithm.spec().kind).then(|| wrong_kind(key)),
     };
     problem.map_or(Ok(()), |problem| Err(Refusal::KeyKind { problem }))?;
     closure::is_open(closing)
@@ -121,7 +121,7 @@ pub(crate) fn check_key(
 
 /// Checks that some operation of this key counts against a usage limit.
 pub(crate) fn check_limit_applies(key: &KeyRecord) -> Result<(), Refusal> {
-    let kind = KeyRequirement::Kind(key.algorithm.spec().kind);
+    let kind = RequiredKeyKind::Kind(key.algorithm.spec().kind);
     let applies = Operation::key_uses().any(|it| it.counts_against_limit && it.key == kind);
     if applies { Ok(()) } else { Err(Refusal::KeyKind { problem: wrong_kind(key) }) }
 }

@@ -8,7 +8,7 @@ use super::outcome::{Applied, Effect, ObjectKind, Outcome, Refusal};
 use super::rules::{CommandRules, CommandSpec, RequiredCaller};
 use super::{command_signature, idempotency};
 use crate::access::{self, Authenticated, Resource};
-use crate::approvals::{self, ApprovalRecord, ApprovalState, GuardedCommand};
+use crate::approvals::{self, ApprovalCheckInput, ApprovalRecord, ApprovalState};
 use crate::audit::facts::AuditFacts;
 use crate::audit::{self, AuditRecordDraft};
 use crate::ids::{ApprovalId, PrincipalId};
@@ -204,7 +204,7 @@ fn wait(
         return Ok(None);
     }
     let stake = rules.stake(step);
-    let guarded = GuardedCommand { action, scope: acts_on.scope(), stake: &stake };
+    let guarded = ApprovalCheckInput { action, scope: acts_on.scope(), stake: &stake };
     let needs = approvals::needed(step, guarded);
     if needs.is_empty() {
         return Ok(None);

@@ -83,14 +83,14 @@ pub struct MachineRecord {
     pub backups: Option<BackupSchedule>,
     /// The range of audit records retained in the state. `None` until members copy audit records to files.
     #[n(15)]
-    pub kept_audit: Option<AuditRetention>,
+    pub kept_audit: Option<RetainedAuditRange>,
     /// The last key covered by the backfill of expiry warnings, which older releases did not schedule.
     #[n(16)]
     pub warnings_planned: Option<KeyId>,
     /// Log index at which the cluster reached [`features::ACCEPTED_APPROVERS`].
     #[n(17)]
     pub acceptances_since: Option<u64>,
-    /// Present while an instance may have a [`crate::instances::model::PolicySweep`].
+    /// Present while an instance may have a [`crate::instances::model::KeyPolicySweepCursor`].
     #[n(18)]
     pub sweeps_policies: Option<bool>,
     /// Set while ticks are still resuming the deletion timers of keys after a restore was confirmed.
@@ -103,7 +103,7 @@ pub struct MachineRecord {
 
 /// The range of control-plane audit records that the replicated state retains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct AuditRetention {
+pub struct RetainedAuditRange {
     /// The sequence number of the oldest record in the state.
     #[n(0)]
     pub first: u64,

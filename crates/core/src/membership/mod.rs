@@ -49,7 +49,7 @@ pub struct MembersRecord {
     pub successor: Option<u64>,
     /// The outstanding join tokens.
     #[n(3)]
-    pub invited: Vec<JoinInvitation>,
+    pub invited: Vec<JoinTokenRecord>,
     /// The ids of removed nodes. They can never rejoin, because their certificates may be in anyone's hands.
     #[n(4)]
     pub removed: BTreeSet<u32>,
@@ -83,7 +83,7 @@ pub struct PastMembershipChange {
 
 /// An outstanding join token for a new node.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct JoinInvitation {
+pub struct JoinTokenRecord {
     /// The id of the node that may join.
     #[n(0)]
     pub node_id: u32,
@@ -167,8 +167,8 @@ impl MembersRecord {
 
     /// Whether a Raft membership change at log index `index` may remove the members with this node id.
     pub fn allows_removal_at(&self, index: u64, node_id: u32) -> bool {
-        let mut wished = self.leaving.iter().chain(self.recent_changes_at(index, true));
-        self.removed.contains(&node_id) || wished.any(|it| it.node_id == node_id)
+        let mut desired = self.leaving.iter().chain(self.recent_changes_at(index, true));
+        self.removed.contains(&node_id) || desired.any(|it| it.node_id == node_id)
     }
 
     fn recent_changes_at(&self, index: u64, leaves: bool) -> impl Iterator<Item = &Member> {
@@ -178,12 +178,12 @@ impl MembersRecord {
 
     /// Moves all pending changes for this node to the recent changes, as of the entry at `index`.
     pub(crate) fn retire_pending_changes(&mut self, member: &Member, index: u64) {
-        let is_it = |wished: &mut Member| wished.node_id == member.node_id;
+        let is_it = |desired: &mut Member| desired.node_id == member.node_id;
         let past = |leaves| move |member| PastMembershipChange { member, leaves, until: index };
         let came = self.coming.extract_if(.., is_it).map(past(false));
         let left = self.leaving.extract_if(.., is_it).map(past(true));
         let ended: Vec<PastMembershipChange> = came.chain(left).collect();
-        self.successor.take_if(|wished| *wished == member.member);
+        self.successor.take_if(|desired| *desired == member.member);
         let mut lately = self.lately.take().unwrap_or_default();
         let is_repeated = |old: &PastMembershipChange| {
             ended.iter().any(|new| (&new.member, new.leaves) == (&old.member, old.leaves))

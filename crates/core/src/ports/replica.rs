@@ -34,7 +34,7 @@ pub trait Replica: Send + Sync + 'static {
     fn time(&self) -> EntryTime;
 
     /// The newest applied state. Short-lived: drop it within the request.
-    fn state(&self) -> Box<dyn StateRead>;
+    fn state(&self) -> Box<dyn AppliedStateRecords>;
 
     /// The members of the cluster as this node knows them, ascending by node id; itself included.
     fn members(&self) -> Vec<Member>;
@@ -102,7 +102,7 @@ pub trait StateSnapshotFile: Send + Sync {
 }
 
 /// The records of one applied state.
-pub trait StateRead: RecordsRead + Send + Sync {
+pub trait AppliedStateRecords: RecordsRead + Send + Sync {
     /// Index of the last entry that this state contains; 0: none.
     fn applied_index(&self) -> u64;
 }

@@ -13,7 +13,7 @@ use crate::state::records::Records;
 
 /// The parameters for forcing a new cluster from an existing state.
 #[derive(Clone, Copy, Debug)]
-pub struct ForcedNewCluster {
+pub struct ForceNewClusterParams {
     /// The action name to use in audit records and key histories.
     pub action: &'static str,
     /// The log index to record for the operation. No real log entry has this index.
@@ -22,7 +22,7 @@ pub struct ForcedNewCluster {
     pub lineage: [u8; 16],
 }
 
-impl ForcedNewCluster {
+impl ForceNewClusterParams {
     /// Clears the membership, aborts running ceremonies, seals the cluster and appends an audit record.
     pub fn finish(self, records: &mut dyn Records, digest: &mut StateDigest) {
         self.step(records, digest, |step| {

@@ -28,7 +28,7 @@ use crate::state::digest::StateDigest;
 use crate::state::records::{Records, Table};
 use crate::state::{State, decode_record};
 use context::RestoreContext;
-use force_new_cluster::ForcedNewCluster;
+use force_new_cluster::ForceNewClusterParams;
 use ledger::LedgerSet;
 use std::ops::Bound;
 
@@ -36,11 +36,11 @@ use std::ops::Bound;
 const PAGE: usize = 1_000;
 
 /// Restores one record, given its key and value.
-type RestorePass = fn(&mut ApplyContext, &mut RestoreContext, &[u8], &[u8]);
+type RestoreRecordFn = fn(&mut ApplyContext, &mut RestoreContext, &[u8], &[u8]);
 
 /// The order matters: roles decide who is an Administrator and which rings grant access, and a ring or an instance can
 /// be removed only after its keys.
-const PASSES: [(Table, RestorePass); 10] = [
+const PASSES: [(Table, RestoreRecordFn); 10] = [
     (Table::Bindings, access::binding),
     (Table::Issuers, access::issuer),
     (Table::Principals, access::principal),
@@ -62,9 +62,9 @@ pub enum LedgerGapPolicy {
     DisableKeys,
 }
 
-/// A restore in progress. Call [`Restore::advance`] until it returns `false`, then [`ForcedNewCluster::finish`].
+/// A restore in progress. Call [`Restore::advance`] until it returns `false`, then [`ForceNewClusterParams::finish`].
 pub struct Restore<'a> {
-    anew: ForcedNewCluster,
+    params: ForceNewClusterParams,
     merge: RestoreContext<'a>,
     /// Position in [`PASSES`]; `None` before the first step.
     pass: Option<usize>,
@@ -74,23 +74,23 @@ pub struct Restore<'a> {
 impl<'a> Restore<'a> {
     /// Prepares the restore of `state`, using the later changes that `ledgers` recorded.
     pub fn new(
-        anew: ForcedNewCluster,
+        params: ForceNewClusterParams,
         state: &State<'_>,
         ledgers: &'a LedgerSet,
         unknown: LedgerGapPolicy,
     ) -> Self {
         let merge = RestoreContext::new(
-            anew.action,
+            params.action,
             state,
             ledgers,
             unknown == LedgerGapPolicy::DisableKeys,
         );
-        Restore { anew, merge, pass: None, after: None }
+        Restore { params, merge, pass: None, after: None }
     }
 
     /// Restores a bounded number of records, and returns whether more remain.
     pub fn advance(&mut self, records: &mut dyn Records, digest: &mut StateDigest) -> bool {
-        self.anew.step(records, digest, |step| match self.pass {
+        self.params.step(records, digest, |step| match self.pass {
             None => self.begin(step),
             Some(pass) => self.page(step, pass),
         });

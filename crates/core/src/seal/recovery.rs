@@ -4,7 +4,7 @@ use super::model::SealRecord;
 use super::recovery_model::{Recovery, RecoveryGoal};
 use crate::approvals::{ApprovalRecord, ApprovalState};
 use crate::ids::{ApprovalId, CeremonyId};
-use crate::keys::history::{EventKind, RecoveryProgress};
+use crate::keys::history::{CustodianRecoveryStatus, EventKind};
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::{CeremonyProblem, ObjectKind, Refusal};
 use crate::{feature_levels, limits, seal};
@@ -72,7 +72,7 @@ pub(crate) fn sign(
         seal.recoveries = Some(vec![recovery.clone()]);
         step.announce(
             None,
-            EventKind::Recovery { goal, news: RecoveryProgress::Begun { due_at_ms } },
+            EventKind::Recovery { goal, news: CustodianRecoveryStatus::Begun { due_at_ms } },
         );
     }
     Ok(())
@@ -99,7 +99,10 @@ pub(crate) fn stop(
     which: impl Fn(&Recovery) -> bool,
 ) {
     if let Some((Recovery { goal, .. }, _)) = seal.delayed_recovery().filter(|(it, _)| which(it)) {
-        step.announce(None, EventKind::Recovery { goal: *goal, news: RecoveryProgress::Stopped });
+        step.announce(
+            None,
+            EventKind::Recovery { goal: *goal, news: CustodianRecoveryStatus::Stopped },
+        );
     }
     for recovery in seal.recoveries.iter().flatten().filter(|it| which(it)) {
         if let RecoveryGoal::Approval(id) = recovery.goal

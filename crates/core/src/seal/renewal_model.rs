@@ -50,7 +50,7 @@ impl Renewal {
     }
 
     /// Returns the new set of shares if it has been generated but is not valid yet.
-    pub fn next_epoch(&self) -> Option<&NextEpoch> {
+    pub fn next_epoch(&self) -> Option<&NextRootKeyMetadata> {
         match &self.stage {
             RenewalPhase::Proving { epoch, .. } => Some(epoch),
             _ => None,
@@ -69,7 +69,7 @@ pub enum RenewalPhase {
     Proving {
         /// The public data of the new shares.
         #[n(0)]
-        epoch: NextEpoch,
+        epoch: NextRootKeyMetadata,
         /// The new wrapping key, under the new root key.
         #[n(1)]
         key: NextWrappingKey,
@@ -106,7 +106,7 @@ impl Encodable for RekeyParams {}
 
 /// The values that the seal record will have for the new root key once a rekey completes.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct NextEpoch {
+pub struct NextRootKeyMetadata {
     /// The epoch of the new shares.
     #[n(0)]
     pub epoch: u32,
@@ -121,7 +121,7 @@ pub struct NextEpoch {
     pub wrapping_keys: Vec<WrappedWrappingKey>,
 }
 
-impl Encodable for NextEpoch {}
+impl Encodable for NextRootKeyMetadata {}
 
 /// A new wrapping key with a new command signing key, needed because the old wrapping key reveals the old one.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -19,7 +19,7 @@ use std::ops::Bound;
 
 /// The object that a wrapped secret is cryptographically bound to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SecretBinding {
+pub enum WrappedSecretOwner {
     /// A key version.
     Version(KeyId, u32, Algorithm),
     /// A set of import parameters of an instance.
@@ -88,15 +88,15 @@ impl RewrapCandidate {
         &self,
         state: &State<'_>,
         generation: u32,
-    ) -> Option<(SecretBinding, WrappedMaterial)> {
+    ) -> Option<(WrappedSecretOwner, WrappedMaterial)> {
         let secret = match &self.record {
             SecretBearingRecord::Approval(request) => in_request(state, request),
             SecretBearingRecord::Subscription(it) => {
-                Some((SecretBinding::Webhook(it.id), it.to.clone().wrapped_mut()?.clone()))
+                Some((WrappedSecretOwner::Webhook(it.id), it.to.clone().wrapped_mut()?.clone()))
             }
             SecretBearingRecord::Import(params) => {
                 let instance = InstanceId(key_id_of(&self.key)?.0);
-                Some((SecretBinding::Import(instance, params.id), params.private.clone()))
+                Some((WrappedSecretOwner::Import(instance, params.id), params.private.clone()))
             }
             SecretBearingRecord::Version(it) => {
                 Some((version(state, key_id_of(&self.key)?, it.version)?, it.material.clone()?))
@@ -140,7 +140,7 @@ impl RewrapCandidate {
 pub(crate) fn in_request(
     state: &State<'_>,
     request: &ApprovalRecord,
-) -> Option<(SecretBinding, WrappedMaterial)> {
+) -> Option<(WrappedSecretOwner, WrappedMaterial)> {
     if request.state.is_over() {
         return None;
     }
@@ -162,22 +162,22 @@ pub(crate) fn command_of(state: &State<'_>, request: &ApprovalRecord) -> Command
 fn in_command<'a>(
     state: &State<'_>,
     command: &'a mut Command,
-) -> Option<(SecretBinding, &'a mut WrappedMaterial)> {
+) -> Option<(WrappedSecretOwner, &'a mut WrappedMaterial)> {
     Some(match command {
         Command::CreateKey(it) => {
-            (SecretBinding::Version(it.key, 1, it.algorithm), &mut it.material)
+            (WrappedSecretOwner::Version(it.key, 1, it.algorithm), &mut it.material)
         }
         Command::RotateKey(it) => (version(state, it.key, it.version)?, &mut it.material),
         Command::CreateImportParams(it) => {
-            (SecretBinding::Import(it.instance, it.id), &mut it.private)
+            (WrappedSecretOwner::Import(it.instance, it.id), &mut it.private)
         }
-        Command::AddSubscription(it) => (SecretBinding::Webhook(it.id), it.to.wrapped_mut()?),
+        Command::AddSubscription(it) => (WrappedSecretOwner::Webhook(it.id), it.to.wrapped_mut()?),
         _ => return None,
     })
 }
 
-fn version(state: &State<'_>, key: KeyId, version: u32) -> Option<SecretBinding> {
-    Some(SecretBinding::Version(key, version, state.key(key)?.algorithm))
+fn version(state: &State<'_>, key: KeyId, version: u32) -> Option<WrappedSecretOwner> {
+    Some(WrappedSecretOwner::Version(key, version, state.key(key)?.algorithm))
 }
 
 impl NotificationDestination {

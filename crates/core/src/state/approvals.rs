@@ -17,7 +17,7 @@ const CLASS_END: usize = 16 + 4;
 const SET_AT_END: usize = CLASS_END + 8;
 
 /// An entry in the index of per-key approval policies.
-pub struct KeyPolicyEntry {
+pub struct KeyApprovalIndexEntry {
     /// The entry's table key in the index.
     pub position: Vec<u8>,
     /// The key.
@@ -26,7 +26,7 @@ pub struct KeyPolicyEntry {
     pub policy: ApprovalPolicy,
 }
 
-impl KeyPolicyEntry {
+impl KeyApprovalIndexEntry {
     /// Returns an index position past all keys that are known to have received this policy from the same command.
     pub fn after_copies(&self) -> Vec<u8> {
         if self.policy.set_at.is_some() { self.after(SET_AT_END) } else { self.position.clone() }
@@ -46,7 +46,7 @@ impl State<'_> {
         instance: InstanceId,
         after: &[u8],
         limit: usize,
-    ) -> Vec<KeyPolicyEntry> {
+    ) -> Vec<KeyApprovalIndexEntry> {
         let (first, last) = (&instance.bytes()[..], pair_key(instance.bytes(), &[0xff; 16]));
         if after >= &last[..] {
             return Vec::new();
@@ -55,14 +55,14 @@ impl State<'_> {
         let found = self.0.range(Table::KeyPolicies, from, to, limit).into_iter();
         let entries = found.filter_map(|(position, value)| {
             let key = key_id_of(position.get(SET_AT_END..)?)?;
-            Some(KeyPolicyEntry { position, key, policy: decode_record(&value) })
+            Some(KeyApprovalIndexEntry { position, key, policy: decode_record(&value) })
         });
         entries.collect()
     }
 
     /// Returns the oldest key policy of each class in an instance. Policies of one class require the same approvers and
     /// the oldest accepts the fewest of them, so votes that satisfy these policies satisfy those of all keys.
-    pub(crate) fn key_policy_classes(&self, instance: InstanceId) -> Vec<KeyPolicyEntry> {
+    pub(crate) fn key_policy_classes(&self, instance: InstanceId) -> Vec<KeyApprovalIndexEntry> {
         let next = |after: &[u8]| self.key_policies(instance, after, 1).pop();
         std::iter::successors(next(&[]), |entry| next(&entry.after(CLASS_END))).collect()
     }

@@ -8,7 +8,7 @@ pub mod records;
 mod table_keys;
 pub mod view;
 
-pub use approvals::KeyPolicyEntry;
+pub use approvals::KeyApprovalIndexEntry;
 pub(crate) use table_keys::subject_of;
 pub use table_keys::{alias_of, key_id_of, version_key};
 

@@ -5,11 +5,11 @@ use super::table_keys::{numbered_key, usage_key};
 use super::{State, StateMut};
 use crate::events::model::{DeliveryRecord, NotifiedAlarms, SubscriptionRecord};
 use crate::ids::{KeyId, RecipientId};
-use crate::keys::usage_counts::{LastUse, UsageRecord, UsageReportsRecord};
+use crate::keys::usage_counts::{LastUsageReportIds, LastUse, UsageRecord};
 use crate::limits;
 use std::ops::Bound;
 
-/// Key of the [`UsageReportsRecord`] in [`Table::Meta`].
+/// Key of the [`LastUsageReportIds`] in [`Table::Meta`].
 const REPORTS: &[u8] = b"reports";
 /// Key of the [`NotifiedAlarms`] in [`Table::Meta`].
 const ALARMS: &[u8] = b"alarms";
@@ -33,7 +33,7 @@ impl State<'_> {
     }
 
     /// Returns the last usage report that was counted for each member.
-    pub(crate) fn reports(&self) -> UsageReportsRecord {
+    pub(crate) fn reports(&self) -> LastUsageReportIds {
         self.read(Table::Meta, REPORTS).unwrap_or_default()
     }
 
@@ -69,10 +69,10 @@ impl State<'_> {
     /// Returns up to `limit` delivery records of recipients whose deliveries have failed since `since_ms` or earlier.
     pub fn failing_deliveries(&self, since_ms: u64, limit: usize) -> Vec<DeliveryRecord> {
         let all = self.page(Table::Deliveries, Bound::Unbounded, Bound::Unbounded, usize::MAX);
-        let is_untold = |told: &DeliveryRecord| {
+        let is_failing = |told: &DeliveryRecord| {
             told.failing.as_ref().is_some_and(|failing| failing.since_ms <= since_ms)
         };
-        all.into_iter().filter(is_untold).take(limit).collect()
+        all.into_iter().filter(is_failing).take(limit).collect()
     }
 
     /// Returns a recipient's notification delivery progress.
@@ -102,7 +102,7 @@ impl StateMut<'_> {
     }
 
     /// Writes the last usage report that was counted for each member.
-    pub(crate) fn put_reports(&mut self, reports: &UsageReportsRecord) {
+    pub(crate) fn put_reports(&mut self, reports: &LastUsageReportIds) {
         self.put(Table::Meta, REPORTS, reports);
     }
 

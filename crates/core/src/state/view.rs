@@ -300,9 +300,9 @@ fn set<K: Ord, V>(map: &mut PersistentMap<K, V>, key: K, value: Option<V>) {
 
 /// An empty record store: the state of a node before its first log entry.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct NoRecords;
+pub struct EmptyRecordStore;
 
-impl RecordsRead for NoRecords {
+impl RecordsRead for EmptyRecordStore {
     fn get(&self, _: Table, _: &[u8]) -> Option<Vec<u8>> {
         None
     }

@@ -8,7 +8,7 @@ use conclave_core::machine::command::*;
 use conclave_core::machine::command_signature::{self, CommandSignature};
 use conclave_core::machine::entry::{Caller, Proposal};
 use conclave_core::machine::outcome::{Effect, Outcome, Refusal};
-use conclave_core::restore::force_new_cluster::ForcedNewCluster;
+use conclave_core::restore::force_new_cluster::ForceNewClusterParams;
 use conclave_core::seal::command_key::CommandKey;
 use conclave_core::state::view::StateView;
 use conclave_core::{feature_levels, limits};
@@ -150,7 +150,8 @@ fn what_was_proven_before_a_restore_is_worthless() {
     prove(&s, COMMANDS, &mut old);
     let machine = &mut s.machine;
     machine.index += 1;
-    let anew = ForcedNewCluster { action: "RestoreBackup", index: machine.index, lineage: [7; 16] };
+    let anew =
+        ForceNewClusterParams { action: "RestoreBackup", index: machine.index, lineage: [7; 16] };
     anew.finish(&mut machine.records, &mut machine.digest);
     machine.view = StateView::load(&machine.records, machine.index);
     assert_eq!(is_done(&mut s, &old[0]), Err(Refusal::NotProven));

@@ -2,12 +2,13 @@
 
 use crate::script::*;
 use conclave_core::access::roles::Role;
-use conclave_core::keys::model::MaterialOrigin;
+use conclave_core::keys::model::ImportExportFlags;
 use conclave_core::machine::command::*;
 use conclave_core::machine::outcome::{Effect, KeyKindProblem, ObjectKind, Refusal};
 use conclave_core::{feature_levels, limits};
 
-const IMPORTED: Option<MaterialOrigin> = Some(MaterialOrigin { imported: true, exportable: false });
+const IMPORTED: Option<ImportExportFlags> =
+    Some(ImportExportFlags { imported: true, exportable: false });
 
 fn kind(problem: KeyKindProblem) -> CommandResult {
     Err(Refusal::KeyKind { problem })

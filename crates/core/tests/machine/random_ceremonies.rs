@@ -11,7 +11,9 @@ use conclave_core::machine::outcome::{Applied, Effect, Outcome};
 use conclave_core::seal::command_key::CommandKey;
 use conclave_core::seal::model::SealRecord;
 use conclave_core::seal::recovery_model::RecoveryGoal;
-use conclave_core::seal::renewal_model::{NextEpoch, NextWrappingKey, RekeyParams, Renewal};
+use conclave_core::seal::renewal_model::{
+    NextRootKeyMetadata, NextWrappingKey, RekeyParams, Renewal,
+};
 use conclave_core::seal::rewrap;
 use conclave_core::state::records::MemoryRecords;
 use std::collections::BTreeMap;
@@ -47,9 +49,9 @@ pub fn plan() -> RekeyParams {
     RekeyParams { shares: 3, threshold: 2, recipients: Vec::new(), excluded: [3].into() }
 }
 
-pub fn next_epoch(epoch: u32, generation: u32) -> NextEpoch {
+pub fn next_epoch(epoch: u32, generation: u32) -> NextRootKeyMetadata {
     let commitments = (1..=3).map(|index| public(share(epoch, index))).collect();
-    NextEpoch {
+    NextRootKeyMetadata {
         epoch,
         commitments,
         check_value: vec![1],

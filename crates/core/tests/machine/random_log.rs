@@ -19,7 +19,7 @@ use conclave_core::events::topic::Topic;
 use conclave_core::feature_levels;
 use conclave_core::ids::{InstanceId, MemberId, RecipientId, RequestId, RingId};
 use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset};
-use conclave_core::keys::model::MaterialOrigin;
+use conclave_core::keys::model::ImportExportFlags;
 use conclave_core::keys::usage_counts::UsageReportId;
 use conclave_core::machine::command::*;
 use conclave_core::machine::entry::*;
@@ -390,7 +390,7 @@ impl RandomLogGenerator {
         }
         if self.dice.chance(20) {
             command.origin =
-                Some(MaterialOrigin { imported: self.dice.chance(50), exportable: true });
+                Some(ImportExportFlags { imported: self.dice.chance(50), exportable: true });
         }
         if self.dice.chance(5) {
             command.description = "d".repeat(2_000);

@@ -1,7 +1,7 @@
 //! AES-256-GCM-SIV (RFC 8452).
 
 use super::aead::AeadKey;
-use crate::canonical::CanonicalFields;
+use crate::canonical::CanonicalEncoder;
 use crate::hierarchy::kdf;
 use aws_lc_rs::aead::AES_256_GCM_SIV;
 use conclave_formats::Algorithm;
@@ -16,7 +16,7 @@ pub(super) fn load(material: &[u8]) -> AeadKey {
         return load(material);
     }
     let mut expanded = Zeroizing::new([0; KEY_LEN]);
-    let context = CanonicalFields::new("conclave/aes-256-gcm-siv/v1").finish();
+    let context = CanonicalEncoder::new("conclave/aes-256-gcm-siv/v1").finish();
     kdf::derive("conclave/short-aes-key/v1", material, &context, &mut expanded[..]);
     load(&expanded[..])
 }

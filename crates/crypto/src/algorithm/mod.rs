@@ -26,12 +26,12 @@ impl LoadedKey {
 }
 
 /// The type that has the operations of one kind of [`LoadedKey`].
-pub trait TypedKey {
+pub trait LoadedKeyVariant {
     /// Returns the key if it is of this kind.
     fn of(key: &LoadedKey) -> Option<&Self>;
 }
 
-impl TypedKey for AeadKey {
+impl LoadedKeyVariant for AeadKey {
     fn of(key: &LoadedKey) -> Option<&AeadKey> {
         let LoadedKey::Aead(key) = key;
         Some(key)

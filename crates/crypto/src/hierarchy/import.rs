@@ -14,7 +14,7 @@ use subtle::ConstantTimeEq;
 use uuid::Uuid;
 
 use super::wrap::{WrapContext, WrapError};
-use crate::canonical::CanonicalFields;
+use crate::canonical::CanonicalEncoder;
 use crate::secret::SecretBytes;
 
 /// Length of an RSA-4096 ciphertext, in bytes.
@@ -33,7 +33,7 @@ pub enum ImportWrapScheme {
 
 /// The associated data that binds a wrapped import private key to its record.
 #[derive(Clone, Copy, Debug)]
-pub struct ImportContext {
+pub struct ImportKeyAad {
     /// The keyspace (one per init).
     pub keyspace_id: Uuid,
     /// The instance.
@@ -106,9 +106,9 @@ impl ImportUnwrapper {
     }
 }
 
-impl WrapContext for ImportContext {
+impl WrapContext for ImportKeyAad {
     fn encode(&self, generation: u32) -> Vec<u8> {
-        CanonicalFields::new("conclave/wrapped-import-key/v1")
+        CanonicalEncoder::new("conclave/wrapped-import-key/v1")
             .uuid(self.keyspace_id)
             .uuid(self.instance)
             .uuid(self.id)
@@ -156,7 +156,7 @@ mod tests {
     fn what_is_wrapped_opens_in_its_place_and_by_its_scheme() {
         let wrapping = WrappingKey::generate(&SeededEntropy::new(1), 1);
         let [keyspace_id, instance, id] = [1, 2, 3].map(Uuid::from_u128);
-        let context = ImportContext { keyspace_id, instance, id };
+        let context = ImportKeyAad { keyspace_id, instance, id };
         let ImportKeyPair { public, private } = ImportKeyPair::generate().unwrap();
         let sealed = context.seal(&wrapping, &private);
         let key = ImportUnwrapper::new(&context.open(&wrapping, &sealed).unwrap()).unwrap();
@@ -181,7 +181,7 @@ mod tests {
             assert!(key.unwrap(ImportWrapScheme::AesKwp, nonsense).is_err());
         }
 
-        let elsewhere = ImportContext { instance: Uuid::from_u128(9), ..context };
+        let elsewhere = ImportKeyAad { instance: Uuid::from_u128(9), ..context };
         assert!(elsewhere.open(&wrapping, &sealed).is_err());
     }
 

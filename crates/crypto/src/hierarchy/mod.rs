@@ -11,7 +11,7 @@ use conclave_formats::limits::ROOT_KEY_LEN;
 use subtle::ConstantTimeEq;
 use uuid::Uuid;
 
-use crate::canonical::CanonicalFields;
+use crate::canonical::CanonicalEncoder;
 use crate::secret::SecretBytes;
 
 /// Length of a wrapping key, bytes.
@@ -60,7 +60,7 @@ impl RootKey {
 
     /// Returns the key check value, which verifies a reconstructed root key and reveals nothing else about it.
     pub fn check_value(&self, keyspace_id: Uuid, epoch: u32) -> [u8; CHECK_VALUE_LEN] {
-        let context = CanonicalFields::new("conclave/root-key/check-value/v1")
+        let context = CanonicalEncoder::new("conclave/root-key/check-value/v1")
             .uuid(keyspace_id)
             .u32(epoch)
             .finish();

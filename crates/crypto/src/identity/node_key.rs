@@ -5,7 +5,7 @@ use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use conclave_core::ports::platform::Entropy;
 use conclave_formats::wiping_stack;
 
-use crate::canonical::CanonicalFields;
+use crate::canonical::CanonicalEncoder;
 use crate::secret::SecretBytes;
 use zeroize::Zeroizing;
 
@@ -98,7 +98,7 @@ pub fn verify(
 }
 
 fn to_be_signed(domain: &str, message: &[u8]) -> Vec<u8> {
-    CanonicalFields::new("conclave/node-signature/v1")
+    CanonicalEncoder::new("conclave/node-signature/v1")
         .bytes(domain.as_bytes())
         .bytes(message)
         .finish()

@@ -4,7 +4,7 @@ use aws_lc_rs::hmac::{self, HMAC_SHA256};
 use conclave_formats::wiping_stack;
 use uuid::Uuid;
 
-use crate::canonical::CanonicalFields;
+use crate::canonical::CanonicalEncoder;
 use crate::hierarchy::wrap::WrapContext;
 use crate::secret::SecretBytes;
 
@@ -13,16 +13,16 @@ pub const SECRET_BYTES: std::ops::RangeInclusive<usize> = 24..=64;
 
 /// The associated data that binds a wrapped webhook to its subscription.
 #[derive(Clone, Copy, Debug)]
-pub struct WebhookContext {
+pub struct WebhookWrapContext {
     /// The keyspace (one per init).
     pub keyspace_id: Uuid,
     /// The id of the subscription.
     pub id: Uuid,
 }
 
-impl WrapContext for WebhookContext {
+impl WrapContext for WebhookWrapContext {
     fn encode(&self, generation: u32) -> Vec<u8> {
-        CanonicalFields::new("conclave/wrapped-webhook/v1")
+        CanonicalEncoder::new("conclave/wrapped-webhook/v1")
             .uuid(self.keyspace_id)
             .uuid(self.id)
             .u32(generation)
@@ -91,13 +91,13 @@ mod tests {
     fn a_webhook_opens_in_its_place_only() {
         let wrapping = WrappingKey::generate(&SeededEntropy::new(1), 1);
         let [keyspace_id, id] = [1, 2].map(Uuid::from_u128);
-        let place = WebhookContext { keyspace_id, id };
+        let place = WebhookWrapContext { keyspace_id, id };
         let webhook = Webhook::new("https://hooks.example/T0/x", SecretBytes::copy_from(&[7; 24]));
         let sealed = place.seal(&wrapping, &webhook.join());
         let opened = Webhook::split(&place.open(&wrapping, &sealed).unwrap()).unwrap();
         assert_eq!(opened.url(), "https://hooks.example/T0/x");
         assert_eq!(opened.sign("a", 1, b"b"), webhook.sign("a", 1, b"b"));
-        let elsewhere = WebhookContext { id: Uuid::from_u128(3), ..place };
+        let elsewhere = WebhookWrapContext { id: Uuid::from_u128(3), ..place };
         assert!(elsewhere.open(&wrapping, &sealed).is_err());
         assert!(Webhook::split(&SecretBytes::copy_from(&[9, 1])).is_none());
     }

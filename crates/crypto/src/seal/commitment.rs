@@ -8,7 +8,7 @@ use uuid::Uuid;
 use zeroize::Zeroizing;
 
 use super::share::Share;
-use crate::canonical::CanonicalFields;
+use crate::canonical::CanonicalEncoder;
 use crate::hierarchy::kdf;
 use crate::identity::node_key::SIGNATURE_LEN;
 
@@ -52,7 +52,7 @@ pub fn sign(keyspace_id: Uuid, epoch: u32, share: &Share, message: &[u8]) -> [u8
 }
 
 fn proof_key(keyspace_id: Uuid, epoch: u32, share: &Share) -> Ed25519KeyPair {
-    let context = CanonicalFields::new("conclave/share-proof-key/v1")
+    let context = CanonicalEncoder::new("conclave/share-proof-key/v1")
         .uuid(keyspace_id)
         .u32(epoch)
         .u8(share.index())

@@ -3,15 +3,15 @@
 use conclave_core::machine::command::{WrappedMaterial, WrappedWrappingKey};
 use conclave_core::ports::platform::Entropy;
 use conclave_core::seal::renewal_model::NextWrappingKey;
-use conclave_core::seal::rewrap::SecretBinding;
+use conclave_core::seal::rewrap::WrappedSecretOwner;
 use uuid::Uuid;
 
-use crate::canonical::CanonicalFields;
-use crate::hierarchy::import::ImportContext;
+use crate::canonical::CanonicalEncoder;
+use crate::hierarchy::import::ImportKeyAad;
 use crate::hierarchy::wrap::{MaterialContext, WrapContext, WrapError, WrappingKeyContext};
 use crate::hierarchy::{RootKey, WrappingKey};
 use crate::identity::command_key::{self, CommandSigner};
-use crate::identity::webhook::WebhookContext;
+use crate::identity::webhook::WebhookWrapContext;
 use crate::secret::SecretBytes;
 
 /// A root key with the keyspace and epoch that its wrapped keys are bound to.
@@ -61,7 +61,7 @@ impl EpochRootKey {
 /// Unwraps `secret` with `old` and wraps it with `new`.
 pub fn rewrap(
     keyspace_id: Uuid,
-    place: SecretBinding,
+    place: WrappedSecretOwner,
     secret: &WrappedMaterial,
     old: &WrappingKey,
     new: &WrappingKey,
@@ -94,21 +94,21 @@ pub fn unpack(
     CommandSigner::unwrap(&expected.command_key, keyspace_id, &key).map(|_| key)
 }
 
-struct StoredSecretContext(Uuid, SecretBinding);
+struct StoredSecretContext(Uuid, WrappedSecretOwner);
 
 impl WrapContext for StoredSecretContext {
     fn encode(&self, generation: u32) -> Vec<u8> {
         let keyspace_id = self.0;
         match self.1 {
-            SecretBinding::Version(key, version, algorithm) => {
+            WrappedSecretOwner::Version(key, version, algorithm) => {
                 MaterialContext { keyspace_id, key_id: key.0, version, algorithm, generation }
                     .encode()
             }
-            SecretBinding::Import(instance, id) => {
-                ImportContext { keyspace_id, instance: instance.0, id: id.0 }.encode(generation)
+            WrappedSecretOwner::Import(instance, id) => {
+                ImportKeyAad { keyspace_id, instance: instance.0, id: id.0 }.encode(generation)
             }
-            SecretBinding::Webhook(id) => {
-                WebhookContext { keyspace_id, id: id.0 }.encode(generation)
+            WrappedSecretOwner::Webhook(id) => {
+                WebhookWrapContext { keyspace_id, id: id.0 }.encode(generation)
             }
         }
     }
@@ -118,6 +118,6 @@ struct NextWrappingKeyContext(Uuid);
 
 impl WrapContext for NextWrappingKeyContext {
     fn encode(&self, generation: u32) -> Vec<u8> {
-        CanonicalFields::new("conclave/next-wrapping-key/v1").uuid(self.0).u32(generation).finish()
+        CanonicalEncoder::new("conclave/next-wrapping-key/v1").uuid(self.0).u32(generation).finish()
     }
 }

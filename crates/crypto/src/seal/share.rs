@@ -16,7 +16,7 @@ pub struct Share(sharks::Share);
 
 /// An error from parsing a share from bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ShareError {
+pub enum ShareParseError {
     /// Fewer than two bytes.
     #[error("a share has an index and at least one byte")]
     TooShort,
@@ -29,15 +29,15 @@ pub enum ShareError {
 
 impl Share {
     /// Parses a share from its bytes: the index x, followed by the y values.
-    pub fn from_bytes(bytes: &[u8]) -> Result<Share, ShareError> {
+    pub fn from_bytes(bytes: &[u8]) -> Result<Share, ShareParseError> {
         if bytes.first() == Some(&0) {
-            return Err(ShareError::IndexZero);
+            return Err(ShareParseError::IndexZero);
         }
-        sharks::Share::try_from(bytes).map(Share).map_err(|_| ShareError::TooShort)
+        sharks::Share::try_from(bytes).map(Share).map_err(|_| ShareParseError::TooShort)
     }
 
     /// Extracts the share from its parsed text format.
-    pub fn from_text(text: &ShareText) -> Result<Share, ShareError> {
+    pub fn from_text(text: &ShareText) -> Result<Share, ShareParseError> {
         Share::from_bytes(text.bytes())
     }
 
@@ -79,9 +79,9 @@ mod tests {
 
     #[test]
     fn what_is_no_share_is_refused() {
-        assert_eq!(Share::from_bytes(&[]).unwrap_err(), ShareError::TooShort);
-        assert_eq!(Share::from_bytes(&[1]).unwrap_err(), ShareError::TooShort);
-        assert_eq!(Share::from_bytes(&[0, 1]).unwrap_err(), ShareError::IndexZero);
+        assert_eq!(Share::from_bytes(&[]).unwrap_err(), ShareParseError::TooShort);
+        assert_eq!(Share::from_bytes(&[1]).unwrap_err(), ShareParseError::TooShort);
+        assert_eq!(Share::from_bytes(&[0, 1]).unwrap_err(), ShareParseError::IndexZero);
         let share = Share::from_bytes(&[1, 2, 3]).unwrap();
         assert_eq!((share.index(), share.secret_len()), (1, 2));
         assert_eq!(share.to_bytes().to_vec(), [1, 2, 3]);

@@ -10,7 +10,7 @@ use conclave_formats::wiping_stack;
 
 /// An error from encrypting a share to an age recipient.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ShareFileError {
+pub enum ShareEncryptionError {
     /// The string is not an age X25519 recipient.
     #[error(
         "this is not an age recipient that Conclave takes; it begins with `age1` and comes from `age-keygen` (plugin, SSH and passphrase recipients are not taken)"
@@ -22,20 +22,23 @@ pub enum ShareFileError {
 }
 
 /// Validates an age recipient, so that a typo is detected before the root key is generated.
-pub fn check_recipient(recipient: &str) -> Result<(), ShareFileError> {
+pub fn check_recipient(recipient: &str) -> Result<(), ShareEncryptionError> {
     parse(recipient).map(|_| ())
 }
 
 /// Encrypts a share's text format to an `age1…` recipient, and returns an ASCII-armored age file.
-pub fn encrypt_share_to(recipient: &str, share: &ShareText) -> Result<String, ShareFileError> {
+pub fn encrypt_share_to(
+    recipient: &str,
+    share: &ShareText,
+) -> Result<String, ShareEncryptionError> {
     let recipient = parse(recipient)?;
     wiping_stack(|| age::encrypt_and_armor(&recipient, share.encode().as_bytes()))
-        .map_err(|_| ShareFileError::Encrypt)
+        .map_err(|_| ShareEncryptionError::Encrypt)
 }
 
-fn parse(recipient: &str) -> Result<Recipient, ShareFileError> {
+fn parse(recipient: &str) -> Result<Recipient, ShareEncryptionError> {
     // Bech32 may be written in upper case, which age itself does not accept.
-    recipient.trim_ascii().to_ascii_lowercase().parse().map_err(|_| ShareFileError::Recipient)
+    recipient.trim_ascii().to_ascii_lowercase().parse().map_err(|_| ShareEncryptionError::Recipient)
 }
 
 #[cfg(test)]
@@ -73,7 +76,11 @@ mod tests {
         let ssh =
             "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFgbhKpS2Hv0uJ7VWlNbmSvj3AYhhqfYnDd6bkhzrVbL";
         for recipient in ["", "age1", "age1yubikey1qqqq", ssh, &damaged] {
-            assert_eq!(check_recipient(recipient), Err(ShareFileError::Recipient), "{recipient}");
+            assert_eq!(
+                check_recipient(recipient),
+                Err(ShareEncryptionError::Recipient),
+                "{recipient}"
+            );
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::fixture::{Node, Reply};
 use conclave_api::testing::{DAY, TestCaller, request_id};
-use conclave_console::{Console, ConsoleTransport};
+use conclave_console::{Console, ConsoleTlsMode};
 use conclave_proto::v1::{self, KeyState};
 use http::{Request, request};
 
@@ -87,7 +87,7 @@ async fn sign_in_sets_a_protected_cookie_and_stays_within_the_console() {
 #[tokio::test]
 async fn on_loopback_the_cookie_needs_no_tls() {
     let mut node = node().await;
-    let console = Console::new(ConsoleTransport::Loopback, node.cluster.clock.clone());
+    let console = Console::new(ConsoleTlsMode::Loopback, node.cluster.clock.clone());
     node.router = node.cluster.nodes[0].router(vec![Box::new(console)]);
     let browser = Browser::signed_in(&node, &node.admin).await;
     assert!(browser.cookie.starts_with("conclave="));

@@ -1,7 +1,7 @@
 //! A fake node with its front ends.
 
 use conclave_api::testing::{FakeCluster, TestCaller};
-use conclave_console::{Console, ConsoleTransport};
+use conclave_console::{Console, ConsoleTlsMode};
 use conclave_front::{Connect, Disabled, FrontEnd, Router};
 use conclave_key_protect::KeyProtect;
 use http::{Response, request};
@@ -28,7 +28,7 @@ impl Node {
         let (cluster, admin, _) = FakeCluster::current(1).await;
         let clock = || cluster.clock.clone();
         let all: [(_, Box<dyn FrontEnd>); 3] = [
-            ("console.enabled", Box::new(Console::new(ConsoleTransport::Tls, clock()))),
+            ("console.enabled", Box::new(Console::new(ConsoleTlsMode::Tls, clock()))),
             ("key_protect.enabled", Box::new(KeyProtect::new(clock()))),
             ("json.enabled", Box::new(Connect::default())),
         ];

@@ -439,7 +439,7 @@ impl OpenraftCodec for VoteResponse<TypeConfig> {
 
 /// Serialized form of [`TransferLeaderRequest`].
 #[derive(Encode, Decode)]
-pub struct TransferRequestForm {
+pub struct TransferLeaderForm {
     #[n(0)]
     from: VoteForm,
     #[n(1)]
@@ -449,17 +449,17 @@ pub struct TransferRequestForm {
 }
 
 impl OpenraftCodec for TransferLeaderRequest<TypeConfig> {
-    type Form = TransferRequestForm;
+    type Form = TransferLeaderForm;
 
-    fn form(&self) -> TransferRequestForm {
-        TransferRequestForm {
+    fn form(&self) -> TransferLeaderForm {
+        TransferLeaderForm {
             from: self.from_leader().form(),
             to: *self.to_node_id(),
             last: self.last_log_id().map(OpenraftCodec::form),
         }
     }
 
-    fn from_form(form: TransferRequestForm) -> DecodeResult<Self> {
+    fn from_form(form: TransferLeaderForm) -> DecodeResult<Self> {
         let from = OpenraftCodec::from_form(form.from)?;
         Ok(TransferLeaderRequest::new(from, form.to, Option::from_form(form.last)?))
     }
@@ -467,7 +467,7 @@ impl OpenraftCodec for TransferLeaderRequest<TypeConfig> {
 
 /// Serialized form of the reason why a leadership transfer was rejected. Success is encoded as `None`.
 #[derive(Encode, Decode)]
-pub enum TransferErrorForm {
+pub enum TransferLeaderErrorForm {
     #[n(0)]
     VoteChanged {
         #[n(0)]
@@ -485,15 +485,18 @@ pub enum TransferErrorForm {
 }
 
 impl OpenraftCodec for Result<(), TransferLeaderError<TypeConfig>> {
-    type Form = Option<TransferErrorForm>;
+    type Form = Option<TransferLeaderErrorForm>;
 
     fn form(&self) -> Self::Form {
         self.as_ref().err().map(|error| match error {
             TransferLeaderError::VoteChanged { expected, actual } => {
-                TransferErrorForm::VoteChanged { expected: expected.form(), actual: actual.form() }
+                TransferLeaderErrorForm::VoteChanged {
+                    expected: expected.form(),
+                    actual: actual.form(),
+                }
             }
             TransferLeaderError::LogNotFlushed { expected, actual } => {
-                TransferErrorForm::LogNotFlushed {
+                TransferLeaderErrorForm::LogNotFlushed {
                     expected: expected.form(),
                     actual: actual.form(),
                 }
@@ -504,13 +507,13 @@ impl OpenraftCodec for Result<(), TransferLeaderError<TypeConfig>> {
     fn from_form(form: Self::Form) -> DecodeResult<Self> {
         let Some(error) = form else { return Ok(Ok(())) };
         Ok(Err(match error {
-            TransferErrorForm::VoteChanged { expected, actual } => {
+            TransferLeaderErrorForm::VoteChanged { expected, actual } => {
                 TransferLeaderError::VoteChanged {
                     expected: OpenraftCodec::from_form(expected)?,
                     actual: OpenraftCodec::from_form(actual)?,
                 }
             }
-            TransferErrorForm::LogNotFlushed { expected, actual } => {
+            TransferLeaderErrorForm::LogNotFlushed { expected, actual } => {
                 TransferLeaderError::LogNotFlushed {
                     expected: Option::from_form(expected)?,
                     actual: Option::from_form(actual)?,

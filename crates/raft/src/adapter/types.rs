@@ -41,7 +41,7 @@ pub type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>
 /// openraft's full metrics.
 pub type Metrics = openraft::RaftMetrics<TypeConfig>;
 /// The rarely changing part of openraft's metrics: role, vote, leader and membership.
-pub type ServerMetrics = openraft::metrics::RaftServerMetrics<TypeConfig>;
+pub type RaftRoleMetrics = openraft::metrics::RaftServerMetrics<TypeConfig>;
 /// A Raft AppendEntries request.
 pub type AppendRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
 /// A Raft AppendEntries response.

@@ -4,7 +4,7 @@ use super::applied_meta::read_applied;
 use super::applier::{ApplierHandle, ApplierJob, BATCH, EntryToApply};
 use super::snapshot::{SnapshotData, SnapshotTransfers, covered_by_file, covered_by_state};
 use crate::adapter::types::{LogId, Membership, SnapshotMeta, TypeConfig, io_error};
-use conclave_storage::{LogFile, ReadTxn, SnapshotStore, Spawner, StateFile};
+use conclave_storage::{LogFile, ReadTxn, SnapshotTempDir, Spawner, StateFile};
 use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 use openraft::type_config::alias::SnapshotOf;
@@ -31,7 +31,7 @@ impl StateMachineAdapter {
     pub fn new(
         state: StateFile,
         applier: ApplierHandle,
-        snapshots: SnapshotStore,
+        snapshots: SnapshotTempDir,
         spawner: Arc<dyn Spawner>,
         log: LogFile,
     ) -> StateMachineAdapter {

@@ -6,7 +6,7 @@
 use super::applied_meta::{APPLIED, AppliedMeta, membership_hash, read_applied};
 use super::digests::StateDigestHistory;
 use super::latest_state::{AppliedState, LatestAppliedState};
-use super::pacing::{ApplyPacer, AwaitedIndex};
+use super::pacing::{ApplyPacer, HighestAwaitedIndex};
 use super::scrub::ScrubChangeTracker;
 use super::state_sync::{CompletedSyncGuard, SYNC_AFTER_RECORDS, StateSyncer, WAIT_AFTER_RECORDS};
 use crate::adapter::types::{LogEntry, LogPayload, Membership, TypeConfig, io_error};
@@ -56,7 +56,7 @@ pub(super) enum ApplierJob {
 }
 
 /// The dependencies needed to open an `Applier`.
-pub struct ApplierParts {
+pub struct ApplierDependencies {
     /// The state file that entries are applied to.
     pub state: StateFile,
     /// The Raft log. The state is never synced ahead of the log.
@@ -94,7 +94,7 @@ pub struct Applier {
 pub struct ApplierHandle {
     jobs: mpsc::UnboundedSender<ApplierJob>,
     room: Arc<Semaphore>,
-    wanted: AwaitedIndex,
+    wanted: HighestAwaitedIndex,
     newest: LatestAppliedState,
     durable: watch::Receiver<Option<u64>>,
     /// Tells the scrub which records the applier has changed.
@@ -109,7 +109,7 @@ impl Applier {
     ///
     /// # Errors
     /// The applied metadata cannot be read.
-    pub fn open(parts: ApplierParts) -> io::Result<(Applier, ApplierHandle)> {
+    pub fn open(parts: ApplierDependencies) -> io::Result<(Applier, ApplierHandle)> {
         let read = parts.state.read();
         let meta = read_applied(&read)?;
         let (published, applied) = watch::channel(meta.index());
@@ -122,7 +122,7 @@ impl Applier {
         let (jobs, queue) = mpsc::unbounded_channel();
         let syncs = StateSyncer::new(parts.state.clone(), parts.log, parts.spawner, meta.index());
         let (durable, changes) = (syncs.durable(), Arc::<ScrubChangeTracker>::default());
-        let wanted = AwaitedIndex::default();
+        let wanted = HighestAwaitedIndex::default();
         let pace = ApplyPacer::new(&wanted, meta.index());
         let applier = Applier {
             state: parts.state,
@@ -448,8 +448,8 @@ mod tests {
     use conclave_core::state::digest::StateDigest;
     use conclave_core::state::records::RecordsRead;
     use conclave_storage::ThreadPriority;
-    use conclave_storage::disk::Task;
-    use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
+    use conclave_storage::disk::SpawnedFuture;
+    use conclave_testkit::{FatalErrorRecorder, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
     use openraft::vote::leader_id_std::CommittedLeaderId;
     use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -469,10 +469,10 @@ mod tests {
         openraft::Entry { log_id, payload }
     }
 
-    fn parts(observer: Arc<dyn ApplyObserver>, fatal: FatalHook) -> ApplierParts {
+    fn parts(observer: Arc<dyn ApplyObserver>, fatal: FatalHook) -> ApplierDependencies {
         let disk = Arc::new(SimDisk::default());
         let clock = Arc::new(ManualClock::default());
-        ApplierParts {
+        ApplierDependencies {
             state: StateFile::open(disk.clone(), clock, fatal.clone()).unwrap(),
             log: LogFile::open(disk, &TaskSpawner, fatal.clone(), SMALL_LOG).unwrap(),
             observer,
@@ -484,7 +484,8 @@ mod tests {
 
     /// Applies an entry, then a digest check against `agreed`. Returns the index flagged as mismatching, if any.
     async fn check_against(agreed: impl FnOnce(StateDigest) -> StateDigest) -> Option<u64> {
-        let parts = parts(Arc::new(LastIndexObserver::default()), FatalLog::default().hook());
+        let parts =
+            parts(Arc::new(LastIndexObserver::default()), FatalErrorRecorder::default().hook());
         let (applier, handle) = Applier::open(parts).unwrap();
         let digests = handle.digests.clone();
         let running = tokio::spawn(applier.run());
@@ -514,7 +515,7 @@ mod tests {
     #[tokio::test]
     async fn a_release_that_the_cluster_has_left_behind_goes_no_further() {
         for (level, goes_on) in [(2, true), (3, false)] {
-            let log = FatalLog::default();
+            let log = FatalErrorRecorder::default();
             let parts = parts(Arc::new(LastIndexObserver::default()), log.hook());
             let (applier, handle) = Applier::open(parts).unwrap();
             let applied = handle.applied.clone();
@@ -548,17 +549,19 @@ mod tests {
     struct FailingSpawner;
 
     impl Spawner for FailingSpawner {
-        fn spawn(&self, _: &str, _: ThreadPriority, _: Task) -> io::Result<()> {
+        fn spawn(&self, _: &str, _: ThreadPriority, _: SpawnedFuture) -> io::Result<()> {
             Err(io::ErrorKind::WouldBlock.into())
         }
     }
 
     #[tokio::test]
     async fn an_applier_that_cannot_go_on_ends_the_node() {
-        let log = FatalLog::default();
+        let log = FatalErrorRecorder::default();
         let spawner = Arc::new(FailingSpawner);
-        let parts =
-            ApplierParts { spawner, ..parts(Arc::new(LastIndexObserver::default()), log.hook()) };
+        let parts = ApplierDependencies {
+            spawner,
+            ..parts(Arc::new(LastIndexObserver::default()), log.hook())
+        };
         let (applier, handle) = Applier::open(parts).unwrap();
         handle.apply(vec![(entry(1, EntryPayload::Blank), None)]).await.unwrap();
         handle.sync_soon();
@@ -570,7 +573,7 @@ mod tests {
     /// Returns the index that the observer had been notified of when a reader waiting for index 1 was woken.
     async fn told_before_published() -> u64 {
         let told = Arc::new(LastIndexObserver::default());
-        let parts = parts(told.clone(), FatalLog::default().hook());
+        let parts = parts(told.clone(), FatalErrorRecorder::default().hook());
         let (applier, handle) = Applier::open(parts).unwrap();
         let mut applied = handle.applied.clone();
         tokio::spawn(applier.run());

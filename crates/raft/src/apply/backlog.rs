@@ -16,7 +16,7 @@ const SHORT_BACKLOG: u64 = LONG_BACKLOG / 10;
 pub(super) const MAX_CHECK_DELAY: Duration = Duration::from_secs(300);
 
 /// Decides whether an integrity check should be postponed because the member has many entries to apply.
-pub(crate) struct ApplyBacklog {
+pub(crate) struct ApplyBacklogCheck {
     log: LogFile,
     applied: watch::Receiver<Option<u64>>,
     /// The commit index last reported by a leader. The local log understates the backlog while catching up.
@@ -24,14 +24,14 @@ pub(crate) struct ApplyBacklog {
     waits_until: Instant,
 }
 
-impl ApplyBacklog {
+impl ApplyBacklogCheck {
     /// Creates the backlog monitor for an integrity check that is due now.
     pub(crate) fn new(
         log: LogFile,
         applied: watch::Receiver<Option<u64>>,
         heard: Arc<AtomicU64>,
-    ) -> ApplyBacklog {
-        ApplyBacklog { log, applied, heard, waits_until: Instant::now() + MAX_CHECK_DELAY }
+    ) -> ApplyBacklogCheck {
+        ApplyBacklogCheck { log, applied, heard, waits_until: Instant::now() + MAX_CHECK_DELAY }
     }
 
     /// Whether the check should wait, because the member is catching up.

@@ -4,7 +4,7 @@ use super::applied_meta::AppliedMeta;
 use arc_swap::ArcSwap;
 use conclave_core::machine::entry::EntryTime;
 use conclave_core::machine::model::UnconfirmedClockJump;
-use conclave_core::ports::replica::StateRead;
+use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
 use conclave_core::state::records::{Record, RecordsRead, Table};
 use conclave_storage::ReadTxn;
@@ -129,7 +129,7 @@ impl RecordsRead for AppliedStateReader {
     }
 }
 
-impl StateRead for AppliedStateReader {
+impl AppliedStateRecords for AppliedStateReader {
     fn applied_index(&self) -> u64 {
         self.0.index.unwrap_or(0)
     }

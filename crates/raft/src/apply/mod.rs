@@ -14,8 +14,8 @@ mod state_sync;
 
 pub use adapter::{SnapshotBuilder, StateMachineAdapter};
 pub(crate) use applied_meta::{APPLIED, AppliedMeta, membership_hash, read_applied};
-pub use applier::{Applier, ApplierHandle, ApplierParts};
-pub(crate) use backlog::ApplyBacklog;
+pub use applier::{Applier, ApplierDependencies, ApplierHandle};
+pub(crate) use backlog::ApplyBacklogCheck;
 pub use digests::StateDigestHistory;
 pub(crate) use digests::mismatch;
 pub(crate) use latest_state::AppliedStateReader;

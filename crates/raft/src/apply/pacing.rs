@@ -19,9 +19,9 @@ pub(crate) fn pause_after(entries: u64) -> Duration {
 
 /// The highest log index that a caller is waiting to see applied.
 #[derive(Clone, Default)]
-pub(super) struct AwaitedIndex(watch::Sender<Option<u64>>);
+pub(super) struct HighestAwaitedIndex(watch::Sender<Option<u64>>);
 
-impl AwaitedIndex {
+impl HighestAwaitedIndex {
     /// Requests that all entries up to `index` be applied without delay.
     pub(super) fn raise(&self, index: u64) {
         self.0.send_if_modified(|wanted| {
@@ -40,7 +40,7 @@ pub(super) struct ApplyPacer {
 }
 
 impl ApplyPacer {
-    pub(super) fn new(wanted: &AwaitedIndex, applied: Option<u64>) -> ApplyPacer {
+    pub(super) fn new(wanted: &HighestAwaitedIndex, applied: Option<u64>) -> ApplyPacer {
         ApplyPacer { wanted: wanted.0.subscribe(), last: (Instant::now(), applied) }
     }
 
@@ -62,7 +62,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn batches_wait_only_under_load_and_while_nobody_else_does() {
-        let wanted = AwaitedIndex::default();
+        let wanted = HighestAwaitedIndex::default();
         let mut pace = ApplyPacer::new(&wanted, Some(1));
         let mut waits_ms = async |applied| {
             let begun = Instant::now();

@@ -6,7 +6,7 @@
 //! value added.
 
 use super::applied_meta::read_applied;
-use super::backlog::ApplyBacklog;
+use super::backlog::ApplyBacklogCheck;
 use conclave_core::state::digest::{StateDigest, TouchedRecordKey};
 use conclave_core::state::records::{RecordsRead, Table};
 use conclave_storage::{DataLossKind, FatalHook, ReadTxn, Spawner, StateFile, ThreadPriority};
@@ -154,7 +154,7 @@ impl Drop for StateScrub {
 async fn add_up(
     state: StateFile,
     changes: Arc<ScrubChangeTracker>,
-    mut backlog: ApplyBacklog,
+    mut backlog: ApplyBacklogCheck,
 ) -> Option<StateScrub> {
     loop {
         let mut scrub = StateScrub::begin(state.clone(), changes.clone());
@@ -175,7 +175,7 @@ async fn add_up(
 pub(crate) fn scrub(
     state: StateFile,
     changes: Arc<ScrubChangeTracker>,
-    backlog: ApplyBacklog,
+    backlog: ApplyBacklogCheck,
     spawner: &dyn Spawner,
     fatal: FatalHook,
 ) {
@@ -203,7 +203,9 @@ mod tests {
     use crate::apply::backlog::{LONG_BACKLOG, MAX_CHECK_DELAY};
     use conclave_core::state::records::Records;
     use conclave_storage::LogFile;
-    use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SeededRng, SimDisk, TaskSpawner};
+    use conclave_testkit::{
+        FatalErrorRecorder, ManualClock, SMALL_LOG, SeededRng, SimDisk, TaskSpawner,
+    };
     use futures::poll;
     use std::time::Duration;
 
@@ -241,7 +243,7 @@ mod tests {
             let (mut dice, mut digest) = (SeededRng::new(seed), StateDigest::default());
             let clock = Arc::new(ManualClock::default());
             let disk = Arc::new(SimDisk::default());
-            let state = StateFile::open(disk, clock, FatalLog::default().hook()).unwrap();
+            let state = StateFile::open(disk, clock, FatalErrorRecorder::default().hook()).unwrap();
             let changes = Arc::new(ScrubChangeTracker::default());
             let mut work =
                 |times| (0..times).for_each(|_| change(&state, &changes, &mut digest, &mut dice));
@@ -269,7 +271,7 @@ mod tests {
     /// Returns how long a scrub takes if a long backlog appears and is applied up to `applied_in_the_end`.
     async fn waited_by_a_scrub(applied_in_the_end: u64) -> Duration {
         let begun = tokio::time::Instant::now();
-        let (disk, fatal) = (Arc::new(SimDisk::default()), FatalLog::default());
+        let (disk, fatal) = (Arc::new(SimDisk::default()), FatalErrorRecorder::default());
         let clock = Arc::new(ManualClock::default());
         let state = StateFile::open(disk.clone(), clock, fatal.hook()).unwrap();
         let log = LogFile::open(disk, &TaskSpawner, fatal.hook(), SMALL_LOG).unwrap();
@@ -277,7 +279,7 @@ mod tests {
         let (changes, mut digest) =
             (Arc::new(ScrubChangeTracker::default()), StateDigest::default());
         let is_following = || matches!(*changes.lock(), ChangedRecords::Records(_));
-        let backlog = ApplyBacklog::new(log.clone(), applied, Arc::default());
+        let backlog = ApplyBacklogCheck::new(log.clone(), applied, Arc::default());
         let mut scrub = std::pin::pin!(add_up(state.clone(), changes.clone(), backlog));
         assert!(poll!(&mut scrub).is_pending() && is_following());
 
@@ -300,7 +302,8 @@ mod tests {
     #[test]
     fn the_file_does_not_grow_with_what_changes_meanwhile() {
         let (disk, clock) = (Arc::new(SimDisk::default()), Arc::new(ManualClock::default()));
-        let state = StateFile::open(disk.clone(), clock, FatalLog::default().hook()).unwrap();
+        let state =
+            StateFile::open(disk.clone(), clock, FatalErrorRecorder::default().hook()).unwrap();
         let changes = Arc::new(ScrubChangeTracker::default());
         let overwrite = || {
             let mut batch = state.begin();

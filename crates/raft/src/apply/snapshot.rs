@@ -9,7 +9,7 @@ use conclave_core::state::MEMBERSHIP;
 use conclave_core::state::digest::StateDigest;
 use conclave_core::state::records::Table;
 use conclave_storage::{
-    ReadTxn, SnapshotError, SnapshotFile, SnapshotItem, SnapshotStore, SnapshotStream, Spawner,
+    ReadTxn, SnapshotError, SnapshotFile, SnapshotItem, SnapshotStream, SnapshotTempDir, Spawner,
     StagedStateFile, StateFile, ThreadPriority,
 };
 use parking_lot::Mutex;
@@ -31,22 +31,22 @@ pub enum SnapshotData {
     /// A snapshot file of this member's state, already written for sending.
     File(SnapshotFile),
     /// A state built from a peer's snapshot, ready to replace this member's state.
-    New(UninstalledState),
+    New(StagedSnapshotState),
 }
 
 /// A state built from a received snapshot. If dropped uninstalled, it is sent back to the thread that built it, because
 /// deleting it needs disk syncs that must not block the Raft thread.
 #[derive(Debug)]
-pub struct UninstalledState(Option<(StagedStateFile, oneshot::Sender<StagedStateFile>)>);
+pub struct StagedSnapshotState(Option<(StagedStateFile, oneshot::Sender<StagedStateFile>)>);
 
-impl UninstalledState {
+impl StagedSnapshotState {
     /// Takes ownership of the state, so that it is not returned to the thread that built it.
     fn take(mut self) -> Option<StagedStateFile> {
         self.0.take().map(|(state, _)| state)
     }
 }
 
-impl Drop for UninstalledState {
+impl Drop for StagedSnapshotState {
     fn drop(&mut self) {
         if let Some((state, lender)) = self.0.take() {
             // The building thread is gone only if the node is stopping.
@@ -61,7 +61,7 @@ pub(crate) struct ReceivedSnapshot {
     pub(crate) digest: StateDigest,
     /// Whether the membership hash in the snapshot's records matches the membership in its metadata.
     pub(crate) has_its_membership: bool,
-    pub(crate) state: UninstalledState,
+    pub(crate) state: StagedSnapshotState,
 }
 
 /// Returns the snapshot metadata (last applied log id and membership) of a state.
@@ -95,7 +95,7 @@ fn has_membership(file: &SnapshotFile, membership: &Membership) -> io::Result<bo
 #[derive(Clone)]
 pub(crate) struct SnapshotTransfers {
     state: StateFile,
-    store: SnapshotStore,
+    store: SnapshotTempDir,
     spawner: Arc<dyn Spawner>,
     sending: Arc<SnapshotSendState>,
 }
@@ -124,7 +124,7 @@ const SNAPSHOT_FILE_TTL: Duration = Duration::from_secs(600);
 impl SnapshotTransfers {
     pub(crate) fn new(
         state: StateFile,
-        store: SnapshotStore,
+        store: SnapshotTempDir,
         spawner: Arc<dyn Spawner>,
     ) -> SnapshotTransfers {
         SnapshotTransfers { state, store, spawner, sending: Arc::default() }
@@ -229,7 +229,7 @@ impl SnapshotTransfers {
                 let new = state.build(&file)?;
                 let (meta, digest) = (covered_by_file(&file)?, new.digest());
                 let has_its_membership = has_membership(&file, &meta.last_membership)?;
-                let state = UninstalledState(Some((new, lender)));
+                let state = StagedSnapshotState(Some((new, lender)));
                 Ok(ReceivedSnapshot { meta, digest, has_its_membership, state })
             });
             // If the caller has given up, the result is dropped here, which deletes its files.
@@ -297,15 +297,15 @@ impl SnapshotReceiver {
 mod tests {
     use super::*;
     use conclave_storage::limits::MAX_READ_AGE_MS;
-    use conclave_testkit::{FatalLog, ManualClock, SimDisk, TaskSpawner};
+    use conclave_testkit::{FatalErrorRecorder, ManualClock, SimDisk, TaskSpawner};
 
     /// Otherwise a leader that is always busy could never send a snapshot.
     #[tokio::test]
     async fn a_snapshot_that_took_too_long_is_given_more_time() {
         let (disk, clock) = (Arc::new(SimDisk::default()), Arc::new(ManualClock::default()));
-        let fatal = FatalLog::default().hook();
+        let fatal = FatalErrorRecorder::default().hook();
         let state = StateFile::open(disk.clone(), clock.clone(), fatal).unwrap();
-        let store = SnapshotStore::open(disk).unwrap();
+        let store = SnapshotTempDir::open(disk).unwrap();
         let snapshots = SnapshotTransfers::new(state.clone(), store, Arc::new(TaskSpawner));
         let mut written = Vec::new();
         for times in [1, 1, 3, 3, 2, 1] {

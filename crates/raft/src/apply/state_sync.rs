@@ -128,12 +128,12 @@ async fn sync_log_to(log: &LogFile, applied: Option<u64>) -> Result<(), LogFailu
 mod tests {
     use super::*;
     use conclave_core::state::records::{Records, Table};
-    use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
+    use conclave_testkit::{FatalErrorRecorder, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
 
     /// The log is purged up to the reported durable index, so that index must not advance before the sync.
     #[tokio::test]
     async fn the_state_is_called_durable_after_its_sync() {
-        let (disk, fatal) = (Arc::new(SimDisk::default()), FatalLog::default());
+        let (disk, fatal) = (Arc::new(SimDisk::default()), FatalErrorRecorder::default());
         let clock = Arc::new(ManualClock::default());
         let state = StateFile::open(disk.clone(), clock, fatal.hook()).unwrap();
         let log = LogFile::open(disk.clone(), &TaskSpawner, fatal.hook(), SMALL_LOG).unwrap();

@@ -3,10 +3,10 @@
 
 use crate::local::LocalMember;
 use crate::status::StatusReporter;
-use crate::status::clock_poll::ClockPoll;
+use crate::status::clock_poll::ClockPollResult;
 use crate::transport::messages::ProposalOutcome;
 use crate::write::propose::Proposer;
-use conclave_core::audit::JournalHead;
+use conclave_core::audit::WorkerAuditLogHead;
 use conclave_core::feature_levels::AUDIT_FILES;
 use conclave_core::machine::command::{AnchorAudit, Command};
 use conclave_core::machine::entry::reached_by_majority;
@@ -31,18 +31,18 @@ const MAX_JOURNALS: usize = 66;
 
 /// Proposes audit anchors, and remembers the time and the journal positions of this member's last one.
 #[derive(Default)]
-pub(crate) struct AuditAnchorWriter {
+pub(crate) struct AuditAnchorProposer {
     at: Option<Instant>,
-    journals: BTreeMap<(u64, u32), JournalHead>,
+    journals: BTreeMap<(u64, u32), WorkerAuditLogHead>,
 }
 
-impl AuditAnchorWriter {
+impl AuditAnchorProposer {
     /// On the leader, proposes an audit anchor if one is due and something has changed.
     pub(crate) async fn write(
         &mut self,
         status: &StatusReporter,
         proposer: &Proposer,
-        poll: &ClockPoll,
+        poll: &ClockPollResult,
     ) {
         let local = &status.local;
         let is_early = self.at.is_some_and(|at| at.elapsed() < ANCHOR_INTERVAL);
@@ -69,7 +69,7 @@ impl AuditAnchorWriter {
         configs: &[BTreeSet<u64>],
         reports: &BTreeMap<u64, NodeReport>,
     ) -> Option<AnchorAudit> {
-        let journals: Vec<JournalHead> = local
+        let journals: Vec<WorkerAuditLogHead> = local
             .members()
             .iter()
             .flat_map(|member| own_journals(member, reports))
@@ -86,10 +86,11 @@ impl AuditAnchorWriter {
 }
 
 /// Returns the positions that a member reports for its own audit journals, ignoring any for other members.
-fn own_journals(member: &Member, reports: &BTreeMap<u64, NodeReport>) -> Vec<JournalHead> {
+fn own_journals(member: &Member, reports: &BTreeMap<u64, NodeReport>) -> Vec<WorkerAuditLogHead> {
     let files = reports.get(&member.member).and_then(|report| report.audit.as_ref());
     let journals = files.map_or(&[][..], |files| &files.journals[..]);
-    let is_own = |end: &&JournalHead| (end.member, end.node) == (member.member, member.node_id);
+    let is_own =
+        |end: &&WorkerAuditLogHead| (end.member, end.node) == (member.member, member.node_id);
     journals.iter().filter(is_own).take(MAX_JOURNALS).copied().collect()
 }
 
@@ -152,7 +153,13 @@ mod tests {
 
     #[test]
     fn a_member_speaks_for_its_own_journals_only() {
-        let end = |member, node| JournalHead { member, node, worker: 1, records: 5, link: [1; 16] };
+        let end = |member, node| WorkerAuditLogHead {
+            member,
+            node,
+            worker: 1,
+            records: 5,
+            link: [1; 16],
+        };
         let journals = vec![end(7, 1), end(8, 1), end(7, 2)];
         let audit = Some(AuditFileProgress { changes: 0, journals });
         let reports = BTreeMap::from([(7, NodeReport { audit, ..NodeReport::default() })]);

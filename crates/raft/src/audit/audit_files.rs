@@ -34,7 +34,7 @@ const PAGE: u64 = 1_000;
 const FILE: usize = 50_000;
 
 /// Keeps this member's control-plane audit files complete, and reads them for peers.
-pub(crate) struct AuditArchiver {
+pub(crate) struct ControlAuditArchiver {
     pub(crate) local: Arc<LocalMember>,
     /// Held while reading records for a peer, so that only one such read runs at a time.
     pub(crate) reads_changes: tokio::sync::Mutex<()>,
@@ -48,7 +48,7 @@ struct AuditFileCheckState {
 }
 
 /// Copies control-plane audit records from the state machine to files until the member stops.
-pub(crate) async fn run_audit_copier(archiver: Arc<AuditArchiver>) {
+pub(crate) async fn run_audit_copier(archiver: Arc<ControlAuditArchiver>) {
     let local = &archiver.local;
     let mut ahead: Option<Instant> = None;
     while !local.is_stopping() {
@@ -72,7 +72,7 @@ pub(crate) async fn run_audit_copier(archiver: Arc<AuditArchiver>) {
 }
 
 /// Detects missing or modified audit files and refetches their records, until the member stops.
-pub(crate) async fn run_audit_repair(archiver: Arc<AuditArchiver>) {
+pub(crate) async fn run_audit_repair(archiver: Arc<ControlAuditArchiver>) {
     let local = &archiver.local;
     let (mut found, mut nowhere, mut is_checked) = (AuditFileCheckState::default(), None, false);
     let backlog = local.backlog();
@@ -92,7 +92,7 @@ pub(crate) async fn run_audit_repair(archiver: Arc<AuditArchiver>) {
     }
 }
 
-impl AuditArchiver {
+impl ControlAuditArchiver {
     /// Runs blocking disk I/O on a background thread. Returns `None` if no thread can be spawned.
     async fn on_disk<T: Send + 'static>(
         &self,

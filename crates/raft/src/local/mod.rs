@@ -3,8 +3,8 @@
 
 mod members;
 
-use crate::adapter::types::{Metrics, ServerMetrics};
-use crate::apply::{ApplierHandle, ApplyBacklog, Raft, StateMachineAdapter};
+use crate::adapter::types::{Metrics, RaftRoleMetrics};
+use crate::apply::{ApplierHandle, ApplyBacklogCheck, Raft, StateMachineAdapter};
 use crate::config::{MAX_ENTRIES_IN_FLIGHT, RaftConfig, RaftDependencies};
 use crate::transport::PeerTransport;
 use crate::transport::messages::{PROTOCOL, PeerHeader};
@@ -106,7 +106,7 @@ impl LocalMember {
     }
 
     /// Calls `look` on the current role, vote and membership without cloning them, as this is on the hot path.
-    pub(crate) fn server<T>(&self, look: impl FnOnce(&ServerMetrics) -> T) -> Option<T> {
+    pub(crate) fn server<T>(&self, look: impl FnOnce(&RaftRoleMetrics) -> T) -> Option<T> {
         self.raft.get().map(|raft| look(&raft.server_metrics().borrow_watched()))
     }
 
@@ -122,8 +122,12 @@ impl LocalMember {
         applied.wait_for(|reached| *reached >= Some(index)).await.is_ok()
     }
 
-    pub(crate) fn backlog(&self) -> ApplyBacklog {
-        ApplyBacklog::new(self.log.clone(), self.applier.applied.clone(), self.heard_commit.clone())
+    pub(crate) fn backlog(&self) -> ApplyBacklogCheck {
+        ApplyBacklogCheck::new(
+            self.log.clone(),
+            self.applier.applied.clone(),
+            self.heard_commit.clone(),
+        )
     }
 
     /// Returns the index of the last applied entry.

@@ -1,9 +1,9 @@
 //! Polls the voters' clocks periodically, and acts on the results.
 
-use super::MaintenanceTasks;
-use crate::audit::anchors::AuditAnchorWriter;
+use super::MaintenanceContext;
+use crate::audit::anchors::AuditAnchorProposer;
 use crate::membership::leadership_transfer::transfer_leadership;
-use crate::status::clock_poll::ClockPoll;
+use crate::status::clock_poll::ClockPollResult;
 use crate::time::LEADER_POLL_INTERVAL;
 use conclave_core::machine::command::{Command, SettleTime};
 use std::sync::Arc;
@@ -22,9 +22,9 @@ const POLLS_BEFORE_TRANSFER: u32 = 5;
 const TIME_FLUSH_INTERVAL: Duration = Duration::from_secs(30 * 60);
 
 /// Polls the voters' clocks until the member stops. On the leader, also proposes audit anchors.
-pub(crate) async fn run_clock_poller(tasks: Arc<MaintenanceTasks>) {
+pub(crate) async fn run_clock_poller(tasks: Arc<MaintenanceContext>) {
     let mut asked: Option<Instant> = None;
-    let (mut better, mut noted, mut anchors) = (0, Instant::now(), AuditAnchorWriter::default());
+    let (mut better, mut noted, mut anchors) = (0, Instant::now(), AuditAnchorProposer::default());
     while !tasks.local.is_stopping() {
         let leads = tasks.local.is_leader();
         let is_in_doubt = tasks.clock.estimate.is_in_doubt();
@@ -66,9 +66,9 @@ pub(crate) async fn run_clock_poller(tasks: Arc<MaintenanceTasks>) {
     }
 }
 
-impl MaintenanceTasks {
+impl MaintenanceContext {
     /// On the leader, accepts a forward clock jump once the clocks have agreed long enough, if most voters were off.
-    async fn settle(&self, answers: &ClockPoll) {
+    async fn settle(&self, answers: &ClockPollResult) {
         let held = self.local.applier.newest().held();
         let (Some(held), Some(now)) = (held, self.clock.now()) else { return };
         let settled_ms = u64::try_from(self.local.config.settle.as_millis()).unwrap_or(u64::MAX);

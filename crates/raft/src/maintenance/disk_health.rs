@@ -6,7 +6,7 @@
 //! disk keeps hanging, the process exits, since a restart may help. A full disk never stops the process: writes wait
 //! for space.
 
-use super::MaintenanceTasks;
+use super::MaintenanceContext;
 use crate::apply::Raft;
 use crate::membership::leadership_transfer::transfer_leadership;
 use conclave_core::health::alarms::AlarmKind;
@@ -24,7 +24,7 @@ const MAX_DISK_HANG: Duration = Duration::from_secs(30);
 /// How long a peer has to report that its disk is healthy.
 const PEER_REPORT_TIMEOUT: Duration = Duration::from_millis(200);
 
-impl MaintenanceTasks {
+impl MaintenanceContext {
     /// Returns whether a majority of voters, not counting this member, have healthy disks. If not, exiting would not
     /// help the cluster, and the node would have to be unsealed again.
     async fn peers_have_healthy_quorum(&self) -> bool {
@@ -48,7 +48,7 @@ impl MaintenanceTasks {
 }
 
 /// Watches the writes to the log until the member stops.
-pub(crate) async fn watch_disk(tasks: Arc<MaintenanceTasks>, raft: Raft) {
+pub(crate) async fn watch_disk(tasks: Arc<MaintenanceContext>, raft: Raft) {
     let local = &tasks.local;
     let patience = local.config.election;
     let (mut tried, mut looks): (Option<Instant>, u32) = (None, 0);
@@ -88,7 +88,7 @@ pub(crate) async fn watch_disk(tasks: Arc<MaintenanceTasks>, raft: Raft) {
     }
 }
 
-fn changed(tasks: &MaintenanceTasks, hangs: bool) {
+fn changed(tasks: &MaintenanceContext, hangs: bool) {
     if !hangs {
         tracing::info!("the disk writes again");
         return tasks.local.deps.alarms.clear(AlarmKind::DiskHangs);

@@ -1,7 +1,7 @@
 //! The feature level of the cluster, see [`conclave_core::feature_levels`]: the leader raises it once every member
 //! supports a higher one.
 
-use super::MaintenanceTasks;
+use super::MaintenanceContext;
 use crate::transport::messages::ProposalOutcome;
 use conclave_core::machine::command::{Command, RaiseFeatureLevel};
 use futures::future::join_all;
@@ -15,7 +15,7 @@ const LEVEL_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 ///
 /// An unresponsive member may run an older release, so it blocks the raise. Before initialization a minority does not:
 /// one node that is down, with no data to lose, must not leave a new cluster without signed commands.
-pub(crate) async fn raise_feature_level(tasks: Arc<MaintenanceTasks>) {
+pub(crate) async fn raise_feature_level(tasks: Arc<MaintenanceContext>) {
     let leads = tasks.local.is_leader();
     let level = tasks.local.applier.newest().feature_level();
     if !leads || tasks.local.config.feature_level <= level {

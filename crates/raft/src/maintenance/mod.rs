@@ -7,8 +7,8 @@ pub(crate) mod supervisor;
 pub(crate) mod timer_ticks;
 
 use crate::local::LocalMember;
-use crate::membership::MembershipManager;
-use crate::replication::Replication;
+use crate::membership::PeerTracker;
+use crate::replication::SharedReplicationState;
 use crate::status::StatusReporter;
 use crate::time::clock::ClusterClock;
 use crate::validate::PeerValidator;
@@ -16,12 +16,12 @@ use crate::write::propose::Proposer;
 use std::sync::Arc;
 
 /// The parts of the member that the periodic tasks act on.
-pub(crate) struct MaintenanceTasks {
+pub(crate) struct MaintenanceContext {
     pub(crate) local: Arc<LocalMember>,
     pub(crate) clock: Arc<ClusterClock>,
     pub(crate) status: Arc<StatusReporter>,
-    pub(crate) replication: Arc<Replication>,
+    pub(crate) replication: Arc<SharedReplicationState>,
     pub(crate) validator: Arc<PeerValidator>,
     pub(crate) proposer: Arc<Proposer>,
-    pub(crate) membership: Arc<MembershipManager>,
+    pub(crate) membership: Arc<PeerTracker>,
 }

@@ -1,7 +1,7 @@
 //! Supervises a running member: syncs and scrubs the state periodically, compares state digests across replicas,
 //! records the followers' progress for rollback detection, and stops the process if Raft stops unexpectedly.
 
-use super::MaintenanceTasks;
+use super::MaintenanceContext;
 use super::feature_level::raise_feature_level;
 use crate::adapter::types::{LogPayload, Metrics};
 use crate::apply::{self, Raft, mismatch};
@@ -35,7 +35,7 @@ const DIGEST_TIMEOUT: Duration = Duration::from_secs(2);
 const SCRUB_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
 
 /// Runs the periodic syncs, scrubs, digest checks and feature level checks until the member stops.
-pub(crate) async fn supervise_member(tasks: Arc<MaintenanceTasks>, raft: Raft) {
+pub(crate) async fn supervise_member(tasks: Arc<MaintenanceContext>, raft: Raft) {
     let local = &tasks.local;
     // Wait on the data metrics: the full metrics are republished after every message, changed or not.
     let mut news = raft.data_metrics();
@@ -91,7 +91,7 @@ pub(crate) async fn supervise_member(tasks: Arc<MaintenanceTasks>, raft: Raft) {
 }
 
 /// On the leader, starts a digest comparison if at least `after` entries were applied since the last one.
-fn check_digest(tasks: &Arc<MaintenanceTasks>, raft: &Raft, checked: &mut u64, after: u64) {
+fn check_digest(tasks: &Arc<MaintenanceContext>, raft: &Raft, checked: &mut u64, after: u64) {
     let applied = tasks.local.applied().unwrap_or(0);
     let leads = tasks.local.is_leader();
     if !leads || applied < checked.saturating_add(after) {
@@ -104,7 +104,7 @@ fn check_digest(tasks: &Arc<MaintenanceTasks>, raft: &Raft, checked: &mut u64, a
 
 /// Collects the voters' digests at `index`, and proposes a `DigestCheck` only if a majority agrees. A diverged replica
 /// is therefore the only one to stop, even if it is the leader.
-async fn compare_states(tasks: Arc<MaintenanceTasks>, raft: Raft, index: u64) {
+async fn compare_states(tasks: Arc<MaintenanceContext>, raft: Raft, index: u64) {
     let Some(digest) = tasks.local.applier.digests.at(index) else { return };
     if tasks.compare_digest_with_voters(index, digest).await == DigestComparison::Agreed {
         let proposed = raft.client_write_ff(LogPayload::DigestCheck { index, digest }, None);
@@ -116,7 +116,7 @@ async fn compare_states(tasks: Arc<MaintenanceTasks>, raft: Raft, index: u64) {
 
 /// Verifies the leader's claim that this member's state has diverged. The leader could be lying, so this member polls
 /// the voters until a majority agrees on a digest.
-async fn verify_digest_mismatch(tasks: Arc<MaintenanceTasks>, index: u64) {
+async fn verify_digest_mismatch(tasks: Arc<MaintenanceContext>, index: u64) {
     if Mutant::DigestsBelieved.active() {
         return tasks.local.deps.fatal.raise_lost(DataLossKind::State, "the leader says so");
     }
@@ -134,7 +134,7 @@ async fn verify_digest_mismatch(tasks: Arc<MaintenanceTasks>, index: u64) {
     }
 }
 
-impl MaintenanceTasks {
+impl MaintenanceContext {
     /// Compares `digest`, this member's digest at `index`, with those of the voters. Stops this member if a majority
     /// agrees on a different one.
     async fn compare_digest_with_voters(
@@ -178,7 +178,7 @@ fn compare(own: &str, answers: &[String], voters: usize) -> DigestComparison {
 }
 
 /// Returns whether Raft has stopped. Unless the member is shutting down, that also stops the process.
-fn has_stopped(tasks: &MaintenanceTasks, now: &Metrics, gone: bool) -> bool {
+fn has_stopped(tasks: &MaintenanceContext, now: &Metrics, gone: bool) -> bool {
     let why = match &now.running_state {
         Err(error) => format!("consensus has stopped: {error}"),
         Ok(()) if gone => "the consensus task has ended".to_owned(),

@@ -4,7 +4,7 @@
 //! does not depend on how promptly ticks come. Ticks ensure that keys are destroyed or purged even if no client touches
 //! them.
 
-use super::MaintenanceTasks;
+use super::MaintenanceContext;
 use crate::transport::messages::ProposalOutcome;
 use conclave_core::machine::command::{Command, Tick};
 use conclave_core::machine::outcome::{Applied, Effect, Outcome};
@@ -19,7 +19,7 @@ const TIMER_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// ticks then use at most a third of the cluster's capacity.
 const PAUSE: u32 = 2;
 /// While this member is the leader, proposes a tick whenever a timer is due. Runs until the member stops.
-pub(crate) async fn keep_ticking(tasks: Arc<MaintenanceTasks>) {
+pub(crate) async fn keep_ticking(tasks: Arc<MaintenanceContext>) {
     while !tasks.local.is_stopping() {
         let begun = Instant::now();
         let pause = match is_due(&tasks) && tick(&tasks).await {
@@ -30,14 +30,14 @@ pub(crate) async fn keep_ticking(tasks: Arc<MaintenanceTasks>) {
     }
 }
 
-fn is_due(tasks: &MaintenanceTasks) -> bool {
+fn is_due(tasks: &MaintenanceContext) -> bool {
     let leads = tasks.local.is_leader();
     let has_due = |now| State(tasks.local.applier.newest().records()).has_due(now);
     leads && tasks.clock.now().is_some_and(has_due)
 }
 
 /// Proposes a tick. Returns whether it fired any timers, in which case more may be due.
-async fn tick(tasks: &Arc<MaintenanceTasks>) -> bool {
+async fn tick(tasks: &Arc<MaintenanceContext>) -> bool {
     matches!(
         tasks.proposer.propose_internal(Command::Tick(Tick)).await,
         ProposalOutcome::Applied(Applied { outcome: Outcome::Done(Effect::Ticked { keys, lapsed }), .. })

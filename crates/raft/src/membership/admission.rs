@@ -1,6 +1,6 @@
 //! Decides which peers may send which requests, and responds to their introductions.
 
-use super::MembershipManager;
+use super::PeerTracker;
 use crate::transport::messages::PeerIntroduction;
 use crate::transport::messages::{HelloResponse, PROTOCOL, PeerHeader, PeerRequest, PeerResponse};
 use crate::transport::{PeerRejection, rejection};
@@ -26,7 +26,7 @@ pub(crate) enum PeerAuthLevel {
     Member,
 }
 
-impl MembershipManager {
+impl PeerTracker {
     /// Returns whether this member is the leader or has an open append stream from a leader.
     fn is_led(&self) -> bool {
         let leads = self.local.leader().is_some_and(|(leader, _)| leader == self.local.id());

@@ -5,7 +5,7 @@
 //! since the other followers keep its lease and refuse to vote. Power loss, partitions and hung processes give no such
 //! signal, and cost a full election timeout.
 
-use super::MembershipManager;
+use super::PeerTracker;
 use crate::transport::messages::PeerRequest;
 use crate::transport::{TransportError, target_of};
 use openraft::raft::TransferLeaderRequest;
@@ -33,7 +33,7 @@ pub(crate) struct FailoverState {
     pub(crate) is_less_fit: AtomicBool,
 }
 
-impl MembershipManager {
+impl PeerTracker {
     /// Called when the last append stream from `member` has closed. Starts a failover if that leader is dead.
     pub(crate) async fn on_append_streams_closed(&self, member: u64) {
         let local = &self.local;

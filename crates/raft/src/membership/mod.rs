@@ -7,7 +7,7 @@ pub(crate) mod leadership_transfer;
 pub(crate) mod reconciler;
 
 use crate::local::LocalMember;
-use crate::replication::Replication;
+use crate::replication::SharedReplicationState;
 use crate::status::StatusReporter;
 use crate::validate::PeerValidator;
 use crate::write::propose::Proposer;
@@ -20,9 +20,9 @@ use std::io;
 use std::sync::Arc;
 
 /// What this member knows of its peers beyond Raft's membership: introductions, disputes and the leader's liveness.
-pub(crate) struct MembershipManager {
+pub(crate) struct PeerTracker {
     local: Arc<LocalMember>,
-    replication: Arc<Replication>,
+    replication: Arc<SharedReplicationState>,
     status: Arc<StatusReporter>,
     validator: Arc<PeerValidator>,
     proposer: Arc<Proposer>,
@@ -43,9 +43,9 @@ struct IntroducedNodes {
     rejections: Mutex<BTreeMap<u32, String>>,
 }
 
-impl MembershipManager {
+impl PeerTracker {
     pub(crate) fn open(
-        replication: Arc<Replication>,
+        replication: Arc<SharedReplicationState>,
         validator: Arc<PeerValidator>,
         proposer: Arc<Proposer>,
     ) -> io::Result<Self> {

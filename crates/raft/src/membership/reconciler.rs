@@ -1,13 +1,13 @@
 //! Reconciles Raft's actual membership with the desired membership (members, voters, leader) in the state machine. The
 //! leader takes one step at a time, each derived from the current membership, so a new leader can resume.
 
-use super::MembershipManager;
+use super::PeerTracker;
 use super::leadership_transfer::transfer_leadership;
 use crate::adapter::types::{Metrics, TypeConfig};
 use crate::apply::Raft;
 use conclave_core::limits::JOINING_MEMBERS;
 use conclave_core::machine::command::{AdmitMember, Command, MemberChange, SettleMember};
-use conclave_core::membership::{JoinInvitation, MembersRecord};
+use conclave_core::membership::{JoinTokenRecord, MembersRecord};
 use conclave_core::ports::replica::Member;
 use futures::future::join_all;
 use openraft::ChangeMembers;
@@ -45,14 +45,14 @@ enum MembershipStep {
 }
 
 /// The leader's current view of the membership, replication progress and reachable members.
-struct MembershipView {
+struct ReconcilerInputs {
     metrics: Metrics,
     /// Ids of the current and joining members that responded to a status request.
     answering: BTreeSet<u64>,
 }
 
 /// While this member is the leader, reconciles the membership with the desired one. Runs until the member stops.
-pub(crate) async fn reconcile_membership(manager: Arc<MembershipManager>, raft: Raft) {
+pub(crate) async fn reconcile_membership(manager: Arc<PeerTracker>, raft: Raft) {
     while !manager.local.is_stopping() {
         tokio::time::sleep(RECONCILE_INTERVAL).await;
         if !manager.local.is_leader() {
@@ -83,7 +83,7 @@ pub(crate) async fn reconcile_membership(manager: Arc<MembershipManager>, raft: 
 
 /// Probes current and joining members, and returns the ids of those that respond and are not rolled back. A last-seen
 /// time would not do, because a node can rejoin under a new member id within seconds.
-async fn answering(manager: &MembershipManager, desired: &MembersRecord) -> BTreeSet<u64> {
+async fn answering(manager: &PeerTracker, desired: &MembersRecord) -> BTreeSet<u64> {
     let mut all: BTreeMap<u64, Member> =
         manager.local.members().into_iter().map(|member| (member.member, member)).collect();
     all.extend(desired.coming.iter().map(|member| (member.member, member.clone())));
@@ -94,11 +94,11 @@ async fn answering(manager: &MembershipManager, desired: &MembersRecord) -> BTre
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-impl MembershipManager {
+impl PeerTracker {
     /// Proposes the admission of each node that has presented a valid join token.
     async fn admit_invited(&self, desired: &MembersRecord) {
         let Some(now) = self.status.clock.now() else { return };
-        let is_good = |invited: &&JoinInvitation| {
+        let is_good = |invited: &&JoinTokenRecord| {
             // Skip admissions that the state machine would reject, to avoid proposing them repeatedly.
             let has_room = desired.coming.len() < JOINING_MEMBERS;
             invited.until_ms > now.rights_ms()
@@ -120,12 +120,12 @@ impl MembershipManager {
         &self,
         answering: &BTreeSet<u64>,
         is_desired: impl Fn(&MembersRecord) -> bool,
-    ) -> Option<MembershipView> {
+    ) -> Option<ReconcilerInputs> {
         let metrics = self.local.metrics()?;
         let applied = self.local.wait_applied(metrics.last_log_index?);
         let is_applied = tokio::time::timeout(PROBE_TIMEOUT, applied).await == Ok(true);
         let is_valid = is_applied && is_desired(&self.local.desired_members());
-        is_valid.then(|| MembershipView { metrics, answering: answering.clone() })
+        is_valid.then(|| ReconcilerInputs { metrics, answering: answering.clone() })
     }
 
     /// Takes the next removal step for the first leaving node that can proceed. Returns false if none can.
@@ -150,7 +150,7 @@ impl MembershipManager {
     async fn carry_out(
         &self,
         raft: &Raft,
-        now: &MembershipView,
+        now: &ReconcilerInputs,
         step: MembershipStep,
         requested: &Member,
         was_to: Option<MemberChange>,
@@ -179,7 +179,7 @@ impl MembershipManager {
 
     /// Transfers leadership to `successor`. Drops the request if the successor is unreachable, lagging or not a voter,
     /// because the cluster commits nothing while it has no leader.
-    async fn transfer_to_successor(&self, raft: &Raft, now: &MembershipView, successor: u64) {
+    async fn transfer_to_successor(&self, raft: &Raft, now: &ReconcilerInputs, successor: u64) {
         let can = now.voters().contains(&successor)
             && now.answering.contains(&successor)
             && now.is_nearly_caught_up(successor);
@@ -193,7 +193,7 @@ impl MembershipManager {
     }
 }
 
-impl MembershipView {
+impl ReconcilerInputs {
     /// Returns the preconditions for a membership change: the leader's term and the membership are unchanged.
     fn change_preconditions(&self) -> [Precondition<TypeConfig>; 2] {
         let committed_leader_id = self.metrics.vote.leader_id.term.into();
@@ -364,10 +364,10 @@ mod tests {
 
     type Case<'a> = (&'a [&'a [u64]], &'a [(u64, u32)], Option<u64>, &'a [u64], MembershipStep);
 
-    fn check(cases: &[Case<'_>], step: impl Fn(&MembershipView) -> MembershipStep) {
+    fn check(cases: &[Case<'_>], step: impl Fn(&ReconcilerInputs) -> MembershipStep) {
         for (number, (voters, nodes, has, heard, expected)) in cases.iter().enumerate() {
             let metrics = metrics(voters, nodes, *has);
-            let now = MembershipView { metrics, answering: heard.iter().copied().collect() };
+            let now = ReconcilerInputs { metrics, answering: heard.iter().copied().collect() };
             assert_eq!(step(&now), *expected, "case {number}");
         }
     }

@@ -8,15 +8,15 @@ mod replica;
 pub(crate) mod start;
 
 use crate::adapter::types::io_error;
-use crate::audit::audit_files::AuditArchiver;
+use crate::audit::audit_files::ControlAuditArchiver;
 use crate::forwarding::ProposalForwarder;
 use crate::local::LocalMember;
-use crate::maintenance::MaintenanceTasks;
-use crate::membership::MembershipManager;
+use crate::maintenance::MaintenanceContext;
+use crate::membership::PeerTracker;
 use crate::membership::leadership_transfer::transfer_leadership;
 use crate::peer_handler::PeerRequestHandler;
 use crate::read::ReadBarrier;
-use crate::replication::Replication;
+use crate::replication::SharedReplicationState;
 use crate::restore::rebuild_state::StateRebuilder;
 use crate::status::StatusReporter;
 use crate::transport::messages::PeerHeader;
@@ -36,13 +36,13 @@ pub struct RaftNode {
 struct NodeParts {
     local: Arc<LocalMember>,
     status: Arc<StatusReporter>,
-    replication: Arc<Replication>,
+    replication: Arc<SharedReplicationState>,
     reads: Arc<ReadBarrier>,
     forwarder: ProposalForwarder,
-    membership: Arc<MembershipManager>,
+    membership: Arc<PeerTracker>,
     rebuilder: Arc<StateRebuilder>,
-    audit: Arc<AuditArchiver>,
-    tasks: Arc<MaintenanceTasks>,
+    audit: Arc<ControlAuditArchiver>,
+    tasks: Arc<MaintenanceContext>,
     handler: PeerRequestHandler,
 }
 

@@ -3,30 +3,30 @@
 use super::join::join;
 use super::{NodeParts, RaftNode};
 use crate::adapter::types::io_error;
-use crate::apply::{Applier, ApplierParts, StateMachineAdapter, read_applied};
-use crate::audit::audit_files::{AuditArchiver, run_audit_copier, run_audit_repair};
+use crate::apply::{Applier, ApplierDependencies, StateMachineAdapter, read_applied};
+use crate::audit::audit_files::{ControlAuditArchiver, run_audit_copier, run_audit_repair};
 use crate::config::{ClockRate, RaftConfig, RaftDependencies};
-use crate::error::{StartError, check_feature_level};
+use crate::error::{MemberOpenError, check_feature_level};
 use crate::forwarding::ProposalForwarder;
 use crate::local::LocalMember;
-use crate::maintenance::MaintenanceTasks;
+use crate::maintenance::MaintenanceContext;
 use crate::maintenance::clock_poller::run_clock_poller;
-use crate::membership::MembershipManager;
+use crate::membership::PeerTracker;
 use crate::membership::join::increment_incarnation;
 use crate::peer_handler::PeerRequestHandler;
 use crate::read::ReadBarrier;
-use crate::replication::Replication;
+use crate::replication::SharedReplicationState;
 use crate::restore::force_new_cluster::become_first_member;
 use crate::restore::rebuild_state::StateRebuilder;
 use crate::status::StatusReporter;
 use crate::time::clock::ClusterClock;
-use crate::time::{ClusterTime, newest_time};
+use crate::time::{ClusterTimeEstimator, newest_time};
 use crate::transport::PeerTransport;
 use crate::validate::PeerValidator;
 use crate::write::propose::Proposer;
 use arc_swap::ArcSwapOption;
 use conclave_core::state::State;
-use conclave_storage::{LogFile, LogOptions, SnapshotStore, StateFile, ThreadPriority};
+use conclave_storage::{LogFile, LogOptions, SnapshotTempDir, StateFile, ThreadPriority};
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
@@ -37,24 +37,27 @@ impl RaftNode {
     /// its peers until [`RaftNode::run`].
     ///
     /// # Errors
-    /// See [`StartError`].
-    pub async fn open(config: RaftConfig, deps: RaftDependencies) -> Result<RaftNode, StartError> {
+    /// See [`MemberOpenError`].
+    pub async fn open(
+        config: RaftConfig,
+        deps: RaftDependencies,
+    ) -> Result<RaftNode, MemberOpenError> {
         let (disk, fatal) = (deps.disk.clone(), deps.fatal.clone());
         let options = LogOptions { salt: config.seed, ..config.log };
         let log = LogFile::open(disk, &*deps.spawner, fatal, options)?;
         let state = open_state(&deps).await?;
         let machine = State(&state.read()).machine();
         if config.clock_rate == ClockRate::Real && machine.was_scaled() {
-            return Err(StartError::ScaledTime { rate: machine.clock_rate });
+            return Err(MemberOpenError::ScaledTime { rate: machine.clock_rate });
         }
         check_feature_level(machine.feature_level(), config.feature_level)?;
         let cluster_id = become_first_member(&state, &config, &deps)?;
         let applied = read_applied(&state.read())?.last.map(|id| id.index);
         let newest_ms = newest_time(&log, applied, machine.unscaled_ms).await;
-        let time = ClusterTime::open(&log, &*deps.clock, newest_ms, &machine)?;
-        let snapshots = SnapshotStore::open(deps.disk.clone())?;
+        let time = ClusterTimeEstimator::open(&log, &*deps.clock, newest_ms, &machine)?;
+        let snapshots = SnapshotTempDir::open(deps.disk.clone())?;
         let incarnation = increment_incarnation(&log).await?;
-        let parts = ApplierParts {
+        let parts = ApplierDependencies {
             state: state.clone(),
             log: log.clone(),
             observer: deps.observer.clone(),
@@ -110,7 +113,7 @@ impl RaftNode {
 }
 
 /// Opens the state file at background priority: verifying every page takes seconds of CPU with many keys.
-async fn open_state(deps: &RaftDependencies) -> Result<StateFile, StartError> {
+async fn open_state(deps: &RaftDependencies) -> Result<StateFile, MemberOpenError> {
     let RaftDependencies { disk, clock, fatal, spawner, .. } = deps.clone();
     let (tell, opened) = tokio::sync::oneshot::channel();
     let open = async move { drop(tell.send(StateFile::open(disk, clock, fatal))) };
@@ -119,21 +122,19 @@ async fn open_state(deps: &RaftDependencies) -> Result<StateFile, StartError> {
 }
 
 /// Builds the parts of a member from the bottom up, so that each gets handles only to those below it.
-fn assemble(local: Arc<LocalMember>, estimate: ClusterTime) -> io::Result<NodeParts> {
-    let replication = Arc::new(Replication::open(&local.log)?);
+fn assemble(local: Arc<LocalMember>, estimate: ClusterTimeEstimator) -> io::Result<NodeParts> {
+    let replication = Arc::new(SharedReplicationState::open(&local.log)?);
     let clock = Arc::new(ClusterClock { local: local.clone(), estimate });
     let status = Arc::new(StatusReporter { local: local.clone(), clock: clock.clone() });
     let validator = Arc::new(PeerValidator::new(status.clone()));
     let proposer = Arc::new(Proposer::new(clock.clone()));
     let reads =
         Arc::new(ReadBarrier::new(replication.clone(), validator.clone(), proposer.clone()));
-    let membership = Arc::new(MembershipManager::open(
-        replication.clone(),
-        validator.clone(),
-        proposer.clone(),
-    )?);
+    let membership =
+        Arc::new(PeerTracker::open(replication.clone(), validator.clone(), proposer.clone())?);
     let rebuilder = Arc::new(StateRebuilder::new(validator.clone()));
-    let audit = Arc::new(AuditArchiver { local: local.clone(), reads_changes: Default::default() });
+    let audit =
+        Arc::new(ControlAuditArchiver { local: local.clone(), reads_changes: Default::default() });
     validator.resume_snapshot_confirmation()?;
     let forwarder = ProposalForwarder {
         local: local.clone(),
@@ -141,7 +142,7 @@ fn assemble(local: Arc<LocalMember>, estimate: ClusterTime) -> io::Result<NodePa
         proposer: proposer.clone(),
         reads: reads.clone(),
     };
-    let tasks = Arc::new(MaintenanceTasks {
+    let tasks = Arc::new(MaintenanceContext {
         local: local.clone(),
         clock,
         status: status.clone(),

@@ -8,8 +8,8 @@ use conclave_core::ids::MemberId;
 use conclave_core::machine::entry::{EntryTime, Proposal};
 use conclave_core::machine::outcome::Applied;
 use conclave_core::ports::replica::{
-    Barrier, BoxFuture, EncodedLogEntry, Member, NodeReport, ProposeError, Replica, StateRead,
-    StateSnapshotFile, Unavailable,
+    AppliedStateRecords, Barrier, BoxFuture, EncodedLogEntry, Member, NodeReport, ProposeError,
+    Replica, StateSnapshotFile, Unavailable,
 };
 use conclave_storage::SnapshotFile;
 use futures::future::join_all;
@@ -29,12 +29,12 @@ impl RaftNode {
 }
 
 /// A snapshot file of this member's state, with its last applied index.
-struct StateSnapshotCopy {
+struct SnapshotFileAtIndex {
     index: u64,
     file: SnapshotFile,
 }
 
-impl StateSnapshotFile for StateSnapshotCopy {
+impl StateSnapshotFile for SnapshotFileAtIndex {
     fn index(&self) -> u64 {
         self.index
     }
@@ -70,7 +70,7 @@ impl Replica for RaftNode {
         self.inner.status.clock.time_here()
     }
 
-    fn state(&self) -> Box<dyn StateRead> {
+    fn state(&self) -> Box<dyn AppliedStateRecords> {
         Box::new(AppliedStateReader(self.inner.local.applier.newest()))
     }
 
@@ -110,7 +110,7 @@ impl Replica for RaftNode {
     fn copy_state(&self) -> BoxFuture<'_, io::Result<Arc<dyn StateSnapshotFile>>> {
         Box::pin(async {
             let (index, file) = self.inner.local.machine.snapshots.copy().await?;
-            Ok(Arc::new(StateSnapshotCopy { index, file }) as Arc<dyn StateSnapshotFile>)
+            Ok(Arc::new(SnapshotFileAtIndex { index, file }) as Arc<dyn StateSnapshotFile>)
         })
     }
 

@@ -3,7 +3,7 @@
 
 use super::RaftNode;
 use crate::config::{RaftConfig, RaftDependencies};
-use crate::error::StartError;
+use crate::error::MemberOpenError;
 use crate::transport::grpc::{self, GrpcTransport, PeerTls};
 use std::io;
 use std::sync::Arc;
@@ -23,13 +23,13 @@ impl RunningNode {
     /// `listener` must be bound to the peer address.
     ///
     /// # Errors
-    /// See [`StartError`]. Later failures stop the process through the fatal hook.
+    /// See [`MemberOpenError`]. Later failures stop the process through the fatal hook.
     pub fn start(
         config: RaftConfig,
         deps: RaftDependencies,
         tls: PeerTls,
         listener: std::net::TcpListener,
-    ) -> Result<RunningNode, StartError> {
+    ) -> Result<RunningNode, MemberOpenError> {
         let (opened, opening) = std::sync::mpsc::channel();
         let (stop, stopping) = oneshot::channel();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -64,7 +64,7 @@ async fn live(
     deps: RaftDependencies,
     tls: PeerTls,
     listener: std::net::TcpListener,
-    opened: std::sync::mpsc::Sender<Result<RaftNode, StartError>>,
+    opened: std::sync::mpsc::Sender<Result<RaftNode, MemberOpenError>>,
     stopping: oneshot::Receiver<oneshot::Sender<io::Result<()>>>,
 ) {
     let cluster = config.cluster_name.clone();
@@ -72,7 +72,7 @@ async fn live(
     let started = async {
         listener.set_nonblocking(true)?;
         let listener = tokio::net::TcpListener::from_std(listener)?;
-        Ok::<_, StartError>((listener, RaftNode::open(config, deps).await?))
+        Ok::<_, MemberOpenError>((listener, RaftNode::open(config, deps).await?))
     };
     // `RunningNode::start` waits for exactly one message on `opened`.
     let (listener, node) = match started.await {

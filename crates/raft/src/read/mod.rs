@@ -4,7 +4,7 @@ mod barrier;
 pub(crate) mod read_index;
 
 use crate::local::LocalMember;
-use crate::replication::Replication;
+use crate::replication::SharedReplicationState;
 use crate::thread_slots::PerThreadSlots;
 use crate::time::clock::ClusterClock;
 use crate::validate::PeerValidator;
@@ -23,7 +23,7 @@ const ROUND_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct ReadBarrier {
     local: Arc<LocalMember>,
     clock: Arc<ClusterClock>,
-    replication: Arc<Replication>,
+    replication: Arc<SharedReplicationState>,
     validator: Arc<PeerValidator>,
     proposer: Arc<Proposer>,
     /// Per-thread queues of readers waiting for the next round.
@@ -36,7 +36,7 @@ pub(crate) struct ReadBarrier {
 
 impl ReadBarrier {
     pub(crate) fn new(
-        replication: Arc<Replication>,
+        replication: Arc<SharedReplicationState>,
         validator: Arc<PeerValidator>,
         proposer: Arc<Proposer>,
     ) -> Self {

@@ -35,7 +35,7 @@ const TICK_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The latest vote that a voter had granted when it sent its ReadIndex request. It serves as that voter's confirmation
 /// of the leadership.
-pub(crate) struct VoterConfirmation {
+pub(crate) struct PiggybackedVote {
     pub(crate) voter: u64,
     pub(crate) newest: Option<LeaderTerm>,
 }
@@ -45,7 +45,7 @@ impl ReadBarrier {
     /// the requesting voter's latest vote, which saves a confirmation request to that voter.
     pub(crate) async fn read_index_here(
         &self,
-        confirmation: Option<VoterConfirmation>,
+        confirmation: Option<PiggybackedVote>,
     ) -> Option<Barrier> {
         let leader = self.leader_state().await?;
         let mut confirmed = BTreeSet::from([leader.leadership.leader]);

@@ -15,9 +15,9 @@ const NO_DELAY_PERIOD: Duration = Duration::from_millis(100);
 
 /// Holds the deadline until which commit notifications are sent to followers without delay.
 #[derive(Default)]
-pub(crate) struct CommitNotifier(watch::Sender<Option<Instant>>);
+pub(crate) struct CommitNotifyWindow(watch::Sender<Option<Instant>>);
 
-impl CommitNotifier {
+impl CommitNotifyWindow {
     /// Suspends the delay: a follower has requested a read index or forwarded a command, and must apply it soon.
     pub(crate) fn is_wanted(&self) {
         self.0.send_replace(Some(Instant::now() + NO_DELAY_PERIOD));
@@ -78,7 +78,7 @@ mod tests {
 
     /// Plays events at the given times (ms). Returns each request's send time and the commit index it carried.
     async fn sent(events: &'static [(u64, LeaderEvent)]) -> Vec<(u128, u64)> {
-        let (news, begun) = (CommitNotifier::default(), Instant::now());
+        let (news, begun) = (CommitNotifyWindow::default(), Instant::now());
         let (library, requests) = tokio::sync::mpsc::unbounded_channel();
         let requests = tokio_stream::wrappers::UnboundedReceiverStream::new(requests);
         let sent = news.with_entries(requests);

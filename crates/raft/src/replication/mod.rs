@@ -13,32 +13,32 @@ use crate::adapter::types::{SeededRuntime, io_error};
 use crate::apply::{Raft, read_applied};
 use crate::local::LocalMember;
 use crate::transport::PeerTransport;
-use commit_notification::CommitNotifier;
+use commit_notification::CommitNotifyWindow;
 use conclave_storage::LogFile;
 use last_vote::LastVote;
 use leader_state::LeaderStateCache;
 use log_store::LogStore;
 use network::RaftClientFactory;
 use rollback_detection::RollbackDetector;
-use snapshot_audit::SnapshotAudit;
+use snapshot_audit::SnapshotSendAuditor;
 use std::io;
 use std::sync::Arc;
 
 /// The state that openraft's log store and network share with the rest of the member.
-pub(crate) struct Replication {
+pub(crate) struct SharedReplicationState {
     pub(crate) last_vote: LastVote,
     pub(crate) leader_cache: LeaderStateCache,
-    pub(crate) commit_notifier: CommitNotifier,
+    pub(crate) commit_notifier: CommitNotifyWindow,
     pub(crate) rollback_detector: RollbackDetector,
 }
 
-impl Replication {
-    pub(crate) fn open(log: &LogFile) -> io::Result<Replication> {
-        Ok(Replication {
+impl SharedReplicationState {
+    pub(crate) fn open(log: &LogFile) -> io::Result<SharedReplicationState> {
+        Ok(SharedReplicationState {
             rollback_detector: RollbackDetector::open(log.clone())?,
             last_vote: LastVote::of(log_store::stored_vote(log)?.as_ref()),
             leader_cache: LeaderStateCache::default(),
-            commit_notifier: CommitNotifier::default(),
+            commit_notifier: CommitNotifyWindow::default(),
         })
     }
 
@@ -51,7 +51,7 @@ impl Replication {
         drop_overtaken_entries(local).await?;
         let library = Arc::new(local.config.library().validate().map_err(io_error)?);
         let (snapshots, log) = (local.machine.snapshots.clone(), local.log.clone());
-        let (shared, audit) = (self.clone(), SnapshotAudit::new(&local.deps));
+        let (shared, audit) = (self.clone(), SnapshotSendAuditor::new(&local.deps));
         let network = RaftClientFactory { transport, shared, snapshots, log, audit };
         let (last_vote, leader_cache) = (self.last_vote.clone(), self.leader_cache.clone());
         let store =

@@ -1,16 +1,16 @@
 //! Implements openraft's network traits on top of a [`PeerTransport`].
 
-use super::Replication;
+use super::SharedReplicationState;
 use super::catch_up_throttle::throttle_catch_up;
 use super::log_store::{is_plausible_term, noted_commit, stored_vote};
-use super::snapshot_audit::SnapshotAudit;
+use super::snapshot_audit::SnapshotSendAuditor;
 use crate::adapter::codec;
 use crate::adapter::types::{
     AppendRequest, AppendResponse, AppendStreamResult, TypeConfig, Vote, changes_members,
 };
 use crate::apply::{SnapshotData, SnapshotTransfers};
 use crate::config::MAX_ENTRIES_IN_FLIGHT;
-use crate::transport::messages::{PeerRequest, PeerResponse, SnapshotHead};
+use crate::transport::messages::{PeerRequest, PeerResponse, SnapshotHeaderFrame};
 use crate::transport::{PeerTarget, PeerTransport, TransportError, target_of};
 use conclave_core::ports::replica::Member;
 use conclave_storage::LogFile;
@@ -53,10 +53,10 @@ type RpcError = RPCError<TypeConfig>;
 #[derive(Clone)]
 pub struct RaftClientFactory {
     pub(crate) transport: Arc<dyn PeerTransport>,
-    pub(crate) shared: Arc<Replication>,
+    pub(crate) shared: Arc<SharedReplicationState>,
     pub(crate) snapshots: SnapshotTransfers,
     pub(crate) log: LogFile,
-    pub(crate) audit: SnapshotAudit,
+    pub(crate) audit: SnapshotSendAuditor,
 }
 
 impl RaftNetworkFactory<TypeConfig> for RaftClientFactory {
@@ -82,7 +82,7 @@ impl RaftPeerClient {
         // Probe the peer first, to avoid writing a snapshot for one that is unreachable.
         let asked = PeerRequest::Report(None, 0);
         self.network.transport.call(self.target.clone(), asked, SNAPSHOT_IDLE).await?;
-        let head = SnapshotHead { vote, meta: snapshot.meta };
+        let head = SnapshotHeaderFrame { vote, meta: snapshot.meta };
         let prepared = self.network.snapshots.prepare(snapshot.snapshot).await;
         let out = prepared.map_err(|error| TransportError::NotSent(error.to_string()))?;
         let file = out.file.clone();

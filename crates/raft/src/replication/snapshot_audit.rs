@@ -2,22 +2,22 @@
 
 use crate::adapter::types::SnapshotMeta;
 use crate::config::RaftDependencies;
-use conclave_core::audit::journal::{AuditJournal, JournalRecord, Operation};
+use conclave_core::audit::journal::{DataPlaneLog, DataPlaneRecord, Operation};
 use conclave_core::ports::platform::Clock;
 use conclave_storage::SnapshotFile;
 use std::sync::Arc;
 
 /// Records outgoing snapshots in the node's audit journal of state copies.
 #[derive(Clone)]
-pub(crate) struct SnapshotAudit {
-    journal: Option<Arc<dyn AuditJournal>>,
+pub(crate) struct SnapshotSendAuditor {
+    journal: Option<Arc<dyn DataPlaneLog>>,
     clock: Arc<dyn Clock>,
 }
 
-impl SnapshotAudit {
-    pub(crate) fn new(deps: &RaftDependencies) -> SnapshotAudit {
-        let journal = deps.audit.uses.copies().map(|it| it.clone() as Arc<dyn AuditJournal>);
-        SnapshotAudit { journal, clock: deps.clock.clone() }
+impl SnapshotSendAuditor {
+    pub(crate) fn new(deps: &RaftDependencies) -> SnapshotSendAuditor {
+        let journal = deps.audit.uses.copies().map(|it| it.clone() as Arc<dyn DataPlaneLog>);
+        SnapshotSendAuditor { journal, clock: deps.clock.clone() }
     }
 
     /// Records a snapshot before its first byte is sent. If the journal cannot be written, the snapshot is logged and
@@ -25,7 +25,7 @@ impl SnapshotAudit {
     pub(crate) fn record(&self, node: u32, meta: &SnapshotMeta, file: &SnapshotFile) {
         let Some(journal) = &self.journal else { return };
         let index = meta.last_log_id.map_or(0, |id| id.index);
-        let mut copy = JournalRecord::of_copy(
+        let mut copy = DataPlaneRecord::of_copy(
             Operation::SendSnapshot,
             self.clock.wall_ms(),
             index,

@@ -9,16 +9,16 @@ const CHANGES_PER_SYNC: usize = 50_000;
 
 /// Records that are committed in batches, so that memory does not grow with the state. The state is not valid until
 /// [`crate::restore::force_new_cluster::OfflineNodeFiles::begin_converted`] has run.
-pub struct BulkRecords {
+pub struct BulkRecordWriter {
     state: StateFile,
     /// `None` only while one transaction replaces another.
     open: Option<ApplyTxn>,
     changes: usize,
 }
 
-impl BulkRecords {
-    pub(crate) fn new(state: StateFile) -> BulkRecords {
-        BulkRecords { open: Some(state.begin()), state, changes: 0 }
+impl BulkRecordWriter {
+    pub(crate) fn new(state: StateFile) -> BulkRecordWriter {
+        BulkRecordWriter { open: Some(state.begin()), state, changes: 0 }
     }
 
     /// Commits the last batch.
@@ -46,7 +46,7 @@ impl BulkRecords {
     }
 }
 
-impl RecordsRead for BulkRecords {
+impl RecordsRead for BulkRecordWriter {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         self.reading().get(table, key)
     }
@@ -62,7 +62,7 @@ impl RecordsRead for BulkRecords {
     }
 }
 
-impl Records for BulkRecords {
+impl Records for BulkRecordWriter {
     fn put(&mut self, table: Table, key: &[u8], value: Vec<u8>) {
         self.writing().put(table, key, value);
     }

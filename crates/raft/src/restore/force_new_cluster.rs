@@ -1,16 +1,18 @@
 //! Forces a new single-member cluster from a backup or from the last surviving data directory. The files are prepared
 //! offline; on startup the node finds no members in its state and becomes the first one.
 
-use super::bulk_load::BulkRecords;
+use super::bulk_load::BulkRecordWriter;
 use crate::adapter::types::{LogId, Membership, io_error};
-use crate::apply::{APPLIED, AppliedMeta, Applier, ApplierParts, membership_hash, read_applied};
+use crate::apply::{
+    APPLIED, AppliedMeta, Applier, ApplierDependencies, membership_hash, read_applied,
+};
 use crate::config::{RaftConfig, RaftDependencies};
-use crate::error::{StartError, check_feature_level};
+use crate::error::{MemberOpenError, check_feature_level};
 use crate::replication::log_store;
 use crate::time::newest_time;
 use conclave_core::machine::apply;
 use conclave_core::ports::replica::{ApplyObserver, EncodedLogEntry};
-use conclave_core::restore::force_new_cluster::ForcedNewCluster;
+use conclave_core::restore::force_new_cluster::ForceNewClusterParams;
 use conclave_core::restore::ledger::LedgerSet;
 use conclave_core::restore::{LedgerGapPolicy, Restore, RestoreReport};
 use conclave_core::state::State;
@@ -42,7 +44,7 @@ pub struct OfflineNodeFiles {
 
 /// The result of a restore: the new cluster's starting index and the restore report.
 #[derive(Clone, Debug)]
-pub struct NewClusterStart {
+pub struct ForceNewClusterResult {
     /// Log index of the first entry that belongs to the new cluster.
     pub index: u64,
     /// Summary of the changes that the restore made.
@@ -67,7 +69,7 @@ impl OfflineNodeFiles {
         clock: Arc<dyn conclave_core::ports::platform::Clock>,
         spawner: Arc<dyn Spawner>,
         fatal: FatalHook,
-    ) -> Result<OfflineNodeFiles, StartError> {
+    ) -> Result<OfflineNodeFiles, MemberOpenError> {
         let log = LogFile::open(disk.clone(), &*spawner, fatal.clone(), LogOptions::default())?;
         let state = StateFile::open(disk, clock, fatal.clone())?;
         let needed = State(&state.read()).machine().feature_level();
@@ -127,7 +129,7 @@ impl OfflineNodeFiles {
     /// The log cannot be read.
     pub async fn replay(&self) -> io::Result<()> {
         let applied = read_applied(&self.state.read())?.index();
-        let parts = ApplierParts {
+        let parts = ApplierDependencies {
             state: self.state.clone(),
             log: self.log.clone(),
             observer: Arc::new(NoopRestoreObserver),
@@ -159,14 +161,14 @@ impl OfflineNodeFiles {
         lineage: [u8; 16],
         ledgers: &LedgerSet,
         unknown: LedgerGapPolicy,
-    ) -> io::Result<NewClusterStart> {
+    ) -> io::Result<ForceNewClusterResult> {
         let mut meta = read_applied(&self.state.read())?;
         let last = meta.last.max(log_store::last_log_id(&self.log)?);
         let vote = log_store::stored_vote(&self.log)?;
         let term =
             vote.map_or(0, |vote| vote.leader_id.term).max(last.map_or(0, |id| id.leader_id.term));
         let index = last.map_or(0, |id| id.index) + 1;
-        let forced = ForcedNewCluster { action, index, lineage };
+        let forced = ForceNewClusterParams { action, index, lineage };
         let mut restore = Restore::new(forced, &State(&self.state.read()), ledgers, unknown);
         let mut has_more = true;
         while has_more {
@@ -178,12 +180,12 @@ impl OfflineNodeFiles {
             }
         }
         self.finish(forced, term, meta).await?;
-        Ok(NewClusterStart { index, report: restore.report() })
+        Ok(ForceNewClusterResult { index, report: restore.report() })
     }
 
     /// Returns a writer for bulk-loading an empty state. Finish the writer before calling any other method.
-    pub fn bulk_records(&self) -> BulkRecords {
-        BulkRecords::new(self.state.clone())
+    pub fn bulk_records(&self) -> BulkRecordWriter {
+        BulkRecordWriter::new(self.state.clone())
     }
 
     /// Like [`OfflineNodeFiles::begin`], but for a state loaded through [`OfflineNodeFiles::bulk_records`] that is complete up to entry
@@ -200,13 +202,14 @@ impl OfflineNodeFiles {
     ) -> io::Result<()> {
         let digest = StateDigest::of(&self.state.read());
         let meta = AppliedMeta { digest, ..AppliedMeta::default() };
-        self.finish(ForcedNewCluster { action, index: last_index + 1, lineage }, term, meta).await
+        self.finish(ForceNewClusterParams { action, index: last_index + 1, lineage }, term, meta)
+            .await
     }
 
     /// Removes all members, and restarts the log after the index of `forced`.
     async fn finish(
         self,
-        forced: ForcedNewCluster,
+        forced: ForceNewClusterParams,
         term: u64,
         mut meta: AppliedMeta,
     ) -> io::Result<()> {
@@ -228,7 +231,7 @@ pub(crate) fn become_first_member(
     deps: &RaftDependencies,
 ) -> io::Result<Option<uuid::Uuid>> {
     let meta = read_applied(&state.read())?;
-    if !config.begins_anew {
+    if !config.is_forced_new {
         return Ok(config.cluster_id);
     }
     if meta.last.is_some() && meta.membership.membership().nodes().next().is_none() {

@@ -4,12 +4,12 @@
 use crate::adapter::types::{Vote, io_error};
 use crate::apply::{SnapshotData, read_applied};
 use crate::local::LocalMember;
-use crate::membership::MembershipManager;
+use crate::membership::PeerTracker;
 use crate::membership::join::peers;
 use crate::replication::log_store::stored_vote;
 use crate::replication::network::SNAPSHOT_IDLE;
-use crate::replication::snapshot_audit::SnapshotAudit;
-use crate::transport::messages::{PeerHeader, PeerRequest, PeerResponse, SnapshotHead};
+use crate::replication::snapshot_audit::SnapshotSendAuditor;
+use crate::transport::messages::{PeerHeader, PeerRequest, PeerResponse, SnapshotHeaderFrame};
 use crate::transport::{PeerRejection, PeerTarget, TransportError, target_of};
 use crate::validate::PeerValidator;
 use crate::validate::snapshot::UNKNOWN_STATE;
@@ -62,7 +62,7 @@ impl StateRebuilder {
     }
 
     /// Requests a snapshot from each peer in turn, until one is installed that the local log can continue from.
-    pub(crate) async fn rebuild_state(&self, membership: &MembershipManager) -> io::Result<()> {
+    pub(crate) async fn rebuild_state(&self, membership: &PeerTracker) -> io::Result<()> {
         tracing::warn!("the state of this node is lost; the node gets it from another one");
         while !self.local.is_stopping() {
             // Without a state there is no membership, so peers come from the configuration and introductions.
@@ -113,12 +113,14 @@ impl StateRebuilder {
         let snapshot = current.map_err(|error| lost(&error))?;
         let snapshot = snapshot.ok_or_else(|| lost(&"this member has no state"))?;
         let vote = stored_vote(&self.local.log).map_err(|error| lost(&error))?;
-        let head =
-            SnapshotHead { vote: vote.unwrap_or_else(|| Vote::new(0, 0)), meta: snapshot.meta };
+        let head = SnapshotHeaderFrame {
+            vote: vote.unwrap_or_else(|| Vote::new(0, 0)),
+            meta: snapshot.meta,
+        };
         let out = self.local.machine.snapshots.prepare(snapshot.snapshot).await;
         let out = out.map_err(|error| lost(&error))?;
         let target = target_of(member.member, &member);
-        SnapshotAudit::new(&self.local.deps).record(member.node_id, &head.meta, &out.file);
+        SnapshotSendAuditor::new(&self.local.deps).record(member.node_id, &head.meta, &out.file);
         // Ignore the result: the receiver always responds that it is starting, and logs the outcome itself.
         let _ = transport.snapshot(target, head, out.file.clone(), SNAPSHOT_IDLE).await;
         Ok(())
@@ -128,7 +130,7 @@ impl StateRebuilder {
     pub(crate) async fn take_state(
         &self,
         from: u32,
-        head: &SnapshotHead,
+        head: &SnapshotHeaderFrame,
         mut chunks: BoxStream<'static, Result<Vec<u8>, PeerRejection>>,
     ) -> io::Result<()> {
         if *self.asked_for_state.lock().await != Some(from) || !self.lacks_state()? {
@@ -143,7 +145,7 @@ impl StateRebuilder {
     async fn take(
         &self,
         from: u32,
-        head: &SnapshotHead,
+        head: &SnapshotHeaderFrame,
         chunks: &mut BoxStream<'static, Result<Vec<u8>, PeerRejection>>,
     ) -> io::Result<()> {
         let receiver = self.local.machine.snapshots.receive()?;

@@ -22,7 +22,7 @@ const MAX_REPLICATION_DELAY_MS: u64 = 10_000;
 impl StatusReporter {
     /// Polls all voters' clocks, and returns the results if a majority responded. A reading is dated at its arrival,
     /// and an unresponsive voter counts as not having reached any time.
-    pub(crate) async fn poll_clocks(&self) -> Option<ClockPoll> {
+    pub(crate) async fn poll_clocks(&self) -> Option<ClockPollResult> {
         let known = self.local.server(|now| now.membership_config.clone())?;
         let configs = known.membership().get_joint_config();
         let votes = |member: &Member| configs.iter().any(|all| all.contains(&member.member));
@@ -51,7 +51,7 @@ impl StatusReporter {
             reached_by_majority(shown, voters.len()).unwrap_or_default()
         });
         self.clock.estimate.committed_by_most(by_most.min().unwrap_or_default());
-        Some(ClockPoll { configs: configs.clone(), clocks, reports, ahead_ms: ahead_ms? })
+        Some(ClockPollResult { configs: configs.clone(), clocks, reports, ahead_ms: ahead_ms? })
     }
 
     /// Polls the clocks again before a timestamp is rejected, unless they were polled very recently.
@@ -64,7 +64,7 @@ impl StatusReporter {
 }
 
 /// The result of one poll of the voters' clocks and status reports.
-pub(crate) struct ClockPoll {
+pub(crate) struct ClockPollResult {
     pub(crate) configs: Vec<BTreeSet<u64>>,
     /// Per voter, the offset in milliseconds of its wall clock from this member's monotonic clock.
     clocks: BTreeMap<u64, i128>,
@@ -73,7 +73,7 @@ pub(crate) struct ClockPoll {
     ahead_ms: i128,
 }
 
-impl ClockPoll {
+impl ClockPollResult {
     /// Adopts the latest cluster time known to any voter, unless a majority of wall clocks has not reached it. One
     /// voter may have kept counting while the others were powered off.
     pub(crate) fn learn(&self, clock: &ClusterClock) {
@@ -176,7 +176,7 @@ mod tests {
     /// machine booted.
     type VoterFixture = (bool, i128, Option<AlarmKind>, u64);
 
-    fn answers(voters: &[(u64, VoterFixture)]) -> ClockPoll {
+    fn answers(voters: &[(u64, VoterFixture)]) -> ClockPollResult {
         let report = |(sealed, _, disk, started_after_ms): VoterFixture| {
             let alarm =
                 |kind| Alarm { kind, since_ms: 0, text: String::new(), next: String::new() };
@@ -189,7 +189,7 @@ mod tests {
                 ..NodeReport::default()
             }
         };
-        ClockPoll {
+        ClockPollResult {
             configs: vec![BTreeSet::from([1, 2, 3])],
             clocks: voters.iter().map(|(id, (_, wrong, ..))| (*id, 7 + wrong)).collect(),
             reports: voters.iter().map(|(id, voter)| (*id, report(*voter))).collect(),

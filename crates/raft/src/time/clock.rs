@@ -1,6 +1,6 @@
 //! Reads cluster time: combines this member's estimate with its clocks and the applied state.
 
-use super::ClusterTime;
+use super::ClusterTimeEstimator;
 use crate::config::ClockRate;
 use crate::local::LocalMember;
 use conclave_core::feature_levels::WALL_CLOCKS;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// This member's view of cluster time.
 pub(crate) struct ClusterClock {
     pub(crate) local: Arc<LocalMember>,
-    pub(crate) estimate: ClusterTime,
+    pub(crate) estimate: ClusterTimeEstimator,
 }
 
 impl ClusterClock {

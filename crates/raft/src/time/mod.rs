@@ -53,7 +53,7 @@ impl Encodable for SavedClusterTime {}
 
 /// A member's local estimate of cluster time.
 #[derive(Debug, Default)]
-pub(crate) struct ClusterTime(Mutex<ClusterTimeState>);
+pub(crate) struct ClusterTimeEstimator(Mutex<ClusterTimeState>);
 
 #[derive(Debug, Default)]
 struct ClusterTimeState {
@@ -79,7 +79,7 @@ struct ClusterTimeState {
     committed_by_most: u64,
 }
 
-impl ClusterTime {
+impl ClusterTimeEstimator {
     /// Resumes from the cluster time saved in the log metadata. `newest_ms` is the latest timestamp in the log and the
     /// state, and `machine` is the state's machine record.
     pub(crate) fn open(
@@ -87,7 +87,7 @@ impl ClusterTime {
         clock: &dyn Clock,
         newest_ms: u64,
         machine: &MachineRecord,
-    ) -> io::Result<ClusterTime> {
+    ) -> io::Result<ClusterTimeEstimator> {
         if clock.boot().is_none() {
             tracing::warn!(
                 "the system does not say when it was started: after each restart of this node, cluster time may stay behind"
@@ -119,7 +119,7 @@ impl ClusterTime {
                 known.started_after_ms = newest_ms.max(known.latest.unscaled_ms);
             }
         }
-        Ok(ClusterTime(Mutex::new(known)))
+        Ok(ClusterTimeEstimator(Mutex::new(known)))
     }
 
     /// Saves the current cluster time in the log metadata for the next process.
@@ -266,7 +266,7 @@ pub(crate) async fn newest_time(log: &LogFile, applied: Option<u64>, of_state_ms
 #[cfg(test)]
 mod tests {
     use super::*;
-    use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
+    use conclave_testkit::{FatalErrorRecorder, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
 
     const HOUR: u64 = 3_600_000;
     const WEEK: u64 = 7 * 24 * HOUR;
@@ -297,17 +297,18 @@ mod tests {
         log: LogFile,
         clock: ManualClock,
         newest: EntryTime,
-        time: ClusterTime,
+        time: ClusterTimeEstimator,
     }
 
     impl ClusterTimeFixture {
         fn new() -> ClusterTimeFixture {
-            let (disk, fatal) = (Arc::new(SimDisk::default()), FatalLog::default().hook());
+            let (disk, fatal) =
+                (Arc::new(SimDisk::default()), FatalErrorRecorder::default().hook());
             let log = LogFile::open(disk, &TaskSpawner, fatal, SMALL_LOG).unwrap();
             let clock = ManualClock::default();
             clock.set_wall_ms(START_MS);
             let newest = EntryTime::at(START_MS);
-            let time = ClusterTime::open(&log, &clock, START_MS, &upgraded()).unwrap();
+            let time = ClusterTimeEstimator::open(&log, &clock, START_MS, &upgraded()).unwrap();
             ClusterTimeFixture { log, clock, newest, time }
         }
 
@@ -334,7 +335,8 @@ mod tests {
                     }
                     let newest_ms = self.newest.unscaled_ms;
                     self.time =
-                        ClusterTime::open(&self.log, &self.clock, newest_ms, &upgraded()).unwrap();
+                        ClusterTimeEstimator::open(&self.log, &self.clock, newest_ms, &upgraded())
+                            .unwrap();
                     assert_eq!(self.now(), None, "no majority has answered yet");
                     self.observe(0);
                 }
@@ -394,9 +396,13 @@ mod tests {
     #[tokio::test]
     async fn a_release_that_noted_no_time_is_made_up_for() {
         let mut trial = ClusterTimeFixture::new();
-        trial.time =
-            ClusterTime::open(&trial.log, &trial.clock, START_MS, &MachineRecord::default())
-                .unwrap();
+        trial.time = ClusterTimeEstimator::open(
+            &trial.log,
+            &trial.clock,
+            START_MS,
+            &MachineRecord::default(),
+        )
+        .unwrap();
         trial.clock.advance_ms(WEEK);
         trial.observe(0);
         assert_eq!(trial.now(), Some(EntryTime::at(START_MS + WEEK)));
@@ -413,7 +419,7 @@ mod tests {
 
     #[test]
     fn one_late_answer_puts_no_clock_back() {
-        let time = ClusterTime::default();
+        let time = ClusterTimeEstimator::default();
         let week = i128::from(WEEK);
         let seen = [week, 0, week, 0, 0, 0, 5].map(|ahead_ms| {
             time.observed(ahead_ms, true, 1);
@@ -424,7 +430,7 @@ mod tests {
 
     #[test]
     fn a_development_clock_rate_speeds_up_cluster_time_alone() {
-        let time = ClusterTime::default();
+        let time = ClusterTimeEstimator::default();
         time.known().ahead_ms = Some(1_000_000);
         let begun = EntryTime { rate: 60, ..EntryTime::at(1_000_000) };
         let first = time.now(begun, true, 0, 60).unwrap();

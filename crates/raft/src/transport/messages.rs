@@ -133,7 +133,7 @@ impl Encodable for PeerRequest {}
 
 /// A request with its header, as sent on a direct connection, which has no gRPC metadata to carry the header.
 #[derive(Clone, Debug, Encode, Decode)]
-pub struct DirectRequest {
+pub struct PeerRequestWithHeader {
     /// Identifies the sender and the addressee.
     #[n(0)]
     pub header: PeerHeader,
@@ -142,7 +142,7 @@ pub struct DirectRequest {
     pub request: PeerRequest,
 }
 
-impl Encodable for DirectRequest {}
+impl Encodable for PeerRequestWithHeader {}
 
 /// A member's response to a peer request. The variant corresponds to that of the request.
 #[derive(Clone, Debug, Encode, Decode)]
@@ -314,7 +314,7 @@ impl RaftProgress {
 
 /// First frame of a snapshot.
 #[derive(Clone, Debug, Encode, Decode)]
-pub struct SnapshotHead {
+pub struct SnapshotHeaderFrame {
     /// The sender's vote, which identifies the leader and its term.
     #[cbor(n(0), with = "crate::adapter::codec::foreign")]
     pub vote: Vote,
@@ -323,7 +323,7 @@ pub struct SnapshotHead {
     pub meta: SnapshotMeta,
 }
 
-impl Encodable for SnapshotHead {}
+impl Encodable for SnapshotHeaderFrame {}
 
 /// The response to a snapshot transfer.
 pub type InstallSnapshotResponse = SnapshotResponse<TypeConfig>;

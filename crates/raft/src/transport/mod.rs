@@ -7,7 +7,9 @@ pub mod messages;
 use conclave_core::ports::replica::{BoxFuture, Member};
 use conclave_storage::SnapshotFile;
 use futures::stream::BoxStream;
-use messages::{InstallSnapshotResponse, PeerHeader, PeerRequest, PeerResponse, SnapshotHead};
+use messages::{
+    InstallSnapshotResponse, PeerHeader, PeerRequest, PeerResponse, SnapshotHeaderFrame,
+};
 use std::fmt::Debug;
 use std::time::Duration;
 
@@ -59,7 +61,7 @@ pub trait PeerTransport: Send + Sync + 'static {
     fn snapshot(
         &self,
         to: PeerTarget,
-        head: SnapshotHead,
+        head: SnapshotHeaderFrame,
         file: SnapshotFile,
         idle: Duration,
     ) -> BoxFuture<'static, Result<InstallSnapshotResponse, TransportError>>;
@@ -111,7 +113,7 @@ pub trait PeerHandler: Send + Sync + 'static {
     fn snapshot(
         &self,
         from: PeerHeader,
-        head: SnapshotHead,
+        head: SnapshotHeaderFrame,
         chunks: BoxStream<'static, Result<Vec<u8>, PeerRejection>>,
     ) -> BoxFuture<'_, Result<InstallSnapshotResponse, PeerRejection>>;
 }

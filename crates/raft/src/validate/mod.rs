@@ -10,7 +10,7 @@ use crate::local::LocalMember;
 use crate::status::StatusReporter;
 use crate::time::clock::ClusterClock;
 use parking_lot::Mutex;
-use snapshot::UnconfirmedSnapshot;
+use snapshot::PendingSnapshotCheck;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -23,7 +23,7 @@ pub(crate) struct PeerValidator {
     /// The description and time of the most recently observed peer misbehaviour.
     last_misbehaviour: Mutex<Option<(String, Instant)>>,
     /// The newest snapshot received from a peer that no third member has confirmed yet.
-    unconfirmed: watch::Sender<Option<UnconfirmedSnapshot>>,
+    unconfirmed: watch::Sender<Option<PendingSnapshotCheck>>,
 }
 
 impl PeerValidator {

@@ -30,14 +30,14 @@ pub(crate) const UNKNOWN_STATE: &str =
 /// An unconfirmed snapshot's last log index, and the voters that may confirm it. The voters are taken from before the
 /// installation, because a forged snapshot could list any members.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(super) struct UnconfirmedSnapshot {
+pub(super) struct PendingSnapshotCheck {
     #[n(0)]
     index: u64,
     #[n(1)]
     others: Vec<Member>,
 }
 
-impl Encodable for UnconfirmedSnapshot {}
+impl Encodable for PendingSnapshotCheck {}
 
 impl PeerValidator {
     /// Checks a received snapshot against the other voters, since the sender could have forged it. No voter may have a
@@ -97,7 +97,7 @@ impl PeerValidator {
         let own = self.local.id();
         let mut others = self.local.members();
         others.retain(|it| it.voter && it.member != own && it.node_id != sender);
-        let foreign = UnconfirmedSnapshot { index: index.unwrap_or(0), others };
+        let foreign = PendingSnapshotCheck { index: index.unwrap_or(0), others };
         let before = self.unconfirmed.send_replace(Some(foreign.clone()));
         let noted = vec![(UNCONFIRMED_SNAPSHOT_KEY, Some(codec::encode(&foreign)))];
         self.local.log.write_meta(noted).await.map_err(io_error)?;
@@ -118,7 +118,7 @@ impl PeerValidator {
 
     /// Returns whether a voter other than this member and the sender has the same state digest, at or after the
     /// snapshot's index. Also true if no such voter responds, because the cluster must stay available.
-    async fn is_confirmed(&self, foreign: &UnconfirmedSnapshot) -> bool {
+    async fn is_confirmed(&self, foreign: &PendingSnapshotCheck) -> bool {
         let applied = self.local.applied();
         let Some(index) = applied.filter(|applied| *applied >= foreign.index) else { return false };
         let Some(digest) = self.local.applier.digests.at(index) else { return false };
@@ -138,7 +138,7 @@ async fn confirm(validator: Arc<PeerValidator>) {
         if validator.is_confirmed(&foreign).await {
             // If this write is lost, the next start merely repeats the confirmation.
             let _ = validator.local.log.write_meta(vec![(UNCONFIRMED_SNAPSHOT_KEY, None)]).await;
-            let is_newest = |newest: &mut Option<UnconfirmedSnapshot>| {
+            let is_newest = |newest: &mut Option<PendingSnapshotCheck>| {
                 newest.take_if(|newest| *newest == foreign).is_some()
             };
             if validator.unconfirmed.send_if_modified(is_newest) {

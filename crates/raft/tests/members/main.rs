@@ -23,12 +23,12 @@ mod upgrade;
 use conclave_core::ports::replica::{NodeRole, ProposeError, Replica, Unavailable};
 use conclave_core::state::records::{Records, Table};
 use conclave_raft::adapter::types::{SeededRuntime, TypeConfig};
-use conclave_raft::apply::{Applier, ApplierParts, StateMachineAdapter};
+use conclave_raft::apply::{Applier, ApplierDependencies, StateMachineAdapter};
 use conclave_raft::replication::last_vote::LastVote;
 use conclave_raft::replication::leader_state::LeaderStateCache;
 use conclave_raft::replication::log_store::LogStore;
-use conclave_storage::{LogFile, SnapshotStore, StateFile};
-use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
+use conclave_storage::{LogFile, SnapshotTempDir, StateFile};
+use conclave_testkit::{FatalErrorRecorder, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::testing::{blank_ent, log_id};
@@ -41,15 +41,15 @@ struct TestStoreBuilder;
 
 impl StoreBuilder<TypeConfig, LogStore, StateMachineAdapter> for TestStoreBuilder {
     async fn build(&self) -> Result<((), LogStore, StateMachineAdapter), StorageError<TypeConfig>> {
-        let fatal = FatalLog::default().hook();
+        let fatal = FatalErrorRecorder::default().hook();
         let disk = Arc::new(SimDisk::default());
         let log = LogFile::open(disk.clone(), &TaskSpawner, fatal.clone(), SMALL_LOG).unwrap();
         let clock = Arc::new(ManualClock::default());
         let state = StateFile::open(disk.clone(), clock, fatal.clone()).unwrap();
-        let snapshots = SnapshotStore::open(disk).unwrap();
+        let snapshots = SnapshotTempDir::open(disk).unwrap();
         let observer = Arc::new(test_cluster::NoopNodeHooks);
         let (state_of, log_of, spawner) = (state.clone(), log.clone(), Arc::new(TaskSpawner));
-        let parts = ApplierParts {
+        let parts = ApplierDependencies {
             state: state_of,
             log: log_of,
             observer,
@@ -183,7 +183,9 @@ async fn restart_changed(
     let cluster = members[0].node.report(None, Duration::ZERO).await.cluster_id;
     let disk = world.kill(3, members.pop().unwrap(), 1);
     let clock = Arc::new(ManualClock::default());
-    let state = StateFile::open(Arc::new(disk.clone()), clock, FatalLog::default().hook()).unwrap();
+    let state =
+        StateFile::open(Arc::new(disk.clone()), clock, FatalErrorRecorder::default().hook())
+            .unwrap();
     let mut transaction = state.begin();
     change(&mut transaction);
     transaction.commit(&[]);
@@ -318,7 +320,7 @@ async fn wait_until(is_so: impl Fn() -> bool) {
     panic!("it did not come about");
 }
 
-async fn wait_for_fatal(fatal: &FatalLog) -> String {
+async fn wait_for_fatal(fatal: &FatalErrorRecorder) -> String {
     for _ in 0..600 {
         if let Some(reason) = fatal.reason() {
             return reason;

@@ -12,7 +12,7 @@ use conclave_core::state::records::{MemoryRecords, RecordsRead, Table};
 use conclave_raft::adapter::codec;
 use conclave_raft::adapter::types::{LogEntry, LogPayload};
 use conclave_storage::{FsDisk, LOG_DIRECTORY, LogFile, LogOptions, StateFile, ThreadSpawner};
-use conclave_testkit::{FatalLog, ManualClock};
+use conclave_testkit::{FatalErrorRecorder, ManualClock};
 use openraft::EntryPayload;
 
 use crate::archive::unpack;
@@ -39,7 +39,7 @@ async fn the_log_of_a_release_replays_to_its_state() {
 
 /// The digest of the state file, and that of the whole log applied to an empty state.
 async fn digests(data: &Path) -> (StateDigest, StateDigest) {
-    let (disk, fatal) = (Arc::new(FsDisk::open(data).unwrap()), FatalLog::default());
+    let (disk, fatal) = (Arc::new(FsDisk::open(data).unwrap()), FatalErrorRecorder::default());
     let options = LogOptions::default();
     let log = LogFile::open(disk.clone(), &ThreadSpawner, fatal.hook(), options).unwrap();
     let clock = Arc::new(ManualClock::default());

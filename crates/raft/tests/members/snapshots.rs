@@ -6,7 +6,7 @@ use conclave_core::audit::journal::search::AuditSearchQuery;
 use conclave_core::ports::replica::Replica;
 use conclave_storage::snapshot::SNAPSHOT_DIRECTORY;
 use conclave_storage::{Disk, LogFile};
-use conclave_testkit::{FatalLog, SMALL_LOG, TaskSpawner};
+use conclave_testkit::{FatalErrorRecorder, SMALL_LOG, TaskSpawner};
 use futures::FutureExt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -79,7 +79,9 @@ impl LaggingMemberCluster {
     async fn log_of_leader(&self) -> u64 {
         let leader = self.members.iter().find(|member| is_leader(member)).unwrap();
         let disk = Arc::new(leader.disk.copy());
-        let log = LogFile::open(disk, &TaskSpawner, FatalLog::default().hook(), SMALL_LOG).unwrap();
+        let log =
+            LogFile::open(disk, &TaskSpawner, FatalErrorRecorder::default().hook(), SMALL_LOG)
+                .unwrap();
         log.entries(.., usize::MAX).len() as u64
     }
 }

@@ -15,17 +15,17 @@ use conclave_core::state::digest::TouchedRecordKey;
 use conclave_core::state::records::RecordsRead;
 use conclave_raft::transport::messages::{
     InstallSnapshotResponse, MAX_FRAME_BYTES, ObservedPeerProgress, PROTOCOL, PeerHeader,
-    PeerRequest, PeerResponse, SnapshotHead,
+    PeerRequest, PeerResponse, SnapshotHeaderFrame,
 };
 use conclave_raft::transport::{
     AppendResponseStream, PeerHandler, PeerTarget, PeerTransport, TransportError,
 };
 use conclave_raft::{
-    ClockRate, InitialMember, PeerRequestHandler, RaftConfig, RaftDependencies, RaftNode,
-    StartError,
+    ClockRate, InitialMember, MemberOpenError, PeerRequestHandler, RaftConfig, RaftDependencies,
+    RaftNode,
 };
 use conclave_storage::{AuditLogFiles, JournalConfig, SnapshotFile};
-use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
+use conclave_testkit::{FatalErrorRecorder, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use parking_lot::Mutex;
@@ -90,7 +90,7 @@ impl TestNetworkState {
 pub struct SentSnapshot {
     pub from: PeerHeader,
     pub to: u32,
-    pub head: SnapshotHead,
+    pub head: SnapshotHeaderFrame,
     pub chunks: Vec<Vec<u8>>,
 }
 
@@ -110,7 +110,7 @@ pub struct RaftTestCluster {
 pub struct TestMember {
     pub node: RaftNode,
     pub disk: SimDisk,
-    pub fatal: FatalLog,
+    pub fatal: FatalErrorRecorder,
     pub audit: AuditLogFiles,
 }
 
@@ -185,7 +185,7 @@ impl RaftTestCluster {
         member: u64,
         disk: SimDisk,
         cluster: Option<Uuid>,
-    ) -> Result<TestMember, StartError> {
+    ) -> Result<TestMember, MemberOpenError> {
         let seed = self.next_start(member);
         let (opened, _) = self.open(id, member, seed, disk, cluster).await?;
         let node = &opened.node;
@@ -218,8 +218,8 @@ impl RaftTestCluster {
         seed: u64,
         disk: SimDisk,
         cluster: Option<Uuid>,
-    ) -> Result<(TestMember, Weak<Alarms>), StartError> {
-        let fatal = FatalLog::default();
+    ) -> Result<(TestMember, Weak<Alarms>), MemberOpenError> {
+        let fatal = FatalErrorRecorder::default();
         let initial_members = (1..=self.size)
             .map(|id| InitialMember { id, peer: self.address(id), api: format!("api-{id}:1") })
             .collect();
@@ -230,7 +230,7 @@ impl RaftTestCluster {
             member: Member { member, ..self.identity(id) },
             initial_members,
             joins: false,
-            begins_anew: false,
+            is_forced_new: false,
             lost_state: false,
             join_secret: None,
             heartbeat: Duration::from_millis(250),
@@ -643,7 +643,7 @@ impl PeerTransport for InProcessTransport {
     fn snapshot(
         &self,
         to: PeerTarget,
-        head: SnapshotHead,
+        head: SnapshotHeaderFrame,
         file: SnapshotFile,
         _idle: Duration,
     ) -> BoxFuture<'static, Result<InstallSnapshotResponse, TransportError>> {

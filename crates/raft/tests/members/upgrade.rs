@@ -4,7 +4,7 @@ use crate::operator_commands::initialize;
 use crate::test_cluster::{RaftTestCluster, TestMember, barrier};
 use conclave_core::ports::replica::{NodeRole, Replica};
 use conclave_core::state::State;
-use conclave_raft::StartError;
+use conclave_raft::MemberOpenError;
 use conclave_testkit::SimDisk;
 use std::time::Duration;
 use uuid::Uuid;
@@ -51,7 +51,7 @@ async fn what_one_member_does_not_support_is_used_by_none() {
     let disk: SimDisk = members[0].disk.crash(2);
     world.feature_level = 1;
     let refused = world.try_start(1, world.identity(1).member, disk, None).await.err();
-    assert!(matches!(refused, Some(StartError::NewerCluster { needed: 2, supported: 1 })));
+    assert!(matches!(refused, Some(MemberOpenError::NewerCluster { needed: 2, supported: 1 })));
 }
 
 /// Returns the cluster's feature level when two members run a newer release and the third is down.

@@ -6,8 +6,8 @@ use std::io;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
-use conclave_core::audit::journal::AuditJournal;
-use conclave_service::ports::AuditStorage;
+use conclave_core::audit::journal::DataPlaneLog;
+use conclave_service::ports::AuditLogHandles;
 use conclave_storage::audit::journal::REFUSED;
 use conclave_storage::{AuditJournals, AuditLogFiles, Disk, FatalHook, JournalConfig};
 use tokio::runtime::Builder;
@@ -63,16 +63,16 @@ impl NodeAuditLogs {
     }
 
     /// The journals, one for each worker.
-    pub fn of_workers(&self) -> impl Iterator<Item = Arc<dyn AuditJournal>> + '_ {
-        self.journals.all()[1..].iter().map(|journal| journal.clone() as Arc<dyn AuditJournal>)
+    pub fn of_workers(&self) -> impl Iterator<Item = Arc<dyn DataPlaneLog>> + '_ {
+        self.journals.all()[1..].iter().map(|journal| journal.clone() as Arc<dyn DataPlaneLog>)
     }
 
     /// Returns the audit file reader, and the journals of refused requests and state copies, for the API services.
-    pub fn records(&self) -> AuditStorage {
+    pub fn records(&self) -> AuditLogHandles {
         let refusals =
-            self.journals.all().first().map(|first| first.clone() as Arc<dyn AuditJournal>);
-        let copies = self.journals.copies().map(|copies| copies.clone() as Arc<dyn AuditJournal>);
-        AuditStorage { files: Some(Arc::new(self.files.clone())), refusals, copies }
+            self.journals.all().first().map(|first| first.clone() as Arc<dyn DataPlaneLog>);
+        let copies = self.journals.copies().map(|copies| copies.clone() as Arc<dyn DataPlaneLog>);
+        AuditLogHandles { files: Some(Arc::new(self.files.clone())), refusals, copies }
     }
 
     /// Stops the sync thread and syncs the remaining records. Call this after the workers have stopped.

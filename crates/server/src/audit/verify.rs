@@ -7,7 +7,7 @@ use std::path::Path;
 
 use conclave_cli::offline::OfflineResult;
 use conclave_client::{Error, Reason};
-use conclave_core::audit::JournalHead;
+use conclave_core::audit::WorkerAuditLogHead;
 use conclave_core::audit::facts::AuditFacts;
 use conclave_core::audit::journal::AuditOutcome;
 use conclave_core::audit::journal::search::{AuditSearchRecord, JournalId};
@@ -255,10 +255,10 @@ fn read(line: &str) -> Result<AuditSearchRecord, String> {
     })
 }
 
-fn end(end: ExportedChainHead) -> Result<JournalHead, String> {
+fn end(end: ExportedChainHead) -> Result<WorkerAuditLogHead, String> {
     let ExportedChainHead { member, node, thread: worker, records, hash } = end;
     let member = member.parse().map_err(|_| "`member` is no number")?;
-    Ok(JournalHead { member, node, worker, records, link: hex("hash", &hash)? })
+    Ok(WorkerAuditLogHead { member, node, worker, records, link: hex("hash", &hash)? })
 }
 
 fn hex<const N: usize>(field: &str, text: &str) -> Result<[u8; N], String> {

@@ -38,7 +38,7 @@ settings! {
         /// The listener for the other members.
         pub peer: PeerListenerConfig,
         /// The loopback listener for health probes and metrics.
-        pub local: LocalListenerConfig,
+        pub local: HealthListenerConfig,
         /// The node's TLS certificate, private key and trusted CA.
         pub tls: TlsFilesConfig,
         /// Web console settings.
@@ -131,7 +131,7 @@ settings! {
     }
 
     /// The `[local]` configuration section: the loopback listener for health probes and metrics.
-    pub struct LocalListenerConfig {
+    pub struct HealthListenerConfig {
         /// Where `/healthz`, `/readyz` and `/metrics` are served in plain HTTP: a loopback address, `IP:PORT`.
         /// Default: `127.0.0.1:7402`.
         pub listen: String = "127.0.0.1:7402".to_owned() => Loopback,

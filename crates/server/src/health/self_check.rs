@@ -17,7 +17,7 @@ use crate::process::system::SystemClock;
 use crate::tls::NodeTls;
 
 /// Periodic checks of the node's certificate and disk, which raise and clear alarms.
-pub struct SelfCheck<'a> {
+pub struct CertAndDiskMonitor<'a> {
     /// The alarms of the node.
     pub alarms: Arc<Alarms>,
     /// The TLS certificate whose expiry is checked.
@@ -31,7 +31,7 @@ pub struct SelfCheck<'a> {
 /// The result of a check: a problem description and a suggested fix, or `None` if the check passed.
 pub type SelfCheckFinding = Option<(String, String)>;
 
-impl SelfCheck<'_> {
+impl CertAndDiskMonitor<'_> {
     /// Checks at intervals; runs until it is dropped.
     pub async fn keep_checking(&self) {
         loop {

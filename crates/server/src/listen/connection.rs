@@ -27,7 +27,7 @@ use tonic::Status;
 use tower::Service as _;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use super::connection_slots::{ConnectionSlot, UnauthenticatedCall};
+use super::connection_slots::{ConnectionSlot, UnauthenticatedMemGuard};
 use super::drain::DrainReceiver;
 use crate::limits::{
     CLOSE_DELAY_AFTER_SHARE, FIRST_REQUEST_TIMEOUT, HTTP1_BUFFER, KEEP_ALIVE_INTERVAL,
@@ -60,11 +60,11 @@ impl ConnectionHandler {
     }
 
     /// Serves one connection until it closes or is evicted to make room for another.
-    pub async fn serve(self: Arc<Self>, accepted: AcceptedConnection, wishes: DrainReceiver) {
+    pub async fn serve(self: Arc<Self>, accepted: AcceptedConnection, drain: DrainReceiver) {
         let AcceptedConnection { stream, source, place } = accepted;
         let place = Arc::new(place);
         tokio::select! {
-            () = self.serve_in(&place, stream, source, wishes) => {}
+            () = self.serve_in(&place, stream, source, drain) => {}
             () = place.displaced() => tracing::debug!(%source, "the connection was closed to make room for another one"),
         }
     }
@@ -75,19 +75,19 @@ impl ConnectionHandler {
         place: &Arc<ConnectionSlot>,
         stream: std::net::TcpStream,
         source: std::net::SocketAddr,
-        mut wishes: DrainReceiver,
+        mut drain: DrainReceiver,
     ) {
         // A handshake carries no client data, so sealing the node does not abort it. Otherwise a custodian who connects
         // at that moment to unseal would be disconnected.
         let shaken = tokio::select! {
             shaken = self.handshake(stream) => shaken,
-            () = wishes.stop() => return,
+            () = drain.stop() => return,
         };
         match shaken {
             Ok(tls) => {
-                wishes.begin();
+                drain.begin();
                 let identity = identity(&tls, source, place.standing().clone());
-                self.calls(tls, identity, place, wishes).await;
+                self.calls(tls, identity, place, drain).await;
             }
             Err(error) => tracing::debug!(%source, %error, "the TLS handshake failed"),
         }
@@ -109,7 +109,7 @@ impl ConnectionHandler {
         tls: TlsStream<TcpStream>,
         identity: PeerIdentity,
         place: &Arc<ConnectionSlot>,
-        mut wishes: DrainReceiver,
+        mut drain: DrainReceiver,
     ) {
         let asked = Arc::new(AtomicBool::new(false));
         let (router, called) = (self.router.clone(), asked.clone());
@@ -122,7 +122,7 @@ impl ConnectionHandler {
                 true => BufferingUnit::Message,
                 false => BufferingUnit::Request,
             };
-            let stranger = call.as_ref().ok().cloned().flatten();
+            let unauthenticated = call.as_ref().ok().cloned().flatten();
             let mut request = request.map(|body| MeteredBody {
                 body: BufferedBody::new(
                     body,
@@ -131,7 +131,7 @@ impl ConnectionHandler {
                     MAX_MESSAGE,
                     MESSAGE_RECEIVE_TIMEOUT,
                 ),
-                stranger,
+                unauthenticated,
             });
             request.extensions_mut().insert(identity.clone());
             let answer = router.clone().call(request);
@@ -156,7 +156,7 @@ impl ConnectionHandler {
                     }
                     return;
                 }
-                () = wishes.end(), if !ending => {
+                () = drain.end(), if !ending => {
                     connection.as_mut().graceful_shutdown();
                     ending = true;
                 }
@@ -196,7 +196,7 @@ fn http() -> Builder<TokioExecutor> {
 /// A request body whose bytes count against the memory limits if the client is unauthenticated.
 struct MeteredBody<B> {
     body: B,
-    stranger: Option<Arc<UnauthenticatedCall>>,
+    unauthenticated: Option<Arc<UnauthenticatedMemGuard>>,
 }
 
 impl<B> hyper::body::Body for MeteredBody<B>
@@ -212,8 +212,8 @@ where
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let frame = ready!(Pin::new(&mut self.body).poll_frame(context)).transpose()?;
         let bytes = frame.as_ref().and_then(Frame::data_ref).map_or(0, Bytes::len);
-        if let Some(stranger) = self.stranger.as_ref().filter(|_| bytes > 0) {
-            stranger.pay(bytes)?;
+        if let Some(unauthenticated) = self.unauthenticated.as_ref().filter(|_| bytes > 0) {
+            unauthenticated.pay(bytes)?;
         }
         Poll::Ready(frame.map(Ok))
     }
@@ -226,7 +226,7 @@ where
 /// A response body that keeps an unauthenticated request's memory reservation until the body is sent.
 struct ReservationHoldingBody(
     Body,
-    #[expect(dead_code, reason = "dropped with the body")] Arc<UnauthenticatedCall>,
+    #[expect(dead_code, reason = "dropped with the body")] Arc<UnauthenticatedMemGuard>,
 );
 
 impl hyper::body::Body for ReservationHoldingBody {

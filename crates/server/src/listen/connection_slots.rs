@@ -86,7 +86,7 @@ pub struct ConnectionSlot {
 
 /// The memory reservation of an in-flight unauthenticated request, released on drop.
 #[derive(Debug)]
-pub struct UnauthenticatedCall {
+pub struct UnauthenticatedMemGuard {
     place: Arc<ConnectionSlot>,
     /// The bytes currently charged to this request.
     bytes: AtomicUsize,
@@ -212,12 +212,13 @@ impl ConnectionSlot {
     ///
     /// # Errors
     /// Fails if the client has too many requests or bytes in flight.
-    pub fn call(self: &Arc<Self>) -> Result<Option<Arc<UnauthenticatedCall>>, Status> {
+    pub fn call(self: &Arc<Self>) -> Result<Option<Arc<UnauthenticatedMemGuard>>, Status> {
         if self.standing.is_known() {
             return Ok(None);
         }
         self.hold(CALL_BYTES)?;
-        let call = UnauthenticatedCall { place: self.clone(), bytes: AtomicUsize::new(CALL_BYTES) };
+        let call =
+            UnauthenticatedMemGuard { place: self.clone(), bytes: AtomicUsize::new(CALL_BYTES) };
         let mut taken = self.places.taken();
         taken.turn += 1;
         let turn = taken.turn;
@@ -257,7 +258,7 @@ impl Drop for ConnectionSlot {
     }
 }
 
-impl UnauthenticatedCall {
+impl UnauthenticatedMemGuard {
     /// Charges body bytes passed to the handler. They stay in memory until the response, which may take long.
     ///
     /// # Errors
@@ -269,7 +270,7 @@ impl UnauthenticatedCall {
     }
 }
 
-impl Drop for UnauthenticatedCall {
+impl Drop for UnauthenticatedMemGuard {
     fn drop(&mut self) {
         self.place.release(*self.bytes.get_mut());
     }

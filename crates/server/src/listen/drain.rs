@@ -6,13 +6,13 @@ use tokio::sync::watch;
 /// The sender of the signal that drains and closes all client connections.
 #[derive(Debug)]
 pub struct DrainSignal {
-    wish: watch::Sender<DrainState>,
+    state: watch::Sender<DrainState>,
 }
 
 /// A connection's receiver for the drain signal.
 #[derive(Clone, Debug)]
 pub struct DrainReceiver {
-    wish: watch::Receiver<DrainState>,
+    state: watch::Receiver<DrainState>,
     sealed_before: u64,
 }
 
@@ -26,34 +26,34 @@ struct DrainState {
 impl DrainSignal {
     /// Creates the sender, with no drain signalled yet.
     pub fn new() -> DrainSignal {
-        DrainSignal { wish: watch::Sender::new(DrainState::default()) }
+        DrainSignal { state: watch::Sender::new(DrainState::default()) }
     }
 
     /// Signals the currently open connections to close, because the node was sealed.
     pub fn sealed(&self) {
-        self.wish.send_modify(|wish| wish.sealed += 1);
+        self.state.send_modify(|state| state.sealed += 1);
     }
 
     /// Signals all connections to close, including future ones, because the node is stopping.
     pub fn stop(&self) {
-        self.wish.send_modify(|wish| wish.stopping = true);
+        self.state.send_modify(|state| state.stopping = true);
     }
 
     /// Returns a receiver for the drain signal.
-    pub fn wishes(&self) -> DrainReceiver {
-        DrainReceiver { wish: self.wish.subscribe(), sealed_before: 0 }
+    pub fn drain(&self) -> DrainReceiver {
+        DrainReceiver { state: self.state.subscribe(), sealed_before: 0 }
     }
 }
 
 impl DrainReceiver {
     /// Marks the connection as established, so that only seals from this point on close it.
     pub fn begin(&mut self) {
-        self.sealed_before = self.wish.borrow_and_update().sealed;
+        self.sealed_before = self.state.borrow_and_update().sealed;
     }
 
     /// Waits until the node is stopping. Never completes if the [`DrainSignal`] was dropped.
     pub async fn stop(&mut self) {
-        if self.wish.wait_for(|wish| wish.stopping).await.is_err() {
+        if self.state.wait_for(|state| state.stopping).await.is_err() {
             std::future::pending::<()>().await;
         }
     }
@@ -61,8 +61,8 @@ impl DrainReceiver {
     /// Waits until the node stops or is sealed. Never completes if the [`DrainSignal`] was dropped.
     pub async fn end(&mut self) {
         let before = self.sealed_before;
-        let wished = self.wish.wait_for(|wish| wish.stopping || wish.sealed != before);
-        if wished.await.is_err() {
+        let desired = self.state.wait_for(|state| state.stopping || state.sealed != before);
+        if desired.await.is_err() {
             std::future::pending::<()>().await;
         }
     }
@@ -76,39 +76,39 @@ mod tests {
 
     use super::*;
 
-    async fn ends(wishes: &mut DrainReceiver) -> bool {
-        timeout(Duration::from_millis(10), wishes.end()).await.is_ok()
+    async fn ends(drain: &mut DrainReceiver) -> bool {
+        timeout(Duration::from_millis(10), drain.end()).await.is_ok()
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_seal_ends_the_connections_that_were_open() {
-        let hang_up = DrainSignal::new();
-        let mut first = hang_up.wishes();
+        let drain_signal = DrainSignal::new();
+        let mut first = drain_signal.drain();
         first.begin();
         assert!(!ends(&mut first).await);
-        hang_up.sealed();
+        drain_signal.sealed();
         assert!(ends(&mut first).await);
-        let mut second = hang_up.wishes();
+        let mut second = drain_signal.drain();
         second.begin();
         assert!(!ends(&mut second).await, "it began after the seal");
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_seal_does_not_stop_a_handshake_and_a_stop_does() {
-        let hang_up = DrainSignal::new();
-        let mut shaking = hang_up.wishes();
-        hang_up.sealed();
+        let drain_signal = DrainSignal::new();
+        let mut shaking = drain_signal.drain();
+        drain_signal.sealed();
         assert!(timeout(Duration::from_millis(10), shaking.stop()).await.is_err());
-        hang_up.stop();
+        drain_signal.stop();
         assert!(timeout(Duration::from_millis(10), shaking.stop()).await.is_ok());
     }
 
     #[tokio::test(start_paused = true)]
     async fn stopping_ends_all_of_them() {
-        let hang_up = DrainSignal::new();
-        let (mut open, mut late) = (hang_up.wishes(), hang_up.wishes());
+        let drain_signal = DrainSignal::new();
+        let (mut open, mut late) = (drain_signal.drain(), drain_signal.drain());
         open.begin();
-        hang_up.stop();
+        drain_signal.stop();
         late.begin();
         assert!(ends(&mut open).await);
         assert!(ends(&mut late).await);

@@ -26,7 +26,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// A test listener with two workers, which respond with the caller's identity and the serving thread's name.
 struct TestListener {
     address: SocketAddr,
-    hang_up: Arc<DrainSignal>,
+    drain_signal: Arc<DrainSignal>,
     ca: TestCertIssuer,
     stop: tokio::sync::oneshot::Sender<()>,
     stopped: std::thread::JoinHandle<()>,
@@ -36,11 +36,11 @@ impl TestListener {
     fn start(router: Router) -> TestListener {
         let ca = authority();
         let tls = server_tls(&ca);
-        let hang_up = Arc::new(DrainSignal::new());
+        let drain_signal = Arc::new(DrainSignal::new());
         let listener = bind("api.listen", "127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let (stop, stopping) = tokio::sync::oneshot::channel();
-        let told = hang_up.clone();
+        let told = drain_signal.clone();
         let stopped = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             runtime.unwrap().block_on(async {
@@ -54,7 +54,7 @@ impl TestListener {
                 workers.stop().await;
             });
         });
-        TestListener { address, hang_up, ca, stop, stopped }
+        TestListener { address, drain_signal, ca, stop, stopped }
     }
 
     fn connect(&self, certificate: Option<&str>) -> ClientTlsStream {
@@ -180,7 +180,7 @@ fn each_connection_has_its_own_identity_and_the_threads_take_turns() {
 #[test]
 fn a_certificate_of_another_authority_is_refused() {
     let server = TestListener::start(who());
-    let mut stranger = server.connect(None);
+    let mut unauthenticated = server.connect(None);
     // The client trusts the server's CA, but presents a certificate from a different CA.
     let (certificate, key) = issue(&authority(), "conclave://dev/principal/alice");
     let mut roots = RootCertStore::empty();
@@ -193,9 +193,9 @@ fn a_certificate_of_another_authority_is_refused() {
         .with_client_auth_cert(vec![certificate], key)
         .unwrap();
     let name = ServerName::try_from("localhost").unwrap();
-    stranger.conn = ClientConnection::new(Arc::new(config), name).unwrap();
-    stranger.write_all(GET_WHO).unwrap();
-    let error = stranger.read(&mut [0; 64]).unwrap_err().to_string();
+    unauthenticated.conn = ClientConnection::new(Arc::new(config), name).unwrap();
+    unauthenticated.write_all(GET_WHO).unwrap();
+    let error = unauthenticated.read(&mut [0; 64]).unwrap_err().to_string();
     assert!(error.contains("alert"), "{error}");
     server.finish();
 }
@@ -205,7 +205,7 @@ fn a_seal_ends_open_connections_and_a_new_one_is_served() {
     let server = TestListener::start(who());
     let mut open = server.connect(None);
     ask(&mut open, GET_WHO);
-    server.hang_up.sealed();
+    server.drain_signal.sealed();
     assert!(is_closed(&mut open));
     ask(&mut server.connect(None), GET_WHO);
     server.finish();

@@ -22,7 +22,7 @@ pub struct ApiWorkerPool {
     threads: Vec<JoinHandle<()>>,
     runtimes: Vec<(String, Handle)>,
     next: AtomicUsize,
-    hang_up: Arc<DrainSignal>,
+    drain_signal: Arc<DrainSignal>,
 }
 
 impl ApiWorkerPool {
@@ -33,7 +33,7 @@ impl ApiWorkerPool {
     pub fn start(
         tls: Arc<ServerConfig>,
         routers: Vec<Router>,
-        hang_up: Arc<DrainSignal>,
+        drain_signal: Arc<DrainSignal>,
     ) -> io::Result<ApiWorkerPool> {
         let next = AtomicUsize::new(0);
         let mut workers = ApiWorkerPool {
@@ -41,13 +41,13 @@ impl ApiWorkerPool {
             threads: Vec::new(),
             runtimes: Vec::new(),
             next,
-            hang_up,
+            drain_signal,
         };
         for (number, router) in (1..).zip(routers) {
             let service = Arc::new(ConnectionHandler::new(tls.clone(), router));
             let runtime = Builder::new_current_thread().enable_all().build()?;
             let (queue, waiting) = mpsc::unbounded_channel();
-            let work = work(waiting, service, workers.hang_up.wishes());
+            let work = work(waiting, service, workers.drain_signal.drain());
             let name = format!("api-{number}");
             workers.runtimes.push((name.clone(), runtime.handle().clone()));
             let thread =
@@ -73,7 +73,7 @@ impl ApiWorkerPool {
 
     /// Signals all connections to close and waits up to [`DRAIN_TIMEOUT`] for in-flight requests.
     pub async fn stop(self) {
-        self.hang_up.stop();
+        self.drain_signal.stop();
         drop(self.queues);
         let threads = self.threads;
         let joined = tokio::task::spawn_blocking(move || {
@@ -90,7 +90,7 @@ impl ApiWorkerPool {
 async fn work(
     mut waiting: mpsc::UnboundedReceiver<AcceptedConnection>,
     service: Arc<ConnectionHandler>,
-    wishes: DrainReceiver,
+    drain: DrainReceiver,
 ) {
     let mut connections = JoinSet::new();
     let mut has_freed = false;
@@ -98,7 +98,7 @@ async fn work(
         tokio::select! {
             accepted = waiting.recv() => match accepted {
                 Some(accepted) => {
-                    connections.spawn(service.clone().serve(accepted, wishes.clone()));
+                    connections.spawn(service.clone().serve(accepted, drain.clone()));
                 }
                 None => break,
             },

@@ -1,7 +1,7 @@
 //! Assembles the HTTP front ends of a node.
 
 use crate::process::system::{SystemClock, SystemEntropy};
-use conclave_console::{Console, ConsoleTransport};
+use conclave_console::{Console, ConsoleTlsMode};
 use conclave_core::ports::platform::random_uuid;
 use conclave_front::{Connect, Disabled, FrontEnd, Router};
 use conclave_key_protect::KeyProtect;
@@ -10,20 +10,20 @@ use tonic::service::Routes;
 
 /// Which front ends are enabled.
 #[derive(Clone, Copy)]
-pub(super) struct Switches {
+pub(super) struct EnabledFrontEnds {
     pub(super) console: bool,
     pub(super) key_protect: bool,
     pub(super) json: bool,
 }
 
 /// Returns the router of the API listener. The first front end that matches a request serves it.
-pub(super) fn api(routes: Routes, on: Switches) -> axum::Router {
+pub(super) fn api(routes: Routes, on: EnabledFrontEnds) -> axum::Router {
     let switch = |is_on, setting, front_end: Box<dyn FrontEnd>| -> Box<dyn FrontEnd> {
         if is_on { front_end } else { Box::new(Disabled { front_end, setting }) }
     };
     let key_protect = KeyProtect::new(Arc::new(SystemClock));
     let front_ends = vec![
-        switch(on.console, "console.enabled", console(ConsoleTransport::Tls)),
+        switch(on.console, "console.enabled", console(ConsoleTlsMode::Tls)),
         switch(on.key_protect, "key_protect.enabled", Box::new(key_protect)),
         switch(on.json, "json.enabled", Box::new(Connect::default())),
     ];
@@ -32,12 +32,12 @@ pub(super) fn api(routes: Routes, on: Switches) -> axum::Router {
 
 /// Returns the console's paths for the loopback listener, where a browser needs no TLS certificate.
 pub(super) fn loopback_console(routes: Routes) -> axum::Router {
-    let router = router(routes, vec![console(ConsoleTransport::Loopback)]);
+    let router = router(routes, vec![console(ConsoleTlsMode::Loopback)]);
     let paths = ["/console", "/console/{*page}"].into_iter();
     paths.fold(axum::Router::new(), |it, path| it.route_service(path, router.clone()))
 }
 
-fn console(transport: ConsoleTransport) -> Box<dyn FrontEnd> {
+fn console(transport: ConsoleTlsMode) -> Box<dyn FrontEnd> {
     Box::new(Console::new(transport, Arc::new(SystemClock)))
 }
 

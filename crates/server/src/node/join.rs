@@ -26,7 +26,7 @@ pub async fn find_members(config: &Config, address: &str) -> Result<Vec<InitialM
         .client_cert(&config.tls.cert)
         .client_key(&config.tls.key)
         .build()?;
-    let mut has_told = false;
+    let mut has_logged = false;
     loop {
         match client.find_members().await {
             Ok(found) => {
@@ -43,7 +43,7 @@ pub async fn find_members(config: &Config, address: &str) -> Result<Vec<InitialM
                 return Err(error.into());
             }
             Err(error) => {
-                if !std::mem::replace(&mut has_told, true) {
+                if !std::mem::replace(&mut has_logged, true) {
                     tracing::warn!(address, %error, "the node in cluster.join does not answer yet");
                 }
                 tokio::time::sleep(PAUSE).await;

@@ -15,7 +15,7 @@ use crate::config::{self, Config};
 use crate::events::{self, NotifierThread};
 use crate::failure::ExitError;
 use crate::health::diagnose;
-use crate::health::self_check::SelfCheck;
+use crate::health::self_check::CertAndDiskMonitor;
 use crate::limits::{
     FINAL_USAGE_REPORT_TIMEOUT, FINAL_WRITES_TIMEOUT, LEADERSHIP_TRANSFER_TIMEOUT,
 };
@@ -32,8 +32,8 @@ use conclave_core::ports::platform::{Entropy, random_uuid};
 use conclave_core::ports::replica::Member;
 use conclave_crypto::self_test;
 use conclave_raft::{
-    ClockRate, InitialMember, LOG_KEPT, RaftConfig, RaftDependencies, RaftNode, RunningNode,
-    StartError,
+    ClockRate, InitialMember, LOG_KEPT, MemberOpenError, RaftConfig, RaftDependencies, RaftNode,
+    RunningNode,
 };
 use conclave_service::config::{ApiConfig, TlsReloadHook};
 use conclave_service::node::{NodeComponents, Services};
@@ -120,14 +120,14 @@ async fn live(
     let api_tls = tls.api()?;
     let api = tokio::net::TcpListener::from_std(sockets.api).map_err(|e| cannot_run(&e))?;
     let local = tokio::net::TcpListener::from_std(sockets.local).map_err(|e| cannot_run(&e))?;
-    let hang_up = Arc::new(DrainSignal::new());
+    let drain_signal = Arc::new(DrainSignal::new());
     let alarms = Arc::new(Alarms::default());
     let identity = directory.identity.clone();
     let StartedNodeParts { member, services, journals, ledger, _lock } =
-        start(files, directory, sockets.peer, &hang_up, alarms.clone())?;
+        start(files, directory, sockets.peer, &drain_signal, alarms.clone())?;
     let sinks =
         AuditSinks::start(config, &journals.files, &services).map_err(|e| cannot_run(&e))?;
-    let on = front_ends::Switches {
+    let on = front_ends::EnabledFrontEnds {
         console: config.console.enabled,
         key_protect: config.key_protect.enabled,
         json: config.json.enabled,
@@ -138,14 +138,15 @@ async fn live(
     });
     let refusals = journals.records().refusals.filter(|_| on.console && config.development.enabled);
     let console_here = refusals.map(routes).map(front_ends::loopback_console);
-    let workers = ApiWorkerPool::start(api_tls, routers.collect(), hang_up)
+    let workers = ApiWorkerPool::start(api_tls, routers.collect(), drain_signal)
         .map_err(|error| cannot_run(&error))?;
-    let telling = NotifierThread::start(services.clone()).map_err(|error| cannot_run(&error))?;
+    let notifier = NotifierThread::start(services.clone()).map_err(|error| cannot_run(&error))?;
     ready(config);
     let watchdog = watch(&workers, member.node()).map_err(|error| cannot_run(&error))?;
     let data_dir = &config.node.data_dir;
     let writer = BackupWriter { alarms: alarms.clone(), identity, data_dir };
-    let check = SelfCheck { alarms: alarms.clone(), tls, data_dir, member: member.node().clone() };
+    let check =
+        CertAndDiskMonitor { alarms: alarms.clone(), tls, data_dir, member: member.node().clone() };
     let failed = tokio::select! {
         () = listen::accept(&api, &workers) => None,
         served = health_probes::serve(local, services.clone(), console_here) => served.err(),
@@ -165,7 +166,7 @@ async fn live(
     };
     tracing::info!("stopping");
     notify(NotifyState::Stopping);
-    drop((watchdog, telling));
+    drop((watchdog, notifier));
     drop(api);
     tokio::select! {
         () = drain(workers, member.node(), &services) => {}
@@ -204,7 +205,7 @@ async fn live(
 /// If this node is new and `cluster.join` is set, fetches and stores the addresses of the cluster's members.
 async fn join_cluster(config: &Config, directory: &DataDir) -> Result<(), ExitError> {
     let known = directory.identity.current();
-    let is_new = known.cluster_id.is_none() && !directory.begins_anew;
+    let is_new = known.cluster_id.is_none() && !directory.is_forced_new;
     let Some(address) = config.cluster.join.as_deref().filter(|_| is_new) else {
         return Ok(());
     };
@@ -261,11 +262,11 @@ fn start(
     files: &ReloadableConfig,
     directory: DataDir,
     peer_listener: TcpListener,
-    hang_up: &Arc<DrainSignal>,
+    drain_signal: &Arc<DrainSignal>,
     alarms: Arc<Alarms>,
 ) -> Result<StartedNodeParts, ExitError> {
     let ReloadableConfig { config, tls, .. } = files;
-    let DataDir { disk, node_key, identity, begins_anew, lock } = directory;
+    let DataDir { disk, node_key, identity, is_forced_new, lock } = directory;
     let (clock, entropy) = (Arc::new(SystemClock), Arc::new(SystemEntropy));
     let known = identity.current();
     let ended = config.clone();
@@ -285,7 +286,7 @@ fn start(
         },
         initial_members: initial_members(config, &known),
         joins: known.joined.is_some(),
-        begins_anew,
+        is_forced_new,
         lost_state: repair::has_lost_its_state(&config.node.data_dir),
         join_secret: join::secret(config.cluster.join_token_file.as_deref())?,
         heartbeat: Duration::from_millis(config.raft.heartbeat_ms),
@@ -304,8 +305,12 @@ fn start(
     let files_of_node = disk.clone();
     let ledger = RevocationLogObserver::new(shared.observer(), disk.clone(), identity.clone());
     let ledger = Arc::new(ledger.map_err(|error| cannot_run(&error))?);
-    let watch =
-        SealChangeObserver::new(ledger.clone(), identity.clone(), hang_up.clone(), fatal.clone());
+    let watch = SealChangeObserver::new(
+        ledger.clone(),
+        identity.clone(),
+        drain_signal.clone(),
+        fatal.clone(),
+    );
     let seams = RaftDependencies {
         disk,
         spawner: Arc::new(ThreadSpawner),
@@ -320,7 +325,7 @@ fn start(
     };
     let member = RunningNode::start(raft, seams, tls.peer()?, peer_listener)
         .map_err(|error| storage(config, &error))?;
-    if begins_anew {
+    if is_forced_new {
         restore_marker::remove(&*files_of_node).map_err(|error| cannot_run(&error))?;
     }
     let services = Services::new(shared, Arc::new(member.node().clone()));
@@ -419,19 +424,19 @@ fn handle_fatal_error(config: &Config, reason: &str, lost: Option<DataLossKind>)
     std::process::exit(exit::FATAL.into())
 }
 
-fn storage(config: &Config, error: &StartError) -> ExitError {
+fn storage(config: &Config, error: &MemberOpenError) -> ExitError {
     let path = config.node.data_dir.display();
     match error {
-        StartError::Storage(error) => ExitError::data_dir(error),
-        StartError::ScaledTime { .. } => ExitError::refused(
+        MemberOpenError::Storage(error) => ExitError::data_dir(error),
+        MemberOpenError::ScaledTime { .. } => ExitError::refused(
             format!("node.data_dir = {path}: {error}"),
             "set development.enabled = true, or use another data directory",
         ),
-        StartError::NewerCluster { .. } => ExitError::refused(
+        MemberOpenError::NewerCluster { .. } => ExitError::refused(
             format!("node.data_dir = {path}: {error}"),
             "install a release that the other nodes run",
         ),
-        StartError::Io(_) => ExitError::refused(
+        MemberOpenError::Io(_) => ExitError::refused(
             format!("node.data_dir = {path}: {error}"),
             "check the disk and that the directory belongs to the user that runs the node",
         ),

@@ -8,7 +8,7 @@ use conclave_service::config::BlockedNodeIds;
 use tokio::signal::unix::Signal;
 
 use crate::config::{Config, ConfigErrors};
-use crate::health::self_check::SelfCheck;
+use crate::health::self_check::CertAndDiskMonitor;
 use crate::process::system::SystemClock;
 use crate::tls::NodeTls;
 
@@ -39,7 +39,7 @@ impl ReloadableConfig {
     }
 
     /// Reloads the TLS files and `peer.refuse` on every SIGHUP. Never returns.
-    pub async fn keep_reloading(&self, check: &SelfCheck<'_>, hangup: &mut Signal) {
+    pub async fn keep_reloading(&self, check: &CertAndDiskMonitor<'_>, hangup: &mut Signal) {
         while hangup.recv().await.is_some() {
             match self.reload() {
                 Ok(()) => tracing::info!(

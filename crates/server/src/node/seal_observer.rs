@@ -18,7 +18,7 @@ use crate::listen::DrainSignal;
 pub struct SealChangeObserver {
     inner: Arc<dyn ApplyObserver>,
     identity: Arc<IdentityFile>,
-    hang_up: Arc<DrainSignal>,
+    drain_signal: Arc<DrainSignal>,
     fatal: FatalHook,
     /// The last observed seal generation, or `None` if no unseal had confirmed the initialisation yet.
     seen: Mutex<Option<u64>>,
@@ -29,10 +29,10 @@ impl SealChangeObserver {
     pub fn new(
         inner: Arc<dyn ApplyObserver>,
         identity: Arc<IdentityFile>,
-        hang_up: Arc<DrainSignal>,
+        drain_signal: Arc<DrainSignal>,
         fatal: FatalHook,
     ) -> SealChangeObserver {
-        SealChangeObserver { inner, identity, hang_up, fatal, seen: Mutex::new(None) }
+        SealChangeObserver { inner, identity, drain_signal, fatal, seen: Mutex::new(None) }
     }
 
     fn look(&self, records: &dyn RecordsRead) {
@@ -41,7 +41,7 @@ impl SealChangeObserver {
             self.fatal.raise(&format!("node.json cannot be written: {error}"));
         }
         if self.was_sealed(&seal) {
-            self.hang_up.sealed();
+            self.drain_signal.sealed();
         }
     }
 
@@ -125,20 +125,20 @@ mod tests {
         records
     }
 
-    async fn ends(wishes: &mut DrainReceiver) -> bool {
-        timeout(Duration::from_millis(10), wishes.end()).await.is_ok()
+    async fn ends(drain: &mut DrainReceiver) -> bool {
+        timeout(Duration::from_millis(10), drain.end()).await.is_ok()
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_seal_ends_connections_and_an_init_notes_the_keyspace_only() {
         let parent = tempfile::tempdir().unwrap();
         let identity = Arc::new(DataDir::identity_for_tests(&parent.path().join("data")));
-        let (hang_up, inner) =
+        let (drain_signal, inner) =
             (Arc::new(DrainSignal::new()), Arc::new(CountingObserver::default()));
         let fatal = FatalHook::new(|reason, _| panic!("{reason}"));
         let watch =
-            SealChangeObserver::new(inner.clone(), identity.clone(), hang_up.clone(), fatal);
-        let mut open = hang_up.wishes();
+            SealChangeObserver::new(inner.clone(), identity.clone(), drain_signal.clone(), fatal);
+        let mut open = drain_signal.drain();
         open.begin();
         let touched = [TouchedRecordKey { table: Table::Meta, key: SEAL.to_vec() }];
 

@@ -10,7 +10,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use conclave_core::ports::replica::{ApplyObserver, Replica};
-use conclave_core::restore::ledger::{LedgerAction, LedgerWriter};
+use conclave_core::restore::ledger::{ExistingLedgerAction, LedgerWriter};
 use conclave_core::state::State;
 use conclave_core::state::digest::TouchedRecordKey;
 use conclave_core::state::records::RecordsRead;
@@ -42,11 +42,11 @@ pub struct RevocationLogObserver {
     identity: Arc<IdentityFile>,
     ledger: Mutex<Option<RevocationLogFile>>,
     /// The channel to the thread that syncs the file, and that thread.
-    syncs: Option<(Sender<LedgerSyncRequest>, JoinHandle<()>)>,
+    syncs: Option<(Sender<RevocationLogSyncJob>, JoinHandle<()>)>,
 }
 
 /// A file to sync, and the flag that is set while it has unsynced lines.
-type LedgerSyncRequest = (AppendOnlyFile, Arc<AtomicBool>);
+type RevocationLogSyncJob = (AppendOnlyFile, Arc<AtomicBool>);
 
 struct RevocationLogFile {
     file: AppendOnlyFile,
@@ -66,7 +66,7 @@ impl RevocationLogObserver {
         disk: Arc<dyn Disk>,
         identity: Arc<IdentityFile>,
     ) -> io::Result<RevocationLogObserver> {
-        let (written, files) = mpsc::channel::<LedgerSyncRequest>();
+        let (written, files) = mpsc::channel::<RevocationLogSyncJob>();
         let sync = move || {
             let mut next = files.recv().ok();
             while let Some((file, is_unsynced)) = next {
@@ -155,9 +155,9 @@ impl RevocationLogFile {
     ) -> io::Result<Option<RevocationLogFile>> {
         if let Some(file) = AppendOnlyFile::open(disk, LEDGER_FILE)? {
             let (first, tail) = file.ends(TAIL_BYTES)?;
-            match LedgerAction::of(&first, &tail, cluster, &State(records), index) {
+            match ExistingLedgerAction::of(&first, &tail, cluster, &State(records), index) {
                 // Rewrite a large file instead of resuming it, so that repeated restarts cannot let it keep doubling.
-                LedgerAction::Resume(end)
+                ExistingLedgerAction::Resume(end)
                     if end.index > index || file.length() <= REWRITE_GROWTH_BYTES =>
                 {
                     let (writer, most_bytes) =
@@ -165,8 +165,8 @@ impl RevocationLogFile {
                     let is_unsynced = Arc::default();
                     return Ok(Some(RevocationLogFile { file, writer, most_bytes, is_unsynced }));
                 }
-                LedgerAction::Keep => return Ok(None),
-                LedgerAction::Resume(_) | LedgerAction::Replace => {}
+                ExistingLedgerAction::Keep => return Ok(None),
+                ExistingLedgerAction::Resume(_) | ExistingLedgerAction::Replace => {}
             }
         }
         RevocationLogFile::rewrite(disk, cluster, records, index).map(Some)

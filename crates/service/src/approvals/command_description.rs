@@ -14,7 +14,7 @@ pub(super) fn description(
     record: &ApprovalRecord,
     instance: Option<InstanceId>,
 ) -> String {
-    let (command, names) = (record.command(), StateNames { state, instance });
+    let (command, names) = (record.command(), DisplayNameResolver { state, instance });
     let words = describe(&command, &names);
     let after = |ms: u64| names.time(record.requested_at_ms.saturating_add(ms));
     let keys_of = |instance| counted(state.counts(instance).keys.iter().sum(), "key");
@@ -37,12 +37,12 @@ pub(super) fn description(
 }
 
 /// Resolves ids to display names from the state. A deleted object is shown by its id.
-struct StateNames<'a> {
+struct DisplayNameResolver<'a> {
     state: &'a State<'a>,
     instance: Option<InstanceId>,
 }
 
-impl NameResolver for StateNames<'_> {
+impl NameResolver for DisplayNameResolver<'_> {
     fn time(&self, at_ms: u64) -> String {
         rfc3339(at_ms).unwrap_or_else(|| "after the year 9999".to_owned())
     }

@@ -2,11 +2,11 @@
 
 use super::search::{ask_others, read_changes, read_uses};
 use crate::error::ApiError;
-use crate::peer::messages::{SealPeerReply, SealRequest_};
+use crate::peer::messages::{SealPeerReply, SealPeerRequest};
 use crate::request::call::CallContext;
 use crate::request::node_context::NodeContext;
 use conclave_core::audit::journal::search::{
-    AuditReadPage, AuditReadRequest, AuditSearchQuery, JournalCursors,
+    AuditReadPage, AuditReadRequest, AuditSearchQuery, WorkerAuditCursors,
 };
 use conclave_core::codec::{self, Encodable};
 use conclave_core::ports::replica::{Member, Unavailable};
@@ -22,14 +22,14 @@ struct AuditCursor {
     change: Option<u64>,
     /// Data-plane log positions by member id. A node that rejoins under a new member id is read from the start.
     #[n(1)]
-    uses: BTreeMap<u64, JournalCursors>,
+    uses: BTreeMap<u64, WorkerAuditCursors>,
 }
 
 impl Encodable for AuditCursor {}
 
 /// Returns the next records, the cursor to resume from, the unreachable nodes and the nodes with damaged records.
 pub async fn read(
-    gate: &NodeContext,
+    ctx: &NodeContext,
     call: &CallContext,
     search: AuditSearchQuery,
     after: &[u8],
@@ -42,8 +42,7 @@ pub async fn read(
         })?,
     };
     // Divide the limit evenly among the nodes' data-plane logs and the control-plane log.
-    let shares =
-        u32::try_from(gate.replica().members().len()).unwrap_or(u32::MAX).saturating_add(1);
+    let shares = u32::try_from(ctx.replica().members().len()).unwrap_or(u32::MAX).saturating_add(1);
     let limit = (search.limit / shares).max(1);
     let search = AuditSearchQuery { limit, ..search };
     let reading = |member: u64| AuditReadRequest {
@@ -51,14 +50,14 @@ pub async fn read(
         places: next.uses.get(&member).cloned(),
         only_new,
     };
-    let own = gate.replica().member_id().0;
+    let own = ctx.replica().member_id().0;
     let (own_portion, changes, others) = tokio::join!(
-        read_uses(gate, reading(own)),
-        changes(gate, &search, next.change, only_new),
+        read_uses(ctx, reading(own)),
+        changes(ctx, &search, next.change, only_new),
         ask_others(
-            gate,
+            ctx,
             call,
-            |member| SealRequest_::ReadUses(reading(member.member)),
+            |member| SealPeerRequest::ReadUses(reading(member.member)),
             |node, reply| match reply {
                 SealPeerReply::ReadUses(portion) if portion.can_be_of(node, &search) =>
                     Some(portion),
@@ -68,7 +67,7 @@ pub async fn read(
     );
     let (mut all, change) = changes?;
     let (mut uses, mut missing, mut damaged) = (next.uses, Vec::new(), Vec::new());
-    let this = Member { member: own, node_id: gate.config.node_id, ..Member::default() };
+    let this = Member { member: own, node_id: ctx.config.node_id, ..Member::default() };
     for (member, portion) in others.into_iter().chain([(this, own_portion)]) {
         match portion {
             Ok(portion) => {
@@ -86,14 +85,14 @@ pub async fn read(
 
 /// Returns control-plane audit records, from the state or (if older) local files, and the next sequence number.
 async fn changes(
-    gate: &NodeContext,
+    ctx: &NodeContext,
     search: &AuditSearchQuery,
     next: Option<u64>,
     only_new: bool,
 ) -> Result<(AuditReadPage, u64), ApiError> {
-    let files = &gate.config.audit.files;
+    let files = &ctx.config.audit.files;
     let (mut next, in_state) = {
-        let snapshot = gate.replica().state();
+        let snapshot = ctx.replica().state();
         let state = State(&*snapshot);
         let machine = state.machine();
         let begins = machine.audit_begins();
@@ -108,7 +107,7 @@ async fn changes(
     let records = match in_state {
         Some(records) => records,
         None => {
-            let records = read_changes(gate, next).await?;
+            let records = read_changes(ctx, next).await?;
             if records.is_empty() {
                 // The records are no longer in the state but have not reached this node's files yet.
                 return Err(Unavailable::CatchingUp.into());

@@ -1,5 +1,5 @@
 //! Ensures that no data-plane response is sent before its audit record is written. An operation's result stays inside
-//! an [`FinishedOperation`], which only the audit log writer unwraps, after the write.
+//! an [`OutcomeAwaitingAudit`], which only the audit log writer unwraps, after the write.
 //!
 //! Each runtime that serves clients has its own audit log. The first call in a batch yields to the runtime's other
 //! ready tasks, then writes all collected records at once and wakes their calls. Calls that complete in the same
@@ -11,7 +11,7 @@ use crate::keys::usage_counters::UsageCounters;
 use crate::metrics::Metrics;
 use crate::request::shared_result::SharedResult;
 use conclave_core::audit::journal::{
-    AuditJournal, AuditOutcome, JournalBlocked, JournalRecord, Operation, OptionalAuditFields,
+    AuditLogUnwritable, AuditOutcome, DataPlaneLog, DataPlaneRecord, Operation, OptionalAuditFields,
 };
 use conclave_core::ids::{KeyId, PrincipalId, RequestId};
 use conclave_core::mutants::Mutant;
@@ -28,7 +28,7 @@ use uuid::Uuid;
 /// Request header in which a caller can supply its own id for the audit record of a data-plane operation.
 pub const REQUEST_ID: &str = "x-conclave-request-id";
 
-/// The output of a key operation or random draw whose audit record is not written yet. Only [`JournalWriter`] can unwrap it.
+/// The output of a key operation or random draw whose audit record is not written yet. Only [`DataPlaneLogWriter`] can unwrap it.
 pub struct Unaudited<T>(T);
 
 impl<T> Unaudited<T> {
@@ -61,14 +61,14 @@ impl<T, E> Unaudited<Result<T, E>> {
 /// The audit record of a data-plane operation in progress, filled in as its details become known.
 pub struct AuditDraft {
     /// The audit record as far as it is known.
-    pub recorded: JournalRecord,
+    pub recorded: DataPlaneRecord,
     begun: Instant,
 }
 
 impl AuditDraft {
     /// Starts a record that holds only the operation and its size in bytes.
     pub fn new(operation: Operation, bytes: usize) -> AuditDraft {
-        let recorded = JournalRecord {
+        let recorded = DataPlaneRecord {
             at_ms: 0,
             index: 0,
             principal: PrincipalId::NOBODY,
@@ -116,28 +116,28 @@ impl AuditDraft {
         mut self,
         clock: &dyn Clock,
         outcome: Result<Unaudited<T>, ApiError>,
-    ) -> FinishedOperation<T> {
+    ) -> OutcomeAwaitingAudit<T> {
         self.recorded.at_ms = clock.wall_ms();
         if let Err(error) = &outcome {
             self.recorded.verdict = verdict(error);
             self.recorded.reason = Some(error.reason_text().into());
         }
-        FinishedOperation { recorded: self.recorded, begun: self.begun, outcome }
+        OutcomeAwaitingAudit { recorded: self.recorded, begun: self.begun, outcome }
     }
 }
 
-/// An operation's outcome together with its unwritten audit record. Only [`JournalWriter::answer`] unwraps it.
-pub struct FinishedOperation<T> {
-    recorded: JournalRecord,
+/// An operation's outcome together with its unwritten audit record. Only [`DataPlaneLogWriter::answer`] unwraps it.
+pub struct OutcomeAwaitingAudit<T> {
+    recorded: DataPlaneRecord,
     begun: Instant,
     outcome: Result<Unaudited<T>, ApiError>,
 }
 
 /// Writes one runtime's data-plane audit records in batches, and releases each response after its write.
-pub struct JournalWriter {
-    file: Arc<dyn AuditJournal>,
+pub struct DataPlaneLogWriter {
+    file: Arc<dyn DataPlaneLog>,
     /// A separate log for calls denied for lack of rights, so that they cannot displace records of real uses.
-    refusals: Option<Arc<dyn AuditJournal>>,
+    refusals: Option<Arc<dyn DataPlaneLog>>,
     gathering: Mutex<PendingAuditBatch>,
     tally: Arc<UsageCounters>,
     metrics: Arc<Metrics>,
@@ -146,30 +146,30 @@ pub struct JournalWriter {
 /// The audit records waiting for the next write, and the result on which their calls wait.
 #[derive(Default)]
 struct PendingAuditBatch {
-    uses: Vec<JournalRecord>,
-    batch: Arc<SharedResult<Result<(), JournalBlocked>>>,
+    uses: Vec<DataPlaneRecord>,
+    batch: Arc<SharedResult<Result<(), AuditLogUnwritable>>>,
 }
 
-impl JournalWriter {
+impl DataPlaneLogWriter {
     /// Creates a writer for `file`. Refusals of unprivileged callers go to `refusals`, if there is one.
     pub fn new(
-        file: Arc<dyn AuditJournal>,
-        refusals: Option<Arc<dyn AuditJournal>>,
+        file: Arc<dyn DataPlaneLog>,
+        refusals: Option<Arc<dyn DataPlaneLog>>,
         tally: Arc<UsageCounters>,
         metrics: Arc<Metrics>,
-    ) -> JournalWriter {
-        JournalWriter { file, refusals, gathering: Mutex::default(), tally, metrics }
+    ) -> DataPlaneLogWriter {
+        DataPlaneLogWriter { file, refusals, gathering: Mutex::default(), tally, metrics }
     }
 
     /// Writes the audit record and then returns the response. If the write fails, the outcome is discarded and the call
     /// fails with `AUDIT_BLOCKED`.
-    pub async fn answer<T>(&self, entry: FinishedOperation<T>) -> Result<Response<T>, Status> {
+    pub async fn answer<T>(&self, entry: OutcomeAwaitingAudit<T>) -> Result<Response<T>, Status> {
         Ok(Response::new(self.outcome(entry).await?))
     }
 
     /// Writes the audit record and then returns the unwrapped outcome. Also used for single items of a batch.
-    pub async fn outcome<T>(&self, entry: FinishedOperation<T>) -> Result<T, ApiError> {
-        let FinishedOperation { recorded, begun, outcome } = entry;
+    pub async fn outcome<T>(&self, entry: OutcomeAwaitingAudit<T>) -> Result<T, ApiError> {
+        let OutcomeAwaitingAudit { recorded, begun, outcome } = entry;
         let (operation, verdict) = (recorded.operation, recorded.verdict);
         let is_apart = outcome.as_ref().is_err_and(|error| is_unprivileged(&recorded, error));
         let written = match &self.refusals {
@@ -181,12 +181,12 @@ impl JournalWriter {
         }
         let verdict = if written.is_ok() { verdict } else { AuditOutcome::Failed };
         self.metrics.operation(operation, verdict, begun.elapsed());
-        written.map_err(|JournalBlocked| ApiError::audit_blocked())?;
+        written.map_err(|AuditLogUnwritable| ApiError::audit_blocked())?;
         Ok(outcome?.0)
     }
 
     /// Adds a record to the current batch and waits until the batch is written.
-    pub async fn record(&self, recorded: JournalRecord) -> Result<(), JournalBlocked> {
+    pub async fn record(&self, recorded: DataPlaneRecord) -> Result<(), AuditLogUnwritable> {
         let (batch, is_first) = self.join(recorded);
         if Mutant::AnswerBeforeJournal.active() {
             if !is_first {
@@ -204,8 +204,8 @@ impl JournalWriter {
 
     fn join(
         &self,
-        recorded: JournalRecord,
-    ) -> (Arc<SharedResult<Result<(), JournalBlocked>>>, bool) {
+        recorded: DataPlaneRecord,
+    ) -> (Arc<SharedResult<Result<(), AuditLogUnwritable>>>, bool) {
         let mut gathering = self.gathering.lock();
         gathering.uses.push(recorded);
         (gathering.batch.clone(), gathering.uses.len() == 1)
@@ -228,7 +228,7 @@ impl JournalWriter {
 }
 
 /// A guard that writes the pending batch of audit records on drop. The call that started the batch holds it.
-struct AuditFlushGuard<'a>(&'a JournalWriter);
+struct AuditFlushGuard<'a>(&'a DataPlaneLogWriter);
 
 impl Drop for AuditFlushGuard<'_> {
     fn drop(&mut self) {
@@ -253,7 +253,7 @@ pub(crate) fn verdict(error: &ApiError) -> AuditOutcome {
 }
 
 /// Returns whether a caller without any rights could cause this record. Such records must not displace real uses.
-pub(crate) fn is_unprivileged(record: &JournalRecord, error: &ApiError) -> bool {
+pub(crate) fn is_unprivileged(record: &DataPlaneRecord, error: &ApiError) -> bool {
     use Reason::{PermissionDenied, TokenExpired, Unauthenticated};
     // Index 0 means that the call failed before its credential was checked.
     record.index == 0

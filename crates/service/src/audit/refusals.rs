@@ -5,17 +5,19 @@
 use super::journal_writer::{AuditDraft, verdict};
 use crate::access::peer_identity::PeerIdentity;
 use crate::error::ApiError;
-use crate::request::call::{AuditTarget, CallContext};
+use crate::request::call::{CallContext, RefusalAuditTarget};
 use crate::request::node_context::NodeContext;
-use conclave_core::audit::journal::{AuditOutcome, JournalRecord, Operation, OptionalAuditFields};
+use conclave_core::audit::journal::{
+    AuditOutcome, DataPlaneRecord, Operation, OptionalAuditFields,
+};
 use conclave_core::ids::PrincipalId;
 use http::Extensions;
 use tonic::Code;
 
 impl AuditDraft {
     /// Adds what `call` knows of the caller and the key, when the operation has not succeeded.
-    pub fn failed(&mut self, gate: &NodeContext, call: &CallContext, error: &ApiError) {
-        gate.attribute(call, error, &mut self.recorded);
+    pub fn failed(&mut self, ctx: &NodeContext, call: &CallContext, error: &ApiError) {
+        ctx.attribute(call, error, &mut self.recorded);
     }
 }
 
@@ -42,7 +44,7 @@ impl NodeContext {
         &self,
         call: &CallContext,
         error: &ApiError,
-        record: &mut JournalRecord,
+        record: &mut DataPlaneRecord,
     ) {
         // Field validation runs before authentication, so the caller may still have to be identified here.
         let identified = || {
@@ -55,8 +57,10 @@ impl NodeContext {
         record.principal = call.principal().or_else(identified).unwrap_or(PrincipalId::NOBODY);
         match call.object() {
             _ if record.key.is_some() => {}
-            Some(AuditTarget::Key(key)) => record.key = Some(key),
-            Some(AuditTarget::Instance(instance)) => record.details.instance = Some(instance),
+            Some(RefusalAuditTarget::Key(key)) => record.key = Some(key),
+            Some(RefusalAuditTarget::Instance(instance)) => {
+                record.details.instance = Some(instance)
+            }
             None => {}
         }
     }
@@ -65,13 +69,13 @@ impl NodeContext {
         &self,
         name: &str,
         error: &ApiError,
-        complete: impl FnOnce(&mut JournalRecord),
+        complete: impl FnOnce(&mut DataPlaneRecord),
     ) {
         let Some(journal) = &self.config.audit.refusals else { return };
         if verdict(error) != AuditOutcome::Refused {
             return;
         }
-        let mut refused = JournalRecord {
+        let mut refused = DataPlaneRecord {
             at_ms: self.clock.wall_ms(),
             index: self.view.load().index(),
             principal: PrincipalId::NOBODY,
@@ -79,7 +83,7 @@ impl NodeContext {
             key: None,
             version: None,
             verdict: AuditOutcome::Refused,
-            reason: Some(JournalRecord::reason_of(name, error.reason_text()).into()),
+            reason: Some(DataPlaneRecord::reason_of(name, error.reason_text()).into()),
             request: None,
             bytes: 0,
             details: OptionalAuditFields::default(),

@@ -6,11 +6,11 @@ use crate::time::timestamp;
 use conclave_core::audit::facts::AuditFacts;
 use conclave_core::audit::journal::AuditOutcome;
 use conclave_core::audit::journal::search::AuditSearchRecord;
-use conclave_core::audit::model::JournalHead;
+use conclave_core::audit::model::WorkerAuditLogHead;
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId};
 use conclave_core::machine::command::Scope;
 use conclave_core::state::State;
-use conclave_core::state::view::{NoRecords, StateView};
+use conclave_core::state::view::{EmptyRecordStore, StateView};
 use conclave_proto::v1;
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ pub fn records(
 
 /// Renders a record for an audit sink. Omits key names to avoid a state read, since a sink receives every key use.
 pub(crate) fn for_sink(view: &StateView, one: &AuditSearchRecord) -> v1::AuditRecord {
-    record(&State(&NoRecords), view, one)
+    record(&State(&EmptyRecordStore), view, one)
 }
 
 fn record(state: &State<'_>, view: &StateView, record: &AuditSearchRecord) -> v1::AuditRecord {
@@ -101,7 +101,7 @@ fn facts_text(state: &State<'_>, view: &StateView, facts: &AuditFacts) -> String
     shown.collect::<Vec<_>>().join(" ")
 }
 
-fn chain_end(end: &JournalHead) -> v1::AuditChainEnd {
+fn chain_end(end: &WorkerAuditLogHead) -> v1::AuditChainEnd {
     v1::AuditChainEnd {
         member: end.member,
         node: end.node,

@@ -1,11 +1,11 @@
 //! Searches and reads the audit files of this node, and queries those of the other members.
 
 use crate::error::ApiError;
-use crate::peer::messages::{SealPeerReply, SealRequest_, unexpected};
+use crate::peer::messages::{SealPeerReply, SealPeerRequest, unexpected};
 use crate::request::call::CallContext;
 use crate::request::node_context::NodeContext;
 use conclave_core::audit::journal::search::{
-    AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult, RecordCollector,
+    AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult, NewestRecordCollector,
 };
 use conclave_core::audit::model::AuditRecord;
 use conclave_core::ids::MemberId;
@@ -24,32 +24,32 @@ const RESPONSE_MARGIN: Duration = Duration::from_secs(1);
 
 /// Searches this node's data-plane audit log, newest record first.
 pub async fn uses(
-    gate: &NodeContext,
+    ctx: &NodeContext,
     search: AuditSearchQuery,
 ) -> Result<AuditSearchResult, ApiError> {
     let search = bounded(search);
-    match gate.config.audit.files.clone() {
-        Some(files) => blocking(gate, move || files.uses(&search)).await,
-        None => Ok(RecordCollector::of(&search).found()),
+    match ctx.config.audit.files.clone() {
+        Some(files) => blocking(ctx, move || files.uses(&search)).await,
+        None => Ok(NewestRecordCollector::of(&search).found()),
     }
 }
 
 /// Reads this node's data-plane audit log in log order, starting at the positions in `reading`.
 pub async fn read_uses(
-    gate: &NodeContext,
+    ctx: &NodeContext,
     reading: AuditReadRequest,
 ) -> Result<AuditReadPage, ApiError> {
     let reading = AuditReadRequest { search: bounded(reading.search), ..reading };
-    match gate.config.audit.files.clone() {
-        Some(files) => blocking(gate, move || files.read_uses(&reading)).await,
+    match ctx.config.audit.files.clone() {
+        Some(files) => blocking(ctx, move || files.read_uses(&reading)).await,
         None => Ok(AuditReadPage { is_end: true, ..AuditReadPage::default() }),
     }
 }
 
 /// Reads control-plane audit records from this node's files, starting at sequence number `from`.
-pub async fn read_changes(gate: &NodeContext, from: u64) -> Result<Vec<AuditRecord>, ApiError> {
-    match gate.config.audit.files.clone() {
-        Some(files) => blocking(gate, move || files.read_changes(from)).await,
+pub async fn read_changes(ctx: &NodeContext, from: u64) -> Result<Vec<AuditRecord>, ApiError> {
+    match ctx.config.audit.files.clone() {
+        Some(files) => blocking(ctx, move || files.read_changes(from)).await,
         None => Ok(Vec::new()),
     }
 }
@@ -61,13 +61,13 @@ fn bounded(search: AuditSearchQuery) -> AuditSearchQuery {
 
 /// Sends the request built by `ask` to each peer. A peer that misses the caller's deadline yields an error.
 pub async fn ask_others<T>(
-    gate: &NodeContext,
+    ctx: &NodeContext,
     call: &CallContext,
-    ask: impl Fn(&Member) -> SealRequest_,
+    ask: impl Fn(&Member) -> SealPeerRequest,
     take: impl Fn(u32, SealPeerReply) -> Option<T>,
 ) -> Vec<(Member, Result<T, ApiError>)> {
     let time = call.deadline.remaining().saturating_sub(RESPONSE_MARGIN).min(SEARCH_TIMEOUT);
-    let replica = gate.replica();
+    let replica = ctx.replica();
     let own = replica.member_id();
     let others = replica.members().into_iter().filter(|member| member.member != own.0);
     join_all(others.map(async |member| {
@@ -87,10 +87,10 @@ pub async fn ask_others<T>(
 
 /// Runs a blocking audit read, one at a time. Queued reads hold no thread and are dropped if the caller cancels.
 pub async fn blocking<T: Send + 'static>(
-    gate: &NodeContext,
+    ctx: &NodeContext,
     work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
 ) -> Result<T, ApiError> {
-    let turn = gate.searches.clone().lock_owned().await;
+    let turn = ctx.searches.clone().lock_owned().await;
     // The blocking task continues if the caller cancels, so the task itself holds the lock.
     let work = move || {
         let _turn = turn;

@@ -5,14 +5,14 @@ pub(crate) mod alarm;
 pub mod scheduled;
 
 use crate::error::ApiError;
-use crate::keyring::KeyUseManager;
+use crate::keyring::KeyUseAuthorizer;
 use crate::request::call::CallContext;
 use crate::request::mutation::MutationPipeline;
 use crate::request::node_context::NodeContext;
 use crate::time::timestamp;
 use arc_swap::ArcSwapOption;
 use conclave_core::access::roles::Action;
-use conclave_core::audit::journal::{JournalRecord, Operation};
+use conclave_core::audit::journal::{DataPlaneRecord, Operation};
 use conclave_core::backup::{BackupHeader, BackupSignature};
 use conclave_core::health::alarms::{Alarm, AlarmKind};
 use conclave_core::ids::PrincipalId;
@@ -32,7 +32,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 use uuid::Uuid;
 
-pub use scheduled::{BackupPosition, BackupPruningPreview, BackupStep, FullBackup, WrittenBackup};
+pub use scheduled::{
+    BackupPosition, BackupPrunePreviewHook, BackupStep, FullBackup, WrittenBackup,
+};
 
 /// Maximum number of backup bytes in one response.
 const BACKUP_CHUNK_BYTES: usize = 1 << 20;
@@ -43,15 +45,15 @@ const RESPONSE_MARGIN: Duration = Duration::from_millis(500);
 
 /// Creates this node's on-demand and scheduled backups.
 pub struct BackupManager {
-    gate: Arc<NodeContext>,
+    ctx: Arc<NodeContext>,
     entropy: Arc<dyn Entropy>,
-    key_use: Arc<KeyUseManager>,
+    key_use: Arc<KeyUseAuthorizer>,
     /// The most recently requested on-demand backup.
     newest: Mutex<Option<OnDemandBackup>>,
     /// The most recent scheduled backup that this node has written.
     written: ArcSwapOption<WrittenBackup>,
     /// Previews which files a schedule would delete. Set by the writer of scheduled backups.
-    preview: OnceLock<BackupPruningPreview>,
+    preview: OnceLock<BackupPrunePreviewHook>,
 }
 
 /// An on-demand backup that is in progress or ready for download.
@@ -74,12 +76,12 @@ struct SignedBackup {
 
 impl BackupManager {
     pub(crate) fn new(
-        gate: Arc<NodeContext>,
+        ctx: Arc<NodeContext>,
         entropy: Arc<dyn Entropy>,
-        key_use: Arc<KeyUseManager>,
+        key_use: Arc<KeyUseAuthorizer>,
     ) -> BackupManager {
         let (newest, written) = (Mutex::default(), ArcSwapOption::empty());
-        BackupManager { gate, entropy, key_use, newest, written, preview: OnceLock::new() }
+        BackupManager { ctx, entropy, key_use, newest, written, preview: OnceLock::new() }
     }
 
     /// Returns one chunk of a backup. A request without an id starts a new backup, which replaces the previous one.
@@ -89,7 +91,7 @@ impl BackupManager {
         request: &v1::ReadBackupRequest,
         mutations: &MutationPipeline,
     ) -> Result<v1::ReadBackupAnswer, ApiError> {
-        let who = self.gate.fresh(call).await?.judge(call, Action::ManageMembers)?;
+        let who = self.ctx.fresh(call).await?.judge(call, Action::ManageMembers)?;
         let backup = match &request.id[..] {
             "" => self.begin(),
             id => self.find(id)?,
@@ -135,7 +137,7 @@ impl BackupManager {
         let mut readers = backup.readers.lock();
         if !readers.contains(&(principal, source)) {
             let mut copy =
-                JournalRecord { principal, ..self.copy_record(Operation::ReadBackup, backup) };
+                DataPlaneRecord { principal, ..self.copy_record(Operation::ReadBackup, backup) };
             copy.details.source = source;
             self.record(copy)?;
             readers.insert((principal, source));
@@ -143,17 +145,17 @@ impl BackupManager {
         Ok(())
     }
 
-    fn copy_record(&self, operation: Operation, backup: &SignedBackup) -> JournalRecord {
-        JournalRecord::of_copy(
+    fn copy_record(&self, operation: Operation, backup: &SignedBackup) -> DataPlaneRecord {
+        DataPlaneRecord::of_copy(
             operation,
-            self.gate.clock.wall_ms(),
+            self.ctx.clock.wall_ms(),
             backup.header.index,
             backup.length(),
         )
     }
 
-    fn record(&self, copy: JournalRecord) -> Result<(), ApiError> {
-        let Some(journal) = &self.gate.config.audit.copies else { return Ok(()) };
+    fn record(&self, copy: DataPlaneRecord) -> Result<(), ApiError> {
+        let Some(journal) = &self.ctx.config.audit.copies else { return Ok(()) };
         journal.append(&[copy]).map_err(|_| ApiError::audit_blocked())
     }
 
@@ -190,7 +192,7 @@ impl BackupManager {
         if !self.key_use.seal.is_open() {
             return Err(ApiError::sealed());
         }
-        let replica = self.gate.replica();
+        let replica = self.ctx.replica();
         let report = replica.report(None, Duration::ZERO).await;
         let is_full =
             |alarm: &Alarm| matches!(alarm.kind, AlarmKind::DiskNearlyFull | AlarmKind::DiskFull);
@@ -202,10 +204,10 @@ impl BackupManager {
         let cluster = report.cluster_id.unwrap_or_default();
         // The header must name the share epoch and command key of the copied state, so retry if they changed.
         let (state, seal) = loop {
-            let before = BackupKeyIds::of(&self.seal()?);
+            let before = ShareEpochAndSignerKey::of(&self.seal()?);
             let state = replica.copy_state().await.map_err(|error| failed(&error))?;
             let seal = self.seal()?;
-            if BackupKeyIds::of(&seal) == before {
+            if ShareEpochAndSignerKey::of(&seal) == before {
                 break (state, seal);
             }
         };
@@ -216,10 +218,10 @@ impl BackupManager {
         })?;
         let header = BackupHeader {
             cluster,
-            cluster_name: self.gate.config.cluster_name.clone(),
+            cluster_name: self.ctx.config.cluster_name.clone(),
             keyspace: seal.keyspace.0,
-            node: self.gate.config.node_id,
-            at_ms: self.gate.clock.wall_ms(),
+            node: self.ctx.config.node_id,
+            at_ms: self.ctx.clock.wall_ms(),
             index: state.index(),
             epoch: seal.epoch,
             shares: seal.shares(),
@@ -237,17 +239,17 @@ impl BackupManager {
 
     /// Returns the seal record from the latest state, which may be newer than the cached view.
     fn seal(&self) -> Result<SealRecord, ApiError> {
-        State(&*self.gate.replica().state()).seal().ok_or_else(ApiError::not_initialized)
+        State(&*self.ctx.replica().state()).seal().ok_or_else(ApiError::not_initialized)
     }
 }
 
 /// The epoch of the shares that unseal a backup, and the public command key that signs it. Both are fixed per file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct BackupKeyIds(u32, Option<[u8; 32]>);
+struct ShareEpochAndSignerKey(u32, Option<[u8; 32]>);
 
-impl BackupKeyIds {
-    fn of(seal: &SealRecord) -> BackupKeyIds {
-        BackupKeyIds(seal.epoch, seal.command_key.as_ref().map(|key| key.public))
+impl ShareEpochAndSignerKey {
+    fn of(seal: &SealRecord) -> ShareEpochAndSignerKey {
+        ShareEpochAndSignerKey(seal.epoch, seal.command_key.as_ref().map(|key| key.public))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Scheduled backups. The backup writer gets its data here: first a full copy of the state, then increments that hold
 //! the log entries applied since.
 
-use super::{BackupKeyIds, BackupManager, SignedBackup};
+use super::{BackupManager, ShareEpochAndSignerKey, SignedBackup};
 use crate::error::ApiError;
 use crate::limits::READY_TIMEOUT;
 use crate::request::call::CallContext;
@@ -17,7 +17,7 @@ use conclave_core::machine::command::{Command, ScheduleBackups};
 use conclave_core::machine::model::BackupSchedule;
 use conclave_core::machine::outcome::Effect;
 use conclave_core::ports::BoxFuture;
-use conclave_core::ports::replica::StateRead;
+use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
 use conclave_proto::{rpc, v1};
 use std::ops::RangeInclusive;
@@ -33,7 +33,7 @@ const RETAINED_BACKUPS_RANGE: RangeInclusive<u32> = 1..=10_000;
 const MAX_INCREMENT_BYTES: usize = 16 << 20;
 
 /// Callback that lists the backup files that this node would delete under a schedule, at a given cluster time.
-pub type BackupPruningPreview = Box<
+pub type BackupPrunePreviewHook = Box<
     dyn Fn(BackupSchedule, u64) -> BoxFuture<'static, Result<Vec<String>, String>> + Send + Sync,
 >;
 
@@ -53,7 +53,7 @@ pub struct BackupPosition {
     at_ms: u64,
     /// Number of control-plane audit records at this position. Every change increments it.
     audited: u64,
-    opener: BackupKeyIds,
+    opener: ShareEpochAndSignerKey,
     signature: BackupSignature,
 }
 
@@ -92,7 +92,7 @@ pub enum BackupStep {
 impl BackupManager {
     /// Returns the cluster's backup schedule, or `None` if no backups are scheduled.
     pub fn schedule(&self) -> Option<BackupSchedule> {
-        State(&*self.gate.replica().state()).machine().backups
+        State(&*self.ctx.replica().state()).machine().backups
     }
 
     /// Returns cluster time if this node can make a backup now: it is unsealed and has passed a read barrier.
@@ -100,7 +100,7 @@ impl BackupManager {
         if !self.key_use.seal.is_open() {
             return None;
         }
-        Some(self.gate.barrier(READY_TIMEOUT).await.ok()?.point.now.at_ms)
+        Some(self.ctx.barrier(READY_TIMEOUT).await.ok()?.point.now.at_ms)
     }
 
     /// Makes a full backup and writes an audit record for it.
@@ -109,7 +109,7 @@ impl BackupManager {
     /// Fails if the node is sealed, or its disk has failed or is full.
     pub async fn whole(&self) -> Result<FullBackup, ApiError> {
         // Read the counter before the copy: a change in between is at worst backed up twice, never missed.
-        let audited = State(&*self.gate.replica().state()).machine().next_audit;
+        let audited = State(&*self.ctx.replica().state()).machine().next_audit;
         let complete = self.make().await?;
         self.record(self.copy_record(Operation::WriteBackup, &complete))?;
         let header = &complete.header;
@@ -117,7 +117,7 @@ impl BackupManager {
             index: header.index,
             at_ms: header.at_ms,
             audited,
-            opener: BackupKeyIds(header.epoch, Some(header.command_key)),
+            opener: ShareEpochAndSignerKey(header.epoch, Some(header.command_key)),
             signature: complete.signature,
         };
         Ok(FullBackup { complete, end })
@@ -128,19 +128,20 @@ impl BackupManager {
     /// # Errors
     /// Fails if the node is sealed.
     pub async fn next(&self, end: &BackupPosition) -> Result<BackupStep, ApiError> {
-        let replica = self.gate.replica();
+        let replica = self.ctx.replica();
         let audited = State(&*replica.state()).machine().next_audit;
         if audited == end.audited {
             return Ok(BackupStep::Nothing);
         }
         let entries = replica.entries_after(end.index, MAX_INCREMENT_BYTES).await;
         let seal = &self.seal()?;
-        let Some(entries) = entries.filter(|_| BackupKeyIds::of(seal) == end.opener) else {
+        let Some(entries) = entries.filter(|_| ShareEpochAndSignerKey::of(seal) == end.opener)
+        else {
             return Ok(BackupStep::Whole);
         };
         let Some((first, _)) = entries.first() else { return Ok(BackupStep::Nothing) };
         let point = BackupIncrement {
-            at_ms: self.gate.clock.wall_ms(),
+            at_ms: self.ctx.clock.wall_ms(),
             first: *first,
             entries: entries.iter().map(|(_, entry)| entry.to_vec().into()).collect(),
         };
@@ -162,7 +163,7 @@ impl BackupManager {
     }
 
     /// Sets the callback that previews which backup files a schedule would delete. Later calls are ignored.
-    pub fn set_pruning_preview(&self, preview: BackupPruningPreview) {
+    pub fn set_pruning_preview(&self, preview: BackupPrunePreviewHook) {
         self.preview.get_or_init(|| preview);
     }
 
@@ -173,7 +174,7 @@ impl BackupManager {
     }
 
     fn shown(&self, WrittenBackup { file, end }: &WrittenBackup) -> v1::Backup {
-        let (node, file) = (self.gate.config.node_id, file.clone());
+        let (node, file) = (self.ctx.config.node_id, file.clone());
         v1::Backup { node, file, until: Some(timestamp(end.at_ms)) }
     }
 
@@ -203,13 +204,13 @@ impl BackupManager {
         call: &CallContext,
         request: &v1::PreviewBackupScheduleRequest,
     ) -> Result<v1::PreviewBackupScheduleAnswer, ApiError> {
-        let point = self.gate.fresh(call).await?;
+        let point = self.ctx.fresh(call).await?;
         point.judge(call, Action::ManageMembers)?;
         let schedule = checked(&request.schedule.clone().unwrap_or_default())?;
         let unreadable = |why: &str| {
             ApiError::field(
                 "folder",
-                format!("node {} cannot list it: {why}", self.gate.config.node_id),
+                format!("node {} cannot list it: {why}", self.ctx.config.node_id),
             )
         };
         let deleted_files = match self.preview.get() {
@@ -224,7 +225,7 @@ impl BackupManager {
             None => Vec::new(),
         };
         Ok(v1::PreviewBackupScheduleAnswer {
-            node: self.gate.config.node_id,
+            node: self.ctx.config.node_id,
             deleted: deleted_files.len() as u64,
             oldest: deleted_files.first().cloned().unwrap_or_default(),
             newest: deleted_files.last().cloned().unwrap_or_default(),
@@ -236,15 +237,15 @@ impl BackupManager {
         &self,
         call: &CallContext,
     ) -> Result<v1::BackupScheduleAnswer, ApiError> {
-        self.gate.fresh(call).await?.judge(call, Action::ManageMembers)?;
-        let state = self.gate.replica().state();
+        self.ctx.fresh(call).await?.judge(call, Action::ManageMembers)?;
+        let state = self.ctx.replica().state();
         let schedule = State(&*state).machine().backups;
         Ok(v1::BackupScheduleAnswer {
             schedule: schedule.map(|BackupSchedule { every_ms, keep, folder }| {
                 v1::BackupSchedule { every_s: every_ms / 1_000, keep, folder }
             }),
             newest: self.written.load_full().map(|written| self.shown(&written)),
-            log_index: StateRead::applied_index(&*state),
+            log_index: AppliedStateRecords::applied_index(&*state),
             replayed: false,
         })
     }

@@ -6,7 +6,7 @@ use conclave_core::approvals::ApprovalRecord;
 use conclave_core::events::model::StandingAlarm;
 use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_core::instances::DEFAULT;
-use conclave_core::keys::history::{EventKind, EventRecord, RecoveryProgress};
+use conclave_core::keys::history::{CustodianRecoveryStatus, EventKind, EventRecord};
 use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::timers::DeletionTimes;
@@ -361,7 +361,7 @@ fn of_cluster(state: &State<'_>, event: &EventRecord, by: &str) -> EventDescript
 fn recovery(
     event: &EventRecord,
     goal: RecoveryGoal,
-    news: RecoveryProgress,
+    news: CustodianRecoveryStatus,
     by: &str,
 ) -> EventDescription {
     let said = |headline: &str, stage: &str| {
@@ -375,17 +375,17 @@ fn recovery(
         }
     };
     match news {
-        RecoveryProgress::Begun { due_at_ms } => {
+        CustodianRecoveryStatus::Begun { due_at_ms } => {
             said("custodians have started a recovery of authority", "begun")
                 .meaning(format!("On {} it {what}, unless a Manager stops it.", minute(due_at_ms)))
                 .command("conclave operator recover status")
                 .command("conclave operator recover stop")
                 .fact("due_at", time(due_at_ms))
         }
-        RecoveryProgress::Stopped => {
+        CustodianRecoveryStatus::Stopped => {
             said(&format!("the recovery of authority was stopped{by}"), "stopped")
         }
-        RecoveryProgress::Done => said("the recovery of authority has taken effect", "done")
+        CustodianRecoveryStatus::Done => said("the recovery of authority has taken effect", "done")
             .meaning(format!("It {what}.")),
     }
 }

@@ -13,7 +13,7 @@ pub use outgoing::{NotificationBuilder, OutgoingNotification, webhook_context};
 
 use crate::health::ClusterHealth;
 use crate::health::member_reports::answers;
-use crate::keyring::KeyUseManager;
+use crate::keyring::KeyUseAuthorizer;
 use crate::limits::REPORT_TIMEOUT;
 use crate::request::mutation::MutationPipeline;
 use crate::request::node_context::NodeContext;
@@ -67,8 +67,8 @@ const PAGE: usize = 1_000;
 
 /// The background task that delivers event notifications by mail and webhook.
 pub struct Notifier {
-    pub(crate) gate: Arc<NodeContext>,
-    pub(crate) key_use: Arc<KeyUseManager>,
+    pub(crate) ctx: Arc<NodeContext>,
+    pub(crate) key_use: Arc<KeyUseAuthorizer>,
     pub(crate) mutations: Arc<MutationPipeline>,
     /// Reports alarms, readiness and status.
     pub watch: Arc<ClusterHealth>,
@@ -121,7 +121,7 @@ impl Notifier {
         loop {
             let next_look = Instant::now() + POLL_INTERVAL;
             while let Ok(Some(ended)) = tokio::time::timeout_at(next_look, at_work.next()).await {
-                book.end(ended, self.gate.clock.wall_ms());
+                book.end(ended, self.ctx.clock.wall_ms());
             }
             sleep_until(next_look).await;
             if Instant::now() >= duty.0 {
@@ -143,10 +143,10 @@ impl Notifier {
     /// Returns whether this node should deliver: it is the unsealed leader, or else the unsealed node with the lowest
     /// id. The leader is taken from local Raft state, not from what members report about themselves.
     async fn is_active_notifier(&self) -> bool {
-        if self.gate.attached().is_none() || !self.key_use.seal.is_open() {
+        if self.ctx.attached().is_none() || !self.key_use.seal.is_open() {
             return false;
         }
-        let me = self.gate.replica().report(None, REPORT_TIMEOUT).await;
+        let me = self.ctx.replica().report(None, REPORT_TIMEOUT).await;
         if me.role == NodeRole::Leader {
             return true;
         }
@@ -154,21 +154,21 @@ impl Notifier {
         let reports = self.watch.reports(REPORT_TIMEOUT).await;
         let open = answers(&reports).filter(|(_, report)| !report.sealed).map(|(it, _)| it.node_id);
         let open: Vec<u32> = open.collect();
-        !open.contains(&leader) && open.iter().min() == Some(&self.gate.config.node_id)
+        !open.contains(&leader) && open.iter().min() == Some(&self.ctx.config.node_id)
     }
 
     /// Proposes events for alarms that have been raised or cleared.
     async fn tell_alarms(&self, book: &mut NotifierState) {
-        let now_ms = self.gate.clock.wall_ms();
+        let now_ms = self.ctx.clock.wall_ms();
         let mut standing = Vec::new();
-        for (node, alarm) in self.watch.lookout.last() {
+        for (node, alarm) in self.watch.alarm_monitor.last() {
             let seen = StandingAlarm { node, kind: alarm.kind.as_str().to_owned() };
             book.alarms.insert(seen.clone(), Instant::now());
             if u128::from(now_ms.saturating_sub(alarm.since_ms)) >= ALARM_DEBOUNCE.as_millis() {
                 standing.push(seen);
             }
         }
-        let told = State(&*self.gate.replica().state()).told_alarms();
+        let told = State(&*self.ctx.replica().state()).told_alarms();
         // A briefly unreachable node reports no alarms, so keep its alarms active for a while.
         book.alarms.retain(|_, seen| seen.elapsed() < ALARM_DEBOUNCE);
         let is_new_here = book.since.elapsed() < ALARM_DEBOUNCE;
@@ -178,7 +178,7 @@ impl Notifier {
         });
         let still: Vec<_> = still.map(|(alarm, _)| alarm.clone()).collect();
         standing.extend(still);
-        if !told.news(&standing, self.gate.local().now.at_ms).is_empty() {
+        if !told.news(&standing, self.ctx.local().now.at_ms).is_empty() {
             self.give(Command::TellAlarms(TellAlarms { standing })).await;
         }
     }
@@ -209,16 +209,16 @@ impl Notifier {
     /// Prepares the deliveries that are due now, and marks their recipients as busy.
     async fn begin(&self, book: &mut NotifierState) -> Vec<OutgoingNotification> {
         let is_due = book.again.is_some_and(|at| at <= Instant::now());
-        let is_new = State(&*self.gate.replica().state()).machine().next_event > book.next();
-        if !(is_due || is_new) || self.gate.barrier(REPORT_TIMEOUT).await.is_err() {
+        let is_new = State(&*self.ctx.replica().state()).machine().next_event > book.next();
+        if !(is_due || is_new) || self.ctx.barrier(REPORT_TIMEOUT).await.is_err() {
             return Vec::new();
         }
-        let point = self.gate.local();
-        let snapshot = self.gate.replica().state();
+        let point = self.ctx.local();
+        let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         book.read(&state);
         let recipients = book.meet(&state, point.now);
-        let desk = NotificationBuilder { gate: &self.gate, key_use: &self.key_use, point: &point };
+        let desk = NotificationBuilder { ctx: &self.ctx, key_use: &self.key_use, point: &point };
         let (mut places, mut begun) = (DeliverySlots::of(book), Vec::new());
         let end = book.next();
         book.again = None;
@@ -260,7 +260,7 @@ impl Notifier {
                     let (id, result) = (recipient.id, Err(error.to_string()));
                     let ended =
                         DeliveryAttemptResult { id, next: first, result, pause: Duration::ZERO };
-                    book.end(ended, self.gate.clock.wall_ms());
+                    book.end(ended, self.ctx.clock.wall_ms());
                 }
             }
         }
@@ -271,9 +271,9 @@ impl Notifier {
         Box::pin(async move {
             let (id, mut next) = (outgoing.recipient, 0);
             let pause = if outgoing.is_mail() { MIN_MAIL_INTERVAL } else { Duration::ZERO };
-            let result = outgoing.send(&self.gate, &mut next).await;
+            let result = outgoing.send(&self.ctx, &mut next).await;
             if result.is_err() {
-                self.gate.metrics.notices_failed.inc();
+                self.ctx.metrics.notices_failed.inc();
             }
             DeliveryAttemptResult { id, next, result, pause }
         })

@@ -2,7 +2,7 @@
 
 use super::description::{self, EventDescription, MailRecipient};
 use crate::error::ApiError;
-use crate::keyring::KeyUseManager;
+use crate::keyring::KeyUseAuthorizer;
 use crate::ports::{MailNotification, WebhookRequest};
 use crate::request::node_context::NodeContext;
 use crate::request::read_point::ReadPoint;
@@ -13,7 +13,7 @@ use conclave_core::ids::{KeyspaceId, RecipientId};
 use conclave_core::keys::history::EventRecord;
 use conclave_core::state::State;
 use conclave_crypto::hierarchy::wrap::WrapContext;
-use conclave_crypto::identity::webhook::{Webhook, WebhookContext};
+use conclave_crypto::identity::webhook::{Webhook, WebhookWrapContext};
 use data_encoding::{BASE64, BASE64URL_NOPAD};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -31,9 +31,9 @@ const NO_ANSWER: &str = "it does not answer";
 /// Builds the mail or webhook requests for a recipient's events.
 pub struct NotificationBuilder<'a> {
     /// The node's configuration, clock, newest view and replica.
-    pub gate: &'a NodeContext,
+    pub ctx: &'a NodeContext,
     /// Authorizes key uses and holds the unwrapped keys.
-    pub key_use: &'a KeyUseManager,
+    pub key_use: &'a KeyUseAuthorizer,
     /// The view and time that decisions are based on.
     pub point: &'a ReadPoint,
 }
@@ -58,8 +58,8 @@ struct WebhookEventMessage {
 }
 
 /// Returns the context to which a subscription's encrypted webhook URL and secret are bound.
-pub fn webhook_context(keyspace: KeyspaceId, id: RecipientId) -> WebhookContext {
-    WebhookContext { keyspace_id: keyspace.0, id: id.0 }
+pub fn webhook_context(keyspace: KeyspaceId, id: RecipientId) -> WebhookWrapContext {
+    WebhookWrapContext { keyspace_id: keyspace.0, id: id.0 }
 }
 
 impl NotificationBuilder<'_> {
@@ -107,10 +107,10 @@ impl NotificationBuilder<'_> {
         said: Vec<(u64, EventDescription)>,
         has_missed: bool,
     ) -> Result<OutgoingNotification, ApiError> {
-        let cluster = &self.gate.config.cluster_name;
+        let cluster = &self.ctx.config.cluster_name;
         // The id is stable across retries, but includes the lineage because a restore reuses sequence numbers. It is
         // hashed so that it does not reveal how many events other recipients have had.
-        let machine = State(&*self.gate.replica().state()).machine();
+        let machine = State(&*self.ctx.replica().state()).machine();
         let lineage = machine.lineage.unwrap_or_default();
         let id = |seq: u64| {
             let mut about = CanonicalHasher::new("conclave notice v1");
@@ -163,13 +163,13 @@ impl OutgoingNotification {
     ///
     /// # Errors
     /// Returns a description of the delivery failure.
-    pub async fn send(self, gate: &NodeContext, next: &mut u64) -> Result<(), String> {
-        let courier = gate.config.notices.0.as_ref();
-        let courier = courier.ok_or_else(|| "this node sends nothing".to_owned())?;
+    pub async fn send(self, ctx: &NodeContext, next: &mut u64) -> Result<(), String> {
+        let transport = ctx.config.notices.0.as_ref();
+        let transport = transport.ok_or_else(|| "this node sends nothing".to_owned())?;
         let no_answer = |_| NO_ANSWER.to_owned();
         match self.by {
             NotificationPayload::Mail(mail, after) => {
-                let sent = tokio::time::timeout(MAIL_TIMEOUT, courier.mail(mail));
+                let sent = tokio::time::timeout(MAIL_TIMEOUT, transport.mail(mail));
                 sent.await.map_err(no_answer)??;
                 *next = after;
             }
@@ -179,11 +179,11 @@ impl OutgoingNotification {
                     if begun.elapsed() > WEBHOOK_TIME_SLICE {
                         break;
                     }
-                    let sent_s = gate.clock.wall_ms() / 1_000;
+                    let sent_s = ctx.clock.wall_ms() / 1_000;
                     let signature = BASE64.encode(&webhook.sign(&id, sent_s, body.as_bytes()));
                     let url = webhook.url().to_owned();
                     let post = WebhookRequest { url, id, sent_s, signature, body };
-                    let sent = tokio::time::timeout(WEBHOOK_TIMEOUT, courier.post(post));
+                    let sent = tokio::time::timeout(WEBHOOK_TIMEOUT, transport.post(post));
                     sent.await.map_err(no_answer)??;
                     *next = after;
                 }

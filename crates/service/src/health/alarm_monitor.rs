@@ -173,23 +173,23 @@ mod tests {
 
     #[test]
     fn what_only_others_can_see_is_seen_and_dated() {
-        let lookout = AlarmMonitor::default();
-        assert_eq!(kinds(&lookout.look(&reports("LFF"), 1, Vec::new())), []);
+        let alarm_monitor = AlarmMonitor::default();
+        assert_eq!(kinds(&alarm_monitor.look(&reports("LFF"), 1, Vec::new())), []);
         assert_eq!(
-            kinds(&lookout.look(&reports("LSx"), 2, Vec::new())),
+            kinds(&alarm_monitor.look(&reports("LSx"), 2, Vec::new())),
             [(2, "node_sealed", 2), (3, "node_unreachable", 2)]
         );
         assert_eq!(
-            kinds(&lookout.look(&reports("LFx"), 3, Vec::new())),
+            kinds(&alarm_monitor.look(&reports("LFx"), 3, Vec::new())),
             [(3, "node_unreachable", 2)]
         );
-        assert_eq!(kinds(&lookout.look(&reports("LFF"), 4, Vec::new())), []);
+        assert_eq!(kinds(&alarm_monitor.look(&reports("LFF"), 4, Vec::new())), []);
         assert_eq!(
-            kinds(&lookout.look(&reports("LFx"), 5, Vec::new())),
+            kinds(&alarm_monitor.look(&reports("LFx"), 5, Vec::new())),
             [(3, "node_unreachable", 5)]
         );
         assert_eq!(
-            kinds(&lookout.look(&reports("SSS"), 6, Vec::new())),
+            kinds(&alarm_monitor.look(&reports("SSS"), 6, Vec::new())),
             [],
             "a sealed cluster is meant so"
         );
@@ -219,7 +219,7 @@ mod tests {
 
     #[test]
     fn a_node_lags_that_has_not_applied_what_was_committed_long_ago() {
-        let lookout = AlarmMonitor::default();
+        let alarm_monitor = AlarmMonitor::default();
         let lag = LAG.as_millis() as u64;
         // (time, commit index, applied index of node 3, whether node 3 counts as lagging)
         for (at, committed, applied, lags) in [
@@ -236,7 +236,7 @@ mod tests {
                 (report.commit_index, report.applied_index) = (committed, committed);
             }
             report_of(&mut known, 3).applied_index = applied;
-            let found = !lookout.look(&known, at, Vec::new()).is_empty();
+            let found = !alarm_monitor.look(&known, at, Vec::new()).is_empty();
             assert_eq!(found, lags, "at {at}: {applied} of {committed}");
         }
     }

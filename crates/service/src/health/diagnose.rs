@@ -13,8 +13,8 @@ impl ClusterHealth {
     /// Returns the results of this node's host checks, and the cluster's alarms as this node sees them.
     pub async fn diagnose(&self, call: &CallContext) -> Result<v1::DiagnoseAnswer, ApiError> {
         // Authorize from local state without a read barrier: diagnosis is needed most when there is no quorum.
-        self.gate.local().judge(call, Action::ManageMembers)?;
-        let look = self.gate.config.diagnose.0.clone();
+        self.ctx.local().judge(call, Action::ManageMembers)?;
+        let look = self.ctx.config.diagnose.0.clone();
         let looked = tokio::task::spawn_blocking(move || look.map_or_else(Vec::new, |look| look()));
         let reports = self.reports(REPORT_TIMEOUT).await;
         let looked =
@@ -40,7 +40,7 @@ impl ClusterHealth {
             next: found.next.to_owned(),
         });
         Ok(v1::DiagnoseAnswer {
-            node: self.gate.config.node_id,
+            node: self.ctx.config.node_id,
             findings: looked.chain(alarms).collect(),
         })
     }

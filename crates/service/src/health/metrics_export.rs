@@ -72,16 +72,16 @@ impl ClusterHealth {
         // Allow members no extra time to report, because Prometheus scrapes time out quickly.
         let (ready, barrier, reports) = tokio::join!(
             self.readiness(),
-            self.gate.barrier(READY_TIMEOUT),
+            self.ctx.barrier(READY_TIMEOUT),
             self.reports(Duration::ZERO)
         );
         let mut now = ScrapeGauges(Registry::with_prefix(PREFIX));
-        now.node(&self.gate.replica().report(None, Duration::ZERO).await, ready);
+        now.node(&self.ctx.replica().report(None, Duration::ZERO).await, ready);
         self.add_cluster(&mut now, &reports, is_quorum(&barrier));
         self.add_state(&mut now);
         let mut text = String::new();
         let written = encode_registry(&mut text, &now.0)
-            .and_then(|()| encode_registry(&mut text, &self.gate.metrics.counted))
+            .and_then(|()| encode_registry(&mut text, &self.ctx.metrics.counted))
             .and_then(|()| encode_eof(&mut text));
         written.expect("a text takes all that is written to it");
         text
@@ -91,7 +91,7 @@ impl ClusterHealth {
         let survivable = if quorum { failures_survivable(reports) } else { 0 };
         let help = "How many more nodes may fail while the others go on serving";
         now.show("failures_survivable", help, survivable);
-        let me = self.gate.replica().member_id().0;
+        let me = self.ctx.replica().member_id().0;
         let mine = reports.iter().find(|(member, _)| member.member == me);
         if let (Some((_, Ok(mine))), Some(most_ms)) = (mine, majority_clock(reports)) {
             let help = "How far this node's clock is from those of a majority";
@@ -107,8 +107,8 @@ impl ClusterHealth {
     }
 
     fn add_state(&self, now: &mut ScrapeGauges) {
-        let (time, metrics) = (self.gate.local().now, &self.gate.metrics);
-        let state = self.gate.replica().state();
+        let (time, metrics) = (self.ctx.local().now, &self.ctx.metrics);
+        let state = self.ctx.replica().state();
         let state = State(&*state);
         let oldest = state.due_rotations(time.at_ms, 1);
         let late_ms = oldest.first().map_or(0, |(due_ms, _)| time.at_ms.saturating_sub(*due_ms));

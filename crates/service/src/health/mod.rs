@@ -7,15 +7,15 @@ mod metrics_export;
 pub mod readiness;
 pub mod status;
 
-use crate::audit::journal_writer::JournalWriter;
+use crate::audit::journal_writer::DataPlaneLogWriter;
 use crate::backup;
-use crate::keyring::KeyUseManager;
+use crate::keyring::KeyUseAuthorizer;
 use crate::limits::{ALARM_CHECK_INTERVAL, REPORT_TIMEOUT};
 use crate::request::node_context::NodeContext;
 use crate::time::rfc3339;
 use alarm_monitor::{AlarmConditions, AlarmMonitor};
 use conclave_core::approvals::roster::has_unsatisfiable_policy;
-use conclave_core::audit::journal::AuditJournal;
+use conclave_core::audit::journal::DataPlaneLog;
 use conclave_core::health::alarms::{Alarm, AlarmKind};
 use conclave_core::limits::{HOUR_MS, PROVEN_WITHIN_MS};
 use conclave_core::restore::deletion_hold::HeldDeletionCounts;
@@ -39,23 +39,23 @@ const MAX_HELD_KEYS_COUNTED: usize = 1_000;
 /// Collects member reports and provides status, readiness, metrics and alarms. There is one per node.
 pub struct ClusterHealth {
     /// The node's configuration, clock, newest view and replica.
-    pub gate: Arc<NodeContext>,
-    pub(crate) key_use: Arc<KeyUseManager>,
-    pub(crate) lookout: AlarmMonitor,
+    pub ctx: Arc<NodeContext>,
+    pub(crate) key_use: Arc<KeyUseAuthorizer>,
+    pub(crate) alarm_monitor: AlarmMonitor,
     /// The monotonic time at which the members were last polled, and their reports.
     pub last_reports: tokio::sync::Mutex<Option<(u64, MemberReports)>>,
     /// The data-plane audit logs of all runtimes that serve clients.
-    journals: Mutex<Vec<Arc<dyn AuditJournal>>>,
+    journals: Mutex<Vec<Arc<dyn DataPlaneLog>>>,
     /// The monotonic time of the last approval policy check, and whether any policy had too few approvers.
     policies_checked: Mutex<Option<(u64, bool)>>,
 }
 
 impl ClusterHealth {
-    pub(crate) fn new(gate: Arc<NodeContext>, key_use: Arc<KeyUseManager>) -> ClusterHealth {
+    pub(crate) fn new(ctx: Arc<NodeContext>, key_use: Arc<KeyUseAuthorizer>) -> ClusterHealth {
         ClusterHealth {
-            gate,
+            ctx,
             key_use,
-            lookout: AlarmMonitor::default(),
+            alarm_monitor: AlarmMonitor::default(),
             last_reports: tokio::sync::Mutex::default(),
             journals: Mutex::default(),
             policies_checked: Mutex::default(),
@@ -63,11 +63,11 @@ impl ClusterHealth {
     }
 
     /// Registers one runtime's data-plane audit log for health checks, and returns a batching writer for it.
-    pub fn journaled(&self, journal: Arc<dyn AuditJournal>) -> Arc<JournalWriter> {
+    pub fn audit_writer(&self, journal: Arc<dyn DataPlaneLog>) -> Arc<DataPlaneLogWriter> {
         self.journals.lock().push(journal.clone());
-        let refusals = self.gate.config.audit.refusals.clone();
-        let (tally, metrics) = (self.gate.tally.clone(), self.gate.metrics.clone());
-        Arc::new(JournalWriter::new(journal, refusals, tally, metrics))
+        let refusals = self.ctx.config.audit.refusals.clone();
+        let (tally, metrics) = (self.ctx.tally.clone(), self.ctx.metrics.clone());
+        Arc::new(DataPlaneLogWriter::new(journal, refusals, tally, metrics))
     }
 
     /// Returns whether any data-plane audit log cannot be written.
@@ -77,7 +77,7 @@ impl ClusterHealth {
 
     /// Evaluates all alarms from these member reports, and returns them with their node ids.
     pub(crate) fn look(&self, reports: &MemberReports) -> Vec<(u32, Alarm)> {
-        self.lookout.look(reports, self.gate.clock.wall_ms(), self.of_cluster(reports))
+        self.alarm_monitor.look(reports, self.ctx.clock.wall_ms(), self.of_cluster(reports))
     }
 
     /// Returns the cluster-wide alarm conditions that follow from the replicated state.
@@ -91,21 +91,19 @@ impl ClusterHealth {
             let next = "compare the clocks with the real time now, and put them right; if they are, an Administrator says so, and a Manager agrees: `AcceptTime`";
             found.push((AlarmKind::TimeHeld, text, next.to_owned()));
         }
-        let since_ms = self.gate.clock.wall_ms().saturating_sub(DELIVERY_STUCK_MS);
-        let untold = State(&*self.gate.replica().state())
+        let since_ms = self.ctx.clock.wall_ms().saturating_sub(DELIVERY_STUCK_MS);
+        let failing_deliveries = State(&*self.ctx.replica().state())
             .failing_deliveries(since_ms, MAX_STUCK_RECIPIENTS_COUNTED);
-        if !untold.is_empty() {
-            let text =
-                format!("{} recipients could not be told of events for an hour", untold.len());
+        if !failing_deliveries.is_empty() {
+            let text = format!(
+                "{} recipients could not be told of events for an hour",
+                failing_deliveries.len()
+            );
             let next = "see which: `ListSubscriptions`; for mail, check notice.smtp in the configuration of the nodes";
             found.push((AlarmKind::NoticesStuck, text, next.to_owned()));
         }
-        let now_ms = self.gate.local().now.at_ms;
-        found.extend(backup::alarm::missing(
-            &State(&*self.gate.replica().state()),
-            reports,
-            now_ms,
-        ));
+        let now_ms = self.ctx.local().now.at_ms;
+        found.extend(backup::alarm::missing(&State(&*self.ctx.replica().state()), reports, now_ms));
         found.extend([self.unproven(), self.recovery(), self.stuck()].into_iter().flatten());
         found.extend(self.unconfirmed_restore());
         found.extend(self.unsatisfiable_policy());
@@ -114,10 +112,10 @@ impl ClusterHealth {
 
     /// Returns an alarm if an approval policy has too few approvers. It names no policy, since all tenants see alarms.
     fn unsatisfiable_policy(&self) -> Option<(AlarmKind, String, String)> {
-        let (mut checked, now_ms) = (self.policies_checked.lock(), self.gate.clock.elapsed_ms());
+        let (mut checked, now_ms) = (self.policies_checked.lock(), self.ctx.clock.elapsed_ms());
         checked.take_if(|(at_ms, _)| now_ms.saturating_sub(*at_ms) >= POLICY_CHECK_TTL_MS);
         let (_, is_found) = checked.get_or_insert_with(|| {
-            let (snapshot, now) = (self.gate.replica().state(), self.gate.local().now);
+            let (snapshot, now) = (self.ctx.replica().state(), self.ctx.local().now);
             (now_ms, has_unsatisfiable_policy(&State(&*snapshot), now.rights_ms()))
         });
         let text = "an approval policy has too few approvers with a role and a valid credential";
@@ -127,7 +125,7 @@ impl ClusterHealth {
 
     fn unconfirmed_restore(&self) -> Option<(AlarmKind, String, String)> {
         let HeldDeletionCounts { keys, instances } =
-            HeldDeletionCounts::of(&State(&*self.gate.replica().state()), MAX_HELD_KEYS_COUNTED)?;
+            HeldDeletionCounts::of(&State(&*self.ctx.replica().state()), MAX_HELD_KEYS_COUNTED)?;
         let more = if keys == MAX_HELD_KEYS_COUNTED { " or more" } else { "" };
         let text = format!(
             "a restore waits for confirmation, with deletions on hold (destroyed keys: {keys}{more}, closed instances: {instances})"
@@ -138,8 +136,8 @@ impl ClusterHealth {
 
     /// Returns an alarm if possession of some share has not been proven for 180 days.
     fn unproven(&self) -> Option<(AlarmKind, String, String)> {
-        let since_ms = self.gate.clock.wall_ms().saturating_sub(PROVEN_WITHIN_MS);
-        let unproven = self.gate.view.load().seal()?.unproven_since(since_ms);
+        let since_ms = self.ctx.clock.wall_ms().saturating_sub(PROVEN_WITHIN_MS);
+        let unproven = self.ctx.view.load().seal()?.unproven_since(since_ms);
         let indexes: Vec<String> = unproven.iter().map(u8::to_string).collect();
         let which = match &indexes[..] {
             [] => return None,
@@ -152,7 +150,7 @@ impl ClusterHealth {
     }
 
     fn recovery(&self) -> Option<(AlarmKind, String, String)> {
-        let due = rfc3339(self.gate.view.load().seal()?.delayed_recovery()?.1)?;
+        let due = rfc3339(self.ctx.view.load().seal()?.delayed_recovery()?.1)?;
         let text = format!("custodians are recovering authority; it takes effect at {due}");
         let next =
             "ask the custodians why; if it is not wanted, a Manager stops it: `StopRecovery`";
@@ -160,7 +158,7 @@ impl ClusterHealth {
     }
 
     fn stuck(&self) -> Option<(AlarmKind, String, String)> {
-        let point = self.gate.local();
+        let point = self.ctx.local();
         let renewal =
             point.view.seal()?.renewal.as_ref().filter(|it| !it.waits_for_custodians())?;
         let next = match renewal.next_key() {
@@ -178,14 +176,14 @@ impl ClusterHealth {
 
     /// Returns the start time and current size of an unconfirmed jump of the majority's clocks, in milliseconds.
     pub(crate) fn time_jump(&self) -> Option<(u64, u64)> {
-        let held = State(&*self.gate.replica().state()).machine().held?;
+        let held = State(&*self.ctx.replica().state()).machine().held?;
         Some((held.since_ms, held.ahead_ms))
     }
 
     /// Runs the loop that periodically polls the members and evaluates alarms. Never returns.
     pub async fn run_alarm_monitor(&self) {
         loop {
-            let reports = self.gate.replica().report_all(None, REPORT_TIMEOUT).await;
+            let reports = self.ctx.replica().report_all(None, REPORT_TIMEOUT).await;
             self.look(&reports);
             tokio::time::sleep(ALARM_CHECK_INTERVAL).await;
         }
@@ -194,15 +192,15 @@ impl ClusterHealth {
     /// Returns a fresh status report from each member. Concurrent callers share one round of requests, because a status
     /// call is cheap for the client but costs a request to every member.
     pub async fn reports(&self, timeout: Duration) -> MemberReports {
-        let asked_ms = self.gate.clock.elapsed_ms();
+        let asked_ms = self.ctx.clock.elapsed_ms();
         let mut last = self.last_reports.lock().await;
         if let Some((begun_ms, reports)) = &*last
             && *begun_ms > asked_ms
         {
             return reports.clone();
         }
-        let begun_ms = self.gate.clock.elapsed_ms();
-        let reports = self.gate.replica().report_all(None, timeout).await;
+        let begun_ms = self.ctx.clock.elapsed_ms();
+        let reports = self.ctx.replica().report_all(None, timeout).await;
         *last = Some((begun_ms, reports.clone()));
         reports
     }

@@ -35,7 +35,7 @@ pub enum NotReady {
 impl ClusterHealth {
     /// Returns whether this node can serve requests, or the first reason why not.
     pub async fn readiness(&self) -> Result<(), NotReady> {
-        let alarms = self.gate.replica().report(None, Duration::ZERO).await.alarms;
+        let alarms = self.ctx.replica().report(None, Duration::ZERO).await.alarms;
         let is_raised = |kind| alarms.iter().any(|alarm| alarm.kind == kind);
         if is_raised(AlarmKind::CertificateExpired) {
             return Err(NotReady::CertificateExpired);
@@ -43,14 +43,14 @@ impl ClusterHealth {
         if is_raised(AlarmKind::DiskHangs) || is_raised(AlarmKind::DiskFull) {
             return Err(NotReady::Disk);
         }
-        if self.gate.view.load().seal().is_none() {
+        if self.ctx.view.load().seal().is_none() {
             return Err(NotReady::NotInitialized);
         }
         if !self.key_use.seal.is_open() {
             return Err(NotReady::Sealed);
         }
         // Use a read barrier: knowing a leader proves nothing, since a partitioned node remembers its last one.
-        match self.gate.replica().read_barrier(READY_TIMEOUT).await {
+        match self.ctx.replica().read_barrier(READY_TIMEOUT).await {
             Ok(_) => {}
             Err(Unavailable::CatchingUp) => return Err(NotReady::CatchingUp),
             Err(_) => return Err(NotReady::NoQuorum),

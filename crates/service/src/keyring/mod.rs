@@ -24,10 +24,10 @@ use conclave_core::machine::entry::Caller;
 use conclave_core::machine::outcome::{Effect, ObjectKind, Outcome, Refusal};
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::platform::Entropy;
-use conclave_core::ports::replica::{ProposeError, StateRead};
+use conclave_core::ports::replica::{AppliedStateRecords, ProposeError};
 use conclave_core::state::State;
 use conclave_crypto::algorithm::aead::DecryptError;
-use conclave_crypto::algorithm::{LoadedKey, TypedKey};
+use conclave_crypto::algorithm::{LoadedKey, LoadedKeyVariant};
 use conclave_crypto::hierarchy::wrap::{self, MaterialContext};
 use conclave_crypto::{KeyMaterial, SecretBytes, WrappingKey};
 use conclave_formats::Reason;
@@ -67,14 +67,14 @@ pub enum KeyVersionSelector<'a> {
 }
 
 /// The purpose of a key use. The full `KeyUsePurpose` is computed only if the use needs approval.
-pub trait LazyUsePurpose: Sync {
+pub trait LazyKeyUsePurpose: Sync {
     /// The operation to authorize.
     fn operation(&self) -> Operation;
     /// The purpose as approvers see it. It may hash a ciphertext.
     fn full_purpose(&self) -> KeyUsePurpose;
 }
 
-impl LazyUsePurpose for KeyUsePurpose {
+impl LazyKeyUsePurpose for KeyUsePurpose {
     fn operation(&self) -> Operation {
         KeyUsePurpose::operation(self)
     }
@@ -87,7 +87,7 @@ impl LazyUsePurpose for KeyUsePurpose {
 /// The purpose of decrypting the given ciphertext.
 pub struct DecryptPurpose<'a>(pub &'a [u8]);
 
-impl LazyUsePurpose for DecryptPurpose<'_> {
+impl LazyKeyUsePurpose for DecryptPurpose<'_> {
     fn operation(&self) -> Operation {
         Operation::Decrypt
     }
@@ -100,7 +100,7 @@ impl LazyUsePurpose for DecryptPurpose<'_> {
 /// The purpose of re-encrypting the given ciphertext under the primary key version.
 pub struct RewrapPurpose<'a>(pub &'a [u8]);
 
-impl LazyUsePurpose for RewrapPurpose<'_> {
+impl LazyKeyUsePurpose for RewrapPurpose<'_> {
     fn operation(&self) -> Operation {
         Operation::Rewrap
     }
@@ -173,8 +173,8 @@ impl<E: Into<ApiError>> From<E> for KeyUseBlocker {
 }
 
 /// Authorizes key use on this node, and caches key records and unwrapped key material.
-pub struct KeyUseManager {
-    gate: Arc<NodeContext>,
+pub struct KeyUseAuthorizer {
+    ctx: Arc<NodeContext>,
     entropy: Arc<dyn Entropy>,
     mutations: Arc<MutationPipeline>,
     pub(crate) seal: Arc<SealState>,
@@ -188,7 +188,7 @@ pub struct KeyUseManager {
 }
 
 /// Looks up key records through the record cache, as of a read point.
-pub struct CachedKeyLookup<'a>(pub &'a KeyUseManager, pub &'a ReadPoint);
+pub struct CachedKeyLookup<'a>(pub &'a KeyUseAuthorizer, pub &'a ReadPoint);
 
 impl KeyLookup for CachedKeyLookup<'_> {
     type Key = Arc<KeyRecord>;
@@ -219,16 +219,16 @@ impl KeyLookup for CachedKeyLookup<'_> {
     }
 }
 
-impl KeyUseManager {
+impl KeyUseAuthorizer {
     pub(crate) fn new(
-        gate: Arc<NodeContext>,
+        ctx: Arc<NodeContext>,
         entropy: Arc<dyn Entropy>,
         mutations: Arc<MutationPipeline>,
         seal: Arc<SealState>,
-    ) -> KeyUseManager {
+    ) -> KeyUseAuthorizer {
         let unwrapped = UnwrappedKeys::new(seal.generation());
-        KeyUseManager {
-            gate,
+        KeyUseAuthorizer {
+            ctx,
             entropy,
             mutations,
             seal,
@@ -244,16 +244,16 @@ impl KeyUseManager {
     pub async fn permit_use(
         &self,
         call: &CallContext,
-        purpose: &dyn LazyUsePurpose,
+        purpose: &dyn LazyKeyUsePurpose,
         target: &KeyVersionSelector<'_>,
         draft: &mut AuditDraft,
     ) -> Result<KeyUseAuthorization, ApiError> {
         if Mutant::AuthorizeBeforeBarrier.active() {
-            let decided = self.decide(call, purpose, target, self.gate.local(), draft).await;
-            self.gate.fresh(call).await?;
+            let decided = self.decide(call, purpose, target, self.ctx.local(), draft).await;
+            self.ctx.fresh(call).await?;
             return decided;
         }
-        let point = self.gate.fresh(call).await?;
+        let point = self.ctx.fresh(call).await?;
         self.decide(call, purpose, target, point, draft).await
     }
 
@@ -261,7 +261,7 @@ impl KeyUseManager {
     pub async fn decide(
         &self,
         call: &CallContext,
-        purpose: &dyn LazyUsePurpose,
+        purpose: &dyn LazyKeyUsePurpose,
         target: &KeyVersionSelector<'_>,
         mut point: ReadPoint,
         draft: &mut AuditDraft,
@@ -274,11 +274,11 @@ impl KeyUseManager {
                     let command = UseKey { key, purpose: purpose.full_purpose() };
                     // Box the future: few calls take this path, and inlining it would enlarge the future of every call.
                     consent = Some(Box::pin(self.consume_approval(call, caller, command)).await?);
-                    point = self.gate.fresh(call).await?;
+                    point = self.ctx.fresh(call).await?;
                 }
                 Err(KeyUseBlocker::Unreserved(key)) => {
                     Box::pin(self.reserve(call, key)).await?;
-                    point = self.gate.fresh(call).await?;
+                    point = self.ctx.fresh(call).await?;
                 }
                 Err(KeyUseBlocker::Refused(error)) => return Err(error),
                 Err(KeyUseBlocker::Behind) if call.deadline.is_over() => {
@@ -286,7 +286,7 @@ impl KeyUseManager {
                 }
                 Err(KeyUseBlocker::Behind) => {
                     tokio::task::yield_now().await;
-                    point = self.gate.renewed(&point);
+                    point = self.ctx.renewed(&point);
                 }
             }
         }
@@ -455,8 +455,8 @@ impl KeyUseManager {
         if let Some(found) = table.get(key) {
             return Ok(Some(found));
         }
-        let state = self.gate.replica().state();
-        let as_of = StateRead::applied_index(&*state);
+        let state = self.ctx.replica().state();
+        let as_of = AppliedStateRecords::applied_index(&*state);
         if as_of < index {
             return Err(KeyUseBlocker::Behind);
         }
@@ -468,7 +468,7 @@ impl KeyUseManager {
 
     /// Runs `work` with the authorized key version, unwrapping it first if it is not cached. The result can be returned
     /// to a client only after its audit record is written.
-    pub fn with_key<K: TypedKey, R>(
+    pub fn with_key<K: LoadedKeyVariant, R>(
         &self,
         decision: &KeyUseAuthorization,
         work: impl FnOnce(&K) -> R,
@@ -478,11 +478,11 @@ impl KeyUseManager {
         let work = |key: &LoadedKey| K::of(key).map(work);
         let result = match self.unwrapped.with(permit, *seal_generation, work) {
             Ok(result) => {
-                self.gate.metrics.keyring_hits.inc();
+                self.ctx.metrics.keyring_hits.inc();
                 result
             }
             Err(work) => {
-                self.gate.metrics.keyring_misses.inc();
+                self.ctx.metrics.keyring_misses.inc();
                 let key = LoadedKey::new(&self.unwrap(decision)?).ok_or_else(wrong_kind)?;
                 let result = work(&key);
                 self.unwrapped.insert(permit, *as_of, *seal_generation, key);

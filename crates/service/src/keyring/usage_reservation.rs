@@ -1,6 +1,6 @@
 //! Enforces key usage limits. A node encrypts only within a block of uses that it has reserved through the log.
 
-use super::KeyUseManager;
+use super::KeyUseAuthorizer;
 use super::record_cache::RecordCacheKey;
 use crate::error::ApiError;
 use crate::limits::{RECORDS_PER_SHARD, SHARDS};
@@ -69,7 +69,7 @@ impl UsageReservations {
     }
 }
 
-impl KeyUseManager {
+impl KeyUseAuthorizer {
     /// Reserves the next block of uses, or rotates the key if it rotates at its limit. The caller then reauthorizes.
     pub(super) async fn reserve(&self, call: &CallContext, id: KeyId) -> Result<(), ApiError> {
         let late = || ApiError::no_quorum("the node could not reserve a use of the key in time");
@@ -85,7 +85,7 @@ impl KeyUseManager {
             0 if key.rotates_at_limit() => {
                 let version = key.next_version();
                 let material =
-                    self.fresh_material(&self.gate.local(), id, version, key.algorithm)?;
+                    self.fresh_material(&self.ctx.local(), id, version, key.algorithm)?;
                 Command::RotateAtLimit(RotateAtLimit(RotateKey {
                     key: id,
                     version,
@@ -109,12 +109,12 @@ impl KeyUseManager {
             Outcome::Refused(refusal) => return Err(refusal.into()),
         }
         // Wait until the entry is applied locally, so that the next lock holder does not repeat the proposal.
-        self.gate.state_at(applied.index, &call.deadline).await.map(drop).map_err(|_| late())
+        self.ctx.state_at(applied.index, &call.deadline).await.map(drop).map_err(|_| late())
     }
 
     /// Returns the current key record, its usage limit and the number of uses that nodes can still reserve.
     fn limited(&self, id: KeyId) -> Option<(KeyRecord, UsageLimit, u64)> {
-        let state = self.gate.replica().state();
+        let state = self.ctx.replica().state();
         let key = State(&*state).key(id)?;
         let limit = key.usage_limit?;
         let left = State(&*state).version(id, key.primary_version)?.uses_left(limit);

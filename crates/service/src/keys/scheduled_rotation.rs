@@ -5,7 +5,7 @@
 //! while all nodes are sealed; a key that became due in the meantime is rotated once, after the unseal.
 
 use crate::error::ApiError;
-use crate::keyring::KeyUseManager;
+use crate::keyring::KeyUseAuthorizer;
 use crate::request::mutation::MutationPipeline;
 use crate::request::node_context::NodeContext;
 use crate::request::read_point::ReadPoint;
@@ -27,9 +27,9 @@ const ROTATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// The background task that rotates keys on their schedule.
 pub struct KeyRotationScheduler {
     /// The node's configuration, clock, newest view and replica.
-    pub gate: Arc<NodeContext>,
+    pub ctx: Arc<NodeContext>,
     pub(crate) mutations: Arc<MutationPipeline>,
-    pub(crate) key_use: Arc<KeyUseManager>,
+    pub(crate) key_use: Arc<KeyUseAuthorizer>,
 }
 
 impl KeyRotationScheduler {
@@ -38,15 +38,15 @@ impl KeyRotationScheduler {
         let mut due_since_ms = None;
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            let point = self.gate.local();
+            let point = self.ctx.local();
             let due = self.due(&point);
             if due.is_empty() || !self.key_use.seal.is_open() {
                 due_since_ms = None;
                 continue;
             }
-            let now_ms = self.gate.clock.elapsed_ms();
+            let now_ms = self.ctx.clock.elapsed_ms();
             let waited_ms = now_ms.saturating_sub(*due_since_ms.get_or_insert(now_ms));
-            if waited_ms >= self.gate.stagger_delay_ms().await {
+            if waited_ms >= self.ctx.stagger_delay_ms().await {
                 self.rotate_all(&point, &due).await;
             }
         }
@@ -54,10 +54,10 @@ impl KeyRotationScheduler {
 
     /// Returns keys whose scheduled rotation is due at `point`.
     pub fn due(&self, point: &ReadPoint) -> Vec<KeyId> {
-        if self.gate.attached().is_none() {
+        if self.ctx.attached().is_none() {
             return Vec::new();
         }
-        let state = self.gate.replica().state();
+        let state = self.ctx.replica().state();
         let due = State(&*state).due_rotations(point.now.at_ms, MAX_ROTATIONS_PER_POLL);
         due.into_iter().map(|(_, key)| key).collect()
     }
@@ -68,7 +68,7 @@ impl KeyRotationScheduler {
                 // A refusal is harmless: another node was faster, or the rotation is no longer due.
                 Ok(_) => {}
                 Err(error) => {
-                    self.gate.metrics.rotations_failed.inc();
+                    self.ctx.metrics.rotations_failed.inc();
                     tracing::debug!(%key, %error, "a scheduled rotation has to wait");
                     return;
                 }
@@ -82,7 +82,7 @@ impl KeyRotationScheduler {
         point: &ReadPoint,
         key: KeyId,
     ) -> Result<bool, ApiError> {
-        let record = State(&*self.gate.replica().state()).key(key);
+        let record = State(&*self.ctx.replica().state()).key(key);
         let Some(record) = record else { return Ok(false) };
         let version = record.next_version();
         let material = self.key_use.fresh_material(point, key, version, record.algorithm)?;

@@ -1,7 +1,7 @@
 //! Key usage counters. Each node counts uses as it audits them, and reports to the cluster every few seconds. A report
 //! whose response is lost is resent with the same sequence number, so that each use counts once.
 
-use conclave_core::audit::journal::{AuditOutcome, JournalRecord, Operation};
+use conclave_core::audit::journal::{AuditOutcome, DataPlaneRecord, Operation};
 use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_core::keys::usage_counts::hour_of;
 use parking_lot::Mutex;
@@ -42,7 +42,7 @@ struct UnreportedUsage {
 
 impl UsageCounters {
     /// Counts the successful uses. Returns the number of uses dropped because the counter table is full.
-    pub fn add(&self, uses: &[JournalRecord]) -> u64 {
+    pub fn add(&self, uses: &[DataPlaneRecord]) -> u64 {
         let mut waiting = self.0.lock();
         let granted = uses.iter().filter(|used| used.verdict == AuditOutcome::Ok);
         granted.map(|used| waiting.add(used)).sum()
@@ -56,7 +56,7 @@ impl UsageCounters {
 }
 
 impl UnreportedUsage {
-    fn add(&mut self, used: &JournalRecord) -> u64 {
+    fn add(&mut self, used: &DataPlaneRecord) -> u64 {
         let (Some(key), Some(version)) = (used.key, used.version) else { return 0 };
         let mut lost = 0;
         let (operation, principal) = (used.operation, used.principal);

@@ -24,7 +24,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Reports this node's key usage counts to the cluster through the replicated log.
 pub struct UsageReporter {
-    gate: Arc<NodeContext>,
+    ctx: Arc<NodeContext>,
     entropy: Arc<dyn Entropy>,
     mutations: Arc<MutationPipeline>,
     work: tokio::sync::Mutex<UsageReporterState>,
@@ -40,11 +40,11 @@ struct UsageReporterState {
 
 impl UsageReporter {
     pub(crate) fn new(
-        gate: Arc<NodeContext>,
+        ctx: Arc<NodeContext>,
         entropy: Arc<dyn Entropy>,
         mutations: Arc<MutationPipeline>,
     ) -> UsageReporter {
-        UsageReporter { gate, entropy, mutations, work: tokio::sync::Mutex::default() }
+        UsageReporter { ctx, entropy, mutations, work: tokio::sync::Mutex::default() }
     }
 
     /// Runs the periodic reporting loop. Never returns.
@@ -94,7 +94,7 @@ impl UsageReporter {
             None => UsageReportId { process: random_uuid(&*self.entropy), number: 1 },
         };
         if work.left.is_empty() {
-            work.left = self.gate.tally.take();
+            work.left = self.ctx.tally.take();
         }
         let first = std::iter::from_fn(|| work.left.pop_first()).take(COUNTS_PER_ENTRY);
         let counts: Vec<_> = first
@@ -110,7 +110,7 @@ impl UsageReporter {
         if counts.is_empty() {
             return None;
         }
-        let member = self.gate.replica().member_id();
+        let member = self.ctx.replica().member_id();
         let report = CountUses { member, report, counts };
         work.last = Some((report.clone(), true));
         Some(report)

@@ -1,6 +1,6 @@
 //! Reacts to applied log entries: swaps the view, invalidates caches and wipes keys before the applied index is published.
 
-use crate::keyring::KeyUseManager;
+use crate::keyring::KeyUseAuthorizer;
 use crate::request::node_context::NodeContext;
 use crate::seal::CeremonyCoordinator;
 use conclave_core::ids::KeyId;
@@ -14,14 +14,14 @@ use std::sync::Arc;
 
 /// Keeps the view, caches and seal state in step with the applied log. Runs on every node, including the leader.
 pub(crate) struct NodeApplyObserver {
-    pub(crate) gate: Arc<NodeContext>,
-    pub(crate) key_use: Arc<KeyUseManager>,
+    pub(crate) ctx: Arc<NodeContext>,
+    pub(crate) key_use: Arc<KeyUseAuthorizer>,
     pub(crate) ceremonies: Arc<CeremonyCoordinator>,
 }
 
 impl ApplyObserver for NodeApplyObserver {
     fn applied(&self, records: &dyn RecordsRead, index: u64, touched: &[TouchedRecordKey]) {
-        let before = self.gate.view.load();
+        let before = self.ctx.view.load();
         let view = before.advance(records, index, touched);
         if before.seal().map(Arc::as_ptr) != view.seal().map(Arc::as_ptr) {
             self.follow_seal(&view);
@@ -30,7 +30,7 @@ impl ApplyObserver for NodeApplyObserver {
             self.forget(touched, index);
         }
         // Store the view last, so that a reader of the new view never finds older records in the caches.
-        self.gate.view.store(Arc::new(view));
+        self.ctx.view.store(Arc::new(view));
     }
 
     fn installed(&self, records: &dyn RecordsRead, index: u64) {
@@ -40,7 +40,7 @@ impl ApplyObserver for NodeApplyObserver {
             self.key_use.tables.clear(index);
             self.key_use.unwrapped.clear(index);
         }
-        self.gate.view.store(Arc::new(view));
+        self.ctx.view.store(Arc::new(view));
     }
 }
 

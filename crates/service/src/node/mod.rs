@@ -9,11 +9,11 @@ use crate::events::Notifier;
 use crate::events::test_limiter::SubscriptionTestLimiter;
 use crate::health::ClusterHealth;
 use crate::health::readiness::NotReady;
-use crate::keyring::KeyUseManager;
+use crate::keyring::KeyUseAuthorizer;
 use crate::keyring::seal_state::SealState;
 use crate::keys::scheduled_rotation::KeyRotationScheduler;
 use crate::keys::usage_reporter::UsageReporter;
-use crate::peer::handler::SealPeerHandler;
+use crate::peer::handler::SealAndAuditHandler;
 use crate::request::mutation::MutationPipeline;
 use crate::request::node_context::NodeContext;
 use crate::request::proposal_signer::ProposalSigner;
@@ -31,13 +31,13 @@ use std::sync::Arc;
 #[derive(Clone)]
 pub struct NodeComponents {
     /// The node's configuration, clock, newest view and replica.
-    pub gate: Arc<NodeContext>,
+    pub ctx: Arc<NodeContext>,
     /// The source of random bytes.
     pub entropy: Arc<dyn Entropy>,
     /// Authorizes, signs and proposes commands.
     pub mutations: Arc<MutationPipeline>,
     /// Authorizes key uses and holds the unwrapped keys.
-    pub key_use: Arc<KeyUseManager>,
+    pub key_use: Arc<KeyUseAuthorizer>,
     /// Runs the seal ceremonies.
     pub ceremonies: Arc<CeremonyCoordinator>,
     /// Reports alarms, readiness and status.
@@ -58,23 +58,23 @@ impl NodeComponents {
         entropy: Arc<dyn Entropy>,
         node_key: NodeKey,
     ) -> NodeComponents {
-        let gate = Arc::new(NodeContext::new(config, clock));
+        let ctx = Arc::new(NodeContext::new(config, clock));
         let seal = Arc::<SealState>::default();
-        let prover = ProposalSigner::new(gate.clone(), seal.clone());
-        let mutations = Arc::new(MutationPipeline::new(gate.clone(), entropy.clone(), prover));
-        let key_use = KeyUseManager::new(gate.clone(), entropy.clone(), mutations.clone(), seal);
+        let prover = ProposalSigner::new(ctx.clone(), seal.clone());
+        let mutations = Arc::new(MutationPipeline::new(ctx.clone(), entropy.clone(), prover));
+        let key_use = KeyUseAuthorizer::new(ctx.clone(), entropy.clone(), mutations.clone(), seal);
         let key_use = Arc::new(key_use);
         let (changes, keys) = (mutations.clone(), key_use.clone());
         let ceremonies =
-            CeremonyCoordinator::new(gate.clone(), entropy.clone(), changes, keys, node_key);
-        let watch = Arc::new(ClusterHealth::new(gate.clone(), key_use.clone()));
-        let (of, random, keys) = (gate.clone(), entropy.clone(), key_use.clone());
+            CeremonyCoordinator::new(ctx.clone(), entropy.clone(), changes, keys, node_key);
+        let watch = Arc::new(ClusterHealth::new(ctx.clone(), key_use.clone()));
+        let (of, random, keys) = (ctx.clone(), entropy.clone(), key_use.clone());
         let backups = Arc::new(BackupManager::new(of, random, keys));
         let ceremonies = Arc::new(ceremonies);
-        let (of, random, changes) = (gate.clone(), entropy.clone(), mutations.clone());
+        let (of, random, changes) = (ctx.clone(), entropy.clone(), mutations.clone());
         let reporter = Arc::new(UsageReporter::new(of, random, changes));
         NodeComponents {
-            gate,
+            ctx,
             entropy,
             mutations,
             key_use,
@@ -88,25 +88,25 @@ impl NodeComponents {
 
     /// Returns the observer that replication must notify of every applied entry.
     pub fn observer(&self) -> Arc<dyn ApplyObserver> {
-        let NodeComponents { gate, key_use, ceremonies, .. } = self.clone();
-        Arc::new(NodeApplyObserver { gate, key_use, ceremonies })
+        let NodeComponents { ctx, key_use, ceremonies, .. } = self.clone();
+        Arc::new(NodeApplyObserver { ctx, key_use, ceremonies })
     }
 
     /// Returns the handler for the seal messages of other members.
     pub fn peer_seal(&self) -> Arc<dyn PeerSealHandler> {
-        Arc::new(SealPeerHandler(self.ceremonies.clone()))
+        Arc::new(SealAndAuditHandler(self.ceremonies.clone()))
     }
 
     /// Returns the job that sends notifications.
-    pub fn teller(&self) -> Notifier {
-        let NodeComponents { gate, mutations, key_use, watch, .. } = self.clone();
-        Notifier { gate, key_use, mutations, watch }
+    pub fn notifier(&self) -> Notifier {
+        let NodeComponents { ctx, mutations, key_use, watch, .. } = self.clone();
+        Notifier { ctx, key_use, mutations, watch }
     }
 
     /// Returns the job that rotates keys on schedule.
     pub fn rotations(&self) -> KeyRotationScheduler {
-        let NodeComponents { gate, mutations, key_use, .. } = self.clone();
-        KeyRotationScheduler { gate, mutations, key_use }
+        let NodeComponents { ctx, mutations, key_use, .. } = self.clone();
+        KeyRotationScheduler { ctx, mutations, key_use }
     }
 }
 
@@ -119,13 +119,13 @@ pub struct Services(pub NodeComponents);
 impl Services {
     /// Creates the services. `replica` must have been started with the observer and seal handler of `shared`.
     pub fn new(shared: NodeComponents, replica: Arc<dyn Replica>) -> Services {
-        shared.gate.attach(replica);
+        shared.ctx.attach(replica);
         Services(shared)
     }
 
     /// Renders an audit record for an audit sink, with principal ids resolved to names.
     pub fn audit_record(&self, record: &AuditSearchRecord) -> v1::AuditRecord {
-        render::for_sink(&self.0.gate.view.load(), record)
+        render::for_sink(&self.0.ctx.view.load(), record)
     }
 
     /// Runs scheduled key rotations while this node is unsealed. The future never completes.
@@ -145,7 +145,7 @@ impl Services {
 
     /// Delivers event notifications whenever this node is responsible for them. The future never completes.
     pub fn run_notifier(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async { self.0.teller().run_notifier().await })
+        Box::pin(async { self.0.notifier().run_notifier().await })
     }
 
     /// Requests the wrapping keys from another member whenever this node is sealed, if the configuration allows

@@ -7,7 +7,7 @@ use conclave_core::audit::journal::search::{
 };
 use conclave_core::codec::{self, Encodable};
 use conclave_core::ids::CeremonyId;
-use conclave_crypto::seal::handover::HandoverOffer;
+use conclave_crypto::seal::handover::SignedHandoverPublicKey;
 use conclave_formats::Reason;
 use minicbor::{Decode, Encode};
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 /// A seal ceremony or audit request that one member sends to another.
 #[derive(Debug, Encode, Decode)]
 #[allow(missing_docs, reason = "the names say what they hold")]
-pub enum SealRequest_ {
+pub enum SealPeerRequest {
     /// Requests the collector's public key, to which forwarded shares are encrypted.
     #[n(0)]
     CeremonyKey {
@@ -139,12 +139,12 @@ pub enum SealPeerReply {
     Whether(#[n(0)] bool),
     /// The request failed with this error.
     #[n(4)]
-    Refused(#[n(0)] WireError),
+    Refused(#[n(0)] SerializedApiError),
 }
 
 /// The serialized form in which an [`ApiError`] is sent between nodes.
 #[derive(Debug, Encode, Decode)]
-pub struct WireError {
+pub struct SerializedApiError {
     #[n(0)]
     reason: Option<String>,
     #[n(1)]
@@ -155,18 +155,18 @@ pub struct WireError {
     metadata: BTreeMap<String, String>,
 }
 
-impl Encodable for SealRequest_ {}
+impl Encodable for SealPeerRequest {}
 
 impl Encodable for SealPeerReply {}
 
-impl SealRequest_ {
+impl SealPeerRequest {
     /// Returns the bytes that are sent to the peer.
     pub fn encode(&self) -> Vec<u8> {
         codec::encode(self)
     }
 
     /// Decodes a request. Returns `None` if the bytes are corrupt or from an incompatible release.
-    pub fn decode(bytes: &[u8]) -> Option<SealRequest_> {
+    pub fn decode(bytes: &[u8]) -> Option<SealPeerRequest> {
         codec::decode(bytes).ok()
     }
 }
@@ -185,16 +185,16 @@ impl SealPeerReply {
         SealPeerReply::Refused(error.into())
     }
 
-    pub(crate) fn key(offer: &HandoverOffer) -> SealPeerReply {
+    pub(crate) fn key(offer: &SignedHandoverPublicKey) -> SealPeerReply {
         SealPeerReply::Key { public_key: offer.public_key, signature: offer.signature.to_vec() }
     }
 
     /// Extracts the key offer from a [`SealPeerReply::Key`]. Any other response becomes an error.
-    pub fn into_offer(self) -> Result<HandoverOffer, ApiError> {
+    pub fn into_offer(self) -> Result<SignedHandoverPublicKey, ApiError> {
         match self {
             SealPeerReply::Key { public_key, signature } => {
                 let signature = signature.try_into().map_err(|_| unexpected())?;
-                Ok(HandoverOffer { public_key, signature })
+                Ok(SignedHandoverPublicKey { public_key, signature })
             }
             SealPeerReply::Refused(error) => Err(error.into()),
             _ => Err(unexpected()),
@@ -208,9 +208,9 @@ pub fn unexpected() -> ApiError {
         .with_next("run the same release on all nodes")
 }
 
-impl From<&ApiError> for WireError {
-    fn from(error: &ApiError) -> WireError {
-        WireError {
+impl From<&ApiError> for SerializedApiError {
+    fn from(error: &ApiError) -> SerializedApiError {
+        SerializedApiError {
             reason: error.reason().map(|reason| reason.as_str().to_owned()),
             message: error.message().to_owned(),
             next: error.next().to_owned(),
@@ -219,8 +219,8 @@ impl From<&ApiError> for WireError {
     }
 }
 
-impl From<WireError> for ApiError {
-    fn from(wire: WireError) -> ApiError {
+impl From<SerializedApiError> for ApiError {
+    fn from(wire: SerializedApiError) -> ApiError {
         let reason = wire
             .reason
             .and_then(|text| Reason::ALL.iter().copied().find(|reason| reason.as_str() == text));
@@ -249,20 +249,20 @@ mod tests {
     fn an_error_comes_back_as_it_was() {
         for reason in Reason::ALL {
             let error = ApiError::new(*reason, "message", "next").with("index", "2");
-            assert_eq!(ApiError::from(WireError::from(&error)), error, "{reason}");
+            assert_eq!(ApiError::from(SerializedApiError::from(&error)), error, "{reason}");
         }
     }
 
     #[test]
     fn damaged_messages_are_no_messages() {
-        let ask = SealRequest_::HandoverKey {
+        let ask = SealPeerRequest::HandoverKey {
             ceremony: CeremonyId(uuid::Uuid::nil()),
             seal_generation: 1,
         };
         let bytes = ask.encode();
-        assert!(SealRequest_::decode(&bytes).is_some());
-        assert!(SealRequest_::decode(&bytes[..bytes.len() - 1]).is_none());
-        assert!(SealRequest_::decode(&[]).is_none());
+        assert!(SealPeerRequest::decode(&bytes).is_some());
+        assert!(SealPeerRequest::decode(&bytes[..bytes.len() - 1]).is_none());
+        assert!(SealPeerRequest::decode(&[]).is_none());
         assert!(SealPeerReply::decode(&[9, 9, 9]).is_none());
     }
 }

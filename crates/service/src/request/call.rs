@@ -39,7 +39,7 @@ pub struct IdempotencyKey {
 
 /// The key or instance that a call targets, for the audit record of a refusal.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum AuditTarget {
+pub(crate) enum RefusalAuditTarget {
     Key(KeyId),
     Instance(InstanceId),
 }
@@ -64,7 +64,7 @@ pub struct CallContext {
     quota: Arc<CallRateLimits>,
     principal: OnceLock<PrincipalId>,
     /// The key or instance that the call targets, once resolved.
-    object: OnceLock<AuditTarget>,
+    object: OnceLock<RefusalAuditTarget>,
     /// Whether the control-plane audit log already records the outcome of this call.
     is_in_chain: AtomicBool,
     /// Whether the call only revokes access, which exempts it from the instance's quota.
@@ -131,12 +131,12 @@ impl CallContext {
     }
 
     /// Returns the key or instance that the call targets, if it has been resolved.
-    pub(crate) fn object(&self) -> Option<AuditTarget> {
+    pub(crate) fn object(&self) -> Option<RefusalAuditTarget> {
         self.object.get().copied()
     }
 
     /// Records the key or instance that the call targets. Only the first value is kept.
-    pub(crate) fn is_about(&self, object: AuditTarget) {
+    pub(crate) fn is_about(&self, object: RefusalAuditTarget) {
         self.object.get_or_init(|| object);
     }
 

@@ -90,18 +90,18 @@ pub struct AppliedMutation {
 
 /// Authorizes, signs and proposes commands that change the replicated state.
 pub struct MutationPipeline {
-    gate: Arc<NodeContext>,
+    ctx: Arc<NodeContext>,
     entropy: Arc<dyn Entropy>,
     pub(crate) prover: ProposalSigner,
 }
 
 impl MutationPipeline {
     pub(crate) fn new(
-        gate: Arc<NodeContext>,
+        ctx: Arc<NodeContext>,
         entropy: Arc<dyn Entropy>,
         prover: ProposalSigner,
     ) -> MutationPipeline {
-        MutationPipeline { gate, entropy, prover }
+        MutationPipeline { ctx, entropy, prover }
     }
 
     /// Runs a mutation like [`MutationPipeline::run_or_wait`], but returns an error if it needs approval first.
@@ -125,7 +125,7 @@ impl MutationPipeline {
         asked: IdempotencyKey,
         command: Command,
     ) -> Result<AppliedMutation, ApiError> {
-        let who = self.gate.fresh(call).await?.authenticate(call)?;
+        let who = self.ctx.fresh(call).await?.authenticate(call)?;
         let Applied { index, replayed, outcome } =
             self.propose(call, asked, who.caller().clone(), command).await?;
         match outcome {
@@ -142,8 +142,8 @@ impl MutationPipeline {
         prepare: &mut PrepareCommand<'_>,
     ) -> Result<AppliedMutation, ApiError> {
         mutation.call.credential()?;
-        let mut point = self.gate.local();
-        self.gate.prepare(mutation.call, &point).await;
+        let mut point = self.ctx.local();
+        self.ctx.prepare(mutation.call, &point).await;
         let mut is_fresh = false;
         for _ in 0..PREPARE_ATTEMPTS {
             let (caller, command) = match self.prepared(&mutation, &point, prepare) {
@@ -155,7 +155,7 @@ impl MutationPipeline {
                 }
                 Err(error) if is_fresh => return Err(error),
                 Err(_) => {
-                    point = self.gate.fresh(mutation.call).await?;
+                    point = self.ctx.fresh(mutation.call).await?;
                     is_fresh = true;
                     continue;
                 }
@@ -164,7 +164,7 @@ impl MutationPipeline {
                 // The command had no effect and never will, so treat later errors as if it was never proposed.
                 Applied { outcome: Outcome::Refused(Refusal::Superseded), .. } => {
                     mutation.call.set_in_chain(false);
-                    point = self.gate.fresh(mutation.call).await?;
+                    point = self.ctx.fresh(mutation.call).await?;
                     is_fresh = true;
                 }
                 // The key was purged, or became invisible to the caller, after it was resolved.
@@ -191,7 +191,7 @@ impl MutationPipeline {
         point: &ReadPoint,
     ) -> Option<Result<AppliedMutation, ApiError>> {
         let who = point.authenticate(mutation.call).ok()?;
-        let state = self.gate.replica().state();
+        let state = self.ctx.replica().state();
         if point.place(mutation.call, &State(&*state), mutation.on).is_some() {
             return None;
         }
@@ -216,7 +216,7 @@ impl MutationPipeline {
         point: &ReadPoint,
         prepare: &mut PrepareCommand<'_>,
     ) -> Result<(Caller, Command), ApiError> {
-        let state = self.gate.replica().state();
+        let state = self.ctx.replica().state();
         let who = point.authorize_to_request(
             mutation.call,
             mutation.action,
@@ -242,7 +242,7 @@ impl MutationPipeline {
     ) -> Result<Applied, ApiError> {
         // Sealing is an emergency stop, so it must work even when the audit log cannot be written.
         if !matches!(command, Command::Seal(_)) {
-            self.gate.can_record()?;
+            self.ctx.can_record()?;
         }
         let IdempotencyKey { id: request, digest: request_digest } = asked;
         let proposal = Proposal {
@@ -319,13 +319,13 @@ impl MutationPipeline {
 
     /// Returns the caller's justification, unless members on an older release would reject an entry that has one.
     fn reason(&self, call: &CallContext) -> Option<String> {
-        let level = || self.gate.view.load().feature_level();
+        let level = || self.ctx.view.load().feature_level();
         call.reason.clone().filter(|_| level() >= feature_levels::APPROVAL_REASONS)
     }
 
     /// Returns the source address, unless members on an older release would reject an entry that has one.
     fn recordable(&self, source: Option<IpAddr>) -> Option<IpAddr> {
-        source.filter(|_| self.gate.view.load().feature_level() >= feature_levels::AUDIT_SOURCES)
+        source.filter(|_| self.ctx.view.load().feature_level() >= feature_levels::AUDIT_SOURCES)
     }
 
     /// Submits a proposal to the cluster, and records its outcome and latency in the metrics.
@@ -337,7 +337,7 @@ impl MutationPipeline {
             Ok(Applied { outcome: Outcome::Refused(_), .. }) => AuditOutcome::Refused,
             Err(_) => AuditOutcome::Failed,
         };
-        self.gate.metrics.command(name, verdict, begun.elapsed());
+        self.ctx.metrics.command(name, verdict, begun.elapsed());
         answer
     }
 
@@ -351,7 +351,7 @@ impl MutationPipeline {
         let mut is_again = false;
         loop {
             let proven = self.prover.prove(proposal.clone()).await.ok_or(Unavailable::Sealed)?;
-            let applied = self.gate.replica().propose(proven, timeout).await?;
+            let applied = self.ctx.replica().propose(proven, timeout).await?;
             let was_old = match &applied.outcome {
                 Outcome::Refused(Refusal::NotProven) => true,
                 // If the client sent no index, the stale index is the one that signing filled in.
@@ -361,7 +361,7 @@ impl MutationPipeline {
             if !was_old || std::mem::replace(&mut is_again, true) {
                 return Ok(applied);
             }
-            self.gate.barrier(timeout).await?;
+            self.ctx.barrier(timeout).await?;
         }
     }
 }

@@ -16,7 +16,7 @@ use arc_swap::ArcSwap;
 use conclave_core::machine::entry::EntryTime;
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::platform::Clock;
-use conclave_core::ports::replica::{Barrier, NodeRole, Replica, StateRead, Unavailable};
+use conclave_core::ports::replica::{AppliedStateRecords, Barrier, NodeRole, Replica, Unavailable};
 use conclave_core::state::view::StateView;
 use http::{Extensions, HeaderMap};
 use std::sync::{Arc, OnceLock};
@@ -162,7 +162,7 @@ impl NodeContext {
         &self,
         index: u64,
         deadline: &Deadline,
-    ) -> Result<Box<dyn StateRead>, ApiError> {
+    ) -> Result<Box<dyn AppliedStateRecords>, ApiError> {
         let state = self.replica().state();
         if state.applied_index() >= index {
             return Ok(state);

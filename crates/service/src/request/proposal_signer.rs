@@ -15,7 +15,7 @@ const MAX_SIGNATURE_BATCH: usize = 256;
 /// Signs this node's proposals in batches with the cluster's command key. There is one per node.
 #[derive(Clone)]
 pub(crate) struct ProposalSigner {
-    gate: Arc<NodeContext>,
+    ctx: Arc<NodeContext>,
     seal: Arc<SealState>,
     waiting: Arc<Mutex<Vec<PendingSignature>>>,
 }
@@ -27,14 +27,14 @@ struct PendingSignature {
 }
 
 impl ProposalSigner {
-    pub(crate) fn new(gate: Arc<NodeContext>, seal: Arc<SealState>) -> ProposalSigner {
-        ProposalSigner { gate, seal, waiting: Arc::default() }
+    pub(crate) fn new(ctx: Arc<NodeContext>, seal: Arc<SealState>) -> ProposalSigner {
+        ProposalSigner { ctx, seal, waiting: Arc::default() }
     }
 
     /// Returns the proposal, signed if the cluster requires it, or `None` if this node is sealed and cannot sign.
     pub(crate) async fn prove(&self, mut proposal: Proposal) -> Option<Proposal> {
         let index = {
-            let view = self.gate.view.load();
+            let view = self.ctx.view.load();
             let is_asked = view.seal().is_some_and(|seal| seal.command_key.is_some());
             if !is_asked || !proposal.needs_proof() {
                 return Some(proposal);
@@ -69,7 +69,7 @@ impl ProposalSigner {
     fn sign_together(&self, waiting: Vec<PendingSignature>) {
         let digests: Vec<_> = waiting.iter().map(|one| one.digest).collect();
         let (root, paths) = command_signature::tree(&digests);
-        let (view, at_ms) = (self.gate.view.load_full(), self.gate.local().now.unscaled_ms);
+        let (view, at_ms) = (self.ctx.view.load_full(), self.ctx.local().now.unscaled_ms);
         let signature = view.seal().and_then(|seal| {
             self.seal.sign(seal, &command_signature::message(seal.lineage.as_ref(), at_ms, &root))
         });

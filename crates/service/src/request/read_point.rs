@@ -1,6 +1,6 @@
 //! Authenticates and authorizes requests, and resolves their names, against one view at one point in time.
 
-use super::call::{AuditTarget, CallContext};
+use super::call::{CallContext, RefusalAuditTarget};
 use super::selector::{InstanceSelector, RingSelector, ScopeSelector};
 use super::validate::KeySelector;
 use super::visibility::Visibility;
@@ -52,10 +52,10 @@ impl AccessTarget<'_> {
     /// Records the target on the call for the audit record of a refusal. `place` is the resolved target, if found.
     pub fn note(self, call: &CallContext, place: Option<Resource>) {
         let object = match (place, self) {
-            (Some(Resource::Key(.., key)), _) => Some(AuditTarget::Key(key)),
+            (Some(Resource::Key(.., key)), _) => Some(RefusalAuditTarget::Key(key)),
             // The key was purged, or is not in the instance that the call names.
-            (None, AccessTarget::Key(KeySelector::Id(key))) => Some(AuditTarget::Key(*key)),
-            _ => place.and_then(Resource::instance).map(AuditTarget::Instance),
+            (None, AccessTarget::Key(KeySelector::Id(key))) => Some(RefusalAuditTarget::Key(*key)),
+            _ => place.and_then(Resource::instance).map(RefusalAuditTarget::Instance),
         };
         if let Some(object) = object {
             call.is_about(object);

@@ -56,7 +56,7 @@ impl CeremonyCoordinator {
         loop {
             let (mut seen, mut pause) = (ObservedCeremonyProgress::default(), Duration::ZERO);
             // Read the state, not the view, which is updated only just after this task is woken.
-            while State(&*self.gate.replica().state()).seal().is_some_and(|seal| has_work(&seal)) {
+            while State(&*self.ctx.replica().state()).seal().is_some_and(|seal| has_work(&seal)) {
                 sleep(pause).await;
                 let begun = Instant::now();
                 pause = match self.advance(&mut seen).await {
@@ -76,7 +76,7 @@ impl CeremonyCoordinator {
 
     /// Takes the next step of a renewal or recovery, if one is due and it is this node's turn.
     pub async fn advance(&self, seen: &mut ObservedCeremonyProgress) -> Result<(), ApiError> {
-        let point = self.gate.local();
+        let point = self.ctx.local();
         let Some(seal) = point.view.seal().filter(|_| self.key_use.seal.is_open()) else {
             *seen = ObservedCeremonyProgress::default();
             return Ok(());
@@ -84,7 +84,7 @@ impl CeremonyCoordinator {
         self.complete_recovery(&point, seal, seen).await?;
         let drove = std::mem::take(&mut seen.drives);
         let Some(renewal) = &seal.renewal else { return Ok(()) };
-        let now_ms = self.gate.clock.elapsed_ms();
+        let now_ms = self.ctx.clock.elapsed_ms();
         seen.renewal.take_if(|(known, _)| known != renewal);
         let waited_ms =
             now_ms.saturating_sub(seen.renewal.get_or_insert((renewal.clone(), now_ms)).1);
@@ -96,7 +96,7 @@ impl CeremonyCoordinator {
                 return self.fetch_next_key(seal).await;
             }
             RenewalPhase::Collecting | RenewalPhase::Proving { .. } => return Ok(()),
-            _ if !drove && waited_ms < self.gate.stagger_delay_ms().await => return Ok(()),
+            _ if !drove && waited_ms < self.ctx.stagger_delay_ms().await => return Ok(()),
             RenewalPhase::Distributing(_) => match self.ready().await {
                 NextKeyReadiness::Majority if waited_ms < KEY_DISTRIBUTION_TIMEOUT_MS => {
                     return Ok(());
@@ -120,7 +120,7 @@ impl CeremonyCoordinator {
     }
 
     fn rewrap_page(&self, seal: &SealRecord, from: &RewrapCursor) -> Result<RenewalStep, ApiError> {
-        let records = self.gate.replica().state();
+        let records = self.ctx.replica().state();
         let (state, generation) = (State(&*records), seal.wrapping_generation());
         let mut wrapped = BTreeMap::new();
         for holder in rewrap::page(&state, from).0 {
@@ -163,8 +163,8 @@ impl CeremonyCoordinator {
     async fn give(&self, command: Command) -> Result<bool, ApiError> {
         let applied = self.mutations.propose_own(Caller::Cluster, command, RECORD_TIMEOUT).await?;
         // Wait until the view includes this step, because the next step is computed from it.
-        if self.gate.view.load().index() < applied.index {
-            self.gate.barrier(RECORD_TIMEOUT).await?;
+        if self.ctx.view.load().index() < applied.index {
+            self.ctx.barrier(RECORD_TIMEOUT).await?;
         }
         Ok(matches!(applied.outcome, Outcome::Done(_)))
     }

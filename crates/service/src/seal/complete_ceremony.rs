@@ -1,7 +1,7 @@
 //! Completes a ceremony at the threshold: recovers the root key briefly, unseals the nodes and records the unseal.
 
 use super::share_collector::ShareLockGuard;
-use super::{CeremonyCoordinator, CollectedShares, ShareReceipt};
+use super::{CeremonyCoordinator, CollectedShares, ProgressAfterShare};
 use crate::error::ApiError;
 use crate::limits::{RECORD_TIMEOUT, UNSEAL_RECORD_RETRY_DELAY};
 use crate::request::deadline::Deadline;
@@ -32,7 +32,7 @@ impl CeremonyCoordinator {
         seal: Arc<SealRecord>,
         collection: CollectedShares,
         renewal: Option<CeremonyId>,
-    ) -> Result<ShareReceipt, ApiError> {
+    ) -> Result<ProgressAfterShare, ApiError> {
         let context = self.clone();
         let timeout = deadline.remaining();
         let task = tokio::spawn(async move {
@@ -59,8 +59,8 @@ impl CeremonyCoordinator {
         seal: &SealRecord,
         collection: CollectedShares,
         timeout: Duration,
-    ) -> Result<ShareReceipt, ApiError> {
-        let deadline = Deadline::after(&self.gate.clock, timeout);
+    ) -> Result<ProgressAfterShare, ApiError> {
+        let deadline = Deadline::after(&self.ctx.clock, timeout);
         let ceremony = collection.ceremony;
         let (root, keys) = recover(seal, &collection.shares)?;
         // Also recover a pending wrapping key, which all nodes may have lost in restarts.
@@ -88,7 +88,7 @@ impl CeremonyCoordinator {
             self.key_use.seal.keep_next(next, key);
         }
         self.record_unseal(fact, &deadline).await?;
-        Ok(ShareReceipt { left_sealed, ..ShareReceipt::default() })
+        Ok(ProgressAfterShare { left_sealed, ..ProgressAfterShare::default() })
     }
 
     /// Builds the `CompleteUnseal` command. If supported, signs it with the shares and adds a missing command key.
@@ -144,7 +144,7 @@ impl CeremonyCoordinator {
 
     /// Returns whether `ceremony` is still the current one. Sealing, or another ceremony, ends it.
     fn is_running(&self, ceremony: CeremonyId) -> bool {
-        let view = self.gate.view.load();
+        let view = self.ctx.view.load();
         let running = view.seal().and_then(|seal| seal.ceremony.as_ref());
         running.is_some_and(|running| running.id == ceremony)
     }

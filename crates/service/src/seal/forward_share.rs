@@ -1,16 +1,16 @@
 //! Forwards a share to the node that collects for the running ceremony, encrypted to that node's ceremony key.
 
-use super::share_collector::ShareSubmission;
-use super::{CeremonyCoordinator, ShareReceipt, handover_context, share_unknown};
+use super::share_collector::ShareCallContext;
+use super::{CeremonyCoordinator, ProgressAfterShare, handover_context, share_unknown};
 use crate::error::ApiError;
 use crate::limits::{COLLECTOR_STATUS_TTL_MS, COLLECTOR_TIMEOUT, REPORT_TIMEOUT};
-use crate::peer::messages::{SealPeerReply, SealRequest_, share_handover_error, unexpected};
+use crate::peer::messages::{SealPeerReply, SealPeerRequest, share_handover_error, unexpected};
 use crate::request::deadline::Deadline;
 use conclave_core::ids::{CeremonyId, MemberId};
 use conclave_core::ports::replica::Member;
 use conclave_core::seal::model::SealRecord;
 use conclave_crypto::seal::handover::{
-    self, HandoverContext, HandoverKey, HandoverOffer, HandoverPurpose,
+    self, HandoverContext, HandoverPurpose, HandoverReceiverKeyPair, SignedHandoverPublicKey,
 };
 use conclave_crypto::seal::share::Share;
 use conclave_proto::v1;
@@ -18,7 +18,7 @@ use prost::Message;
 
 /// The result of forwarding a share to the collector.
 pub(super) enum ForwardShareOutcome {
-    Taken(ShareReceipt),
+    Taken(ProgressAfterShare),
     /// The collector is unreachable or has lost its shares. The string gives the reason.
     Lost(String),
 }
@@ -27,7 +27,7 @@ impl CeremonyCoordinator {
     /// Encrypts a verified share and forwards it to the collector. This node keeps no copy.
     pub(super) async fn forward(
         &self,
-        ShareSubmission { deadline, source }: ShareSubmission<'_>,
+        ShareCallContext { deadline, source }: ShareCallContext<'_>,
         seal: &SealRecord,
         collector: MemberId,
         ceremony: CeremonyId,
@@ -51,9 +51,9 @@ impl CeremonyCoordinator {
         let sealed = handover::seal_to(&offer.public_key, &context, &share.to_bytes())
             .map_err(share_handover_error)?;
         let renewal = seal.ceremony.as_ref().and_then(|running| running.renewal);
-        let reply_key = renewal.map(|_| HandoverKey::generate(&*self.entropy));
+        let reply_key = renewal.map(|_| HandoverReceiverKeyPair::generate(&*self.entropy));
         let timeout = deadline.remaining();
-        let ask = SealRequest_::Share {
+        let ask = SealPeerRequest::Share {
             ceremony,
             seal_generation: seal.generation,
             sealed,
@@ -61,7 +61,7 @@ impl CeremonyCoordinator {
             reply_key: reply_key.as_ref().map(|key| *key.public_key()),
             source,
         };
-        let answer = self.gate.replica().send_seal_message(collector, ask.encode(), timeout).await;
+        let answer = self.ctx.replica().send_seal_message(collector, ask.encode(), timeout).await;
         // The outcome is unknown: the collector may have accepted the share and then failed.
         let answer = answer.map_err(|error| share_unknown(error.to_string()))?;
         match SealPeerReply::decode(&answer) {
@@ -71,7 +71,12 @@ impl CeremonyCoordinator {
                     None => Vec::new(),
                 };
                 let left_sealed = left_sealed.unwrap_or_default();
-                Ok(ForwardShareOutcome::Taken(ShareReceipt { have, needed, left_sealed, dealt }))
+                Ok(ForwardShareOutcome::Taken(ProgressAfterShare {
+                    have,
+                    needed,
+                    left_sealed,
+                    dealt,
+                }))
             }
             Some(SealPeerReply::NotCollecting) => Ok(ForwardShareOutcome::Lost(lost(&member))),
             Some(SealPeerReply::Refused(error)) => Err(error.into()),
@@ -86,11 +91,11 @@ impl CeremonyCoordinator {
         member: &Member,
         ceremony: CeremonyId,
         seal_generation: u64,
-    ) -> Result<Result<HandoverOffer, String>, ApiError> {
-        let ask = SealRequest_::CeremonyKey { ceremony, seal_generation }.encode();
+    ) -> Result<Result<SignedHandoverPublicKey, String>, ApiError> {
+        let ask = SealPeerRequest::CeremonyKey { ceremony, seal_generation }.encode();
         let timeout = deadline.at_most(COLLECTOR_TIMEOUT);
         let answer =
-            self.gate.replica().send_seal_message(MemberId(member.member), ask, timeout).await;
+            self.ctx.replica().send_seal_message(MemberId(member.member), ask, timeout).await;
         let Ok(answer) = answer else {
             let id = member.node_id;
             return Ok(Err(format!("node {id} collected the shares and does not answer")));
@@ -105,32 +110,32 @@ impl CeremonyCoordinator {
     /// Returns whether the running ceremony's shares are lost. Cached, because anonymous callers can trigger this.
     pub async fn is_collector_lost(&self) -> bool {
         let mut last = self.collector_lost.lock().await;
-        let running = self.gate.view.load().seal().and_then(|seal| seal.ceremony.clone());
+        let running = self.ctx.view.load().seal().and_then(|seal| seal.ceremony.clone());
         let Some(running) = running else { return false };
         if let Some((id, is_lost, at_ms)) = *last
             && id == running.id
-            && self.gate.clock.elapsed_ms() < at_ms + COLLECTOR_STATUS_TTL_MS
+            && self.ctx.clock.elapsed_ms() < at_ms + COLLECTOR_STATUS_TTL_MS
         {
             return is_lost;
         }
-        let replica = self.gate.replica();
+        let replica = self.ctx.replica();
         let is_lost = if running.collector == replica.member_id() {
             !self.is_collecting(running.id)
         } else {
-            let ask = SealRequest_::Collects(running.id).encode();
+            let ask = SealPeerRequest::Collects(running.id).encode();
             let answer = replica.send_seal_message(running.collector, ask, REPORT_TIMEOUT).await;
             matches!(
                 answer.as_deref().map(SealPeerReply::decode),
                 Err(_) | Ok(Some(SealPeerReply::Whether(false)))
             )
         };
-        *last = Some((running.id, is_lost, self.gate.clock.elapsed_ms()));
+        *last = Some((running.id, is_lost, self.ctx.clock.elapsed_ms()));
         is_lost
     }
 
     /// A member by its member id.
     pub(super) fn member(&self, id: MemberId) -> Option<Member> {
-        self.gate.replica().members().into_iter().find(|member| member.member == id.0)
+        self.ctx.replica().members().into_iter().find(|member| member.member == id.0)
     }
 }
 
@@ -139,7 +144,7 @@ fn lost(member: &Member) -> String {
 }
 
 fn new_shares(
-    key: &HandoverKey,
+    key: &HandoverReceiverKeyPair,
     of_share: HandoverContext,
     sealed: &[u8],
 ) -> Result<Vec<v1::DealtShare>, ApiError> {

@@ -4,7 +4,7 @@
 use super::{CeremonyCoordinator, OfferedHandoverKey, handover_context};
 use crate::error::ApiError;
 use crate::limits::{CATCH_UP_TIMEOUT, HANDOVER_TIMEOUT, REPORT_TIMEOUT};
-use crate::peer::messages::{SealPeerReply, SealRequest_, unexpected};
+use crate::peer::messages::{SealPeerReply, SealPeerRequest, unexpected};
 use conclave_core::ids::{CeremonyId, MemberId};
 use conclave_core::machine::command::WrappedMaterial;
 use conclave_core::machine::outcome::Refusal;
@@ -18,7 +18,7 @@ use conclave_crypto::hierarchy::wrap::{self, MaterialContext};
 use conclave_crypto::hierarchy::wrapping_keys;
 use conclave_crypto::identity::command_key::CommandSigner;
 use conclave_crypto::seal::handover::{
-    self, HandoverContext, HandoverKey, HandoverOffer, HandoverPurpose,
+    self, HandoverContext, HandoverPurpose, HandoverReceiverKeyPair, SignedHandoverPublicKey,
 };
 use futures::future::join_all;
 use std::collections::BTreeMap;
@@ -37,8 +37,8 @@ impl CeremonyCoordinator {
         ceremony: CeremonyId,
         encoded: &[u8],
     ) -> BTreeMap<u32, String> {
-        let me = self.gate.replica().member_id();
-        let reports = self.gate.replica().report_all(None, REPORT_TIMEOUT).await;
+        let me = self.ctx.replica().member_id();
+        let reports = self.ctx.replica().report_all(None, REPORT_TIMEOUT).await;
         let sealed = reports.into_iter().filter(|(member, report)| {
             member.member != me.0 && !report.as_ref().is_ok_and(|report| !report.sealed)
         });
@@ -79,12 +79,13 @@ impl CeremonyCoordinator {
             id,
             seal_generation,
         );
-        let offer = self.ask(id, &SealRequest_::HandoverKey { ceremony, seal_generation }).await?;
+        let offer =
+            self.ask(id, &SealPeerRequest::HandoverKey { ceremony, seal_generation }).await?;
         let offer = offer.into_offer()?;
         offer.verify(&member.node_key, &context).map_err(failed)?;
         let sealed = self.seal_keys(&offer, &context, encoded)?;
         match self
-            .ask(id, &SealRequest_::WrappingKeys { ceremony, seal_generation, sealed })
+            .ask(id, &SealPeerRequest::WrappingKeys { ceremony, seal_generation, sealed })
             .await?
         {
             SealPeerReply::Opened => Ok(()),
@@ -96,7 +97,7 @@ impl CeremonyCoordinator {
     /// Encrypts wrapping keys to the key that a sealed member has offered.
     pub(super) fn seal_keys(
         &self,
-        offer: &HandoverOffer,
+        offer: &SignedHandoverPublicKey,
         context: &HandoverContext,
         encoded: &[u8],
     ) -> Result<Vec<u8>, ApiError> {
@@ -110,10 +111,10 @@ impl CeremonyCoordinator {
     pub(super) async fn ask(
         &self,
         member: MemberId,
-        ask: &SealRequest_,
+        ask: &SealPeerRequest,
     ) -> Result<SealPeerReply, ApiError> {
         let answer =
-            self.gate.replica().send_seal_message(member, ask.encode(), HANDOVER_TIMEOUT).await?;
+            self.ctx.replica().send_seal_message(member, ask.encode(), HANDOVER_TIMEOUT).await?;
         SealPeerReply::decode(&answer).ok_or_else(unexpected)
     }
 
@@ -128,7 +129,7 @@ impl CeremonyCoordinator {
             return Err(Refusal::CeremonyOver.into());
         }
         let seal = self.ceremony_of(from, ceremony, seal_generation, CATCH_UP_TIMEOUT).await?;
-        let me = self.gate.replica().member_id();
+        let me = self.ctx.replica().member_id();
         let context = handover_context(
             HandoverPurpose::WrappingKeys,
             seal.keyspace,
@@ -136,7 +137,7 @@ impl CeremonyCoordinator {
             me,
             seal_generation,
         );
-        let key = HandoverKey::generate(&*self.entropy);
+        let key = HandoverReceiverKeyPair::generate(&*self.entropy);
         let offer = key.offer(&self.node_key, &context);
         *self.offered.lock() = Some(OfferedHandoverKey { context, collector: from, key });
         Ok(SealPeerReply::key(&offer))
@@ -159,9 +160,9 @@ impl CeremonyCoordinator {
         let plain = offered.key.open(&offered.context, sealed).map_err(failed)?;
         let keys = wrapping_keys::decode(&plain).map_err(failed)?;
         drop(plain);
-        let view = self.gate.view.load_full();
+        let view = self.ctx.view.load_full();
         let seal = view.seal().ok_or_else(ApiError::not_initialized)?;
-        check_keys(&*self.gate.replica().state(), seal, &keys)?;
+        check_keys(&*self.ctx.replica().state(), seal, &keys)?;
         self.key_use
             .seal
             .open(seal_generation, seal.keyspace, keys)
@@ -179,7 +180,7 @@ impl CeremonyCoordinator {
         seal_generation: u64,
         timeout: Duration,
     ) -> Result<Arc<SealRecord>, ApiError> {
-        let point = self.gate.barrier(timeout).await?.point;
+        let point = self.ctx.barrier(timeout).await?.point;
         let seal = point.view.seal().ok_or_else(ApiError::not_initialized)?;
         let is_its_collector = seal.ceremony.as_ref().is_some_and(|running| {
             running.id == ceremony

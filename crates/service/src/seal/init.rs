@@ -27,7 +27,7 @@ use conclave_crypto::WrappingKey;
 use conclave_crypto::identity::{command_key, token};
 use conclave_crypto::seal::renewal::EpochRootKey;
 use conclave_crypto::seal::root_key_shares;
-use conclave_crypto::seal::shamir::SharePlan;
+use conclave_crypto::seal::shamir::ShamirParams;
 use conclave_formats::Reason;
 use conclave_formats::names::CertName;
 use conclave_formats::token::Token;
@@ -38,7 +38,7 @@ const FIRST_GENERATION: u32 = 1;
 
 /// The validated parameters of an `Init` request.
 struct InitParameters {
-    shares: SharePlan,
+    shares: ShamirParams,
     /// One age recipient per share, or empty to return the shares unencrypted.
     recipients: Vec<String>,
     /// Lifetime of the initial admin token; `None` if it never expires.
@@ -64,7 +64,7 @@ impl CeremonyCoordinator {
         self.check_cluster_formed().await?;
         self.wait_for_features(&call.deadline).await?;
         for _ in 0..PREPARE_ATTEMPTS {
-            let point = self.gate.barrier(call.deadline.remaining()).await?.point;
+            let point = self.ctx.barrier(call.deadline.remaining()).await?.point;
             let PreparedInit { command, shares, admin } = self.prepare_init(&point, &plan)?;
             let (keyspace, epoch) = (command.keyspace, command.epoch);
             let command = Command::InitializeSeal(command);
@@ -95,7 +95,7 @@ impl CeremonyCoordinator {
     /// Fails immediately if a new cluster is still waiting for nodes that are not running, because waiting longer would
     /// not start them.
     async fn check_cluster_formed(&self) -> Result<(), ApiError> {
-        let replica = self.gate.replica();
+        let replica = self.ctx.replica();
         if replica.report(None, REPORT_TIMEOUT).await.cluster_id.is_some() {
             return Ok(());
         }
@@ -115,14 +115,14 @@ impl CeremonyCoordinator {
     /// Waits until the cluster is at the newest feature level that its running nodes support. The leader raises it as
     /// soon as it is elected. A cluster that was initialized below it would lack the key that signs commands.
     async fn wait_for_features(&self, deadline: &Deadline) -> Result<(), ApiError> {
-        if self.gate.view.load().seal().is_some() {
+        if self.ctx.view.load().seal().is_some() {
             return Ok(());
         }
-        let replica = self.gate.replica();
+        let replica = self.ctx.replica();
         let reports = replica.report_all(None, REPORT_TIMEOUT).await;
         let levels = reports.into_iter().filter_map(|(_, report)| report.ok());
         let supported = levels.map(|report| report.feature_level.unwrap_or(1)).min();
-        let patience = Deadline::after(&self.gate.clock, deadline.at_most(FEATURE_LEVEL_TIMEOUT));
+        let patience = Deadline::after(&self.ctx.clock, deadline.at_most(FEATURE_LEVEL_TIMEOUT));
         while Some(State(&*replica.state()).machine().feature_level()) < supported {
             if patience.is_over() {
                 let error = "the nodes have not agreed on the feature level of the new cluster yet";
@@ -137,7 +137,7 @@ impl CeremonyCoordinator {
 
     /// Returns the caller's operator name. Only an operator certificate that the configuration accepts may initialize.
     fn initializer(&self, call: &CallContext) -> Result<String, ApiError> {
-        match credential::operator_of(&call.peer, &self.gate.config, &*self.gate.clock)? {
+        match credential::operator_of(&call.peer, &self.ctx.config, &*self.ctx.clock)? {
             Some(name) => Ok(name),
             None => Err(Refusal::WrongCaller.into()),
         }
@@ -154,7 +154,7 @@ impl CeremonyCoordinator {
             ADMIN_TTL_DEFAULT_S,
             &TOKEN_TTL_S,
         )?;
-        if request.admin_never_expires && !self.gate.config.development {
+        if request.admin_never_expires && !self.ctx.config.development {
             let sentence = "only a node with development.enabled makes a credential that never \
                             expires; give admin_ttl_s instead";
             return Err(ApiError::field("admin_never_expires", sentence));
@@ -179,7 +179,7 @@ impl CeremonyCoordinator {
         let wrapping_key = WrappingKey::generate(&*self.entropy, FIRST_GENERATION);
         let wrapped =
             EpochRootKey { key: dealing.root, keyspace_id: keyspace.0, epoch }.wrap(&wrapping_key);
-        let level = State(&*self.gate.replica().state()).machine().feature_level();
+        let level = State(&*self.ctx.replica().state()).machine().feature_level();
         let command_key = (level >= feature_levels::PROOFS)
             .then(|| command_key::generate(&*self.entropy, keyspace.0, &[wrapping_key]));
         let admin = token::issue(&*self.entropy);
@@ -198,11 +198,11 @@ impl CeremonyCoordinator {
     }
 
     fn first_admin(&self, token: &Token, ttl_ms: Option<u64>) -> FirstAdmin {
-        let cluster = self.gate.config.cluster_name.clone();
+        let cluster = self.ctx.config.cluster_name.clone();
         let name = CertName::Principal { cluster, name: ADMIN.to_owned() };
         FirstAdmin {
             principal: PrincipalId(random_uuid(&*self.entropy)),
-            certificate: self.gate.config.development.then(|| name.to_string()),
+            certificate: self.ctx.config.development.then(|| name.to_string()),
             token: TokenId(token.token_id()),
             token_hash: token::hash(token),
             ttl_ms,
@@ -211,7 +211,7 @@ impl CeremonyCoordinator {
 
     /// Returns the cluster id from the replication layer, or an empty string if it is not known.
     async fn cluster_id(&self, deadline: &Deadline) -> String {
-        let report = self.gate.replica().report(None, deadline.at_most(REPORT_TIMEOUT)).await;
+        let report = self.ctx.replica().report(None, deadline.at_most(REPORT_TIMEOUT)).await;
         report.cluster_id.map_or_else(String::new, |id| id.to_string())
     }
 }

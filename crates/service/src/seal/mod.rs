@@ -21,7 +21,7 @@ mod share_validation;
 mod submit_share;
 
 use crate::error::ApiError;
-use crate::keyring::KeyUseManager;
+use crate::keyring::KeyUseAuthorizer;
 use crate::limits::{BAD_SHARES_BURST, BAD_SHARES_PER_SECOND};
 use crate::request::mutation::MutationPipeline;
 use crate::request::node_context::NodeContext;
@@ -32,7 +32,7 @@ use conclave_core::ports::platform::Entropy;
 use conclave_core::seal::model::SealRecord;
 use conclave_core::state::State;
 use conclave_crypto::identity::node_key::NodeKey;
-use conclave_crypto::seal::handover::{HandoverContext, HandoverKey, HandoverPurpose};
+use conclave_crypto::seal::handover::{HandoverContext, HandoverPurpose, HandoverReceiverKeyPair};
 use conclave_crypto::seal::share::Share;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -42,11 +42,11 @@ use std::time::Duration;
 
 /// This node's state and handlers for seal ceremonies: init, unseal, rekey, share drills and recovery.
 pub struct CeremonyCoordinator {
-    pub(crate) gate: Arc<NodeContext>,
+    pub(crate) ctx: Arc<NodeContext>,
     /// The source of random bytes.
     pub entropy: Arc<dyn Entropy>,
     pub(crate) mutations: Arc<MutationPipeline>,
-    pub(crate) key_use: Arc<KeyUseManager>,
+    pub(crate) key_use: Arc<KeyUseAuthorizer>,
     /// This node's signing key.
     pub node_key: NodeKey,
     bad_shares: RateLimiter<Option<IpAddr>>,
@@ -72,13 +72,13 @@ pub struct CeremonyCoordinator {
 pub struct CollectedShares {
     ceremony: CeremonyId,
     seal_generation: u64,
-    key: HandoverKey,
+    key: HandoverReceiverKeyPair,
     shares: Vec<Share>,
 }
 
 /// The progress of a ceremony after the collector has accepted a share.
 #[derive(Default)]
-struct ShareReceipt {
+struct ProgressAfterShare {
     have: u8,
     needed: u8,
     /// After the last share of an unseal: the ids of the nodes that stayed sealed, each with the reason.
@@ -91,22 +91,22 @@ struct ShareReceipt {
 struct OfferedHandoverKey {
     context: HandoverContext,
     collector: MemberId,
-    key: HandoverKey,
+    key: HandoverReceiverKeyPair,
 }
 
 impl CeremonyCoordinator {
     pub(crate) fn new(
-        gate: Arc<NodeContext>,
+        ctx: Arc<NodeContext>,
         entropy: Arc<dyn Entropy>,
         mutations: Arc<MutationPipeline>,
-        key_use: Arc<KeyUseManager>,
+        key_use: Arc<KeyUseAuthorizer>,
         node_key: NodeKey,
     ) -> CeremonyCoordinator {
         let mut challenges = [0; 32];
         entropy.fill(&mut challenges);
         CeremonyCoordinator {
             challenges,
-            gate,
+            ctx,
             entropy,
             mutations,
             key_use,
@@ -149,7 +149,7 @@ impl CeremonyCoordinator {
 
     /// Returns whether ceremony commands must be signed with the shares, which requires that all members support it.
     fn are_shares_signed(&self, seal: &SealRecord) -> bool {
-        let level = || State(&*self.gate.replica().state()).machine().feature_level();
+        let level = || State(&*self.ctx.replica().state()).machine().feature_level();
         seal.command_key.is_some() || level() >= feature_levels::PROOFS
     }
 
@@ -159,7 +159,7 @@ impl CeremonyCoordinator {
         at_index: Option<u64>,
         timeout: Duration,
     ) -> Vec<conclave_proto::v1::MemberSeal> {
-        let reports = self.gate.replica().report_all(at_index, timeout).await;
+        let reports = self.ctx.replica().report_all(at_index, timeout).await;
         let seal = |(member, report): (conclave_core::ports::replica::Member, Result<_, _>)| {
             let report: Option<conclave_core::ports::replica::NodeReport> = report.ok();
             conclave_proto::v1::MemberSeal {

@@ -4,14 +4,14 @@ use super::handover::failed;
 use super::{CeremonyCoordinator, handover_context};
 use crate::error::ApiError;
 use crate::limits::CATCH_UP_TIMEOUT;
-use crate::peer::messages::{SealPeerReply, SealRequest_, unexpected};
+use crate::peer::messages::{SealPeerReply, SealPeerRequest, unexpected};
 use conclave_core::ids::MemberId;
 use conclave_core::machine::outcome::{CeremonyProblem, Refusal};
 use conclave_core::ports::replica::Member;
 use conclave_core::seal::model::SealRecord;
 use conclave_core::seal::renewal_model::NextWrappingKey;
 use conclave_crypto::seal::handover::{
-    self, HandoverContext, HandoverKey, HandoverOffer, HandoverPurpose,
+    self, HandoverContext, HandoverPurpose, HandoverReceiverKeyPair, SignedHandoverPublicKey,
 };
 use conclave_crypto::seal::renewal::{pack, unpack};
 use futures::StreamExt;
@@ -27,12 +27,12 @@ pub(super) enum NextKeyReadiness {
 impl CeremonyCoordinator {
     /// Requests the next wrapping key from all other members, and stores the first valid response.
     pub(super) async fn fetch_next_key(&self, seal: &SealRecord) -> Result<(), ApiError> {
-        let (next, context) = next_for(seal, self.gate.replica().member_id())?;
-        let key = HandoverKey::generate(&*self.entropy);
-        let HandoverOffer { public_key, signature } = key.offer(&self.node_key, &context);
+        let (next, context) = next_for(seal, self.ctx.replica().member_id())?;
+        let key = HandoverReceiverKeyPair::generate(&*self.entropy);
+        let SignedHandoverPublicKey { public_key, signature } = key.offer(&self.node_key, &context);
         let proof =
             self.key_use.seal.sign(seal, &request(&public_key)).ok_or_else(ApiError::sealed)?;
-        let ask = SealRequest_::NextKey { public_key, signature, proof };
+        let ask = SealPeerRequest::NextKey { public_key, signature, proof };
         let mut replies = self.ask_others(&ask);
         while let Some((_, reply)) = replies.next().await {
             let Ok(SealPeerReply::WrappingKeys(sealed)) = reply else { continue };
@@ -54,10 +54,10 @@ impl CeremonyCoordinator {
     pub async fn give_next_key(
         &self,
         to: MemberId,
-        offer: &HandoverOffer,
+        offer: &SignedHandoverPublicKey,
         proof: &[u8; 64],
     ) -> Result<SealPeerReply, ApiError> {
-        let point = self.gate.barrier(CATCH_UP_TIMEOUT).await?.point;
+        let point = self.ctx.barrier(CATCH_UP_TIMEOUT).await?.point;
         let seal = point.view.seal().ok_or_else(ApiError::not_initialized)?;
         let (next, context) = next_for(seal, to)?;
         let member = self.member(to).ok_or_else(unexpected)?;
@@ -82,9 +82,9 @@ impl CeremonyCoordinator {
 
     /// Polls the other members to find how many have the next wrapping key or are sealed anyway.
     pub(super) async fn ready(&self) -> NextKeyReadiness {
-        let mut others: Vec<_> = self.ask_others(&SealRequest_::LacksNextKey).collect().await;
+        let mut others: Vec<_> = self.ask_others(&SealPeerRequest::LacksNextKey).collect().await;
         others.retain(|(_, reply)| !matches!(reply, Ok(SealPeerReply::Whether(false))));
-        let voters = self.gate.replica().members().iter().filter(|it| it.voter).count();
+        let voters = self.ctx.replica().members().iter().filter(|it| it.voter).count();
         match others.iter().filter(|(member, _)| member.voter).count() {
             _ if others.is_empty() => NextKeyReadiness::All,
             missing if 2 * missing < voters => NextKeyReadiness::Majority,
@@ -94,15 +94,15 @@ impl CeremonyCoordinator {
 
     /// Serves a peer's `LacksNextKey` query: whether this node is unsealed but lacks the next wrapping key.
     pub(crate) async fn lacks_next_key(&self) -> Result<bool, ApiError> {
-        let point = self.gate.barrier(CATCH_UP_TIMEOUT).await?.point;
+        let point = self.ctx.barrier(CATCH_UP_TIMEOUT).await?.point;
         Ok(point.view.seal().is_some_and(|seal| self.key_use.seal.lacks_next(seal)))
     }
 
     fn ask_others(
         &self,
-        ask: &SealRequest_,
+        ask: &SealPeerRequest,
     ) -> FuturesUnordered<impl Future<Output = (Member, Result<SealPeerReply, ApiError>)>> {
-        let replica = self.gate.replica();
+        let replica = self.ctx.replica();
         let others = replica.members().into_iter().filter(|it| it.member != replica.member_id().0);
         others
             .map(|it| async move {

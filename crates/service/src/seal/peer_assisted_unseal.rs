@@ -5,7 +5,7 @@ use super::CeremonyCoordinator;
 use super::handover::{check_keys, failed};
 use crate::error::ApiError;
 use crate::limits::{CATCH_UP_TIMEOUT, HANDOVER_TIMEOUT, REPORT_TIMEOUT};
-use crate::peer::messages::{SealPeerReply, SealRequest_, unexpected};
+use crate::peer::messages::{SealPeerReply, SealPeerRequest, unexpected};
 use conclave_core::ids::MemberId;
 use conclave_core::machine::command::{Command, ReadmitMember};
 use conclave_core::machine::entry::Caller;
@@ -15,7 +15,7 @@ use conclave_core::ports::replica::MemberIncarnation;
 use conclave_core::seal::model::SealRecord;
 use conclave_crypto::hierarchy::wrapping_keys;
 use conclave_crypto::seal::handover::{
-    HandoverContext, HandoverKey, HandoverOffer, HandoverPurpose,
+    HandoverContext, HandoverPurpose, HandoverReceiverKeyPair, SignedHandoverPublicKey,
 };
 use conclave_formats::Reason;
 use std::time::Duration;
@@ -29,20 +29,20 @@ const READMISSION_REFUSAL_BACKOFF: Duration = Duration::from_secs(30);
 impl CeremonyCoordinator {
     /// Runs the loop that requests the wrapping keys from peers whenever this member is sealed. Never returns.
     pub(crate) async fn run_peer_assisted_unseal(&self) {
-        if self.gate.config.readmissions_per_day == 0 {
+        if self.ctx.config.readmissions_per_day == 0 {
             return std::future::pending().await;
         }
         // Reuse the key until it succeeds, so that a retry after a lost response does not count twice.
-        let mut key = HandoverKey::generate(&*self.entropy);
+        let mut key = HandoverReceiverKeyPair::generate(&*self.entropy);
         let mut refused: Option<String> = None;
         loop {
             tokio::time::sleep(READMISSION_POLL_INTERVAL).await;
-            if self.gate.attached().is_none() || self.key_use.seal.is_open() {
+            if self.ctx.attached().is_none() || self.key_use.seal.is_open() {
                 continue;
             }
             match self.request_readmission(&key).await {
                 Ok(true) => {
-                    key = HandoverKey::generate(&*self.entropy);
+                    key = HandoverReceiverKeyPair::generate(&*self.entropy);
                     refused = None;
                 }
                 Ok(false) => {}
@@ -61,8 +61,8 @@ impl CeremonyCoordinator {
     }
 
     /// Tries each unsealed peer. Returns false if there is none, init is unconfirmed or this node is not a voter.
-    async fn request_readmission(&self, key: &HandoverKey) -> Result<bool, ApiError> {
-        let replica = self.gate.replica();
+    async fn request_readmission(&self, key: &HandoverReceiverKeyPair) -> Result<bool, ApiError> {
+        let replica = self.ctx.replica();
         let me = replica.member_id();
         if !replica.members().iter().any(|member| member.member == me.0 && member.voter) {
             return Ok(false);
@@ -75,12 +75,12 @@ impl CeremonyCoordinator {
         if open.is_empty() {
             return Ok(false);
         }
-        let point = self.gate.barrier(CATCH_UP_TIMEOUT).await?.point;
+        let point = self.ctx.barrier(CATCH_UP_TIMEOUT).await?.point;
         let Some(seal) = point.view.seal().filter(|seal| seal.confirmed) else { return Ok(false) };
         let context = context(seal, me);
-        let HandoverOffer { public_key, signature } = key.offer(&self.node_key, &context);
+        let SignedHandoverPublicKey { public_key, signature } = key.offer(&self.node_key, &context);
         let (seal_generation, signature) = (seal.generation, signature.to_vec());
-        let ask = SealRequest_::Readmit { seal_generation, public_key, signature };
+        let ask = SealPeerRequest::Readmit { seal_generation, public_key, signature };
         let mut answer = Ok(false);
         for member in open {
             answer = match self.ask(member, &ask).await {
@@ -111,14 +111,14 @@ impl CeremonyCoordinator {
     fn open_with(
         &self,
         seal: &SealRecord,
-        key: &HandoverKey,
+        key: &HandoverReceiverKeyPair,
         context: &HandoverContext,
         sealed: &[u8],
     ) -> Result<bool, ApiError> {
         let plain = key.open(context, sealed).map_err(failed)?;
         let keys = wrapping_keys::decode(&plain).map_err(failed)?;
         drop(plain);
-        check_keys(&*self.gate.replica().state(), seal, &keys)?;
+        check_keys(&*self.ctx.replica().state(), seal, &keys)?;
         let opened = self.key_use.seal.open(seal.generation, seal.keyspace, keys);
         // If the cluster was sealed in the meantime, this fails and the next attempt detects it.
         if opened.is_ok() {
@@ -132,22 +132,22 @@ impl CeremonyCoordinator {
         &self,
         from: MemberIncarnation,
         seal_generation: u64,
-        offer: &HandoverOffer,
+        offer: &SignedHandoverPublicKey,
     ) -> Result<SealPeerReply, ApiError> {
-        let per_day = self.gate.config.readmissions_per_day;
+        let per_day = self.ctx.config.readmissions_per_day;
         if per_day == 0 {
             return Err(readmission_refused("seal.readmission is off on the node that was asked"));
         }
-        let point = self.gate.barrier(CATCH_UP_TIMEOUT).await?.point;
+        let point = self.ctx.barrier(CATCH_UP_TIMEOUT).await?.point;
         let seal = point.view.seal().ok_or_else(ApiError::not_initialized)?;
-        let members = self.gate.replica().members();
+        let members = self.ctx.replica().members();
         let member = members.iter().find(|member| member.member == from.member.0 && member.voter);
         let member = member.ok_or_else(|| readmission_refused("the node has no vote"))?;
         offer.verify(&member.node_key, &context(seal, from.member)).map_err(failed)?;
         let readmit = ReadmitMember {
             member: from.member,
             start: from.start,
-            by: self.gate.replica().member_id(),
+            by: self.ctx.replica().member_id(),
             seal_generation,
             key: offer.public_key,
             per_day,

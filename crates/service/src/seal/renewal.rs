@@ -2,7 +2,7 @@
 
 use super::complete_ceremony::recover;
 use super::share_distribution::{check_recipients, hand_out, share_plan};
-use super::{CeremonyCoordinator, CollectedShares, ShareReceipt};
+use super::{CeremonyCoordinator, CollectedShares, ProgressAfterShare};
 use crate::error::ApiError;
 use crate::request::call::{CallContext, IdempotencyKey};
 use crate::request::mutation::{
@@ -18,12 +18,12 @@ use conclave_core::machine::command::{
 use conclave_core::machine::entry::Caller;
 use conclave_core::machine::outcome::{Effect, Outcome};
 use conclave_core::seal::model::SealRecord;
-use conclave_core::seal::renewal_model::{NextEpoch, RekeyParams};
+use conclave_core::seal::renewal_model::{NextRootKeyMetadata, RekeyParams};
 use conclave_crypto::WrappingKey;
 use conclave_crypto::seal::commitment::sign;
 use conclave_crypto::seal::renewal::EpochRootKey;
 use conclave_crypto::seal::root_key_shares;
-use conclave_crypto::seal::shamir::SharePlan;
+use conclave_crypto::seal::shamir::ShamirParams;
 use conclave_crypto::seal::share::Share;
 use conclave_proto::{rpc, v1};
 use std::collections::BTreeSet;
@@ -114,7 +114,7 @@ impl CeremonyCoordinator {
         collection: CollectedShares,
         renewal: CeremonyId,
         timeout: Duration,
-    ) -> Result<ShareReceipt, ApiError> {
+    ) -> Result<ProgressAfterShare, ApiError> {
         let (command, dealt) = self.make_keys(seal, collection, renewal)?;
         let command = Command::StageRenewal(command);
         let applied = self.mutations.propose_own(Caller::Custodian, command, timeout).await;
@@ -123,7 +123,7 @@ impl CeremonyCoordinator {
             ApiError::outcome_unknown(error.to_string()).with_next(next)
         })?;
         match applied.outcome {
-            Outcome::Done(_) => Ok(ShareReceipt { dealt, ..ShareReceipt::default() }),
+            Outcome::Done(_) => Ok(ProgressAfterShare { dealt, ..ProgressAfterShare::default() }),
             Outcome::Refused(refusal) => Err(refusal.into()),
         }
     }
@@ -162,11 +162,11 @@ impl CeremonyCoordinator {
         seal: &SealRecord,
         plan: &RekeyParams,
         keys: &[WrappingKey],
-    ) -> Result<(EpochRootKey, NextEpoch, Vec<v1::DealtShare>), ApiError> {
+    ) -> Result<(EpochRootKey, NextRootKeyMetadata, Vec<v1::DealtShare>), ApiError> {
         let broken = || ApiError::alarm("the new shares do not give the new root key");
         let (keyspace_id, epoch) = (seal.keyspace.0, seal.next_epoch());
-        let numbers =
-            SharePlan::allowing_single_share(plan.shares, plan.threshold).map_err(|_| broken())?;
+        let numbers = ShamirParams::allowing_single_share(plan.shares, plan.threshold)
+            .map_err(|_| broken())?;
         let dealing = root_key_shares::deal(&*self.entropy, keyspace_id, epoch, numbers);
         let tried = dealing.shares.iter().take(plan.threshold.into());
         let tried: Vec<_> = tried.filter_map(|it| Share::from_text(&it.to_text()).ok()).collect();
@@ -178,7 +178,7 @@ impl CeremonyCoordinator {
             &dealing.check_value,
         );
         let root = EpochRootKey { key: key.map_err(|_| broken())?, keyspace_id, epoch };
-        let next = NextEpoch {
+        let next = NextRootKeyMetadata {
             epoch,
             commitments: dealing.commitments,
             check_value: dealing.check_value.to_vec(),

@@ -1,7 +1,9 @@
 //! The collector's side of a ceremony: records valid shares and holds them until the threshold is reached.
 
 use super::share_validation::check;
-use super::{CeremonyCoordinator, CollectedShares, ShareReceipt, handover_context, share_unknown};
+use super::{
+    CeremonyCoordinator, CollectedShares, ProgressAfterShare, handover_context, share_unknown,
+};
 use crate::error::ApiError;
 use crate::limits::MAX_DEADLINE;
 use crate::peer::messages::{SealPeerReply, share_handover_error, unexpected};
@@ -15,7 +17,9 @@ use conclave_core::ports::platform::random_uuid;
 use conclave_core::ports::replica::ProposeError;
 use conclave_core::seal::model::SealRecord;
 use conclave_crypto::seal::commitment::sign;
-use conclave_crypto::seal::handover::{self, HandoverContext, HandoverKey, HandoverPurpose};
+use conclave_crypto::seal::handover::{
+    self, HandoverContext, HandoverPurpose, HandoverReceiverKeyPair,
+};
 use conclave_crypto::seal::share::Share;
 use conclave_proto::v1;
 use prost::Message;
@@ -30,7 +34,7 @@ pub(super) type ShareLockGuard = OwnedMutexGuard<()>;
 
 /// The deadline and source of the call that submitted a share, possibly through another node.
 #[derive(Clone, Copy)]
-pub(super) struct ShareSubmission<'a> {
+pub(super) struct ShareCallContext<'a> {
     pub(super) deadline: &'a Deadline,
     /// The custodian's address.
     pub(super) source: Option<IpAddr>,
@@ -38,7 +42,7 @@ pub(super) struct ShareSubmission<'a> {
 
 /// The result of giving a share to the local collector.
 pub(super) enum CollectShareOutcome {
-    Taken(ShareReceipt),
+    Taken(ProgressAfterShare),
     /// The ceremony changed concurrently. The share is handed back so that the caller can route it again.
     Again(Share),
 }
@@ -57,7 +61,7 @@ impl CeremonyCoordinator {
     pub(super) async fn collect(
         self: &Arc<Self>,
         turn: ShareLockGuard,
-        submission: ShareSubmission<'_>,
+        submission: ShareCallContext<'_>,
         seal: Arc<SealRecord>,
         share: Share,
         replaces: Option<CeremonyId>,
@@ -86,9 +90,9 @@ impl CeremonyCoordinator {
             Some(collection) => {
                 self.finish(turn, submission.deadline, seal, collection, renewal).await?
             }
-            None => ShareReceipt::default(),
+            None => ProgressAfterShare::default(),
         };
-        Ok(CollectShareOutcome::Taken(ShareReceipt { have, needed, ..done }))
+        Ok(CollectShareOutcome::Taken(ProgressAfterShare { have, needed, ..done }))
     }
 
     /// Returns the running ceremony if this node is its collector. Fails if the share with `index` has already been
@@ -111,7 +115,7 @@ impl CeremonyCoordinator {
 
     async fn record(
         &self,
-        ShareSubmission { deadline, source }: ShareSubmission<'_>,
+        ShareCallContext { deadline, source }: ShareCallContext<'_>,
         seal: &SealRecord,
         ceremony: CeremonyId,
         share: &Share,
@@ -120,7 +124,7 @@ impl CeremonyCoordinator {
     ) -> Result<RecordShareOutcome, ApiError> {
         let mut command = RecordShare {
             ceremony,
-            collector: self.gate.replica().member_id(),
+            collector: self.ctx.replica().member_id(),
             epoch: seal.epoch,
             index: share.index(),
             replaces,
@@ -141,7 +145,7 @@ impl CeremonyCoordinator {
             ProposeError::Unavailable(unavailable) => unavailable.into(),
         })?;
         // Wait until the entry is applied locally, or applying an older seal record would wipe the shares.
-        self.gate
+        self.ctx
             .state_at(applied.index, deadline)
             .await
             .map_err(|error| share_unknown(error.message().to_owned()))?;
@@ -161,7 +165,7 @@ impl CeremonyCoordinator {
 
     /// Makes this node the collector of `ceremony`, and schedules wiping the shares when the ceremony expires.
     fn open_collection(self: &Arc<Self>, seal: &SealRecord, ceremony: CeremonyId) {
-        let key = HandoverKey::generate(&*self.entropy);
+        let key = HandoverReceiverKeyPair::generate(&*self.entropy);
         let (seal_generation, shares) = (seal.generation, Vec::new());
         *self.collection.lock() = Some(CollectedShares { ceremony, seal_generation, key, shares });
         let context = Arc::downgrade(self);
@@ -217,7 +221,7 @@ impl CeremonyCoordinator {
         source: Option<IpAddr>,
     ) -> Result<SealPeerReply, ApiError> {
         let timeout = Duration::from_millis(timeout_ms).min(MAX_DEADLINE);
-        let deadline = Deadline::after(&self.gate.clock, timeout);
+        let deadline = Deadline::after(&self.ctx.clock, timeout);
         let turn = self.turn(&deadline).await?;
         let Some(context) = self.share_context(ceremony, seal_generation) else {
             return Ok(SealPeerReply::NotCollecting);
@@ -225,15 +229,15 @@ impl CeremonyCoordinator {
         let Some(share) = self.open_share(ceremony, &context, sealed)? else {
             return Ok(SealPeerReply::NotCollecting);
         };
-        let view = self.gate.view.load_full();
+        let view = self.ctx.view.load_full();
         let seal = view.seal().ok_or_else(ApiError::not_initialized)?.clone();
         check(&seal, None, &share)?;
         let Some(running) = seal.ceremony.clone().filter(|running| running.id == ceremony) else {
             return Ok(SealPeerReply::NotCollecting);
         };
-        let submission = ShareSubmission { deadline: &deadline, source };
+        let submission = ShareCallContext { deadline: &deadline, source };
         let collected = self.collect(turn, submission, seal, share, None, running.renewal).await?;
-        let CollectShareOutcome::Taken(ShareReceipt { have, needed, left_sealed, dealt }) =
+        let CollectShareOutcome::Taken(ProgressAfterShare { have, needed, left_sealed, dealt }) =
             collected
         else {
             return Ok(SealPeerReply::NotCollecting);
@@ -267,9 +271,9 @@ impl CeremonyCoordinator {
 
     /// Returns the encryption context for shares forwarded to this node; `None` if it is not the collector.
     fn share_context(&self, ceremony: CeremonyId, seal_generation: u64) -> Option<HandoverContext> {
-        let view = self.gate.view.load();
+        let view = self.ctx.view.load();
         let seal = view.seal().filter(|seal| seal.generation == seal_generation)?;
-        let receiver = self.gate.replica().member_id();
+        let receiver = self.ctx.replica().member_id();
         self.collects(ceremony).then(|| {
             handover_context(
                 HandoverPurpose::Share,

@@ -3,7 +3,7 @@
 use crate::error::ApiError;
 use crate::request::validate;
 use conclave_crypto::seal::root_key_shares::DealtShare;
-use conclave_crypto::seal::shamir::SharePlan;
+use conclave_crypto::seal::shamir::ShamirParams;
 use conclave_crypto::seal::share_file;
 use conclave_proto::v1;
 
@@ -12,15 +12,15 @@ pub(super) fn share_plan(
     given: (u32, u32),
     default: (u32, u32),
     single: bool,
-) -> Result<SharePlan, ApiError> {
+) -> Result<ShamirParams, ApiError> {
     let shares = validate::number("shares", given.0, default.0, &(1..=255))?;
     let threshold = validate::number("threshold", given.1, default.1, &(1..=255))?;
     let small = |number: u32| u8::try_from(number).unwrap_or(u8::MAX);
     let (shares, threshold) = (small(shares), small(threshold));
     let plan = if single {
-        SharePlan::allowing_single_share(shares, threshold)
+        ShamirParams::allowing_single_share(shares, threshold)
     } else {
-        SharePlan::new(shares, threshold)
+        ShamirParams::new(shares, threshold)
     };
     plan.map_err(|error| ApiError::field("threshold", error))
 }

@@ -26,7 +26,7 @@ impl CeremonyCoordinator {
         request: &v1::GetChallengeRequest,
     ) -> Result<v1::GetChallengeAnswer, ApiError> {
         let header = ShareHeader::parse(&request.header).map_err(damaged)?;
-        let point = self.gate.barrier(call.deadline.remaining()).await?.point;
+        let point = self.ctx.barrier(call.deadline.remaining()).await?.point;
         let seal = confirmed(point.view.seal())?;
         check_header(&seal, &header)?;
         Ok(v1::GetChallengeAnswer {
@@ -44,7 +44,7 @@ impl CeremonyCoordinator {
     ) -> Result<v1::DrillAnswer, ApiError> {
         let proof = self.proof_in(request, intent)?;
         let is_signed = |seal: &Arc<SealRecord>| proof.check_signature(seal).is_ok();
-        let seems_bad = !self.gate.view.load().seal().is_some_and(is_signed);
+        let seems_bad = !self.ctx.view.load().seal().is_some_and(is_signed);
         let counted = if seems_bad { Some(self.count_invalid_share(call)?) } else { None };
         let answer = self.examine_proof(call, &proof).await;
         if let Some(counted) = counted
@@ -106,7 +106,7 @@ impl CeremonyCoordinator {
 
     /// Checks a proof's signature and freshness against the current seal record, after a read barrier.
     async fn examine_proof(&self, call: &CallContext, proof: &ProveShare) -> Result<(), ApiError> {
-        let point = self.gate.barrier(call.deadline.remaining()).await?.point;
+        let point = self.ctx.barrier(call.deadline.remaining()).await?.point;
         let seal = confirmed(point.view.seal())?;
         match proof.check_signature(&seal) {
             Err(Refusal::NotProven) => Err(wrong(proof.index)),

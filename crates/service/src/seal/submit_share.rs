@@ -1,9 +1,9 @@
 //! The `SubmitShare` RPC: verifies a custodian's share and routes it to the node that collects the shares.
 
 use super::forward_share::ForwardShareOutcome;
-use super::share_collector::{CollectShareOutcome, ShareSubmission};
+use super::share_collector::{CollectShareOutcome, ShareCallContext};
 use super::share_validation::{check, damaged, damaged_share, is_bad_share};
-use super::{CeremonyCoordinator, ShareReceipt};
+use super::{CeremonyCoordinator, ProgressAfterShare};
 use crate::access::peer_identity::network_of;
 use crate::error::ApiError;
 use crate::limits::{BAD_SHARES_PER_SECOND, PREPARE_ATTEMPTS, REPORT_TIMEOUT};
@@ -69,7 +69,7 @@ impl CeremonyCoordinator {
         call: &CallContext,
     ) -> Result<InvalidShareCharge, ApiError> {
         let source = call.peer.source.map(|address| network_of(address.ip()));
-        let now_ms = self.gate.clock.elapsed_ms();
+        let now_ms = self.ctx.clock.elapsed_ms();
         self.bad_shares.count(source, now_ms).map_err(too_many)?;
         Ok(InvalidShareCharge { source, now_ms })
     }
@@ -81,7 +81,7 @@ impl CeremonyCoordinator {
 
     /// Returns whether a share is valid according to this node's local, possibly stale, view.
     fn is_good(&self, text: &str) -> bool {
-        let view = self.gate.view.load();
+        let view = self.ctx.view.load();
         let (Some(seal), Ok(text)) = (view.seal(), ShareText::parse(text)) else { return false };
         Share::from_text(&text).is_ok_and(|share| check(seal, Some(text.header()), &share).is_ok())
     }
@@ -90,7 +90,7 @@ impl CeremonyCoordinator {
     async fn examine(&self, call: &CallContext, text: &str) -> Result<(), ApiError> {
         let text = ShareText::parse(text).map_err(damaged)?;
         let share = Share::from_text(&text).map_err(|error| damaged_share(error.to_string()))?;
-        let point = self.gate.barrier(call.deadline.remaining()).await?.point;
+        let point = self.ctx.barrier(call.deadline.remaining()).await?.point;
         let seal = point.view.seal().ok_or_else(ApiError::not_initialized)?;
         check(seal, Some(text.header()), &share).map(drop)
     }
@@ -107,10 +107,10 @@ impl CeremonyCoordinator {
         drop(text);
         let mut lost: Option<(CeremonyId, String)> = None;
         let mut share = Some(share);
-        let submission = ShareSubmission { deadline: &call.deadline, source: call.peer.address() };
+        let submission = ShareCallContext { deadline: &call.deadline, source: call.peer.address() };
         for _ in 0..PREPARE_ATTEMPTS {
             let turn = self.turn(&call.deadline).await?;
-            let point = self.gate.barrier(call.deadline.remaining()).await?.point;
+            let point = self.ctx.barrier(call.deadline.remaining()).await?.point;
             let seal = point.view.seal().ok_or_else(ApiError::not_initialized)?.clone();
             let given = share.take().ok_or_else(over)?;
             check(&seal, Some(&header), &given)?;
@@ -176,7 +176,7 @@ impl CeremonyCoordinator {
         }
         // The last submitter receives all new shares. If they are unencrypted, that must be the rekey's initiator.
         if renewal.shares.as_ref().is_some_and(|plan| plan.recipients.is_empty()) {
-            self.gate.prepare(call, point).await;
+            self.ctx.prepare(call, point).await;
             if !point
                 .judge(call, Action::Seal)
                 .is_ok_and(|who| who.caller().principal() == renewal.by)
@@ -218,7 +218,7 @@ impl CeremonyCoordinator {
         if let Some((_, why)) = lost.filter(|(ceremony, _)| *ceremony == running.id) {
             return replace(why);
         }
-        if running.collector != self.gate.replica().member_id() {
+        if running.collector != self.ctx.replica().member_id() {
             return ShareRoute::There { collector: running.collector, ceremony: running.id };
         }
         if self.collects(running.id) {
@@ -249,7 +249,7 @@ impl CeremonyCoordinator {
         &self,
         call: &CallContext,
         header: &ShareHeader,
-        ShareReceipt { have, needed, mut left_sealed, dealt }: ShareReceipt,
+        ProgressAfterShare { have, needed, mut left_sealed, dealt }: ProgressAfterShare,
         restarted: String,
     ) -> v1::SubmitShareAnswer {
         let timeout = call.deadline.at_most(REPORT_TIMEOUT);

@@ -1,13 +1,13 @@
 //! An in-memory audit log for tests, whose writes can be made to fail.
 
-use conclave_core::audit::journal::{AuditJournal, JournalBlocked, JournalRecord};
+use conclave_core::audit::journal::{AuditLogUnwritable, DataPlaneLog, DataPlaneRecord};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 #[derive(Default)]
 pub struct FakeJournal {
     /// The records written so far, one inner vector per write.
-    writes: Mutex<Vec<Vec<JournalRecord>>>,
+    writes: Mutex<Vec<Vec<DataPlaneRecord>>>,
     blocked: AtomicBool,
 }
 
@@ -23,15 +23,15 @@ impl FakeJournal {
     }
 
     /// Drains the log and returns its records.
-    pub fn take(&self) -> Vec<JournalRecord> {
+    pub fn take(&self) -> Vec<DataPlaneRecord> {
         std::mem::take(&mut *self.writes.lock()).into_iter().flatten().collect()
     }
 }
 
-impl AuditJournal for FakeJournal {
-    fn append(&self, uses: &[JournalRecord]) -> Result<(), JournalBlocked> {
+impl DataPlaneLog for FakeJournal {
+    fn append(&self, uses: &[DataPlaneRecord]) -> Result<(), AuditLogUnwritable> {
         if self.is_blocked() {
-            return Err(JournalBlocked);
+            return Err(AuditLogUnwritable);
         }
         self.writes.lock().push(uses.to_vec());
         Ok(())

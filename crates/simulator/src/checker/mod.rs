@@ -37,12 +37,12 @@ pub const UNDECIDED: &str = "linearizability within the budget";
 pub type KeyChangeOrders = BTreeMap<KeyNo, Vec<LoggedKeyChange>>;
 
 /// A kind of object, key or token, whose instances are each checked for linearizability separately.
-pub trait CheckedModel: SequentialModel<Op = (Action, Outcome)> {
+pub trait CheckedObjectKind: SequentialModel<Op = (Action, Outcome)> {
     /// The invariant name under which violations are reported.
     const INVARIANT: &'static str;
 
     /// Whether rejecting `action` with this reason reveals anything about the object's state.
-    fn is_telling(action: Action, reason: &str) -> bool;
+    fn is_informative(action: Action, reason: &str) -> bool;
 
     /// Formats the object's state for a violation report.
     fn show(state: &Self::State) -> String;
@@ -82,10 +82,10 @@ fn token_of(action: Action) -> Option<TokenNo> {
 }
 
 /// Whether an operation constrains the object's state. Reads with an unknown outcome and unrelated rejections do not.
-fn reveals_state<S: CheckedModel>(operation: &Operation) -> bool {
+fn reveals_state<S: CheckedObjectKind>(operation: &Operation) -> bool {
     match &operation.outcome {
         Outcome::Done(_) => true,
-        Outcome::Refused(reason) => S::is_telling(operation.action, reason),
+        Outcome::Refused(reason) => S::is_informative(operation.action, reason),
         Outcome::Unknown => operation.action.is_mutation(),
     }
 }
@@ -102,7 +102,7 @@ fn call(operation: &Operation) -> TimedCall<(Action, Outcome)> {
     }
 }
 
-fn search<S: CheckedModel>(
+fn search<S: CheckedObjectKind>(
     name: &str,
     operations: &[&Operation],
     budget: u64,
@@ -122,7 +122,7 @@ fn search<S: CheckedModel>(
     }
 }
 
-fn explain<S: CheckedModel>(
+fn explain<S: CheckedObjectKind>(
     name: &str,
     of: &[&Operation],
     stuck: &LongestLinearization<S::State>,

@@ -1,6 +1,6 @@
 //! The sequential model of a token: accepted until it is revoked, and rejected afterwards.
 
-use super::CheckedModel;
+use super::CheckedObjectKind;
 use super::linearizability::SequentialModel;
 use crate::history::{Action, Outcome};
 
@@ -50,11 +50,11 @@ impl SequentialModel for TokenModel {
     }
 }
 
-impl CheckedModel for TokenModel {
+impl CheckedObjectKind for TokenModel {
     const INVARIANT: &'static str = "linearizability of a token";
 
     /// A revocation uses the caller's own credential, so `UNAUTHENTICATED` says nothing about the target token.
-    fn is_telling(action: Action, reason: &str) -> bool {
+    fn is_informative(action: Action, reason: &str) -> bool {
         match action {
             Action::Show(_) => reason == "UNAUTHENTICATED",
             _ => reason == "NOT_FOUND",
@@ -109,9 +109,9 @@ mod tests {
 
     #[test]
     fn a_rejection_tells_of_the_token_that_was_shown() {
-        assert!(TokenModel::is_telling(Action::Show(0), "UNAUTHENTICATED"));
-        assert!(!TokenModel::is_telling(Action::Revoke(0), "UNAUTHENTICATED"));
-        assert!(!TokenModel::is_telling(Action::Show(0), "NO_QUORUM"));
-        assert!(TokenModel::is_telling(Action::Revoke(0), "NOT_FOUND"));
+        assert!(TokenModel::is_informative(Action::Show(0), "UNAUTHENTICATED"));
+        assert!(!TokenModel::is_informative(Action::Revoke(0), "UNAUTHENTICATED"));
+        assert!(!TokenModel::is_informative(Action::Show(0), "NO_QUORUM"));
+        assert!(TokenModel::is_informative(Action::Revoke(0), "NOT_FOUND"));
     }
 }

@@ -3,22 +3,27 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use conclave_core::audit::journal::{AuditJournal, AuditOutcome, JournalBlocked, JournalRecord};
-use conclave_storage::JournalFile;
+use conclave_core::audit::journal::{
+    AuditLogUnwritable, AuditOutcome, DataPlaneLog, DataPlaneRecord,
+};
+use conclave_storage::WorkerAuditJournal;
 
 /// A data-plane audit log on the node's simulated disk that counts the records of successful operations.
-pub struct SimJournal {
-    inner: Arc<JournalFile>,
+pub struct CountingAuditJournal {
+    inner: Arc<WorkerAuditJournal>,
     recorded: AtomicU64,
     answered: AtomicU64,
     /// Number of granted key uses, shared across all nodes and restarts.
     of_keys: Arc<AtomicU64>,
 }
 
-impl SimJournal {
-    pub(super) fn new(inner: Arc<JournalFile>, of_keys: Arc<AtomicU64>) -> SimJournal {
+impl CountingAuditJournal {
+    pub(super) fn new(
+        inner: Arc<WorkerAuditJournal>,
+        of_keys: Arc<AtomicU64>,
+    ) -> CountingAuditJournal {
         let (recorded, answered) = (AtomicU64::new(0), AtomicU64::new(0));
-        SimJournal { inner, recorded, answered, of_keys }
+        CountingAuditJournal { inner, recorded, answered, of_keys }
     }
 
     /// Counts a successful response. Returns an error if there are now more responses than audit records.
@@ -32,8 +37,8 @@ impl SimJournal {
     }
 }
 
-impl AuditJournal for SimJournal {
-    fn append(&self, uses: &[JournalRecord]) -> Result<(), JournalBlocked> {
+impl DataPlaneLog for CountingAuditJournal {
+    fn append(&self, uses: &[DataPlaneRecord]) -> Result<(), AuditLogUnwritable> {
         self.inner.append(uses)?;
         let done = uses.iter().filter(|recorded| recorded.verdict == AuditOutcome::Ok);
         let of_keys = done.clone().filter(|recorded| recorded.key.is_some()).count();

@@ -20,7 +20,7 @@ use conclave_raft::PeerRequestHandler;
 use conclave_raft::adapter::types::LogPayload;
 use conclave_raft::transport::messages::{
     HelloResponse, InstallSnapshotResponse, LeaderTerm, ObservedPeerProgress, PeerHeader,
-    PeerRequest, PeerResponse, SnapshotHead,
+    PeerRequest, PeerResponse, SnapshotHeaderFrame,
 };
 use conclave_raft::transport::{PeerCertIdentity, PeerHandler, PeerRejection, PeerTarget};
 use conclave_testkit::SeededRng;
@@ -200,7 +200,7 @@ impl PeerHandler for ByzantinePeerHandler {
     fn snapshot(
         &self,
         from: PeerHeader,
-        head: SnapshotHead,
+        head: SnapshotHeaderFrame,
         chunks: BoxStream<'static, Result<Vec<u8>, PeerRejection>>,
     ) -> BoxFuture<'_, Result<InstallSnapshotResponse, PeerRejection>> {
         self.side.snapshot(from, head, chunks)

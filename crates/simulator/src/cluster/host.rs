@@ -14,7 +14,7 @@ use conclave_service::node::Services;
 use tonic::service::Routes;
 use uuid::Uuid;
 
-use super::audit_journal::SimJournal;
+use super::audit_journal::CountingAuditJournal;
 use super::entropy::SeededEntropy;
 use super::sim_clock::SimClock;
 use crate::net::RunningFlag;
@@ -67,7 +67,7 @@ pub struct NodeIncarnation {
     pub raft: RaftNode,
     /// The API services that run on top of the Raft layer.
     pub services: Services,
-    pub(super) journal: Arc<SimJournal>,
+    pub(super) journal: Arc<CountingAuditJournal>,
     /// The node's control-plane audit log files.
     pub(crate) changes: Arc<ControlAuditFiles>,
     pub(super) routes: Routes,

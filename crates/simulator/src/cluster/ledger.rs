@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use conclave_core::ports::replica::ApplyObserver;
-use conclave_core::restore::ledger::{LedgerAction, LedgerWriter};
+use conclave_core::restore::ledger::{ExistingLedgerAction, LedgerWriter};
 use conclave_core::state::State;
 use conclave_core::state::digest::TouchedRecordKey;
 use conclave_core::state::records::RecordsRead;
@@ -21,25 +21,30 @@ pub(super) const LEDGER_FILE: &str = "ledger";
 const SYNCS_AFTER: Duration = Duration::from_millis(200);
 
 /// An observer that forwards each event to an inner observer and then updates the revocation log.
-pub(super) struct SimRevocationLog {
+pub(super) struct SimRevocationObserver {
     inner: Arc<dyn ApplyObserver>,
     disk: SimDisk,
     cluster_id: Box<dyn Fn() -> Option<Uuid> + Send + Sync>,
-    open: Mutex<Option<OpenSimRevocationLog>>,
+    open: Mutex<Option<SimRevocationLogFile>>,
 }
 
-struct OpenSimRevocationLog {
+struct SimRevocationLogFile {
     file: AppendOnlyFile,
     writer: LedgerWriter,
 }
 
-impl SimRevocationLog {
+impl SimRevocationObserver {
     pub(super) fn new(
         inner: Arc<dyn ApplyObserver>,
         disk: SimDisk,
         cluster_id: impl Fn() -> Option<Uuid> + Send + Sync + 'static,
-    ) -> SimRevocationLog {
-        SimRevocationLog { inner, disk, cluster_id: Box::new(cluster_id), open: Mutex::default() }
+    ) -> SimRevocationObserver {
+        SimRevocationObserver {
+            inner,
+            disk,
+            cluster_id: Box::new(cluster_id),
+            open: Mutex::default(),
+        }
     }
 
     /// Updates the revocation log. `touched` is `None` after a snapshot. After an I/O error, the next call reopens it.
@@ -60,18 +65,18 @@ impl SimRevocationLog {
         cluster: Uuid,
         records: &dyn RecordsRead,
         index: u64,
-    ) -> io::Result<Option<OpenSimRevocationLog>> {
+    ) -> io::Result<Option<SimRevocationLogFile>> {
         if let Some(file) = AppendOnlyFile::open(&self.disk, LEDGER_FILE)? {
             let (first, tail) = file.ends(file.length())?;
-            match LedgerAction::of(&first, &tail, cluster, &State(records), index) {
-                LedgerAction::Resume(end) => {
-                    return Ok(Some(OpenSimRevocationLog {
+            match ExistingLedgerAction::of(&first, &tail, cluster, &State(records), index) {
+                ExistingLedgerAction::Resume(end) => {
+                    return Ok(Some(SimRevocationLogFile {
                         file,
                         writer: LedgerWriter::resume(end),
                     }));
                 }
-                LedgerAction::Keep => return Ok(None),
-                LedgerAction::Replace => {}
+                ExistingLedgerAction::Keep => return Ok(None),
+                ExistingLedgerAction::Replace => {}
             }
         }
         self.rewrite(cluster, records, index).map(Some)
@@ -82,21 +87,21 @@ impl SimRevocationLog {
         cluster: Uuid,
         records: &dyn RecordsRead,
         index: u64,
-    ) -> io::Result<OpenSimRevocationLog> {
+    ) -> io::Result<SimRevocationLogFile> {
         let mut file = AppendOnlyFile::replace(&self.disk, LEDGER_FILE, "")?;
         let writer = LedgerWriter::start(records, index, cluster, |text| file.append(text))?;
         file.put_in_place(&self.disk)?;
-        Ok(OpenSimRevocationLog { file, writer })
+        Ok(SimRevocationLogFile { file, writer })
     }
 }
 
-impl OpenSimRevocationLog {
+impl SimRevocationLogFile {
     fn append(
         mut self,
         records: &dyn RecordsRead,
         index: u64,
         touched: &[TouchedRecordKey],
-    ) -> io::Result<OpenSimRevocationLog> {
+    ) -> io::Result<SimRevocationLogFile> {
         let batch = self.writer.applied(records, index, touched);
         self.file.append(&batch.text)?;
         if batch.needs_sync {
@@ -111,7 +116,7 @@ impl OpenSimRevocationLog {
     }
 }
 
-impl ApplyObserver for SimRevocationLog {
+impl ApplyObserver for SimRevocationObserver {
     fn applied(&self, records: &dyn RecordsRead, index: u64, touched: &[TouchedRecordKey]) {
         self.inner.applied(records, index, touched);
         self.update(records, index, Some(touched));

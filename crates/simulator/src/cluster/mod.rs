@@ -27,7 +27,8 @@ use conclave_raft::{ClockRate, RaftConfig, RaftDependencies, RaftNode};
 use conclave_service::config::ApiConfig;
 use conclave_service::node::{NodeComponents, Services};
 use conclave_storage::{
-    AuditLogFiles, DataLossKind, Disk, FatalHook, JournalConfig, JournalFile, OpenError, STATE_FILE,
+    AuditLogFiles, DataLossKind, Disk, FatalHook, JournalConfig, OpenError, STATE_FILE,
+    WorkerAuditJournal,
 };
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::Status;
@@ -38,13 +39,13 @@ use uuid::Uuid;
 use super::evidence::{IncarnationRecord, NodeStopReason};
 use super::net::{RunningFlag, SimNet};
 use super::plan::SimulationPlan;
-use audit_journal::SimJournal;
+use audit_journal::CountingAuditJournal;
 use byzantine::{ByzantinePeerHandler, hand_over_foreign_keys};
 use conclave_testkit::trace::{Trace, TraceEventKind};
 use conclave_testkit::{SMALL_LOG, SeededRng, SimDisk, TaskSpawner};
 use entropy::SeededEntropy;
 use host::{NodeIncarnation, SimHost, initial_member, peer_address};
-use ledger::{LEDGER_FILE, SimRevocationLog};
+use ledger::{LEDGER_FILE, SimRevocationObserver};
 use services_link::ServicesLink;
 
 /// Name of the simulated cluster, as it appears in certificates.
@@ -242,8 +243,10 @@ impl SimCluster {
             Ok(seams) => seams,
             Err(error) => return self.record_fatal_error(node, &alive, &error.to_string()),
         };
-        let journal =
-            SimJournal::new(keep_synced(&seams.audit, &alive), self.0.uses_of_keys.clone());
+        let journal = CountingAuditJournal::new(
+            keep_synced(&seams.audit, &alive),
+            self.0.uses_of_keys.clone(),
+        );
         let journal = Arc::new(journal);
         let changes = seams.audit.changes.clone();
         let opened = RaftNode::open(config, seams).await;
@@ -302,7 +305,7 @@ impl SimCluster {
             member: seat.as_member(is_voter),
             initial_members: initial,
             joins: seat.joins,
-            begins_anew: std::mem::take(&mut seat.is_restored),
+            is_forced_new: std::mem::take(&mut seat.is_restored),
             lost_state: seat.lost_state,
             join_secret: seat.join_secret.clone(),
             heartbeat: HEARTBEAT,
@@ -364,7 +367,7 @@ impl SimCluster {
         }
         let (cluster, node) = (self.clone(), seat.node);
         let cluster_id = move || cluster.seats().get(&node)?.cluster_id;
-        Arc::new(SimRevocationLog::new(observer, seat.disk.clone(), cluster_id))
+        Arc::new(SimRevocationObserver::new(observer, seat.disk.clone(), cluster_id))
     }
 
     /// Returns the contents of a node's revocation log, including lines that are not synced yet.
@@ -621,7 +624,7 @@ impl SimCluster {
 }
 
 /// Returns the audit journal of the node's only worker, and spawns a task that syncs it while the node runs.
-fn keep_synced(files: &AuditLogFiles, alive: &RunningFlag) -> Arc<JournalFile> {
+fn keep_synced(files: &AuditLogFiles, alive: &RunningFlag) -> Arc<WorkerAuditJournal> {
     let (journals, alive) = (files.uses.clone(), alive.clone());
     let journal = journals.all()[0].clone();
     tokio::spawn(async move {

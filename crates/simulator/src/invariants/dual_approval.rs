@@ -10,7 +10,7 @@
 
 use super::member_state::{self, MemberAuditLog};
 use crate::evidence::{MemberFinalState, RunEvidence};
-use crate::recorder::GuardedDeletionAttempt;
+use crate::recorder::DualControlDeletionCase;
 use crate::violation::Violation;
 use conclave_core::ids::KeyId;
 use conclave_core::keys::lifecycle::KeyState;
@@ -58,7 +58,7 @@ fn done_again(evidence: &RunEvidence, end: &MemberFinalState) -> Vec<Violation> 
 fn wrong(
     end: &MemberFinalState,
     key: KeyId,
-    guarded: GuardedDeletionAttempt,
+    guarded: DualControlDeletionCase,
     deletions: usize,
 ) -> Option<String> {
     let deleted = match member_state::key(end, key)?.state {
@@ -66,9 +66,9 @@ fn wrong(
         _ => 1,
     };
     let allowed = match guarded {
-        GuardedDeletionAttempt::Alone => 0..=0,
-        GuardedDeletionAttempt::Together => 0..=1,
-        GuardedDeletionAttempt::Agreed => 1..=1,
+        DualControlDeletionCase::Alone => 0..=0,
+        DualControlDeletionCase::Together => 0..=1,
+        DualControlDeletionCase::Agreed => 1..=1,
     };
     if deletions != deleted || !allowed.contains(&deletions) {
         return Some(format!("({guarded:?}) was deleted {deletions} times, and is so {deleted}"));
@@ -90,7 +90,7 @@ mod tests {
     use crate::invariants::testing::{ScriptedRun, key_id};
 
     /// Returns the violations for a guarded key that had no approval, and was deleted if `deleted` is set.
-    fn found(guarded: GuardedDeletionAttempt, deleted: bool) -> Vec<Violation> {
+    fn found(guarded: DualControlDeletionCase, deleted: bool) -> Vec<Violation> {
         let mut script = ScriptedRun::unsealed();
         script.mutate(Action::Create(0));
         if deleted {
@@ -103,9 +103,9 @@ mod tests {
 
     #[test]
     fn what_is_there_is_right_unless_both_have_agreed() {
-        assert_eq!(found(GuardedDeletionAttempt::Alone, false), []);
-        assert_eq!(found(GuardedDeletionAttempt::Together, false), []);
-        assert_eq!(found(GuardedDeletionAttempt::Agreed, false).len(), 3, "on each member");
+        assert_eq!(found(DualControlDeletionCase::Alone, false), []);
+        assert_eq!(found(DualControlDeletionCase::Together, false), []);
+        assert_eq!(found(DualControlDeletionCase::Agreed, false).len(), 3, "on each member");
     }
 
     #[test]
@@ -115,7 +115,7 @@ mod tests {
         script.mutate(Action::Delete(0));
         script.mutate(Action::Delete(0));
         let mut evidence = script.evidence();
-        evidence.guarded.insert(key_id(0), GuardedDeletionAttempt::Agreed);
+        evidence.guarded.insert(key_id(0), DualControlDeletionCase::Agreed);
         let found = check(&evidence);
         assert!(found.iter().any(|one| one.text.ends_with("2 times")), "{found:?}");
     }
@@ -123,9 +123,9 @@ mod tests {
     #[test]
     fn a_deletion_without_an_approval_is_seen() {
         for guarded in [
-            GuardedDeletionAttempt::Alone,
-            GuardedDeletionAttempt::Together,
-            GuardedDeletionAttempt::Agreed,
+            DualControlDeletionCase::Alone,
+            DualControlDeletionCase::Together,
+            DualControlDeletionCase::Agreed,
         ] {
             assert_eq!(found(guarded, true).len(), 3, "{guarded:?}");
         }

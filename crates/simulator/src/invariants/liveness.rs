@@ -28,7 +28,7 @@ pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::evidence::LivenessProbe;
+    use crate::evidence::LivenessProbeResult;
     use crate::invariants::testing::ScriptedRun;
 
     #[test]
@@ -40,7 +40,9 @@ mod tests {
     fn what_does_not_work_is_seen() {
         let mut evidence = ScriptedRun::unsealed().evidence();
         let failure = Some("NO_QUORUM".to_owned());
-        evidence.probes.push(LivenessProbe { what: "node 3 changes a key".to_owned(), failure });
+        evidence
+            .probes
+            .push(LivenessProbeResult { what: "node 3 changes a key".to_owned(), failure });
         let text = "node 3 changes a key: NO_QUORUM";
         assert_eq!(check(&evidence), [Violation::new(NAME, text)]);
     }

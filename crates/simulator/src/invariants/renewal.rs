@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::evidence::{RenewalCheckResults, RunEvidence, ShareSetProofs};
+use crate::evidence::{RenewalCheckResults, RunEvidence, ShareProofSubmissions};
 use crate::violation::Violation;
 use crate::workload::custodians::SHARES;
 
@@ -33,7 +33,7 @@ fn wrong_set(after: &RenewalCheckResults) -> Option<String> {
         return Some(format!("the shares of the epochs {:?} unseal", after.unsealing));
     };
     let is_complete = |proofs: &BTreeSet<u8>| proofs.len() == SHARES as usize;
-    let explain = |set: &ShareSetProofs| {
+    let explain = |set: &ShareProofSubmissions| {
         // The initial share set (epoch 1) needs no proofs of possession.
         if set.epoch == epoch && epoch > 1 && !is_complete(&set.proofs_sent) {
             Some(format!("epoch {epoch} unseals after proofs of only {:?}", set.proofs_sent))
@@ -49,13 +49,13 @@ fn wrong_set(after: &RenewalCheckResults) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::evidence::DecryptionAttempts;
+    use crate::evidence::DecryptProbeResults;
     use crate::invariants::testing::{ScriptedRun, key_id};
 
     /// Returns the violations after a rekey, where `proofs` is the number of proofs (sent, acknowledged).
     fn violations(proofs: (u8, u8), unsealing: &[u32], decrypts: bool) -> Vec<String> {
-        let first = ShareSetProofs { epoch: 1, ..ShareSetProofs::default() };
-        let second = ShareSetProofs {
+        let first = ShareProofSubmissions { epoch: 1, ..ShareProofSubmissions::default() };
+        let second = ShareProofSubmissions {
             epoch: 2,
             proofs_sent: (1..=proofs.0).collect(),
             proofs_acknowledged: (1..=proofs.1).collect(),
@@ -66,7 +66,7 @@ mod tests {
         evidence.after_renewals = Some(RenewalCheckResults {
             sets: vec![first, second],
             unsealing: unsealing.to_vec(),
-            decryptions: vec![DecryptionAttempts {
+            decryptions: vec![DecryptProbeResults {
                 key: key_id(0),
                 version: 1,
                 at_once,

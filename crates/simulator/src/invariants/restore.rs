@@ -15,7 +15,7 @@ use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::state::State;
 
 use super::member_state::MemberAuditLog;
-use crate::evidence::{DecryptionAttempts, MemberFinalState, RestoreCheckResults, RunEvidence};
+use crate::evidence::{DecryptProbeResults, MemberFinalState, RestoreCheckResults, RunEvidence};
 use crate::history::Action;
 use crate::violation::Violation;
 
@@ -45,8 +45,8 @@ pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
 fn keys(end: &MemberFinalState, restored: &RestoreCheckResults) -> Vec<String> {
     let (state, chain) = (State(&end.records), MemberAuditLog::of(end));
     let changes = chain.changes_by_key();
-    let judge = |tried: &DecryptionAttempts| {
-        let DecryptionAttempts { key, version, at_once, after_enabling } = tried;
+    let judge = |tried: &DecryptProbeResults| {
+        let DecryptProbeResults { key, version, at_once, after_enabling } = tried;
         let changes = changes.get(key).map_or(&[][..], Vec::as_slice);
         let (saved, later) =
             changes.split_at(changes.partition_point(|it| it.index <= restored.backup_index));
@@ -89,7 +89,7 @@ mod tests {
         evidence.restored = Some(Ok(RestoreCheckResults {
             backup_index,
             ledger_of: 1,
-            decryptions: vec![DecryptionAttempts {
+            decryptions: vec![DecryptProbeResults {
                 key: key_id(0),
                 version,
                 at_once,

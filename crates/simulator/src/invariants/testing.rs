@@ -22,7 +22,7 @@ use conclave_core::state::{State, StateMut, version_key};
 use uuid::Uuid;
 
 use crate::evidence::{
-    IncarnationRecord, LivenessProbe, MemberFinalState, NodeStopReason, RunEvidence,
+    IncarnationRecord, LivenessProbeResult, MemberFinalState, NodeStopReason, RunEvidence,
 };
 use crate::history::{
     self, Action, History, KeyNo, ObservedResponse, Operation, Outcome, ShortLivedKeyAction,
@@ -317,7 +317,10 @@ impl ScriptedRun {
             ends: NODES.map(end).into(),
             digests: [(self.index, [(digest.clone(), NODES.into())].into())].into(),
             leaders: [(1, [11].into())].into(),
-            probes: vec![LivenessProbe { what: "node 1 changes a key".to_owned(), failure: None }],
+            probes: vec![LivenessProbeResult {
+                what: "node 1 changes a key".to_owned(),
+                failure: None,
+            }],
             absurd: Vec::new(),
             unrecorded: Vec::new(),
             uses_of_keys: 0,

@@ -3,11 +3,11 @@ use super::{
     acknowledged_writes, cluster_time, dual_approval, idempotency, liveness, no_fatal_errors, *,
 };
 use crate::history::{Action, ObservedKeyState, ObservedResponse, Outcome, ShortLivedKeyAction};
-use crate::recorder::GuardedDeletionAttempt;
+use crate::recorder::DualControlDeletionCase;
 use conclave_core::audit::journal;
 use conclave_core::codec;
 use conclave_core::ids::PrincipalId;
-use conclave_core::keys::usage_counts::{OperationCount, UsageRecord};
+use conclave_core::keys::usage_counts::{PrincipalOperationCount, UsageRecord};
 use conclave_core::state::records::{Records, Table};
 use std::collections::BTreeSet;
 
@@ -99,7 +99,7 @@ fn every_invariant_is_asked() {
             bind.outcome = Outcome::Done(Default::default());
         }),
         (dual_approval::NAME, |evidence| {
-            evidence.guarded.insert(key_id(0), GuardedDeletionAttempt::Agreed);
+            evidence.guarded.insert(key_id(0), DualControlDeletionCase::Agreed);
         }),
         (liveness::NAME, |evidence| evidence.probes.clear()),
         (overlap::NAME, |evidence| {
@@ -112,7 +112,7 @@ fn every_invariant_is_asked() {
             let records = &mut evidence.ends[0].records;
             let key = conclave_core::state::State(records).keys(None, 1)[0].id;
             let (principal, operation) = (PrincipalId::NOBODY, journal::Operation::Encrypt);
-            let used = OperationCount { principal, operation, count: 1, last_ms: 0 };
+            let used = PrincipalOperationCount { principal, operation, count: 1, last_ms: 0 };
             let usage = UsageRecord { day: 0, version: 1, uses: vec![used] };
             let place = [&key.bytes()[..], &[0; 8]].concat();
             records.put(Table::Usage, &place, codec::encode(&usage));
@@ -150,7 +150,9 @@ fn the_checker_is_asked_for_what_clients_saw() {
     script.get(0);
     script.encrypt(3, 0);
     let names = names(&overlapping(script.evidence()));
-    assert!(names.contains(<checker::key_model::KeyModel as checker::CheckedModel>::INVARIANT));
+    assert!(
+        names.contains(<checker::key_model::KeyModel as checker::CheckedObjectKind>::INVARIANT)
+    );
 }
 
 #[test]

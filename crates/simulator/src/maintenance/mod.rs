@@ -15,9 +15,9 @@ use tokio::time::{sleep, timeout};
 use self::backup::BackupFile;
 use self::renewal::RenewalDriver;
 use crate::cluster::{HEARTBEAT, PROGRESS_TIMEOUT, SimCluster};
-use crate::evidence::{LivenessProbe, RenewalCheckResults, RestoreCheckResults, RunEvidence};
+use crate::evidence::{LivenessProbeResult, RenewalCheckResults, RestoreCheckResults, RunEvidence};
 use crate::net::RunningFlag;
-use crate::plan::{Maintenance, SimulationPlan};
+use crate::plan::{MaintenancePlan, SimulationPlan};
 use crate::workload::custodians::Custodians;
 use crate::workload::{Workload, WorkloadClient, uuid};
 
@@ -74,7 +74,7 @@ impl MaintenanceTasks {
     }
 
     /// Waits for the interrupted maintenance tasks to complete, after all faults are healed.
-    pub(crate) async fn finish(&mut self) -> LivenessProbe {
+    pub(crate) async fn finish(&mut self) -> LivenessProbeResult {
         let ended =
             timeout(PROGRESS_TIMEOUT, async { while self.tasks.join_next().await.is_some() {} });
         let failure = ended.await.err().map(|_| {
@@ -82,7 +82,7 @@ impl MaintenanceTasks {
             format!("it is still running; the renewal is {:?}", renewal.map(|it| it.id))
         });
         self.tasks.shutdown().await;
-        LivenessProbe { what: "the maintenance comes to an end".to_owned(), failure }
+        LivenessProbeResult { what: "the maintenance comes to an end".to_owned(), failure }
     }
 
     /// Runs the final checks and adds their results. They restart nodes and change keys, so all other evidence must
@@ -111,7 +111,7 @@ impl MaintenanceTasks {
             format!("the backup up to index {} is restored with ledger {ledger_of}", end.index)
         });
 
-        let (seed, maintenance) = (self.dice.roll(), Maintenance::default());
+        let (seed, maintenance) = (self.dice.roll(), MaintenancePlan::default());
         let plan =
             SimulationPlan { seed, voters: 1, learners: 0, maintenance, ..old.plan().clone() };
         let new = SimCluster::new(&plan, old.trace().clone());

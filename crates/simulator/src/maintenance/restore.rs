@@ -7,8 +7,8 @@ use conclave_core::backup::{BackupFormatError, BackupHeader, BackupIncrement};
 use conclave_core::restore::LedgerGapPolicy;
 use conclave_core::restore::ledger::LedgerSet;
 use conclave_raft::restore::force_new_cluster::OfflineNodeFiles;
-use conclave_storage::SnapshotStore;
-use conclave_testkit::{FatalLog, SimDisk, TaskSpawner};
+use conclave_storage::SnapshotTempDir;
+use conclave_testkit::{FatalErrorRecorder, SimDisk, TaskSpawner};
 
 use crate::cluster::sim_clock::SimClock;
 
@@ -28,13 +28,13 @@ pub(super) async fn restore(
     lineage: [u8; 16],
 ) -> Result<RestoredBackupPosition, Box<dyn Error>> {
     let (header, mut signature) = BackupHeader::read(|count| take(&mut backup, count))?;
-    let mut snapshot = SnapshotStore::open(Arc::new(SimDisk::default()))?.begin()?;
+    let mut snapshot = SnapshotTempDir::open(Arc::new(SimDisk::default()))?.begin()?;
     snapshot.write_chunk(&take(&mut backup, usize::try_from(header.state_bytes)?)?)?;
     let snapshot = snapshot.finish()?;
     if snapshot.digest() != header.digest {
         return Err("the state in the backup is not the one that was signed".into());
     }
-    let (clock, fatal) = (Arc::new(SimClock::new(0)), FatalLog::default());
+    let (clock, fatal) = (Arc::new(SimClock::new(0)), FatalErrorRecorder::default());
     let files =
         OfflineNodeFiles::open(Arc::new(disk.clone()), clock, Arc::new(TaskSpawner), fatal.hook())?;
     files.take(&mut snapshot.reader()?)?;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_core::audit::journal::AuditJournal;
+use conclave_core::audit::journal::DataPlaneLog;
 use conclave_core::ids::{KeyId, RequestId, TokenId};
 use conclave_core::instances::DEFAULT;
 use conclave_core::keys::model::KeyRecord;
@@ -30,7 +30,7 @@ use uuid::Uuid;
 
 use super::node::{BenchmarkReplica, InMemoryStateMachine};
 use crate::cluster::entropy::SeededEntropy;
-use conclave_testkit::{FatalLog, ManualClock, SimDisk};
+use conclave_testkit::{FatalErrorRecorder, ManualClock, SimDisk};
 
 /// Alias of the benchmark key.
 pub(super) const KEY: &str = "orders";
@@ -226,7 +226,7 @@ fn request<T>(message: T, token: &str) -> Request<T> {
 }
 
 /// Opens the data-plane audit log of a node with one worker thread, on an in-memory disk.
-fn journal(clock: Arc<ManualClock>) -> Arc<dyn AuditJournal> {
+fn journal(clock: Arc<ManualClock>) -> Arc<dyn DataPlaneLog> {
     let settings = JournalConfig {
         cluster: CLUSTER.to_owned(),
         node: 1,
@@ -237,7 +237,7 @@ fn journal(clock: Arc<ManualClock>) -> Arc<dyn AuditJournal> {
         answers_wait: false,
     };
     let disk = Arc::new(SimDisk::default());
-    let journals = AuditJournals::open(disk, clock, settings, FatalLog::default().hook());
+    let journals = AuditJournals::open(disk, clock, settings, FatalErrorRecorder::default().hook());
     journals.expect("an empty disk").all()[0].clone()
 }
 

@@ -12,8 +12,8 @@ use conclave_core::machine::outcome::Applied;
 use conclave_core::ports::BoxFuture;
 use conclave_core::ports::platform::Clock;
 use conclave_core::ports::replica::{
-    ApplyObserver, Barrier, Member, NodeReport, NodeRole, ProposeError, Replica, StateRead,
-    Unavailable,
+    AppliedStateRecords, ApplyObserver, Barrier, Member, NodeReport, NodeRole, ProposeError,
+    Replica, Unavailable,
 };
 use conclave_core::state::digest::StateDigest;
 use conclave_core::state::records::{MemoryRecords, Record, RecordsRead, Table};
@@ -103,7 +103,7 @@ impl Replica for BenchmarkReplica {
         EntryTime::at(self.clock.wall_ms())
     }
 
-    fn state(&self) -> Box<dyn StateRead> {
+    fn state(&self) -> Box<dyn AppliedStateRecords> {
         Box::new(FrozenStateView(self.machine()))
     }
 
@@ -162,7 +162,7 @@ impl RecordsRead for FrozenStateView {
     }
 }
 
-impl StateRead for FrozenStateView {
+impl AppliedStateRecords for FrozenStateView {
     fn applied_index(&self) -> u64 {
         self.0.index
     }

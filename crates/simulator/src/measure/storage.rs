@@ -10,7 +10,7 @@ use conclave_storage::{LogFile, LogOptions, StateFile};
 use super::fixture::BenchmarkFixture;
 use super::state_machine::{KeyToggleEntries, expect_done};
 use super::{BenchmarkEnvironment, BenchmarkMeter};
-use conclave_testkit::{FatalLog, ManualClock};
+use conclave_testkit::{FatalErrorRecorder, ManualClock};
 
 /// Measures applying a command in a state file transaction, which is committed but not synced.
 pub(super) fn switch(
@@ -60,7 +60,7 @@ pub(super) fn queue(world: BenchmarkEnvironment, meter: &mut impl BenchmarkMeter
 
 fn empty_state(world: BenchmarkEnvironment) -> StateFile {
     let clock = Arc::new(ManualClock::default());
-    StateFile::open(world.disk, clock, FatalLog::default().hook()).expect("an empty disk")
+    StateFile::open(world.disk, clock, FatalErrorRecorder::default().hook()).expect("an empty disk")
 }
 
 /// Encodes `payload` the way `conclave_core::codec` encodes stored values.
@@ -93,7 +93,7 @@ pub(super) fn append(
     };
     let options = LogOptions::default();
     let log = subject.runtime.block_on(async {
-        LogFile::open(disk.clone(), &**spawner, FatalLog::default().hook(), options)
+        LogFile::open(disk.clone(), &**spawner, FatalErrorRecorder::default().hook(), options)
     });
     let log = log.expect("an empty disk");
     meter.meter(&mut prepare, |entries| {

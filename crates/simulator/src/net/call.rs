@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::delivery::DeliveryOutcome;
-use super::route::{Endpoint, Route, too_long};
+use super::route::{IncarnationEndpoint, Route, too_long};
 use super::state::InFlightMessage;
 
 type PeerHandlerResult = Result<PeerResponse, PeerRejection>;
@@ -72,7 +72,7 @@ async fn carry(
 
 /// Runs the callee's handler. Returns `None` if the callee stops before it responds.
 async fn handle(
-    to: &Arc<Endpoint>,
+    to: &Arc<IncarnationEndpoint>,
     from: PeerHeader,
     request: PeerRequest,
 ) -> Option<PeerHandlerResult> {

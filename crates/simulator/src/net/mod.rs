@@ -28,7 +28,7 @@ use conclave_raft::transport::messages::PeerHeader;
 use conclave_raft::transport::{PeerHandler, PeerTransport};
 use tokio::sync::Notify;
 
-use self::route::Endpoint;
+use self::route::IncarnationEndpoint;
 use self::state::{ActiveNetworkFault, SimNetState};
 use self::transport::SimTransport;
 use conclave_testkit::trace::Trace;
@@ -115,7 +115,7 @@ impl SimNet {
         alive: RunningFlag,
     ) {
         self.detach(node);
-        let endpoint = Endpoint { node, address, caller: Box::new(caller), side, alive };
+        let endpoint = IncarnationEndpoint { node, address, caller: Box::new(caller), side, alive };
         self.state().endpoints.insert(node, Arc::new(endpoint));
     }
 

@@ -8,7 +8,7 @@ use conclave_raft::transport::messages::{MAX_FRAME_BYTES, PeerHeader};
 use super::{PeerHeaderSource, RunningFlag, SimNet};
 
 /// The network endpoint of one incarnation of a node.
-pub(super) struct Endpoint {
+pub(super) struct IncarnationEndpoint {
     pub(super) node: u32,
     pub(super) address: String,
     pub(super) caller: Box<dyn PeerHeaderSource>,
@@ -20,8 +20,8 @@ pub(super) struct Endpoint {
 #[derive(Clone)]
 pub(super) struct Route {
     pub(super) net: SimNet,
-    pub(super) from: Arc<Endpoint>,
-    pub(super) to: Arc<Endpoint>,
+    pub(super) from: Arc<IncarnationEndpoint>,
+    pub(super) to: Arc<IncarnationEndpoint>,
     pub(super) header: PeerHeader,
 }
 

@@ -1,7 +1,7 @@
 //! The state of the simulated network (endpoints, faults and links) and the delivery of single messages.
 
 use super::delivery::{self, DeliveryOutcome, LinkCondition};
-use super::route::Endpoint;
+use super::route::IncarnationEndpoint;
 use super::{FaultId, LinkDegradation, NetStats, SimNet};
 use conclave_testkit::SeededRng;
 use conclave_testkit::trace::TraceEventKind;
@@ -20,7 +20,7 @@ pub(super) struct SimNetState {
     seed: u64,
     links: BTreeMap<(u32, u32), Link>,
     clients: SeededRng,
-    pub(super) endpoints: BTreeMap<u32, Arc<Endpoint>>,
+    pub(super) endpoints: BTreeMap<u32, Arc<IncarnationEndpoint>>,
     pub(super) faults: BTreeMap<FaultId, ActiveNetworkFault>,
     begun: u64,
     pub(super) stats: NetStats,
@@ -195,8 +195,8 @@ impl SimNet {
     /// Waits until a unary message is delivered. Returns false if it is lost.
     pub(super) async fn arrives(
         &self,
-        from: &Endpoint,
-        to: &Endpoint,
+        from: &IncarnationEndpoint,
+        to: &IncarnationEndpoint,
         posted: &InFlightMessage,
     ) -> bool {
         let flight = InFlightFrame { sent: Instant::now(), fate: posted.fate };
@@ -211,8 +211,8 @@ impl SimNet {
     /// sender, but one that is still in the sender's buffer does not.
     pub(super) async fn lands(
         &self,
-        from: &Endpoint,
-        to: &Endpoint,
+        from: &IncarnationEndpoint,
+        to: &IncarnationEndpoint,
         flight: &InFlightFrame,
     ) -> bool {
         let has_landed = match flight.fate {
@@ -236,8 +236,8 @@ impl SimNet {
     /// Waits in the sender's buffer until the link is unblocked, then delivers. False on timeout or sender crash.
     async fn is_released(
         &self,
-        from: &Endpoint,
-        to: &Endpoint,
+        from: &IncarnationEndpoint,
+        to: &IncarnationEndpoint,
         until: Instant,
         then: Duration,
     ) -> bool {

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use conclave_core::ports::BoxFuture;
 use conclave_raft::transport::messages::{
-    InstallSnapshotResponse, PeerHeader, PeerRequest, PeerResponse, SnapshotHead,
+    InstallSnapshotResponse, PeerHeader, PeerRequest, PeerResponse, SnapshotHeaderFrame,
 };
 use conclave_raft::transport::{AppendResponseStream, PeerTarget, PeerTransport, TransportError};
 use conclave_storage::SnapshotFile;
 use futures::stream::BoxStream;
 use tokio::time::{sleep, timeout};
 
-use super::route::{Endpoint, Route};
+use super::route::{IncarnationEndpoint, Route};
 use super::{RunningFlag, SimNet, SimNetShared, call, stream};
 
 /// The peer transport of one incarnation of a node.
@@ -23,7 +23,7 @@ pub(super) struct SimTransport {
 }
 
 /// The result of resolving a target address to a route.
-enum RouteLookup {
+enum RouteLookupResult {
     Open(Box<Route>),
     /// No node is listening at the address. The caller gets the error after this delay.
     Nobody(Duration),
@@ -36,30 +36,30 @@ impl SimTransport {
         SimTransport { net, node, alive }
     }
 
-    fn way(&self, target: &PeerTarget) -> RouteLookup {
-        let Some(net) = SimNet::of(&self.net) else { return RouteLookup::Gone };
+    fn way(&self, target: &PeerTarget) -> RouteLookupResult {
+        let Some(net) = SimNet::of(&self.net) else { return RouteLookupResult::Gone };
         let Some(from) = net.endpoint(self.node).filter(|from| from.alive.is_same(&self.alive))
         else {
-            return RouteLookup::Gone;
+            return RouteLookupResult::Gone;
         };
         let there = net.endpoint(target.node_id).filter(|to| to.address == target.address);
         let Some(to) = there else {
-            return RouteLookup::Nobody(net.round_trip(self.node, target.node_id));
+            return RouteLookupResult::Nobody(net.round_trip(self.node, target.node_id));
         };
         let header = PeerHeader { to: target.member, ..from.caller.header() };
-        RouteLookup::Open(Box::new(Route { net, from, to, header }))
+        RouteLookupResult::Open(Box::new(Route { net, from, to, header }))
     }
 
     /// Returns the route if there is one. Otherwise fails after a realistic delay of at most `patience`.
-    async fn find(way: RouteLookup, patience: Duration) -> Result<Route, TransportError> {
+    async fn find(way: RouteLookupResult, patience: Duration) -> Result<Route, TransportError> {
         match way {
-            RouteLookup::Open(route) => Ok(*route),
-            RouteLookup::Nobody(after) if after <= patience => {
+            RouteLookupResult::Open(route) => Ok(*route),
+            RouteLookupResult::Nobody(after) if after <= patience => {
                 sleep(after).await;
                 Err(TransportError::Refused("nobody is there".to_owned()))
             }
             // Do not fail immediately: a tight retry loop would keep simulated time from advancing.
-            RouteLookup::Nobody(_) | RouteLookup::Gone => {
+            RouteLookupResult::Nobody(_) | RouteLookupResult::Gone => {
                 sleep(patience).await;
                 Err(TransportError::NotSent("no connection in time".to_owned()))
             }
@@ -69,7 +69,7 @@ impl SimTransport {
 
 impl SimNet {
     /// Returns the node's endpoint, if the node is running.
-    fn endpoint(&self, node: u32) -> Option<Arc<Endpoint>> {
+    fn endpoint(&self, node: u32) -> Option<Arc<IncarnationEndpoint>> {
         self.state().endpoints.get(&node).filter(|endpoint| endpoint.alive.is()).cloned()
     }
 }
@@ -106,7 +106,7 @@ impl PeerTransport for SimTransport {
     fn snapshot(
         &self,
         to: PeerTarget,
-        head: SnapshotHead,
+        head: SnapshotHeaderFrame,
         file: SnapshotFile,
         idle: Duration,
     ) -> BoxFuture<'static, Result<InstallSnapshotResponse, TransportError>> {

@@ -1,6 +1,6 @@
 //! Generates a random plan from a seed.
 
-use super::{Fault, Maintenance, ScheduledFault, SimulationPlan};
+use super::{Fault, MaintenancePlan, ScheduledFault, SimulationPlan};
 use conclave_testkit::SeededRng;
 
 /// XORed into the seed, so that plan generation and the run itself use different RNG streams.
@@ -87,11 +87,11 @@ impl SimulationPlan {
             safety_ms: draw.between((30_000, 36_000)),
             liveness_ms: 15_000,
             readmission: draw.dice.chance(50),
-            maintenance: Maintenance::default(),
+            maintenance: MaintenancePlan::default(),
             stay_down: draw.stay_down(),
             faults: Vec::new(),
         };
-        plan.maintenance = Maintenance::from_seed(seed, plan.safety_ms);
+        plan.maintenance = MaintenancePlan::from_seed(seed, plan.safety_ms);
         let once = draw.one_off_faults(&plan);
         plan.faults.clone_from(&once);
         draw.add_random_faults(&mut plan);
@@ -416,7 +416,7 @@ mod tests {
     fn the_shapes_come_as_often_as_wanted() {
         type Case = (&'static str, fn(&SimulationPlan) -> bool, RangeInclusive<usize>);
         let cases: [Case; 9] = [
-            ("maintenance", |plan| plan.maintenance != Maintenance::default(), 200..=200),
+            ("maintenance", |plan| plan.maintenance != MaintenancePlan::default(), 200..=200),
             ("5 voters", |plan| plan.voters == 5, 90..=160),
             ("a learner", |plan| plan.learners == 1, 310..=400),
             ("a learner beside 5 voters", |plan| plan.nodes() > 5, 0..=0),

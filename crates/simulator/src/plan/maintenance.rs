@@ -13,7 +13,7 @@ const STREAM: u64 = 0x6D61_696E_745F_3100;
 /// The maintenance of a run. The default is none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Maintenance {
+pub struct MaintenancePlan {
     /// The usage limit of two extra keys, which clients exhaust repeatedly.
     pub usage_limit: Option<u64>,
     /// Rekeys and rotations of the wrapping key. Each waits until the previous one has ended.
@@ -54,11 +54,11 @@ pub struct PlannedBackups {
     pub until_ms: u64,
 }
 
-impl Maintenance {
+impl MaintenancePlan {
     /// Generates the maintenance for a seed whose safety phase lasts `safety_ms`.
-    pub(super) fn from_seed(seed: u64, safety_ms: u64) -> Maintenance {
+    pub(super) fn from_seed(seed: u64, safety_ms: u64) -> MaintenancePlan {
         if !seed.is_multiple_of(EVERY_NTH_SEED) {
-            return Maintenance::default();
+            return MaintenancePlan::default();
         }
         use RenewalKind::{AbandonedRekey, CancelledRekey, Rekey, RotateWrappingKey};
         let mut dice = SeededRng::new(seed ^ STREAM);
@@ -79,6 +79,6 @@ impl Maintenance {
         let from_ms = dice.below(safety_ms / 2);
         let backups = PlannedBackups { from_ms, until_ms: from_ms + dice.below(safety_ms / 2) };
         // With a limit above 16, a node reserves more than one use at a time.
-        Maintenance { usage_limit: Some(20 + dice.below(20)), renewals, backups: Some(backups) }
+        MaintenancePlan { usage_limit: Some(20 + dice.below(20)), renewals, backups: Some(backups) }
     }
 }

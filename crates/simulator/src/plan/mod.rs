@@ -7,8 +7,8 @@ mod validate;
 
 use serde::{Deserialize, Serialize};
 
-pub use maintenance::{Maintenance, PlannedBackups, PlannedRenewal, RenewalKind};
-pub use validate::{FaultError, MAX_NODES, PlanError};
+pub use maintenance::{MaintenancePlan, PlannedBackups, PlannedRenewal, RenewalKind};
+pub use validate::{InvalidFaultError, MAX_NODES, PlanError};
 
 /// The description of a simulation run. Together with the code, it fully determines the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +34,7 @@ pub struct SimulationPlan {
     pub readmission: bool,
     /// Usage limits, renewals and backups.
     #[serde(default)]
-    pub maintenance: Maintenance,
+    pub maintenance: MaintenancePlan,
     /// Nodes that stay down in the liveness phase: any learners, and at most a minority of the voters.
     pub stay_down: Vec<u32>,
     /// The faults to inject, in time order.

@@ -30,13 +30,13 @@ pub enum PlanError {
         /// The fault's scheduled time.
         at_ms: u64,
         /// Why the fault is invalid.
-        error: FaultError,
+        error: InvalidFaultError,
     },
 }
 
 /// Why a fault in a plan is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FaultError {
+pub enum InvalidFaultError {
     /// The fault is scheduled earlier than the one listed before it.
     OutOfOrder,
     /// The fault is scheduled after the end of the safety phase.
@@ -107,40 +107,44 @@ impl SimulationPlan {
         Ok(())
     }
 
-    fn validate_fault(&self, timed: &ScheduledFault, earlier_ms: u64) -> Result<(), FaultError> {
+    fn validate_fault(
+        &self,
+        timed: &ScheduledFault,
+        earlier_ms: u64,
+    ) -> Result<(), InvalidFaultError> {
         if timed.at_ms < earlier_ms {
-            return Err(FaultError::OutOfOrder);
+            return Err(InvalidFaultError::OutOfOrder);
         }
         if timed.at_ms > self.safety_ms {
-            return Err(FaultError::TooLate);
+            return Err(InvalidFaultError::TooLate);
         }
         self.validate_nodes(&timed.fault.nodes())?;
         match &timed.fault {
             Fault::Split { side, .. } if side.len() == self.nodes() as usize => {
-                Err(FaultError::OneSide)
+                Err(InvalidFaultError::OneSide)
             }
             Fault::Split { side: nodes, .. } | Fault::Crash { nodes, .. } if nodes.is_empty() => {
-                Err(FaultError::NoNodes)
+                Err(InvalidFaultError::NoNodes)
             }
             Fault::Storm { loss_percent, duplicate_percent, .. } => {
                 let percent = *loss_percent.max(duplicate_percent);
-                if percent > 100 { Err(FaultError::Percent(percent)) } else { Ok(()) }
+                if percent > 100 { Err(InvalidFaultError::Percent(percent)) } else { Ok(()) }
             }
             Fault::Drift { ppm, .. } if ppm.unsigned_abs() >= 1_000_000 => {
-                Err(FaultError::Drift(*ppm))
+                Err(InvalidFaultError::Drift(*ppm))
             }
             _ => Ok(()),
         }
     }
 
-    fn validate_nodes(&self, nodes: &[u32]) -> Result<(), FaultError> {
+    fn validate_nodes(&self, nodes: &[u32]) -> Result<(), InvalidFaultError> {
         let mut seen = BTreeSet::new();
         for node in nodes {
             if !self.has(*node) {
-                return Err(FaultError::UnknownNode(*node));
+                return Err(InvalidFaultError::UnknownNode(*node));
             }
             if !seen.insert(node) {
-                return Err(FaultError::NodeTwice(*node));
+                return Err(InvalidFaultError::NodeTwice(*node));
             }
         }
         Ok(())
@@ -173,17 +177,17 @@ impl fmt::Display for PlanError {
     }
 }
 
-impl fmt::Display for FaultError {
+impl fmt::Display for InvalidFaultError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            FaultError::OutOfOrder => write!(f, "it is listed after a later one"),
-            FaultError::TooLate => write!(f, "it comes after the safety phase (safety_ms)"),
-            FaultError::UnknownNode(node) => write!(f, "the plan has no node {node}"),
-            FaultError::NodeTwice(node) => write!(f, "it names node {node} twice"),
-            FaultError::NoNodes => write!(f, "it names no node"),
-            FaultError::OneSide => write!(f, "all nodes are on one side; leave one out"),
-            FaultError::Percent(percent) => write!(f, "{percent} percent are more than all"),
-            FaultError::Drift(ppm) => {
+            InvalidFaultError::OutOfOrder => write!(f, "it is listed after a later one"),
+            InvalidFaultError::TooLate => write!(f, "it comes after the safety phase (safety_ms)"),
+            InvalidFaultError::UnknownNode(node) => write!(f, "the plan has no node {node}"),
+            InvalidFaultError::NodeTwice(node) => write!(f, "it names node {node} twice"),
+            InvalidFaultError::NoNodes => write!(f, "it names no node"),
+            InvalidFaultError::OneSide => write!(f, "all nodes are on one side; leave one out"),
+            InvalidFaultError::Percent(percent) => write!(f, "{percent} percent are more than all"),
+            InvalidFaultError::Drift(ppm) => {
                 write!(f, "{ppm} ppm are too much; stay below a million either way")
             }
         }
@@ -192,7 +196,7 @@ impl fmt::Display for FaultError {
 
 impl std::error::Error for PlanError {}
 
-impl std::error::Error for FaultError {}
+impl std::error::Error for InvalidFaultError {}
 
 #[cfg(test)]
 mod tests {

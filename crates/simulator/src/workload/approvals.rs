@@ -11,7 +11,7 @@ use super::setup::{WorkloadSetup, expect};
 use super::{ATTEMPTS, REQUEST_TIMEOUT, WorkloadClient, uuid};
 use crate::cluster::{Reply, SimCluster};
 use crate::net::RunningFlag;
-use crate::recorder::GuardedDeletionAttempt;
+use crate::recorder::DualControlDeletionCase;
 
 /// The instance whose policy requires approval for key deletion.
 const INSTANCE: &str = "guarded";
@@ -73,9 +73,9 @@ impl WorkloadClient {
             let Some(key) = self.create_guarded(&one).await else { continue };
             let is_alone = self.dice.chance(SOLO_ATTEMPT_PERCENT);
             let guarded = if is_alone {
-                GuardedDeletionAttempt::Alone
+                DualControlDeletionCase::Alone
             } else {
-                GuardedDeletionAttempt::Together
+                DualControlDeletionCase::Together
             };
             self.workload.recorder.guard(key, guarded);
             let asked = self.ask(&one, key).await;
@@ -99,7 +99,7 @@ impl WorkloadClient {
             });
             let decided: Vec<_> = decided.collect();
             if join_all(decided).await.contains(&true) {
-                self.workload.recorder.guard(key, GuardedDeletionAttempt::Agreed);
+                self.workload.recorder.guard(key, DualControlDeletionCase::Agreed);
             }
         }
     }

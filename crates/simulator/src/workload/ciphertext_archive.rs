@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::api_client::SimApiClient;
 use super::{ATTEMPTS, Ciphertext, WorkloadClient, uuid};
 use crate::cluster::{Reply, SimCluster};
-use crate::evidence::DecryptionAttempts;
+use crate::evidence::DecryptProbeResults;
 use crate::history::TokenNo;
 
 /// Pause before a request is retried.
@@ -41,13 +41,13 @@ impl WorkloadClient {
         &mut self,
         cluster: &SimCluster,
         node: u32,
-    ) -> Vec<DecryptionAttempts> {
+    ) -> Vec<DecryptProbeResults> {
         let worker = self.workload.worker.clone().calling(cluster);
         let archive = self.workload.archive.0.lock().unwrap().clone();
         let mut results = Vec::new();
         for (&(key, version), ciphertext) in &archive {
             let at_once = decrypt(&worker, node, ciphertext).await;
-            results.push(DecryptionAttempts {
+            results.push(DecryptProbeResults {
                 key,
                 version,
                 after_enabling: at_once.clone(),

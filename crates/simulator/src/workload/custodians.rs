@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use super::api_client::SimApiClient;
 use crate::cluster::{Reply, SimCluster};
-use crate::evidence::ShareSetProofs;
+use crate::evidence::ShareProofSubmissions;
 use crate::history::{Action, ObservedResponse, Operation, Outcome};
 use crate::net::RunningFlag;
 use crate::recorder::HistoryRecorder;
@@ -64,7 +64,7 @@ pub struct Custodians {
 
 struct StoredShareSet {
     texts: Vec<String>,
-    set: ShareSetProofs,
+    set: ShareProofSubmissions,
 }
 
 impl Custodians {
@@ -84,7 +84,7 @@ impl Custodians {
     /// Stores a newly issued set of shares and returns its epoch.
     pub(crate) fn receive(&self, texts: Vec<String>) -> u32 {
         let epoch = ShareText::parse(&texts[0]).expect("the cluster has dealt it").header().epoch;
-        let set = ShareSetProofs { epoch, ..ShareSetProofs::default() };
+        let set = ShareProofSubmissions { epoch, ..ShareProofSubmissions::default() };
         self.held.lock().unwrap().insert(epoch, StoredShareSet { texts, set });
         epoch
     }
@@ -100,12 +100,12 @@ impl Custodians {
     }
 
     /// Updates the record of the share set of `epoch`. Panics if the custodians do not hold that set.
-    pub(crate) fn note<T>(&self, epoch: u32, change: impl FnOnce(&mut ShareSetProofs) -> T) {
+    pub(crate) fn note<T>(&self, epoch: u32, change: impl FnOnce(&mut ShareProofSubmissions) -> T) {
         change(&mut self.held.lock().unwrap().get_mut(&epoch).expect("they hold it").set);
     }
 
     /// Returns the records of all share sets, oldest first.
-    pub(crate) fn sets(&self) -> Vec<ShareSetProofs> {
+    pub(crate) fn sets(&self) -> Vec<ShareProofSubmissions> {
         self.held.lock().unwrap().values().map(|held| held.set.clone()).collect()
     }
 

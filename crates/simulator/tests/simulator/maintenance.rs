@@ -1,7 +1,8 @@
 //! Tests that usage limits, rekeys and restores run deterministically, and that their invariants catch bugs.
 
 use conclave_simulator::plan::{
-    Fault, Maintenance, PlannedBackups, PlannedRenewal, RenewalKind, ScheduledFault, SimulationPlan,
+    Fault, MaintenancePlan, PlannedBackups, PlannedRenewal, RenewalKind, ScheduledFault,
+    SimulationPlan,
 };
 use conclave_simulator::run::run;
 
@@ -18,7 +19,7 @@ fn plan() -> SimulationPlan {
         safety_ms: 9_000,
         liveness_ms: 15_000,
         readmission: false,
-        maintenance: Maintenance {
+        maintenance: MaintenancePlan {
             usage_limit: Some(20),
             renewals: vec![PlannedRenewal { at_ms: 3_000, kind: RenewalKind::Rekey }],
             backups: Some(PlannedBackups { from_ms: 1_000, until_ms: 2_000 }),

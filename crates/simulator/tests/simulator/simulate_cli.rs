@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use conclave_simulator::plan::{Fault, Maintenance, ScheduledFault, SimulationPlan};
+use conclave_simulator::plan::{Fault, MaintenancePlan, ScheduledFault, SimulationPlan};
 use conclave_simulator::report::SimulationReport;
 use conclave_simulator::run::run;
 
@@ -39,7 +39,7 @@ fn directory(test: &str) -> PathBuf {
 fn short() -> SimulationPlan {
     let mut plan = SimulationPlan::from_seed(5);
     plan.safety_ms = 5_000;
-    plan.maintenance = Maintenance::default();
+    plan.maintenance = MaintenancePlan::default();
     plan.faults.retain(|timed| timed.at_ms < plan.safety_ms);
     plan
 }

@@ -8,9 +8,9 @@ use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use conclave_core::audit::journal::files::AuditStore;
+use conclave_core::audit::journal::files::AuditFileReader;
 use conclave_core::audit::journal::search::{
-    AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult, RecordCollector,
+    AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult, NewestRecordCollector,
 };
 use conclave_core::audit::{AuditFileProgress, AuditRecord};
 use conclave_core::ports::platform::Clock;
@@ -175,7 +175,7 @@ impl AuditLogFiles {
     }
 }
 
-impl AuditStore for AuditLogFiles {
+impl AuditFileReader for AuditLogFiles {
     fn uses(&self, search: &AuditSearchQuery) -> io::Result<AuditSearchResult> {
         self.uses.search(search)
     }
@@ -185,7 +185,7 @@ impl AuditStore for AuditLogFiles {
     }
 
     fn changes(&self, before: u64, search: &AuditSearchQuery) -> io::Result<AuditSearchResult> {
-        let mut newest = RecordCollector::of(search);
+        let mut newest = NewestRecordCollector::of(search);
         self.changes.search(before, search, &mut newest)?;
         Ok(newest.found())
     }

@@ -18,7 +18,7 @@ use redb::StorageBackend;
 use tokio::time::Instant;
 
 /// A future that a spawned thread or task runs to completion.
-pub type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
+pub type SpawnedFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Whether [`Disk::open`] opens an existing file or creates a new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,7 +107,7 @@ pub enum ThreadPriority {
 /// Spawns long-running work such as the log writer: as a thread in production, as a task in the simulator.
 pub trait Spawner: Send + Sync {
     /// Starts `task` under a human-readable name. Fails if the thread cannot be created.
-    fn spawn(&self, name: &str, priority: ThreadPriority, task: Task) -> io::Result<()>;
+    fn spawn(&self, name: &str, priority: ThreadPriority, task: SpawnedFuture) -> io::Result<()>;
 }
 
 /// Runs each task on its own OS thread, with a minimal runtime that supports timers but no network I/O, so that a
@@ -116,7 +116,7 @@ pub trait Spawner: Send + Sync {
 pub struct ThreadSpawner;
 
 impl Spawner for ThreadSpawner {
-    fn spawn(&self, name: &str, priority: ThreadPriority, task: Task) -> io::Result<()> {
+    fn spawn(&self, name: &str, priority: ThreadPriority, task: SpawnedFuture) -> io::Result<()> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
         let run = move || {
             if priority == ThreadPriority::Background {

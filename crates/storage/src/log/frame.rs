@@ -97,7 +97,7 @@ fn check(key: SegmentChecksumKey, at: u64, payload: &[u8]) -> [u8; CHECK_BYTES] 
 
 /// The frames of a segment.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct FrameScan {
+pub(super) struct ScannedFrames {
     /// Byte ranges of the frames' payloads, in order.
     pub(super) payloads: Vec<Range<usize>>,
     /// Offset at which the next frame would start.
@@ -118,7 +118,7 @@ pub(super) enum LogSegmentTail {
 }
 
 /// Scans a segment for the valid frames after its header.
-pub(super) fn frames(bytes: &[u8], key: SegmentChecksumKey) -> FrameScan {
+pub(super) fn frames(bytes: &[u8], key: SegmentChecksumKey) -> ScannedFrames {
     let (mut payloads, mut end) = (Vec::new(), BLOCK);
     while let Some(payload) = frame_at(bytes, end, key) {
         end = payload.end.next_multiple_of(BLOCK);
@@ -133,7 +133,7 @@ pub(super) fn frames(bytes: &[u8], key: SegmentChecksumKey) -> FrameScan {
         None if is_blank(left) => LogSegmentTail::Blank,
         None => LogSegmentTail::Torn,
     };
-    FrameScan { payloads, end, rest }
+    ScannedFrames { payloads, end, rest }
 }
 
 fn frame_at(bytes: &[u8], at: usize, key: SegmentChecksumKey) -> Option<Range<usize>> {

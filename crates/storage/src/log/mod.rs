@@ -66,7 +66,7 @@ pub type MetaChanges = Vec<(MetaKey, Option<Vec<u8>>)>;
 
 /// Completion callback, invoked once a log operation is durable or has failed. It runs on the writer thread, so it must
 /// not block or panic.
-pub type CommitCallback = Box<dyn FnOnce(Result<(), LogFailure>) + Send>;
+pub type LogDurableCallback = Box<dyn FnOnce(Result<(), LogFailure>) + Send>;
 
 /// Why a log operation failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -155,7 +155,7 @@ impl LogFile {
     pub fn append(
         &self,
         entries: Vec<(u64, Arc<[u8]>)>,
-        done: CommitCallback,
+        done: LogDurableCallback,
     ) -> Result<(), LogFailure> {
         self.shared.append(entries, done)
     }
@@ -307,7 +307,7 @@ impl LogFile {
 
     async fn run(
         &self,
-        operation: impl FnOnce(CommitCallback) -> LogOperation,
+        operation: impl FnOnce(LogDurableCallback) -> LogOperation,
     ) -> Result<(), LogFailure> {
         let (done, waiting) = waiter();
         self.shared.enqueue(operation(done))?;
@@ -332,7 +332,7 @@ fn named(changes: MetaChanges) -> Vec<(String, Option<Vec<u8>>)> {
     changes.into_iter().map(|(key, value)| (key.name().to_owned(), value)).collect()
 }
 
-fn waiter() -> (CommitCallback, oneshot::Receiver<Result<(), LogFailure>>) {
+fn waiter() -> (LogDurableCallback, oneshot::Receiver<Result<(), LogFailure>>) {
     let (sender, receiver) = oneshot::channel();
     // The receiver may have been dropped; the operation takes effect regardless.
     (Box::new(move |result| drop(sender.send(result))), receiver)

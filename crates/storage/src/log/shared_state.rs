@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::retained_entries::{EntryLocation, RetainedEntries, after};
-use super::{CommitCallback, LogFailure, MetaKey};
+use super::{LogDurableCallback, LogFailure, MetaKey};
 use crate::limits::{LOG_BATCH_BYTES, LOG_BATCH_OPERATIONS};
 
 /// Entries in ascending order of their index.
@@ -22,15 +22,15 @@ pub(super) type NamedMetaChanges = Vec<(String, Option<Vec<u8>>)>;
 /// An operation in the queue.
 pub(super) enum LogOperation {
     /// Entries to store.
-    Append { entries: Entries, epoch: u64, done: CommitCallback },
+    Append { entries: Entries, epoch: u64, done: LogDurableCallback },
     /// Change metadata records. Without `done` the change is lazy: it does not trigger a commit.
-    Meta { changes: NamedMetaChanges, done: Option<CommitCallback> },
+    Meta { changes: NamedMetaChanges, done: Option<LogDurableCallback> },
     /// Drop the entries after `last`; `kept` is the last index that is left (filled when queued).
-    Truncate { last: Option<u64>, kept: Option<u64>, epoch: u64, done: CommitCallback },
+    Truncate { last: Option<u64>, kept: Option<u64>, epoch: u64, done: LogDurableCallback },
     /// Drop the entries up to `last`.
-    Purge { last: u64, changes: NamedMetaChanges, done: CommitCallback },
+    Purge { last: u64, changes: NamedMetaChanges, done: LogDurableCallback },
     /// Commit all earlier operations and stop the writer.
-    Close { done: Option<CommitCallback> },
+    Close { done: Option<LogDurableCallback> },
 }
 
 impl LogOperation {
@@ -72,7 +72,7 @@ impl LogOperation {
     }
 
     /// The callback, if there is one.
-    pub(super) fn into_done(self) -> Option<CommitCallback> {
+    pub(super) fn into_done(self) -> Option<LogDurableCallback> {
         match self {
             LogOperation::Append { done, .. }
             | LogOperation::Truncate { done, .. }
@@ -113,27 +113,27 @@ pub(super) struct LogMemoryState {
 pub(super) struct SharedLogState {
     state: Mutex<LogMemoryState>,
     pub(super) wake: Notify,
-    pub(super) slowest_commit: CommitLatencyTracker,
+    pub(super) slowest_commit: LogSyncLatencyTracker,
 }
 
 /// Tracks the longest commit since the last query. A commit in progress counts too, because on a hung disk no commit
 /// ever completes.
 #[derive(Default)]
-pub(super) struct CommitLatencyTracker(Mutex<CommitTimings>);
+pub(super) struct LogSyncLatencyTracker(Mutex<LogSyncTimings>);
 
 #[derive(Clone, Copy, Default)]
-struct CommitTimings {
+struct LogSyncTimings {
     begun: Option<Instant>,
     longest: Option<Duration>,
 }
 
-impl CommitTimings {
+impl LogSyncTimings {
     fn running(self) -> Option<Duration> {
         self.begun.map(|begun| begun.elapsed())
     }
 }
 
-impl CommitLatencyTracker {
+impl LogSyncLatencyTracker {
     pub(super) fn begins(&self) {
         self.lock().begun = Some(Instant::now());
     }
@@ -155,7 +155,7 @@ impl CommitLatencyTracker {
         self.lock().running()
     }
 
-    fn lock(&self) -> MutexGuard<'_, CommitTimings> {
+    fn lock(&self) -> MutexGuard<'_, LogSyncTimings> {
         self.0.lock()
     }
 }
@@ -183,7 +183,7 @@ impl SharedLogState {
         SharedLogState {
             state: Mutex::new(state),
             wake: Notify::new(),
-            slowest_commit: CommitLatencyTracker::default(),
+            slowest_commit: LogSyncLatencyTracker::default(),
         }
     }
 
@@ -192,7 +192,11 @@ impl SharedLogState {
     }
 
     /// Puts entries into memory and into the queue, in one step.
-    pub(super) fn append(&self, entries: Entries, done: CommitCallback) -> Result<(), LogFailure> {
+    pub(super) fn append(
+        &self,
+        entries: Entries,
+        done: LogDurableCallback,
+    ) -> Result<(), LogFailure> {
         let mut state = self.lock();
         state.accepting()?;
         state.contiguous(&entries)?;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::segments::LogSegments;
 use super::shared_state::{LogOperation, SharedLogState};
-use super::{CommitCallback, LOG_DIRECTORY, LogFailure};
+use super::{LOG_DIRECTORY, LogDurableCallback, LogFailure};
 use crate::disk::Disk;
 use crate::fatal::FatalHook;
 
@@ -91,7 +91,7 @@ fn fail(shared: &SharedLogState, batch: Vec<LogOperation>, reason: &str, fatal: 
 
 fn finish(batch: impl IntoIterator<Item = LogOperation>, result: &Result<(), LogFailure>) {
     let callbacks = batch.into_iter().filter_map(LogOperation::into_done);
-    callbacks.for_each(|done: CommitCallback| done(result.clone()));
+    callbacks.for_each(|done: LogDurableCallback| done(result.clone()));
 }
 
 /// Guard that fails all queued operations when the writer exits for any reason, so that no caller hangs.

@@ -23,5 +23,5 @@ pub use error::SnapshotError;
 pub use file::SnapshotFile;
 pub use format::SnapshotItem;
 pub use reader::SnapshotReader;
-pub use store::{SNAPSHOT_DIRECTORY, SnapshotStore};
+pub use store::{SNAPSHOT_DIRECTORY, SnapshotTempDir};
 pub use writer::SnapshotWriter;

@@ -19,7 +19,7 @@ pub struct SnapshotReader {
     source: BufferedFileReader,
     hasher: blake3::Hasher,
     records: u64,
-    last: Option<ItemSortKey>,
+    last: Option<SnapshotItemSortKey>,
     ended: bool,
     digest: Option<[u8; 32]>,
 }
@@ -139,9 +139,9 @@ impl Iterator for SnapshotReader {
 }
 
 /// Sort key of a snapshot item: its kind, its redb table number, and its name or redb key.
-type ItemSortKey = (u8, u8, Vec<u8>);
+type SnapshotItemSortKey = (u8, u8, Vec<u8>);
 
-fn place_of(item: &SnapshotItem) -> ItemSortKey {
+fn place_of(item: &SnapshotItem) -> SnapshotItemSortKey {
     match item {
         SnapshotItem::Applied { name, .. } => (0, 0, name.as_bytes().to_vec()),
         SnapshotItem::Extra { .. } => (1, 0, Vec::new()),

@@ -18,24 +18,24 @@ pub const SNAPSHOT_DIRECTORY: &str = "snapshots";
 /// Only the state file is durable. A snapshot is a temporary copy of it for another node, or one received from another
 /// node to replace it. A snapshot file is removed with its last handle, or at the next startup after a crash.
 #[derive(Clone)]
-pub struct SnapshotStore {
+pub struct SnapshotTempDir {
     disk: Arc<dyn Disk>,
     begun: Arc<AtomicU64>,
 }
 
-impl SnapshotStore {
+impl SnapshotTempDir {
     /// Opens the snapshot directory, creating it if needed, and deletes leftover files.
     ///
     /// # Errors
     /// [`OpenError::Io`].
-    pub fn open(disk: Arc<dyn Disk>) -> Result<SnapshotStore, OpenError> {
+    pub fn open(disk: Arc<dyn Disk>) -> Result<SnapshotTempDir, OpenError> {
         let empty = || -> std::io::Result<()> {
             disk.make_directory(SNAPSHOT_DIRECTORY)?;
             let left = disk.list(SNAPSHOT_DIRECTORY)?;
             left.iter().try_for_each(|name| disk.remove(&format!("{SNAPSHOT_DIRECTORY}/{name}")))
         };
         empty().map_err(OpenError::directory(SNAPSHOT_DIRECTORY, "empty it"))?;
-        Ok(SnapshotStore { disk, begun: Arc::default() })
+        Ok(SnapshotTempDir { disk, begun: Arc::default() })
     }
 
     /// Begins a snapshot whose bytes arrive in chunks.

@@ -9,7 +9,7 @@ use conclave_core::state::records::{Record, Records, RecordsRead, Table};
 use foldhash::fast::FixedState;
 
 use super::lock::StateLockGuard;
-use super::overlay::{BatchChanges, MergedRecords, TableLowerBounds, change_of, is_empty};
+use super::overlay::{BatchChanges, LiveKeyLowerBounds, MergedRecords, change_of, is_empty};
 use super::{ReadTxn, StateFile};
 
 /// A write transaction for one batch of log entries. It reads its own writes, which are invisible to other readers
@@ -18,7 +18,7 @@ pub struct ApplyTxn {
     base: ReadTxn,
     seen: RefCell<RecordReadCache>,
     ranges: RefCell<HashMap<RangeCacheKey, Vec<Record>, FixedState>>,
-    fronts: RefCell<TableLowerBounds>,
+    fronts: RefCell<LiveKeyLowerBounds>,
     changes: BatchChanges,
     state: StateFile,
     turn: StateLockGuard,

@@ -29,7 +29,7 @@ use crate::limits::{STATE_CACHE_BYTES, UNSYNCED_BYTES};
 use crate::tables;
 use lock::{StateLock, StateLockGuard};
 use on_disk::OnDiskState;
-use overlay::{BatchChanges, TableLowerBounds, UnsyncedOverlay};
+use overlay::{BatchChanges, LiveKeyLowerBounds, UnsyncedOverlay};
 use read::StateVersion;
 
 pub use apply::ApplyTxn;
@@ -154,7 +154,7 @@ impl StateFile {
         newest: &ReadTxn,
         changes: &BatchChanges,
         applied: &[(&str, Vec<u8>)],
-        fronts: TableLowerBounds,
+        fronts: LiveKeyLowerBounds,
     ) {
         let StateVersion { base, frozen, overlay } = &*newest.version;
         let mut overlay = overlay.clone();

@@ -83,7 +83,7 @@ impl OnDiskState {
         &self,
         tables: &[Table],
         after: Option<&[u8]>,
-    ) -> impl Iterator<Item = RecordWithFileKey> {
+    ) -> impl Iterator<Item = RecordWithRedbKey> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let range = tables.first().map(|table| {
             let range = self.table(*table).range((from, Bound::Unbounded));
@@ -125,4 +125,4 @@ impl OnDiskState {
 }
 
 /// A record with its key in the redb file: redb key, table, logical key, value.
-pub(crate) type RecordWithFileKey = (Vec<u8>, Table, Vec<u8>, Vec<u8>);
+pub(crate) type RecordWithRedbKey = (Vec<u8>, Table, Vec<u8>, Vec<u8>);

@@ -26,7 +26,7 @@ pub(super) struct UnsyncedOverlay {
     applied: Arc<BTreeMap<String, Vec<u8>>>,
     /// Commits since the last sync.
     commits: u64,
-    fronts: TableLowerBounds,
+    fronts: LiveKeyLowerBounds,
 }
 
 impl UnsyncedOverlay {
@@ -37,7 +37,7 @@ impl UnsyncedOverlay {
             tables,
             applied: Arc::new(applied),
             commits: 0,
-            fronts: TableLowerBounds::default(),
+            fronts: LiveKeyLowerBounds::default(),
         }
     }
 
@@ -56,7 +56,7 @@ impl UnsyncedOverlay {
         &mut self,
         changes: &BatchChanges,
         applied: &[(&str, Vec<u8>)],
-        fronts: TableLowerBounds,
+        fronts: LiveKeyLowerBounds,
     ) {
         for (table, records) in changes {
             self.tables[usize::from(table.number())].add(records.iter().map(change_of));
@@ -70,7 +70,7 @@ impl UnsyncedOverlay {
     }
 
     /// Returns the known lower bound on the keys of each table.
-    pub(super) fn fronts(&self) -> &TableLowerBounds {
+    pub(super) fn fronts(&self) -> &LiveKeyLowerBounds {
         &self.fronts
     }
 
@@ -110,15 +110,15 @@ impl UnsyncedOverlay {
 /// Tables used as queues delete from the front, and until the next sync each deleted record stays in the file, with a
 /// tombstone in the overlay. The bound lets a scan from the start of the table skip them.
 #[derive(Clone)]
-pub(super) struct TableLowerBounds([Option<Vec<u8>>; Table::ALL.len()]);
+pub(super) struct LiveKeyLowerBounds([Option<Vec<u8>>; Table::ALL.len()]);
 
-impl Default for TableLowerBounds {
-    fn default() -> TableLowerBounds {
-        TableLowerBounds(array::from_fn(|_| None))
+impl Default for LiveKeyLowerBounds {
+    fn default() -> LiveKeyLowerBounds {
+        LiveKeyLowerBounds(array::from_fn(|_| None))
     }
 }
 
-impl TableLowerBounds {
+impl LiveKeyLowerBounds {
     /// Returns the key at which a scan with no lower bound can start, if known.
     pub(super) fn of(&self, table: Table) -> Option<&Vec<u8>> {
         self.0[usize::from(table.number())].as_ref()

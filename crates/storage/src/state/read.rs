@@ -8,7 +8,7 @@ use conclave_core::mutants::Mutant;
 use conclave_core::ports::platform::Clock;
 use conclave_core::state::records::{Record, RecordsRead, Table};
 
-use super::on_disk::{OnDiskState, RecordWithFileKey};
+use super::on_disk::{OnDiskState, RecordWithRedbKey};
 use super::overlay::{MergedRecords, UnsyncedOverlay, is_empty};
 use super::sorted_runs::RecordChange;
 use crate::tables;
@@ -89,7 +89,7 @@ impl ReadTxn {
         &'a self,
         tables: &'a [Table],
         after: Option<&'a [u8]>,
-    ) -> impl Iterator<Item = RecordWithFileKey> + 'a {
+    ) -> impl Iterator<Item = RecordWithRedbKey> + 'a {
         let mut base = self.version.base.together(tables, after).peekable();
         // Newest overlay first, because its changes shadow those of the older one.
         let overlays = [Some(&self.version.overlay), self.version.frozen()].into_iter().flatten();

@@ -16,17 +16,17 @@ const MIN_BULK_CHANGES: usize = 8;
 /// Maximum number of changes per bulk write, so that a background thread can be throttled in between.
 const MAX_BULK_CHANGES: usize = 512;
 
-type FileTable<'t> = redb::Table<'t, &'static [u8], &'static [u8]>;
+type WritableRedbTable<'t> = redb::Table<'t, &'static [u8], &'static [u8]>;
 
 /// A record change with its redb key (`place`).
-struct KeyedChange<'a> {
+struct ChangeWithRedbKey<'a> {
     place: Vec<u8>,
     table: Table,
     key: &'a [u8],
     value: Option<&'a [u8]>,
 }
 
-impl KeyedChange<'_> {
+impl ChangeWithRedbKey<'_> {
     fn kind(&self) -> (Table, bool) {
         (self.table, self.value.is_some())
     }
@@ -47,7 +47,7 @@ pub(super) fn write(database: &Database, committed: &UnsyncedOverlay) -> Result<
         let mut changes = Vec::new();
         for table in tables {
             for (key, value) in committed.range(table, Bound::Unbounded, Bound::Unbounded) {
-                changes.push(KeyedChange {
+                changes.push(ChangeWithRedbKey {
                     place: tables::file_key(table, key),
                     table,
                     key,
@@ -79,8 +79,8 @@ pub(super) fn write(database: &Database, committed: &UnsyncedOverlay) -> Result<
 /// Writes changes that are either all inserts or all removals. Changes to a queue are adjacent in the file, so they are
 /// written in bulk with a single B-tree descent.
 fn write_alike(
-    file: &mut FileTable<'_>,
-    mut changes: &[KeyedChange<'_>],
+    file: &mut WritableRedbTable<'_>,
+    mut changes: &[ChangeWithRedbKey<'_>],
 ) -> Result<(), redb::Error> {
     while !changes.is_empty() {
         rest();
@@ -98,7 +98,10 @@ fn write_alike(
     Ok(())
 }
 
-fn write_one(file: &mut FileTable<'_>, change: &KeyedChange<'_>) -> Result<(), redb::StorageError> {
+fn write_one(
+    file: &mut WritableRedbTable<'_>,
+    change: &ChangeWithRedbKey<'_>,
+) -> Result<(), redb::StorageError> {
     match change.stored() {
         Some(stored) => file.insert(change.place.as_slice(), stored.as_slice()).map(drop),
         None => file.remove(change.place.as_slice()).map(drop),
@@ -107,8 +110,8 @@ fn write_one(file: &mut FileTable<'_>, change: &KeyedChange<'_>) -> Result<(), r
 
 /// Bulk-inserts the leading changes if enough of them fall between the same two records. Returns how many.
 fn insert_neighbours(
-    file: &mut FileTable<'_>,
-    changes: &[KeyedChange<'_>],
+    file: &mut WritableRedbTable<'_>,
+    changes: &[ChangeWithRedbKey<'_>],
 ) -> Result<usize, redb::Error> {
     let mut gap = file.lower_bound_mut(Bound::Included(changes[0].place.as_slice()))?;
     let fitting = gap.peek_next()?.map_or(changes.len(), |(next, _)| {
@@ -124,8 +127,8 @@ fn insert_neighbours(
 
 /// Bulk-removes the leading keys if enough of them have no surviving record in between. Returns how many.
 fn remove_neighbours(
-    file: &mut FileTable<'_>,
-    changes: &[KeyedChange<'_>],
+    file: &mut WritableRedbTable<'_>,
+    changes: &[ChangeWithRedbKey<'_>],
 ) -> Result<usize, redb::Error> {
     let span = |count: usize| changes[0].place.as_slice()..=changes[count - 1].place.as_slice();
     let (mut count, mut at) = (changes.len(), 0);

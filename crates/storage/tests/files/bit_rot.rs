@@ -7,7 +7,7 @@ use crate::common::{applied, commit_batch, dump, model, open_log, open_state, ru
 use conclave_storage::{MetaKey, STATE_FILE};
 
 const LOG: &str = "log/0000000000000001";
-use conclave_testkit::{FatalLog, SeededRng, SimDisk};
+use conclave_testkit::{FatalErrorRecorder, SeededRng, SimDisk};
 
 const VOTE: MetaKey = MetaKey::new("vote");
 
@@ -15,7 +15,7 @@ const VOTE: MetaKey = MetaKey::new("vote");
 fn log_disk(closed: bool) -> SimDisk {
     let disk = SimDisk::default();
     run(async {
-        let log = open_log(&disk, &FatalLog::default()).unwrap();
+        let log = open_log(&disk, &FatalErrorRecorder::default()).unwrap();
         for index in 0..60u64 {
             let bytes = SeededRng::new(index).bytes(200);
             log.append_synced(vec![(index, bytes.into())]).await.unwrap();
@@ -31,7 +31,7 @@ fn log_disk(closed: bool) -> SimDisk {
 /// Returns a disk with a closed state file that holds 20 batches.
 fn state_disk() -> SimDisk {
     let disk = SimDisk::default();
-    let state = open_state(&disk, &FatalLog::default()).unwrap();
+    let state = open_state(&disk, &FatalErrorRecorder::default()).unwrap();
     (1..=20).for_each(|batch| commit_batch(&state, batch));
     state.sync();
     drop(state);
@@ -71,8 +71,9 @@ fn a_flipped_bit_in_the_log_is_refused_or_harmless() {
             let disk = whole.copy();
             let at = flip(&disk, LOG, &mut dice);
             let outcome = run(async {
-                let opened =
-                    catch_unwind(AssertUnwindSafe(|| open_log(&disk, &FatalLog::default())));
+                let opened = catch_unwind(AssertUnwindSafe(|| {
+                    open_log(&disk, &FatalErrorRecorder::default())
+                }));
                 let Ok(opened) = opened else { return "panic" };
                 let Ok(log) = opened else { return "refused" };
                 let count = log.entries(.., usize::MAX).len();
@@ -98,7 +99,7 @@ fn a_flipped_bit_in_the_state_is_refused_stops_the_node_or_is_harmless() {
     let (mut outcomes, mut dice) = (BTreeMap::new(), SeededRng::new(6));
     let whole = state_disk();
     for _ in 0..scaled(1_000, 10_000) {
-        let (disk, fatal) = (whole.copy(), FatalLog::default());
+        let (disk, fatal) = (whole.copy(), FatalErrorRecorder::default());
         let at = flip(&disk, STATE_FILE, &mut dice);
         let outcome = catch_unwind(AssertUnwindSafe(|| {
             let Ok(state) = open_state(&disk, &fatal) else { return "refused" };

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use conclave_core::state::records::{MemoryRecords, Records, RecordsRead, Table};
 use conclave_storage::{LogFile, OpenError, StateFile};
-use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SeededRng, SimDisk, TaskSpawner};
+use conclave_testkit::{
+    FatalErrorRecorder, ManualClock, SMALL_LOG, SeededRng, SimDisk, TaskSpawner,
+};
 
 /// Runs a test on one thread, writer task included, in virtual time.
 pub fn run<T>(test: impl Future<Output = T>) -> T {
@@ -18,17 +20,17 @@ pub fn scaled(ci: u64, full: u64) -> u64 {
     if std::env::var("CONCLAVE_TEST_SCALE").as_deref() == Ok("full") { full } else { ci }
 }
 
-pub fn open_log(disk: &SimDisk, fatal: &FatalLog) -> Result<LogFile, OpenError> {
+pub fn open_log(disk: &SimDisk, fatal: &FatalErrorRecorder) -> Result<LogFile, OpenError> {
     LogFile::open(Arc::new(disk.clone()), &TaskSpawner, fatal.hook(), SMALL_LOG)
 }
 
-pub fn open_state(disk: &SimDisk, fatal: &FatalLog) -> Result<StateFile, OpenError> {
+pub fn open_state(disk: &SimDisk, fatal: &FatalErrorRecorder) -> Result<StateFile, OpenError> {
     open_state_at(disk, fatal, Arc::new(ManualClock::default()))
 }
 
 pub fn open_state_at(
     disk: &SimDisk,
-    fatal: &FatalLog,
+    fatal: &FatalErrorRecorder,
     clock: Arc<ManualClock>,
 ) -> Result<StateFile, OpenError> {
     StateFile::open(Arc::new(disk.clone()), clock, fatal.hook())

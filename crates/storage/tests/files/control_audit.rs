@@ -5,13 +5,15 @@ use std::path::Path;
 use std::sync::Arc;
 
 use conclave_core::audit::AuditRecord;
-use conclave_core::audit::journal::AuditJournal;
-use conclave_core::audit::journal::search::{AuditSearchQuery, AuditSearchResult, RecordCollector};
+use conclave_core::audit::journal::DataPlaneLog;
+use conclave_core::audit::journal::search::{
+    AuditSearchQuery, AuditSearchResult, NewestRecordCollector,
+};
 use conclave_core::ids::{PrincipalId, RequestId};
 use conclave_storage::audit::journal::{Anchor, Anchors, AuditVerifyError, verify};
 use conclave_storage::limits::CHANGES_FILE_BYTES;
 use conclave_storage::{AUDIT_DIRECTORY, AuditLogFiles, AuditScrubState, Disk, JournalConfig};
-use conclave_testkit::{FatalLog, ManualClock, SeededRng, SimDisk};
+use conclave_testkit::{FatalErrorRecorder, ManualClock, SeededRng, SimDisk};
 
 use crate::common::scaled;
 use crate::journal::sized;
@@ -48,7 +50,8 @@ fn open(disk: &SimDisk) -> AuditLogFiles {
         answers_wait: false,
     };
     let clock = Arc::new(ManualClock::default());
-    AuditLogFiles::open(Arc::new(disk.clone()), clock, config, FatalLog::default().hook()).unwrap()
+    AuditLogFiles::open(Arc::new(disk.clone()), clock, config, FatalErrorRecorder::default().hook())
+        .unwrap()
 }
 
 /// Returns a disk that holds all of `records`, in files of `each` records.
@@ -218,7 +221,7 @@ fn old_files_go_and_a_search_says_so() {
             limit,
             anchors: None,
         };
-        let mut newest = RecordCollector::of(&search);
+        let mut newest = NewestRecordCollector::of(&search);
         files.search(35, &search, &mut newest).unwrap();
         let AuditSearchResult { records, kept_since_ms, .. } = newest.found();
         (records.iter().map(|record| record.seq).collect::<Vec<_>>(), kept_since_ms)

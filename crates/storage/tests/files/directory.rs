@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use crate::common::{entry, run, scaled};
 use conclave_storage::{
-    Disk, FsDisk, LogFile, OpenError, OpenMode, SnapshotStore, StateFile, ThreadSpawner,
+    Disk, FsDisk, LogFile, OpenError, OpenMode, SnapshotTempDir, StateFile, ThreadSpawner,
     read_small_file, write_small_file_atomically,
 };
-use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SimDisk};
+use conclave_testkit::{FatalErrorRecorder, ManualClock, SMALL_LOG, SimDisk};
 
 fn mode(path: &Path) -> u32 {
     fs::metadata(path).unwrap().mode() & 0o7777
@@ -22,11 +22,11 @@ fn all_files_are_for_the_owner_alone() {
     let parent = tempfile::tempdir().unwrap();
     let root = parent.path().join("data");
     let disk = Arc::new(FsDisk::open(&root).unwrap());
-    let fatal = FatalLog::default();
+    let fatal = FatalErrorRecorder::default();
     let log = LogFile::open(disk.clone(), &ThreadSpawner, fatal.hook(), SMALL_LOG).unwrap();
     let clock = Arc::new(ManualClock::default());
     let state = StateFile::open(disk.clone(), clock, fatal.hook()).unwrap();
-    let snapshots = SnapshotStore::open(disk.clone()).unwrap();
+    let snapshots = SnapshotTempDir::open(disk.clone()).unwrap();
     let stream = conclave_storage::SnapshotStream::new(state.read(), Vec::new());
     let _snapshot = snapshots.build(stream).unwrap();
     write_small_file_atomically(&*disk, "node.json", b"{}").unwrap();
@@ -79,7 +79,7 @@ fn a_directory_that_cannot_be_made_is_named() {
 fn a_foreign_file_in_the_log_is_refused_and_left_alone() {
     let parent = tempfile::tempdir().unwrap();
     let disk = Arc::new(FsDisk::open(parent.path().join("data")).unwrap());
-    let fatal = FatalLog::default();
+    let fatal = FatalErrorRecorder::default();
     let open = || LogFile::open(disk.clone(), &ThreadSpawner, fatal.hook(), SMALL_LOG);
     run(open().unwrap().close()).unwrap();
     for (name, content) in [("notes", &b"mine"[..]), ("0000000000000002", &[7; 5_000])] {

@@ -9,18 +9,18 @@ use conclave_core::audit::journal::search::{
     AuditReadRequest, AuditSearchQuery, AuditSearchRecord,
 };
 use conclave_core::audit::journal::{
-    AuditJournal, AuditOutcome, HashChainPosition, JournalBlocked, JournalFrame, JournalRecord,
-    LINK_BYTES, Operation, append_frame, link, read_frame,
+    AuditLogUnwritable, AuditOutcome, DataPlaneLog, DataPlaneRecord, DecodedDataAuditRecord,
+    HashChainPosition, LINK_BYTES, Operation, append_frame, link, read_frame,
 };
 use conclave_core::ids::PrincipalId;
 use conclave_core::ports::platform::Clock;
 use conclave_storage::audit::journal::{Anchor, Anchors, verify};
 use conclave_storage::limits::AUDIT_SYNC_INTERVAL;
 use conclave_storage::{
-    AUDIT_DIRECTORY, AuditJournals, Disk, JournalConfig, JournalFile, OpenError,
+    AUDIT_DIRECTORY, AuditJournals, Disk, JournalConfig, OpenError, WorkerAuditJournal,
     write_small_file_atomically,
 };
-use conclave_testkit::{FatalLog, ManualClock, SeededRng, SimDisk};
+use conclave_testkit::{FatalErrorRecorder, ManualClock, SeededRng, SimDisk};
 
 use crate::common::{run, scaled};
 use crate::control_audit::{chain, written};
@@ -36,7 +36,7 @@ const LARGE: u64 = 1 << 30;
 /// Test fixture: a simulated disk and the settings for opening journals on it.
 struct JournalFixture {
     disk: SimDisk,
-    fatal: FatalLog,
+    fatal: FatalErrorRecorder,
     clock: Arc<ManualClock>,
     workers: u32,
     keep_bytes: u64,
@@ -45,7 +45,8 @@ struct JournalFixture {
 
 impl JournalFixture {
     fn new(keep_bytes: u64) -> JournalFixture {
-        let (disk, fatal, clock) = (SimDisk::default(), FatalLog::default(), Arc::default());
+        let (disk, fatal, clock) =
+            (SimDisk::default(), FatalErrorRecorder::default(), Arc::default());
         JournalFixture { disk, fatal, clock, workers: 1, keep_bytes, answers_wait: false }
     }
 
@@ -68,7 +69,7 @@ impl JournalFixture {
     }
 
     /// The journal of worker 1.
-    fn first(&self) -> Arc<JournalFile> {
+    fn first(&self) -> Arc<WorkerAuditJournal> {
         self.open().all()[0].clone()
     }
 
@@ -81,7 +82,7 @@ impl JournalFixture {
     }
 
     /// Returns all of a worker's records, and whether the hash chain is intact across all its segments.
-    fn records(&self, worker: u32) -> (Vec<JournalFrame>, bool) {
+    fn records(&self, worker: u32) -> (Vec<DecodedDataAuditRecord>, bool) {
         let (mut frames, mut holds, mut head) = (Vec::new(), true, None::<[u8; LINK_BYTES]>);
         for name in
             self.names().iter().filter(|name| name.starts_with(&format!("uses-{worker:02}-")))
@@ -92,7 +93,9 @@ impl JournalFixture {
             holds &= link(&[&prev, &bytes[..HEADER - 2 * LINK_BYTES]].concat()) == check;
             let mut at = HEADER;
             while let Ok(frame) = read_frame(&bytes[at - LINK_BYTES..]) {
-                holds &= frames.last().is_none_or(|last: &JournalFrame| last.seq + 1 == frame.seq);
+                holds &= frames
+                    .last()
+                    .is_none_or(|last: &DecodedDataAuditRecord| last.seq + 1 == frame.seq);
                 at += frame.bytes;
                 frames.push(frame);
             }
@@ -111,7 +114,7 @@ impl JournalFixture {
 
     fn crash(&mut self, seed: u64) {
         self.disk = self.disk.crash(seed);
-        self.fatal = FatalLog::default();
+        self.fatal = FatalErrorRecorder::default();
     }
 }
 
@@ -127,8 +130,8 @@ fn links(bytes: &[u8]) -> ([u8; LINK_BYTES], [u8; LINK_BYTES]) {
 }
 
 /// Builds a key use record that tests can identify by its `bytes` field.
-pub fn sized(bytes: u64) -> JournalRecord {
-    JournalRecord {
+pub fn sized(bytes: u64) -> DataPlaneRecord {
+    DataPlaneRecord {
         details: Default::default(),
         at_ms: 5,
         index: 9,
@@ -143,7 +146,7 @@ pub fn sized(bytes: u64) -> JournalRecord {
     }
 }
 
-fn write(journal: &JournalFile, sizes: impl IntoIterator<Item = u64>) {
+fn write(journal: &WorkerAuditJournal, sizes: impl IntoIterator<Item = u64>) {
     sizes.into_iter().for_each(|size| journal.append(&[sized(size)]).unwrap());
 }
 
@@ -156,7 +159,7 @@ fn a_batch_is_one_write_and_comes_back() {
     let world = JournalFixture::new(LARGE);
     let journal = world.first();
     let before = world.disk.writes();
-    let refused = JournalRecord {
+    let refused = DataPlaneRecord {
         verdict: AuditOutcome::Refused,
         reason: Some("KEY_STATE".into()),
         ..sized(1)
@@ -297,7 +300,7 @@ fn a_search_finds_the_newest_in_all_segments() {
     let journals = world.open();
     for size in 0..48 {
         world.clock.advance_ms(1_000);
-        let one = JournalRecord { at_ms: world.clock.wall_ms(), ..sized(size) };
+        let one = DataPlaneRecord { at_ms: world.clock.wall_ms(), ..sized(size) };
         journals.all()[size as usize % 2].append(&[one]).unwrap();
     }
     assert!(world.names().len() > 4, "{:?}", world.names());
@@ -330,7 +333,7 @@ fn records_are_read_in_order_a_portion_at_a_time() {
     let write = |sizes: std::ops::Range<u64>| {
         for size in sizes {
             world.clock.advance_ms(1_000);
-            let one = JournalRecord { at_ms: world.clock.wall_ms(), ..sized(size) };
+            let one = DataPlaneRecord { at_ms: world.clock.wall_ms(), ..sized(size) };
             journals.all()[size as usize % 2].append(&[one]).unwrap();
         }
         journals.sync();
@@ -511,7 +514,7 @@ fn a_full_disk_blocks_and_room_unblocks() {
         }
         match journal.append(&[sized(size)]) {
             Ok(()) => done.push(size),
-            Err(JournalBlocked) => {
+            Err(AuditLogUnwritable) => {
                 refused += 1;
                 assert!(journal.is_blocked());
             }
@@ -581,7 +584,7 @@ fn a_sync_that_fails_between_two_segments_is_fatal() {
     let journal = world.first();
     write(&journal, 0..9);
     world.disk.fail_syncs_from(world.disk.syncs());
-    assert_eq!(journal.append(&[sized(9)]), Err(JournalBlocked));
+    assert_eq!(journal.append(&[sized(9)]), Err(AuditLogUnwritable));
     assert!(world.fatal.reason().unwrap().contains("a sync failed"));
 }
 

@@ -10,7 +10,7 @@ use crate::common::{applied, commit_batch, dump, model, run, scaled};
 use conclave_storage::{
     DirectoryLock, FsDisk, LogFile, MetaKey, StateFile, ThreadSpawner, write_small_file_atomically,
 };
-use conclave_testkit::{FatalLog, ManualClock, SMALL_LOG, SeededRng, TaskSpawner};
+use conclave_testkit::{FatalErrorRecorder, ManualClock, SMALL_LOG, SeededRng, TaskSpawner};
 
 /// Environment variable that passes the data directory to the child process.
 const DIRECTORY: &str = "CONCLAVE_STORAGE_KILL_DIRECTORY";
@@ -39,7 +39,7 @@ fn child() {
     let Ok(directory) = std::env::var(DIRECTORY) else { return };
     let _lock = DirectoryLock::acquire(Path::new(&directory)).unwrap();
     let disk = Arc::new(FsDisk::open(&directory).unwrap());
-    let fatal = FatalLog::default();
+    let fatal = FatalErrorRecorder::default();
     let log = LogFile::open(disk.clone(), &ThreadSpawner, fatal.hook(), SMALL_LOG).unwrap();
     let clock = Arc::new(ManualClock::default());
     let state = StateFile::open(disk.clone(), clock, fatal.hook()).unwrap();
@@ -139,7 +139,7 @@ impl AcknowledgedWrites {
 
 fn verify(directory: &Path, acknowledged: &AcknowledgedWrites, context: &str) {
     let disk = Arc::new(FsDisk::open(directory).unwrap());
-    let fatal = FatalLog::default();
+    let fatal = FatalErrorRecorder::default();
     let clock = Arc::new(ManualClock::default());
     run(async {
         let log = LogFile::open(disk.clone(), &TaskSpawner, fatal.hook(), SMALL_LOG).unwrap();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::common::{entry, open_log, run};
 use conclave_storage::{Disk, LOG_DIRECTORY, LogFailure, LogFile, LogOptions, MetaKey, OpenError};
-use conclave_testkit::{FatalLog, SMALL_LOG, SimDisk, TaskSpawner};
+use conclave_testkit::{FatalErrorRecorder, SMALL_LOG, SimDisk, TaskSpawner};
 
 /// Frames begin at multiples of this.
 const BLOCK: usize = 4096;
@@ -17,8 +17,8 @@ const BYTES_BEFORE_AN_ENTRY: usize = 20 + 17 + 8;
 const VOTE: MetaKey = MetaKey::new("vote");
 const COMMITTED: MetaKey = MetaKey::new("committed");
 
-fn fresh() -> (SimDisk, FatalLog, LogFile) {
-    let (disk, fatal) = (SimDisk::default(), FatalLog::default());
+fn fresh() -> (SimDisk, FatalErrorRecorder, LogFile) {
+    let (disk, fatal) = (SimDisk::default(), FatalErrorRecorder::default());
     let log = open_log(&disk, &fatal).unwrap();
     (disk, fatal, log)
 }
@@ -269,14 +269,14 @@ async fn long() -> SimDisk {
 fn purging_deletes_whole_segments_and_keeps_what_stands_in_them() {
     run(async {
         let disk = long().await;
-        let log = open_log(&disk, &FatalLog::default()).unwrap();
+        let log = open_log(&disk, &FatalErrorRecorder::default()).unwrap();
         let before = segments(&disk);
         log.purge_to(150, Vec::new()).await.unwrap();
         let after = segments(&disk);
         assert!(after.len() < before.len() / 2, "{after:?}");
         assert_eq!(after.last(), before.last());
         log.append_synced(numbered(200..201)).await.unwrap();
-        let found = open_log(&disk.crash(1), &FatalLog::default()).unwrap();
+        let found = open_log(&disk.crash(1), &FatalErrorRecorder::default()).unwrap();
         assert_eq!((found.first_index(), found.last_index()), (Some(151), Some(200)));
         assert_eq!(
             found.meta(VOTE).as_deref(),
@@ -304,7 +304,7 @@ fn a_damaged_or_missing_segment_is_found_at_open() {
         run(async {
             let disk = long().await;
             damage(&disk, &segments(&disk)[2]);
-            let error = open_log(&disk, &FatalLog::default()).unwrap_err();
+            let error = open_log(&disk, &FatalErrorRecorder::default()).unwrap_err();
             assert!(matches!(error, OpenError::Damaged { .. }), "{what}: {error}");
             assert!(error.to_string().contains(expected), "{what}: {error}");
         });
@@ -314,7 +314,7 @@ fn a_damaged_or_missing_segment_is_found_at_open() {
 /// Embeds a frame from a log with `salt` in an entry, zeroes the block before it, and returns whether the log still
 /// opens, treating the damage as a torn write.
 async fn opens_with_a_planted_frame(salt: u64) -> bool {
-    let (disk, fatal) = (SimDisk::default(), FatalLog::default());
+    let (disk, fatal) = (SimDisk::default(), FatalErrorRecorder::default());
     let options = LogOptions { salt, ..SMALL_LOG };
     let other = LogFile::open(Arc::new(disk.clone()), &TaskSpawner, fatal.hook(), options).unwrap();
     for index in 0..4 {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::common::{entry, open_log, run, scaled};
 use conclave_storage::{Disk, LOG_DIRECTORY, LogFailure, LogFile, MetaKey};
-use conclave_testkit::{FatalLog, SeededRng, SimDisk};
+use conclave_testkit::{FatalErrorRecorder, SeededRng, SimDisk};
 
 const VOTE: MetaKey = MetaKey::new("vote");
 const PURGED_ID: MetaKey = MetaKey::new("purged-id");
@@ -167,7 +167,7 @@ fn whatever_the_crash_leaves_is_a_prefix_with_all_that_was_acknowledged() {
     let steps = steps(seed, count);
     let whole = run(async {
         let disk = SimDisk::default();
-        let log = open_log(&disk, &FatalLog::default()).unwrap();
+        let log = open_log(&disk, &FatalErrorRecorder::default()).unwrap();
         assert_eq!(perform(&log, &steps, 0).await.0, count);
         log.close().await.unwrap();
         disk.calls()
@@ -178,21 +178,21 @@ fn whatever_the_crash_leaves_is_a_prefix_with_all_that_was_acknowledged() {
         for variant in 0..scaled(1, 8) {
             let context = format!("seed {seed}, stop at call {stop}, variant {variant}");
             run(async {
-                let (disk, fatal) = (SimDisk::default(), FatalLog::default());
+                let (disk, fatal) = (SimDisk::default(), FatalErrorRecorder::default());
                 disk.stop_at_call(stop);
                 let (asked, acknowledged) = match open_log(&disk, &fatal) {
                     Ok(log) => perform(&log, &steps, 0).await,
                     Err(_) => (0, 0),
                 };
                 let disk = disk.crash(stop * 1_000 + variant);
-                let log = open_log(&disk, &FatalLog::default())
+                let log = open_log(&disk, &FatalErrorRecorder::default())
                     .unwrap_or_else(|error| panic!("{context}: {error}"));
                 let kept = found(&log, &steps, asked, acknowledged, &context);
                 partial += usize::from(kept < asked);
                 // The reopened log must accept the remaining steps.
                 assert_eq!(perform(&log, &steps, kept).await.0, count, "{context}");
                 log.close().await.unwrap();
-                let log = open_log(&disk, &FatalLog::default()).unwrap();
+                let log = open_log(&disk, &FatalErrorRecorder::default()).unwrap();
                 assert_eq!(LogModel::of(&log), LogModel::after(&steps), "{context}");
             });
         }
@@ -204,12 +204,12 @@ fn whatever_the_crash_leaves_is_a_prefix_with_all_that_was_acknowledged() {
 async fn crash_at_an_acknowledgement(commit_delay: Duration) -> (Option<u64>, Option<Vec<u8>>) {
     let disk = SimDisk::default();
     disk.set_commit_delay(commit_delay);
-    let log = open_log(&disk, &FatalLog::default()).unwrap();
+    let log = open_log(&disk, &FatalErrorRecorder::default()).unwrap();
     log.append_synced(vec![(1, entry("one"))]).await.unwrap();
     assert_eq!(log.synced_index(), Some(1));
     log.write_meta(vec![(VOTE, Some(vec![9]))]).await.unwrap();
     assert_eq!(log.meta(VOTE), Some(vec![9]));
-    let log = open_log(&disk.crash(1), &FatalLog::default()).unwrap();
+    let log = open_log(&disk.crash(1), &FatalErrorRecorder::default()).unwrap();
     (log.last_index(), log.meta(VOTE))
 }
 
@@ -239,11 +239,11 @@ fn a_torn_write_is_seen() -> bool {
     (0..30).all(|seed| {
         run(async {
             let disk = SimDisk::default();
-            let log = open_log(&disk, &FatalLog::default()).unwrap();
+            let log = open_log(&disk, &FatalErrorRecorder::default()).unwrap();
             log.append_synced(vec![(1, entry("one"))]).await.unwrap();
             disk.stop_at_call(disk.calls() + 1);
             log.append_synced(vec![(2, large.clone())]).await.unwrap_err();
-            let found = open_log(&disk.crash(seed), &FatalLog::default()).unwrap();
+            let found = open_log(&disk.crash(seed), &FatalErrorRecorder::default()).unwrap();
             found.entry(1) == Some(entry("one"))
                 && found.entry(2).is_none_or(|found| found == large)
         })
@@ -272,14 +272,14 @@ fn a_second_crash_while_recovering_loses_nothing_either() {
             let (mut asked, mut acknowledged) = (0, 0);
             for round in 0..6 {
                 disk.stop_at_call(1 + dice.below(120));
-                if let Ok(log) = open_log(&disk, &FatalLog::default()) {
+                if let Ok(log) = open_log(&disk, &FatalErrorRecorder::default()) {
                     let context = format!("seed {seed}, round {round}");
                     let kept = found(&log, &steps, asked, acknowledged, &context);
                     (asked, acknowledged) = perform(&log, &steps, kept).await;
                 }
                 disk = disk.crash(dice.roll());
             }
-            let log = open_log(&disk, &FatalLog::default()).unwrap();
+            let log = open_log(&disk, &FatalErrorRecorder::default()).unwrap();
             found(&log, &steps, asked, acknowledged, &format!("seed {seed}, end"));
         });
     }
@@ -290,7 +290,7 @@ fn a_failed_sync_stops_the_node_and_acknowledges_nothing_it_should_not() {
     let steps = steps(7, 250);
     let syncs = run(async {
         let disk = SimDisk::default();
-        let log = open_log(&disk, &FatalLog::default()).unwrap();
+        let log = open_log(&disk, &FatalErrorRecorder::default()).unwrap();
         perform(&log, &steps, 0).await;
         disk.syncs()
     });
@@ -298,7 +298,7 @@ fn a_failed_sync_stops_the_node_and_acknowledges_nothing_it_should_not() {
     for first in 0..syncs {
         run(async {
             let context = format!("sync {first} fails");
-            let (disk, fatal) = (SimDisk::default(), FatalLog::default());
+            let (disk, fatal) = (SimDisk::default(), FatalErrorRecorder::default());
             disk.fail_syncs_from(first);
             let Ok(log) = open_log(&disk, &fatal) else {
                 assert!(first < 10, "{context}: only the creation syncs before the writer runs");
@@ -309,7 +309,7 @@ fn a_failed_sync_stops_the_node_and_acknowledges_nothing_it_should_not() {
             assert!(matches!(later, Err(LogFailure::Failed(_))), "{context}: {later:?}");
             let reason = fatal.reason().unwrap_or_else(|| panic!("{context}: nobody was told"));
             assert!(reason.contains("simulated I/O error in sync"), "{context}: {reason}");
-            let log = open_log(&disk.crash(first), &FatalLog::default()).unwrap();
+            let log = open_log(&disk.crash(first), &FatalErrorRecorder::default()).unwrap();
             found(&log, &steps, asked, acknowledged, &context);
         });
     }
@@ -320,7 +320,7 @@ fn the_same_seed_gives_the_same_bytes() {
     let bytes = || {
         run(async {
             let disk = SimDisk::default();
-            let log = open_log(&disk, &FatalLog::default()).unwrap();
+            let log = open_log(&disk, &FatalErrorRecorder::default()).unwrap();
             perform(&log, &steps(3, 60), 0).await;
             let disk = disk.crash(3);
             let names = disk.list(LOG_DIRECTORY).unwrap();

@@ -9,17 +9,17 @@ use conclave_core::state::records::{Records, Table};
 use conclave_storage::limits::MAX_READ_AGE_MS;
 use conclave_storage::snapshot::{SNAPSHOT_DIRECTORY, SnapshotItem};
 use conclave_storage::{
-    Disk, SnapshotError, SnapshotFile, SnapshotStore, SnapshotStream, StateFile,
+    Disk, SnapshotError, SnapshotFile, SnapshotStream, SnapshotTempDir, StateFile,
 };
-use conclave_testkit::{FatalLog, ManualClock, SeededRng, SimDisk};
+use conclave_testkit::{FatalErrorRecorder, ManualClock, SeededRng, SimDisk};
 
-fn store(disk: &SimDisk) -> SnapshotStore {
-    SnapshotStore::open(Arc::new(disk.clone())).unwrap()
+fn store(disk: &SimDisk) -> SnapshotTempDir {
+    SnapshotTempDir::open(Arc::new(disk.clone())).unwrap()
 }
 
 fn state_with(batches: u64) -> (SimDisk, StateFile) {
     let disk = SimDisk::default();
-    let state = open_state(&disk, &FatalLog::default()).unwrap();
+    let state = open_state(&disk, &FatalErrorRecorder::default()).unwrap();
     (1..=batches).for_each(|batch| commit_batch(&state, batch));
     (disk, state)
 }
@@ -38,7 +38,7 @@ fn install(target: &StateFile, snapshot: &SnapshotFile) -> Result<(), SnapshotEr
 }
 
 fn receive(
-    store: &SnapshotStore,
+    store: &SnapshotTempDir,
     bytes: &[u8],
     piece: usize,
 ) -> Result<SnapshotFile, SnapshotError> {
@@ -275,7 +275,7 @@ fn is_record(item: &Result<SnapshotItem, SnapshotError>) -> bool {
 fn an_export_that_takes_too_long_ends_with_an_error() {
     let clock = Arc::new(ManualClock::default());
     let disk = SimDisk::default();
-    let state = open_state_at(&disk, &FatalLog::default(), clock.clone()).unwrap();
+    let state = open_state_at(&disk, &FatalErrorRecorder::default(), clock.clone()).unwrap();
     commit_batch(&state, 1);
     let (slow, patient) = (stream(&state), stream(&state).with_time_limit_factor(2));
     clock.advance_ms(MAX_READ_AGE_MS + 1);
@@ -328,7 +328,7 @@ fn views_of_the_old_file_stay_valid_after_an_installation() {
     assert_eq!(dump(&target.read()), dump(&model(10)));
     drop(view);
     target.sync();
-    let reopened = open_state(&disk.crash(0), &FatalLog::default()).unwrap();
+    let reopened = open_state(&disk.crash(0), &FatalErrorRecorder::default()).unwrap();
     assert_eq!(dump(&reopened.read()), dump(&model(10)));
 }
 
@@ -336,10 +336,10 @@ fn views_of_the_old_file_stay_valid_after_an_installation() {
 fn a_crash_during_building_or_installing_leaves_the_old_or_the_new() {
     // Returns whether the installation was acknowledged.
     let work = |disk: &SimDisk, source: &StateFile| -> bool {
-        let fatal = FatalLog::default();
+        let fatal = FatalErrorRecorder::default();
         let done = catch_unwind(AssertUnwindSafe(|| {
             let target = open_state(disk, &fatal).ok()?;
-            let snapshots = SnapshotStore::open(Arc::new(disk.clone())).ok()?;
+            let snapshots = SnapshotTempDir::open(Arc::new(disk.clone())).ok()?;
             let snapshot = snapshots.build(stream(source)).ok()?;
             install(&target, &snapshot).ok()
         }));
@@ -364,7 +364,7 @@ fn a_crash_during_building_or_installing_leaves_the_old_or_the_new() {
             disk.stop_at_call(stop);
             let acknowledged = work(&disk, &source);
             let disk = disk.crash(SeededRng::new(stop * 1_000 + variant).roll());
-            let state = open_state(&disk, &FatalLog::default())
+            let state = open_state(&disk, &FatalErrorRecorder::default())
                 .unwrap_or_else(|error| panic!("{context}: {error}"));
             let found = applied(&state);
             assert!(found == 25 || (found == 4 && !acknowledged), "{context}: {found}");

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::common::{applied, apply_batch, commit_batch, dump, model, open_state, scaled};
 use conclave_core::state::records::{MemoryRecords, Records, RecordsRead, Table};
 use conclave_storage::{ApplyTxn, FsDisk, ReadTxn, STATE_FILE, StateFile};
-use conclave_testkit::{FatalLog, ManualClock, SeededRng, SimDisk};
+use conclave_testkit::{FatalErrorRecorder, ManualClock, SeededRng, SimDisk};
 
 #[test]
 fn handles_travel_between_threads() {
@@ -17,14 +17,14 @@ fn handles_travel_between_threads() {
     travels::<ReadTxn>();
     moves::<ApplyTxn>();
     travels::<conclave_storage::LogFile>();
-    travels::<conclave_storage::SnapshotStore>();
+    travels::<conclave_storage::SnapshotTempDir>();
     travels::<conclave_storage::SnapshotFile>();
 }
 
 #[test]
 fn a_transaction_reads_like_the_records_in_memory() {
     for seed in 0..scaled(20, 200) {
-        let state = open_state(&SimDisk::default(), &FatalLog::default()).unwrap();
+        let state = open_state(&SimDisk::default(), &FatalErrorRecorder::default()).unwrap();
         let mut memory = MemoryRecords::default();
         let mut dice = SeededRng::new(seed);
         for batch in 1..=8 {
@@ -62,7 +62,7 @@ fn model_of(state: &StateFile) -> MemoryRecords {
 #[test]
 fn a_queue_begins_where_its_first_record_is() {
     for seed in 0..scaled(20, 200) {
-        let state = open_state(&SimDisk::default(), &FatalLog::default()).unwrap();
+        let state = open_state(&SimDisk::default(), &FatalErrorRecorder::default()).unwrap();
         let mut memory = MemoryRecords::default();
         let mut dice = SeededRng::new(seed);
         for batch in 0..60u64 {
@@ -101,7 +101,7 @@ fn a_queue_begins_where_its_first_record_is() {
 #[test]
 fn long_rows_of_changes_read_like_the_records_in_memory() {
     for seed in 0..scaled(6, 200) {
-        let state = open_state(&SimDisk::default(), &FatalLog::default()).unwrap();
+        let state = open_state(&SimDisk::default(), &FatalErrorRecorder::default()).unwrap();
         let (mut memory, mut dice) = (MemoryRecords::default(), SeededRng::new(seed));
         for batch in 0..60 {
             let (before, view) = (dump(&memory), state.read());
@@ -128,7 +128,7 @@ fn long_rows_of_changes_read_like_the_records_in_memory() {
 
 #[test]
 fn a_view_stays_as_it_is_though_what_it_shows_is_synced() {
-    let state = open_state(&SimDisk::default(), &FatalLog::default()).unwrap();
+    let state = open_state(&SimDisk::default(), &FatalErrorRecorder::default()).unwrap();
     commit_batch(&state, 1);
     state.sync();
     assert_eq!(state.unsynced_records(), 0);
@@ -146,7 +146,7 @@ fn a_view_stays_as_it_is_though_what_it_shows_is_synced() {
 fn others_read_and_commit_while_a_sync_runs() {
     for seed in 0..scaled(20, 200) {
         let disk = SimDisk::default();
-        let state = open_state(&disk, &FatalLog::default()).unwrap();
+        let state = open_state(&disk, &FatalErrorRecorder::default()).unwrap();
         let mut dice = SeededRng::new(seed);
         let (mut batch, mut synced) = (0, 0);
         let commit = |batch: &mut u64| {
@@ -165,7 +165,7 @@ fn others_read_and_commit_while_a_sync_runs() {
             drop(sync.finish());
             assert_eq!(dump(&state.read()), dump(&memory), "seed {seed}");
         }
-        let reopened = open_state(&disk.crash(seed), &FatalLog::default()).unwrap();
+        let reopened = open_state(&disk.crash(seed), &FatalErrorRecorder::default()).unwrap();
         assert_eq!((applied(&reopened), dump(&reopened.read())), (synced, dump(&model(synced))));
     }
 }
@@ -173,7 +173,7 @@ fn others_read_and_commit_while_a_sync_runs() {
 /// Returns the number of disk syncs in one state sync after `records` records of 32 KiB were changed.
 fn syncs_for(records: u8) -> u64 {
     let disk = SimDisk::default();
-    let state = open_state(&disk, &FatalLog::default()).unwrap();
+    let state = open_state(&disk, &FatalErrorRecorder::default()).unwrap();
     let mut batch = state.begin();
     for number in 0..records {
         batch.put(Table::Keys, &[number], vec![number; 32 * 1024]);
@@ -192,7 +192,7 @@ fn a_large_sync_is_written_in_portions() {
 
 #[test]
 fn a_sync_that_is_given_up_ends_all_commits() {
-    let (disk, fatal) = (SimDisk::default(), FatalLog::default());
+    let (disk, fatal) = (SimDisk::default(), FatalErrorRecorder::default());
     let state = open_state(&disk, &fatal).unwrap();
     commit_batch(&state, 1);
     drop(state.begin_sync());
@@ -203,12 +203,12 @@ fn a_sync_that_is_given_up_ends_all_commits() {
 #[test]
 fn what_was_not_synced_is_gone_when_the_file_is_closed() {
     let disk = SimDisk::default();
-    let state = open_state(&disk, &FatalLog::default()).unwrap();
+    let state = open_state(&disk, &FatalErrorRecorder::default()).unwrap();
     commit_batch(&state, 1);
     state.sync();
     commit_batch(&state, 2);
     drop(state);
-    let state = open_state(&disk, &FatalLog::default()).unwrap();
+    let state = open_state(&disk, &FatalErrorRecorder::default()).unwrap();
     assert_eq!((applied(&state), dump(&state.read())), (1, dump(&model(1))));
 }
 
@@ -253,7 +253,7 @@ fn compare(records: &impl RecordsRead, memory: &MemoryRecords, dice: &mut Seeded
 
 #[test]
 fn a_view_keeps_its_state_and_its_applied_records() {
-    let state = open_state(&SimDisk::default(), &FatalLog::default()).unwrap();
+    let state = open_state(&SimDisk::default(), &FatalErrorRecorder::default()).unwrap();
     commit_batch(&state, 1);
     let view = state.read();
     commit_batch(&state, 2);
@@ -277,7 +277,7 @@ fn a_damaged_record_stops_the_node_by_name() {
     const TOKENS: TableDefinition<&[u8], &[u8]> = TableDefinition::new("tokens");
     let directory = tempfile::tempdir().unwrap();
     let disk = Arc::new(FsDisk::open(directory.path().join("data")).unwrap());
-    let fatal = FatalLog::default();
+    let fatal = FatalErrorRecorder::default();
     let open =
         || StateFile::open(disk.clone(), Arc::new(ManualClock::default()), fatal.hook()).unwrap();
     let state = open();
@@ -312,7 +312,7 @@ fn a_damaged_record_stops_the_node_by_name() {
 
 /// Commits batches, syncing after every `period` of them. Returns the last batch that may survive a crash and the last
 /// batch that must.
-fn work(disk: &SimDisk, fatal: &FatalLog, batches: u64, period: u64) -> (u64, u64) {
+fn work(disk: &SimDisk, fatal: &FatalErrorRecorder, batches: u64, period: u64) -> (u64, u64) {
     let Ok(state) = open_state(disk, fatal) else { return (0, 0) };
     let (mut asked, mut synced) = (applied(&state), applied(&state));
     let stopped = catch_unwind(AssertUnwindSafe(|| {
@@ -336,7 +336,7 @@ fn after_a_crash_the_state_is_that_of_one_sync() {
     let (batches, period) = (40, 6);
     let calls = {
         let disk = SimDisk::default();
-        work(&disk, &FatalLog::default(), batches, period);
+        work(&disk, &FatalErrorRecorder::default(), batches, period);
         disk.calls()
     };
     assert!(calls > 100, "{calls}");
@@ -344,11 +344,11 @@ fn after_a_crash_the_state_is_that_of_one_sync() {
     for stop in 1..=calls {
         for variant in 0..scaled(1, 8) {
             let context = format!("stop at call {stop}, variant {variant}");
-            let (disk, fatal) = (SimDisk::default(), FatalLog::default());
+            let (disk, fatal) = (SimDisk::default(), FatalErrorRecorder::default());
             disk.stop_at_call(stop);
             let (asked, synced) = work(&disk, &fatal, batches, period);
             let disk = disk.crash(stop * 1_000 + variant);
-            let state = open_state(&disk, &FatalLog::default())
+            let state = open_state(&disk, &FatalErrorRecorder::default())
                 .unwrap_or_else(|error| panic!("{context}: {error}"));
             let found = applied(&state);
             assert!((synced..=asked).contains(&found), "{context}: {synced} {found} {asked}");
@@ -356,8 +356,8 @@ fn after_a_crash_the_state_is_that_of_one_sync() {
             behind += u64::from(found < asked);
             beyond += u64::from(found > synced);
             drop(state);
-            assert_eq!(work(&disk, &FatalLog::default(), batches, period).0, batches);
-            let state = open_state(&disk, &FatalLog::default()).unwrap();
+            assert_eq!(work(&disk, &FatalErrorRecorder::default(), batches, period).0, batches);
+            let state = open_state(&disk, &FatalErrorRecorder::default()).unwrap();
             assert_eq!(dump(&state.read()), dump(&model(batches)), "{context}");
         }
     }
@@ -367,7 +367,7 @@ fn after_a_crash_the_state_is_that_of_one_sync() {
 
 #[test]
 fn a_failed_sync_stops_the_node() {
-    let (disk, fatal) = (SimDisk::default(), FatalLog::default());
+    let (disk, fatal) = (SimDisk::default(), FatalErrorRecorder::default());
     let state = open_state(&disk, &fatal).unwrap();
     commit_batch(&state, 1);
     state.sync();
@@ -379,7 +379,7 @@ fn a_failed_sync_stops_the_node() {
     assert!(reason.contains("state.redb: the sync failed"), "{reason}");
     assert!(catch_unwind(AssertUnwindSafe(|| commit_batch(&state, 3))).is_err());
 
-    let state = open_state(&disk.crash(1), &FatalLog::default()).unwrap();
+    let state = open_state(&disk.crash(1), &FatalErrorRecorder::default()).unwrap();
     let found = applied(&state);
     assert!((1..=2).contains(&found));
     assert_eq!(dump(&state.read()), dump(&model(found)));

@@ -6,7 +6,7 @@ use conclave_storage::StateFile;
 
 use super::sparse::BLOCK;
 use super::*;
-use crate::{FatalLog, ManualClock};
+use crate::{FatalErrorRecorder, ManualClock};
 
 const FILE: &str = "file";
 
@@ -405,10 +405,10 @@ fn a_state_file_stops_at_each_fault_and_opens_again_with_all_that_was_synced() {
     ];
     for (name, reason, strike) in faults {
         for seed in 0..10 {
-            let open = |disk: &SimDisk, fatal: &FatalLog| {
+            let open = |disk: &SimDisk, fatal: &FatalErrorRecorder| {
                 StateFile::open(Arc::new(disk.clone()), Arc::<ManualClock>::default(), fatal.hook())
             };
-            let (disk, fatal) = (SimDisk::default(), FatalLog::default());
+            let (disk, fatal) = (SimDisk::default(), FatalErrorRecorder::default());
             let state = open(&disk, &fatal).unwrap();
             strike(&disk);
             let synced = commit_until_it_stops(&state);
@@ -416,7 +416,7 @@ fn a_state_file_stops_at_each_fault_and_opens_again_with_all_that_was_synced() {
             let told = fatal.reason().unwrap();
             assert!(told.contains(reason), "{name}: {told}");
 
-            let (disk, fatal) = (disk.crash(seed), FatalLog::default());
+            let (disk, fatal) = (disk.crash(seed), FatalErrorRecorder::default());
             let state = open(&disk, &fatal).unwrap();
             let batch = state.read().meta("batch");
             let found = batch.map_or(0, |bytes| u64::from_be_bytes(bytes.try_into().unwrap()));

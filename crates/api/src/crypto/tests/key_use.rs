@@ -163,7 +163,7 @@ async fn without_a_quorum_nothing_is_used() {
 }
 
 fn call(shared: &NodeComponents, actor: &TestCaller) -> CallContext {
-    shared.gate.call(&actor.request(())).unwrap()
+    shared.ctx.call(&actor.request(())).unwrap()
 }
 
 /// A key use must not be authorized from a record newer than the view, or from a state older than the view.
@@ -175,7 +175,7 @@ async fn view_and_key_are_one_state() {
     let call = call(&shared, &admin);
     let selector = KeySelector::Alias("orders".to_owned());
     let target = KeyVersionSelector::Primary(&selector);
-    let old = shared.gate.local();
+    let old = shared.ctx.local();
     admin.rotate_key(TestCaller::of_key(&key)).await.unwrap();
 
     let newer_record = shared.key_use.try_decide(
@@ -198,14 +198,14 @@ async fn a_state_behind_the_view_is_not_read() {
     let (cluster, admin, _) = FakeCluster::unsealed(2).await;
     let key = KeyId(admin.key("orders").await.parse().unwrap());
     let [ahead, behind] = [0, 1].map(|node: usize| cluster.nodes[node].shared());
-    assert!(CachedKeyLookup(&behind.key_use, &ahead.gate.local()).key_of(key).is_ok());
+    assert!(CachedKeyLookup(&behind.key_use, &ahead.ctx.local()).key_of(key).is_ok());
     cluster.nodes[1].set_lagging(true);
     admin.key("invoices").await;
     behind.key_use.tables.clear(0);
-    assert!(CachedKeyLookup(&behind.key_use, &behind.gate.local()).key_of(key).is_ok());
+    assert!(CachedKeyLookup(&behind.key_use, &behind.ctx.local()).key_of(key).is_ok());
     behind.key_use.tables.clear(0);
     assert!(matches!(
-        CachedKeyLookup(&behind.key_use, &ahead.gate.local()).key_of(key),
+        CachedKeyLookup(&behind.key_use, &ahead.ctx.local()).key_of(key),
         Err(KeyUseBlocker::Behind)
     ));
 }
@@ -256,7 +256,7 @@ async fn an_installed_snapshot_empties_what_is_cached_and_keeps_the_node_open() 
     let node = &cluster.nodes[0];
     let shared = node.shared();
     assert_eq!(shared.key_use.unwrapped.len(), 1);
-    let state = shared.gate.replica().state();
+    let state = shared.ctx.replica().state();
     shared.observer().installed(&*state, cluster.index());
     assert_eq!(shared.key_use.unwrapped.len(), 0);
     assert!(!node.is_sealed());

@@ -44,7 +44,7 @@ async fn a_version_encrypts_so_often_and_decrypts_for_ever() {
         })
         .await;
     assert_eq!([reason(&rewrap.unwrap_err()), reason(&data_key.unwrap_err())], ["USAGE_LIMIT"; 2]);
-    let events = State(&*cluster.nodes[0].shared().gate.replica().state()).events(0, 100);
+    let events = State(&*cluster.nodes[0].shared().ctx.replica().state()).events(0, 100);
     let told = events.iter().filter_map(|it| match it.kind {
         EventKind::UsageLimit { left, .. } => Some(left),
         _ => None,

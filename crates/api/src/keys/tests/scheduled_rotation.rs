@@ -109,7 +109,7 @@ async fn two_nodes_that_propose_make_one_version() {
         let key = daily(&admin, "bills").await;
         cluster.clock.advance_ms(DAY);
         let nodes = [0, 1].map(|node: usize| cluster.nodes[node].shared().rotations());
-        let moments = [0, 1].map(|node: usize| nodes[node].gate.local());
+        let moments = [0, 1].map(|node: usize| nodes[node].ctx.local());
         assert_eq!(nodes[1].due(&moments[1]).len(), 2);
         cluster.nodes[1].set_lagging(lagging);
         assert!(nodes[0].rotate_by_schedule(&moments[0], key).await.unwrap());

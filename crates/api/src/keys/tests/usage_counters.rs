@@ -1,5 +1,5 @@
 use crate::testing::{FakeCluster, TestCaller};
-use conclave_core::audit::journal::{AuditOutcome, JournalRecord, Operation};
+use conclave_core::audit::journal::{AuditOutcome, DataPlaneRecord, Operation};
 use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_core::limits::COUNTS_PER_ENTRY;
 use conclave_proto::v1;
@@ -66,7 +66,7 @@ async fn what_does_not_fit_into_one_report_comes_with_the_next() {
     let (cluster, _, _) = unsealed().await;
     let keys = COUNTS_PER_ENTRY + 5;
     let key = |n: usize| KeyId(uuid::Uuid::from_u128(n as u128 + 1));
-    let used = |n| JournalRecord {
+    let used = |n| DataPlaneRecord {
         at_ms: 0,
         index: 0,
         principal: PrincipalId::NOBODY,
@@ -81,12 +81,12 @@ async fn what_does_not_fit_into_one_report_comes_with_the_next() {
     };
     let shared = cluster.nodes[0].shared();
     let uses: Vec<_> = (0..keys).map(used).collect();
-    assert_eq!(shared.gate.tally.add(&uses), 0);
+    assert_eq!(shared.ctx.tally.add(&uses), 0);
     let before = cluster.index();
     shared.reporter.report_all().await;
     assert_eq!(cluster.index(), before + 2);
     let many: Vec<_> = (0..MAX_UNREPORTED_COUNTERS + 9).map(used).collect();
-    assert_eq!(shared.gate.tally.add(&many), 8, "the newest one waits for the next one");
+    assert_eq!(shared.ctx.tally.add(&many), 8, "the newest one waits for the next one");
     let known: Vec<_> = (0..9).map(|_| used(1)).collect();
-    assert_eq!(shared.gate.tally.add(&known), 1, "what has a place is counted on");
+    assert_eq!(shared.ctx.tally.add(&known), 1, "what has a place is counted on");
 }

@@ -10,16 +10,16 @@ use serde_json::{Value, json};
 
 /// Where approvers are accepted.
 #[derive(Debug, Args)]
-pub struct TenantScope {
+pub struct InstanceOrKeyArg {
     /// instance:I or key:K, by id or name
     scope: String,
 }
 
 /// Arguments of `policy accept`.
 #[derive(Debug, Args)]
-pub struct AcceptArgs {
+pub struct AcceptApproversArgs {
     #[command(flatten)]
-    place: TenantScope,
+    place: InstanceOrKeyArg,
     /// Principals, by id or name
     #[arg(required = true, value_name = "PRINCIPAL")]
     principals: Vec<String>,
@@ -28,7 +28,7 @@ pub struct AcceptArgs {
     only: Vec<u64>,
 }
 
-pub(super) async fn list(arg: TenantScope, client: &Client) -> CliResult {
+pub(super) async fn list(arg: InstanceOrKeyArg, client: &Client) -> CliResult {
     let page = async |cursor| {
         let scope = arg.scope.clone();
         let request = v1::ListUnacceptedApproversRequest { scope, limit: 1_000, cursor };
@@ -42,7 +42,11 @@ pub(super) async fn list(arg: TenantScope, client: &Client) -> CliResult {
     Ok(CommandOutput::new(json, table::table(["PRINCIPAL", "INDEX", "NOT ACCEPTED"], rows)))
 }
 
-pub(super) async fn accept(args: AcceptArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+pub(super) async fn accept(
+    args: AcceptApproversArgs,
+    globals: &GlobalArgs,
+    client: &Client,
+) -> CliResult {
     let request = v1::AcceptApproversRequest {
         request_id: globals.request_id(),
         scope: args.place.scope.clone(),

@@ -26,9 +26,9 @@ pub enum PolicySubcommand {
     /// Remove the approval policy of the cluster or an instance; its approvers must agree
     Remove(ScopeArg),
     /// List the roles and credentials that cannot approve in an instance or for a key, because they are newer than its policy
-    Unaccepted(acceptance::TenantScope),
+    Unaccepted(acceptance::InstanceOrKeyArg),
     /// Let principals approve with roles and credentials that are newer than the policy; its approvers must agree
-    Accept(acceptance::AcceptArgs),
+    Accept(acceptance::AcceptApproversArgs),
 }
 
 /// Where a policy is.

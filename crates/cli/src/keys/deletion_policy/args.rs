@@ -59,7 +59,7 @@ pub struct DeletionPolicyArgs {
     rotate_pending: Option<bool>,
     /// The state a restored key returns to; prior: the state before the deletion request
     #[arg(long, value_enum)]
-    restore_to: Option<RestoreToArg>,
+    restore_to: Option<RestoredKeyStateArg>,
     /// Whether a Deactivated key can be disabled
     #[arg(long, value_name = "yes|no", value_parser = switch())]
     disable_deactivated: Option<bool>,
@@ -78,7 +78,7 @@ pub struct DeletionPolicyArgs {
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
-enum RestoreToArg {
+enum RestoredKeyStateArg {
     Prior,
     Enabled,
 }
@@ -101,8 +101,8 @@ impl DeletionPolicyArgs {
     /// Returns the policy change that the flags describe, or `None` if no flag was given.
     pub(crate) fn change(self) -> Option<v1::PolicyChange> {
         let restore_to = self.restore_to.map(|state| match state {
-            RestoreToArg::Prior => v1::RestoreTo::Prior.into(),
-            RestoreToArg::Enabled => v1::RestoreTo::Enabled.into(),
+            RestoredKeyStateArg::Prior => v1::RestoreTo::Prior.into(),
+            RestoredKeyStateArg::Enabled => v1::RestoreTo::Enabled.into(),
         });
         let change = v1::PolicyChange {
             preset: self.preset.unwrap_or_default(),

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
-use crate::io::files::{OutFile, OverwritePolicy};
+use crate::io::files::{AtomicOutputFile, OverwritePolicy};
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::values::time_or_empty;
 use crate::io::values::{parse_time, time_json};
@@ -25,9 +25,9 @@ pub enum SnapshotSubcommand {
         out: PathBuf,
     },
     /// Show of which cluster a backup is, from when, and which shares open it
-    Inspect(FileArg),
+    Inspect(BackupFileArg),
     /// Check every byte of a backup; needs neither shares nor a cluster
-    Verify(FileArg),
+    Verify(BackupFileArg),
     /// Show, set or end the schedule by which each unsealed node makes backups by itself
     ///
     /// To its newest backup a node adds every change within seconds.
@@ -53,14 +53,14 @@ pub enum SnapshotSubcommand {
 
 /// The backup that a verb is about.
 #[derive(Debug, Args)]
-pub struct FileArg {
+pub struct BackupFileArg {
     /// The backup
     file: PathBuf,
 }
 
 /// Arguments of `operator recover-quorum`.
 #[derive(Debug, Args)]
-pub struct RecoverArgs {
+pub struct RecoverQuorumArgs {
     /// Data directory of the node that is left; the node must not run
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
@@ -81,8 +81,8 @@ pub(super) async fn run(
     let work = match verb {
         SnapshotSubcommand::Save { out } => return save(&out, globals, offline).await,
         SnapshotSubcommand::Schedule(args) => return schedule::run(args, globals).await,
-        SnapshotSubcommand::Inspect(FileArg { file }) => OfflineTask::Inspect { file },
-        SnapshotSubcommand::Verify(FileArg { file }) => OfflineTask::Verify { file },
+        SnapshotSubcommand::Inspect(BackupFileArg { file }) => OfflineTask::Inspect { file },
+        SnapshotSubcommand::Verify(BackupFileArg { file }) => OfflineTask::Verify { file },
         SnapshotSubcommand::Restore { file, data_dir, ledgers, accept_ledger_as_of } => {
             let accepted_s = accept_ledger_as_of.map(|time| time.seconds);
             OfflineTask::Restore { file, data_dir, ledgers, accepted_s }
@@ -94,7 +94,7 @@ pub(super) async fn run(
 
 /// Downloads a backup from the first node that can create one, verifies it and saves it to `out`.
 async fn save(out: &Path, globals: &GlobalArgs, offline: OfflineRunner) -> CliResult {
-    let mut file = OutFile::create(out, OverwritePolicy::Replace)?;
+    let mut file = AtomicOutputFile::create(out, OverwritePolicy::Replace)?;
     let mut refused = None;
     for client in globals.client_per_node()? {
         let first = match client.read_backup(v1::ReadBackupRequest::default()).await {
@@ -142,8 +142,8 @@ async fn fetch(
     }
 }
 
-pub(super) async fn recover_quorum(args: RecoverArgs, offline: OfflineRunner) -> CliResult {
-    let RecoverArgs { data_dir, ledgers, yes } = args;
+pub(super) async fn recover_quorum(args: RecoverQuorumArgs, offline: OfflineRunner) -> CliResult {
+    let RecoverQuorumArgs { data_dir, ledgers, yes } = args;
     let question = ConfirmationPrompt::new(yes, "operator recover-quorum")?;
     let (_, impact) =
         offline(OfflineTask::Survey { data_dir: data_dir.clone(), ledgers: ledgers.clone() })

@@ -2,7 +2,7 @@
 
 use super::CreateToken;
 use crate::access::grant::Subject;
-use crate::access::model::{SessionBinding, TokenRecord};
+use crate::access::model::{SessionConstraints, TokenRecord};
 use crate::access::principals;
 use crate::approvals::{PrivilegeImpact, acceptance};
 use crate::machine::prelude::*;
@@ -40,7 +40,7 @@ impl CreateToken {
         &self,
         step: &mut ApplyContext,
         who: &Authenticated,
-        session: Option<SessionBinding>,
+        session: Option<SessionConstraints>,
     ) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
         let mut owner = principals::find(step.state, self.principal)?;

@@ -2,7 +2,7 @@
 
 use super::RenewToken;
 use crate::access::caller::{Caller, CredentialRef};
-use crate::access::model::FormerSecret;
+use crate::access::model::PreviousTokenSecret;
 use crate::limits;
 use crate::machine::prelude::*;
 
@@ -35,7 +35,8 @@ impl CommandRules for RenewToken {
         if self.shown == token.hash {
             let until_ms = now_ms.saturating_add(limits::FORMER_SECRET_MS);
             let until_ms = token.expires_at_ms.map_or(until_ms, |end| until_ms.min(end));
-            token.former = Some(FormerSecret { hash: token.hash, until_ms, replaced_ms: now_ms });
+            token.former =
+                Some(PreviousTokenSecret { hash: token.hash, until_ms, replaced_ms: now_ms });
         }
         token.hash = self.hash;
         token.expires_at_ms = token.expires_at_ms.map(|end| end.max(end_ms));

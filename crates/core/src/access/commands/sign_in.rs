@@ -2,7 +2,7 @@
 
 use super::SignIn;
 use crate::access::caller::CredentialRef;
-use crate::access::model::SessionBinding;
+use crate::access::model::SessionConstraints;
 use crate::machine::command::CreateToken;
 use crate::machine::prelude::*;
 
@@ -36,7 +36,7 @@ impl CommandRules for SignIn {
         token.create(
             step,
             who,
-            Some(SessionBinding { begun_with, generation, network: network.clone() }),
+            Some(SessionConstraints { begun_with, generation, network: network.clone() }),
         )
     }
 }

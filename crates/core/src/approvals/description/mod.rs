@@ -9,7 +9,7 @@ use super::entitlement::Entitlement;
 use crate::codec::hex;
 use crate::events::model::NotificationDestination;
 use crate::ids::{InstanceId, KeyId, PrincipalId, RingId};
-use crate::keys::model::MaterialOrigin;
+use crate::keys::model::ImportExportFlags;
 use crate::machine::command::*;
 use crate::membership::RevokedCertificate;
 use crate::ports::replica::Member;
@@ -351,7 +351,7 @@ impl CommandDescriber<'_> {
             material: _,
             origin,
         } = command;
-        let MaterialOrigin { imported, exportable } = origin.unwrap_or_default();
+        let ImportExportFlags { imported, exportable } = origin.unwrap_or_default();
         let mut details = vec![format!("algorithm {}", algorithm.name())];
         details.extend(alias.iter().map(|alias| format!("alias {alias}")));
         details.extend(imported.then(|| "imported material".to_owned()));

@@ -1,7 +1,7 @@
 //! The command that anchors the audit files in the state.
 
 mod anchor_audit;
-use super::model::JournalHead;
+use super::model::WorkerAuditLogHead;
 use minicbor::{Decode, Encode};
 
 /// Records how far the members have written their audit files, as reported to the leader.
@@ -12,5 +12,5 @@ pub struct AnchorAudit {
     pub kept: u64,
     /// The heads of the data-plane audit logs that have grown.
     #[n(1)]
-    pub journals: Vec<JournalHead>,
+    pub journals: Vec<WorkerAuditLogHead>,
 }

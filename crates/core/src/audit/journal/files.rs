@@ -5,7 +5,7 @@ use crate::audit::model::AuditRecord;
 use std::io;
 
 /// Read access to a node's audit files: the control-plane audit log and the node's own data-plane audit logs.
-pub trait AuditStore: Send + Sync + 'static {
+pub trait AuditFileReader: Send + Sync + 'static {
     /// Returns the newest data-plane records that match `search`.
     ///
     /// # Errors

@@ -1,7 +1,7 @@
 //! Data-plane audit record encoding: length, fixed fields, optional fields, reason, chain hash. Little endian.
 
 use super::optional_fields::{self, OptionalAuditFields};
-use super::{AuditOutcome, HashChainPosition, JournalRecord, LINK_BYTES, Operation, link};
+use super::{AuditOutcome, DataPlaneRecord, HashChainPosition, LINK_BYTES, Operation, link};
 use crate::ids::{KeyId, PrincipalId, RequestId};
 use uuid::Uuid;
 
@@ -22,11 +22,11 @@ pub const MAX_JOURNAL_FRAME_BYTES: usize = LENGTH_BYTES + MAX_BODY_BYTES + LINK_
 
 /// A decoded data-plane audit record with its position in the hash chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct JournalFrame {
+pub struct DecodedDataAuditRecord {
     /// Number of the record in its chain, from 0.
     pub seq: u64,
     /// The recorded operation.
-    pub recorded: JournalRecord,
+    pub recorded: DataPlaneRecord,
     /// The record's chain hash.
     pub link: [u8; LINK_BYTES],
     /// The size of the record in the file, in bytes.
@@ -55,7 +55,7 @@ pub enum JournalFrameError {
 pub fn append_frame(
     chained: &mut Vec<u8>,
     position: &mut HashChainPosition,
-    recorded: &JournalRecord,
+    recorded: &DataPlaneRecord,
 ) {
     let before = chained.len() - LINK_BYTES;
     let reason = recorded.reason.as_deref().unwrap_or_default().as_bytes();
@@ -88,7 +88,7 @@ pub fn append_frame(
 ///
 /// # Errors
 /// The record is truncated, corrupt or has an unknown field.
-pub fn read_frame(chained: &[u8]) -> Result<JournalFrame, JournalFrameError> {
+pub fn read_frame(chained: &[u8]) -> Result<DecodedDataAuditRecord, JournalFrameError> {
     let (covered, stored) = cut(chained.get(LINK_BYTES..).ok_or(JournalFrameError::Short)?)?;
     if link(&chained[..LINK_BYTES + covered.len()]) != *stored {
         return Err(JournalFrameError::Link);
@@ -100,7 +100,7 @@ pub fn read_frame(chained: &[u8]) -> Result<JournalFrame, JournalFrameError> {
 ///
 /// # Errors
 /// The record is truncated or malformed.
-pub fn parse_frame(bytes: &[u8]) -> Result<JournalFrame, JournalFrameError> {
+pub fn parse_frame(bytes: &[u8]) -> Result<DecodedDataAuditRecord, JournalFrameError> {
     cut(bytes).and_then(|(covered, stored)| frame(covered, stored))
 }
 
@@ -115,12 +115,15 @@ fn cut(bytes: &[u8]) -> Result<(&[u8], &[u8; LINK_BYTES]), JournalFrameError> {
     frame.split_last_chunk().ok_or(JournalFrameError::Short)
 }
 
-fn frame(covered: &[u8], stored: &[u8; LINK_BYTES]) -> Result<JournalFrame, JournalFrameError> {
+fn frame(
+    covered: &[u8],
+    stored: &[u8; LINK_BYTES],
+) -> Result<DecodedDataAuditRecord, JournalFrameError> {
     let (seq, recorded) = fields(&covered[LENGTH_BYTES..]).ok_or(JournalFrameError::Field)?;
-    Ok(JournalFrame { seq, recorded, link: *stored, bytes: covered.len() + LINK_BYTES })
+    Ok(DecodedDataAuditRecord { seq, recorded, link: *stored, bytes: covered.len() + LINK_BYTES })
 }
 
-fn fields(mut rest: &[u8]) -> Option<(u64, JournalRecord)> {
+fn fields(mut rest: &[u8]) -> Option<(u64, DataPlaneRecord)> {
     let seq = number(&mut rest)?;
     let at_ms = number(&mut rest)?;
     let index = number(&mut rest)?;
@@ -133,7 +136,7 @@ fn fields(mut rest: &[u8]) -> Option<(u64, JournalRecord)> {
     let request = id(&mut rest)?;
     let details = OptionalAuditFields::read(flags, &mut rest)?;
     let reason = str::from_utf8(rest).ok()?;
-    let recorded = JournalRecord {
+    let recorded = DataPlaneRecord {
         at_ms,
         index,
         principal,

@@ -17,7 +17,7 @@ use std::borrow::Cow;
 
 pub use crate::keys::operation::Operation;
 pub use frame::{
-    JournalFrame, JournalFrameError, MAX_JOURNAL_FRAME_BYTES, MIN_JOURNAL_FRAME_BYTES,
+    DecodedDataAuditRecord, JournalFrameError, MAX_JOURNAL_FRAME_BYTES, MIN_JOURNAL_FRAME_BYTES,
     append_frame, parse_frame, read_frame,
 };
 pub use optional_fields::OptionalAuditFields;
@@ -45,7 +45,7 @@ pub enum AuditOutcome {
 
 /// The audit record of one data-plane operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct JournalRecord {
+pub struct DataPlaneRecord {
     /// The node's wall clock when the operation ended, in milliseconds since the Unix epoch.
     pub at_ms: u64,
     /// The log index of the state against which the operation was authorized.
@@ -86,13 +86,13 @@ impl HashChainPosition {
 }
 
 /// Writes the data-plane audit log of one worker runtime of a node.
-pub trait AuditJournal: Send + Sync + 'static {
+pub trait DataPlaneLog: Send + Sync + 'static {
     /// Appends all of these records, or none, in one write. On return the operating system has them, so only a machine
     /// crash can lose them.
     ///
     /// # Errors
     /// The file cannot be written. The results of these operations must then not be returned to callers.
-    fn append(&self, uses: &[JournalRecord]) -> Result<(), JournalBlocked>;
+    fn append(&self, uses: &[DataPlaneRecord]) -> Result<(), AuditLogUnwritable>;
 
     /// Whether the last attempt to write has failed.
     fn is_blocked(&self) -> bool;
@@ -105,7 +105,7 @@ pub trait AuditJournal: Send + Sync + 'static {
 
 /// The data-plane audit log cannot be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct JournalBlocked;
+pub struct AuditLogUnwritable;
 
 /// Computes the chain hash over `chained`, which is the previous chain hash followed by the record.
 pub fn link(chained: &[u8]) -> [u8; LINK_BYTES] {
@@ -115,10 +115,10 @@ pub fn link(chained: &[u8]) -> [u8; LINK_BYTES] {
 /// Separates the RPC name from the reason code in the reason field of a refused call.
 const REASON_SEPARATOR: &str = ": ";
 
-impl JournalRecord {
+impl DataPlaneRecord {
     /// Creates the record for a backup or snapshot of the state at log index `index`, with its size in bytes.
-    pub fn of_copy(operation: Operation, at_ms: u64, index: u64, bytes: u64) -> JournalRecord {
-        JournalRecord {
+    pub fn of_copy(operation: Operation, at_ms: u64, index: u64, bytes: u64) -> DataPlaneRecord {
+        DataPlaneRecord {
             at_ms,
             index,
             principal: PrincipalId::NOBODY,

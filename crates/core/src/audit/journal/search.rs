@@ -1,12 +1,12 @@
 //! Searching the data-plane and control-plane audit logs. Results from several sources are merged by time, newest first.
 
 use super::{
-    AuditOutcome, HashChainPosition, JournalFrame, JournalRecord, LINK_BYTES, Operation,
-    OptionalAuditFields, append_frame,
+    AuditOutcome, DataPlaneRecord, DecodedDataAuditRecord, HashChainPosition, LINK_BYTES,
+    Operation, OptionalAuditFields, append_frame,
 };
 use crate::audit::ANCHOR;
 use crate::audit::facts::AuditFacts;
-use crate::audit::model::{AuditRecord, JournalHead};
+use crate::audit::model::{AuditRecord, WorkerAuditLogHead};
 use crate::codec::Encodable;
 use crate::ids::{KeyId, PrincipalId, RequestId};
 use minicbor::{Decode, Encode};
@@ -91,7 +91,7 @@ pub struct AuditSearchRecord {
     pub bytes: Option<u64>,
     /// In an anchor record: the chain heads of data-plane audit logs.
     #[n(14)]
-    pub journals: Option<Vec<JournalHead>>,
+    pub journals: Option<Vec<WorkerAuditLogHead>>,
     /// Further attributes of the command or operation.
     #[n(15)]
     pub about: Option<AuditFacts>,
@@ -110,7 +110,7 @@ pub struct JournalId {
 
 /// A reader's position in an audit log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-pub struct JournalCursor {
+pub struct AuditLogCursor {
     /// Number of the file.
     #[n(0)]
     pub file: u64,
@@ -120,7 +120,7 @@ pub struct JournalCursor {
 }
 
 /// A reader's positions in a node's data-plane audit logs, by worker thread number.
-pub type JournalCursors = BTreeMap<u32, JournalCursor>;
+pub type WorkerAuditCursors = BTreeMap<u32, AuditLogCursor>;
 
 /// A request to read audit records in the order in which they were written.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -130,7 +130,7 @@ pub struct AuditReadRequest {
     pub search: AuditSearchQuery,
     /// The positions to resume from; `None` for the first request.
     #[n(1)]
-    pub places: Option<JournalCursors>,
+    pub places: Option<WorkerAuditCursors>,
     /// For the first request: whether to skip all existing records.
     #[n(2)]
     pub only_new: bool,
@@ -144,7 +144,7 @@ pub struct AuditReadPage {
     pub records: Vec<AuditSearchRecord>,
     /// The positions from which to read the next page.
     #[n(1)]
-    pub places: JournalCursors,
+    pub places: WorkerAuditCursors,
     /// Whether the reader has reached the current end of the logs.
     #[n(2)]
     pub is_end: bool,
@@ -180,7 +180,7 @@ impl AuditSearchRecord {
     pub fn of_use(
         chain: JournalId,
         prev: [u8; LINK_BYTES],
-        frame: JournalFrame,
+        frame: DecodedDataAuditRecord,
     ) -> AuditSearchRecord {
         let recorded = frame.recorded;
         let (action, reason) = recorded.names();
@@ -220,9 +220,9 @@ impl AuditSearchRecord {
                 let named = |operation: &Operation| operation.as_str() == self.action;
                 (Operation::ALL.into_iter().find(named)?, reason)
             }
-            None => (Operation::Call, Some(JournalRecord::reason_of(&self.action, &reason?))),
+            None => (Operation::Call, Some(DataPlaneRecord::reason_of(&self.action, &reason?))),
         };
-        let recorded = JournalRecord {
+        let recorded = DataPlaneRecord {
             at_ms: self.at_ms,
             index: self.index,
             principal: self.principal,
@@ -331,7 +331,7 @@ impl AuditSearchQuery {
 }
 
 /// Collects the newest audit records, up to a limit, from input in any order.
-pub struct RecordCollector {
+pub struct NewestRecordCollector {
     limit: usize,
     count: usize,
     by_time: BTreeMap<u64, Vec<AuditSearchRecord>>,
@@ -341,11 +341,11 @@ pub struct RecordCollector {
     damaged: bool,
 }
 
-impl RecordCollector {
+impl NewestRecordCollector {
     /// Creates a collector with the limit and start time of `search`.
-    pub fn of(search: &AuditSearchQuery) -> RecordCollector {
+    pub fn of(search: &AuditSearchQuery) -> NewestRecordCollector {
         let limit = search.limit.max(1) as usize;
-        RecordCollector {
+        NewestRecordCollector {
             limit,
             count: 0,
             by_time: BTreeMap::new(),
@@ -413,7 +413,7 @@ pub fn merged(
     search: &AuditSearchQuery,
     all: impl IntoIterator<Item = AuditSearchResult>,
 ) -> AuditSearchResult {
-    let mut newest = RecordCollector::of(search);
+    let mut newest = NewestRecordCollector::of(search);
     for found in all {
         newest.ends_at(found.looked_back_to_ms);
         newest.kept_since(found.kept_since_ms);
@@ -441,7 +441,7 @@ mod tests {
     }
 
     fn found(search: &AuditSearchQuery, times: &[u64]) -> AuditSearchResult {
-        let mut newest = RecordCollector::of(search);
+        let mut newest = NewestRecordCollector::of(search);
         for at_ms in times {
             let record = AuditRecord {
                 seq: 0,

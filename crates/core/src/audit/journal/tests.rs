@@ -1,8 +1,8 @@
 use super::*;
 use uuid::Uuid;
 
-fn encrypted() -> JournalRecord {
-    JournalRecord {
+fn encrypted() -> DataPlaneRecord {
+    DataPlaneRecord {
         at_ms: 1_798_761_600_123,
         index: 4_711,
         principal: PrincipalId(Uuid::from_u128(0x11)),
@@ -17,8 +17,8 @@ fn encrypted() -> JournalRecord {
     }
 }
 
-fn refused() -> JournalRecord {
-    JournalRecord {
+fn refused() -> DataPlaneRecord {
+    DataPlaneRecord {
         principal: PrincipalId::NOBODY,
         operation: Operation::Decrypt,
         key: None,
@@ -30,25 +30,25 @@ fn refused() -> JournalRecord {
     }
 }
 
-fn with_all_details() -> JournalRecord {
+fn with_all_details() -> DataPlaneRecord {
     let details = OptionalAuditFields {
         source: Some("2001:db8::7".parse().unwrap()),
         instance: Some(crate::ids::InstanceId(Uuid::from_u128(0x44))),
         recipient: Some(5),
     };
-    JournalRecord { details, ..refused() }
+    DataPlaneRecord { details, ..refused() }
 }
 
-fn from_ipv4() -> JournalRecord {
+fn from_ipv4() -> DataPlaneRecord {
     let source = Some([192, 0, 2, 7].into());
-    JournalRecord {
+    DataPlaneRecord {
         details: OptionalAuditFields { source, ..OptionalAuditFields::default() },
         ..encrypted()
     }
 }
 
 /// Encodes the initial chain hash followed by the records of `uses`.
-fn chained(uses: &[JournalRecord]) -> (Vec<u8>, HashChainPosition) {
+fn chained(uses: &[DataPlaneRecord]) -> (Vec<u8>, HashChainPosition) {
     let mut position = HashChainPosition::START;
     let mut bytes = position.head.to_vec();
     uses.iter().for_each(|recorded| append_frame(&mut bytes, &mut position, recorded));
@@ -62,9 +62,9 @@ fn hex(bytes: &[u8]) -> String {
 #[test]
 fn records_come_back_in_order() {
     let all = Operation::ALL.into_iter().flat_map(|operation| {
-        AuditOutcome::ALL.map(|verdict| JournalRecord { operation, verdict, ..encrypted() })
+        AuditOutcome::ALL.map(|verdict| DataPlaneRecord { operation, verdict, ..encrypted() })
     });
-    let uses: Vec<JournalRecord> =
+    let uses: Vec<DataPlaneRecord> =
         all.chain([refused(), with_all_details(), from_ipv4()]).collect();
     let (bytes, end) = chained(&uses);
     let mut at = 0;
@@ -80,8 +80,8 @@ fn records_come_back_in_order() {
 
 #[test]
 fn a_refused_call_has_a_name_and_a_reason() {
-    let reason = Some(JournalRecord::reason_of("DisableKey", "PERMISSION_DENIED").into());
-    let call = JournalRecord { operation: Operation::Call, reason, ..refused() };
+    let reason = Some(DataPlaneRecord::reason_of("DisableKey", "PERMISSION_DENIED").into());
+    let call = DataPlaneRecord { operation: Operation::Call, reason, ..refused() };
     assert_eq!(call.names(), ("DisableKey", Some("PERMISSION_DENIED")));
     let (bytes, _) = chained(std::slice::from_ref(&call));
     assert_eq!(read_frame(&bytes).unwrap().recorded, call);
@@ -104,7 +104,7 @@ fn every_changed_bit_and_every_cut_is_found() {
 
 #[test]
 fn a_long_reason_is_cut() {
-    let long = JournalRecord { reason: Some("R".repeat(1_000).into()), ..with_all_details() };
+    let long = DataPlaneRecord { reason: Some("R".repeat(1_000).into()), ..with_all_details() };
     let (bytes, _) = chained(&[long]);
     assert_eq!(bytes.len(), LINK_BYTES + MAX_JOURNAL_FRAME_BYTES);
     assert_eq!(read_frame(&bytes).unwrap().recorded.reason, Some("R".repeat(64).into()));
@@ -153,7 +153,7 @@ fn the_form_is_golden() {
 
 #[test]
 fn optional_fields_are_golden() {
-    let fields = |recorded: JournalRecord| {
+    let fields = |recorded: DataPlaneRecord| {
         let (bytes, _) = chained(&[recorded]);
         let frame = &bytes[LINK_BYTES..bytes.len() - LINK_BYTES];
         [&frame[..2], &frame[39..40], &frame[88..]].map(hex)

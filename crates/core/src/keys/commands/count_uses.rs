@@ -3,7 +3,7 @@
 use super::{CountUses, KeyUseCount};
 use crate::audit::journal::Operation;
 use crate::ids::KeyId;
-use crate::keys::usage_counts::{HOURS, OperationCount, UsageReportId, hour_of};
+use crate::keys::usage_counts::{HOURS, PrincipalOperationCount, UsageReportId, hour_of};
 use crate::limits;
 use crate::machine::prelude::*;
 use crate::mutants::Mutant;
@@ -54,7 +54,7 @@ fn add(step: &mut ApplyContext, id: KeyId, counts: &[&KeyUseCount]) {
         let record = records.entry((day, version));
         let record = record.or_insert_with(|| step.read().usage_on(id, day, version));
         let KeyUseCount { principal, operation, count, .. } = **count;
-        record.add(OperationCount { principal, operation, count, last_ms });
+        record.add(PrincipalOperationCount { principal, operation, count, last_ms });
         if operation == Operation::GenerateDataKey {
             last.count_data_keys(hour, count);
         }

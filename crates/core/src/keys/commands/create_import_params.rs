@@ -1,7 +1,7 @@
 //! Creating import parameters: a public key with which clients wrap the key material that they import.
 
 use super::CreateImportParams;
-use crate::instances::model::{ImportParams, RetrievalLimit};
+use crate::instances::model::{ImportParams, ImportParamsFetchLimit};
 use crate::keys::rotation;
 use crate::machine::prelude::*;
 use crate::{instances, limits, seal};
@@ -27,7 +27,7 @@ impl CommandRules for CreateImportParams {
         for params in over.into_iter().chain(good.drain(..surplus)) {
             step.state.delete_import_params(instance, params.id);
         }
-        let retrievals = self.retrievals.map(|most| RetrievalLimit { most, left: most });
+        let retrievals = self.retrievals.map(|most| ImportParamsFetchLimit { most, left: most });
         let params = ImportParams {
             id: self.id,
             public: self.public.clone(),

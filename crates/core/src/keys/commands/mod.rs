@@ -23,7 +23,7 @@ mod unregister_resource;
 mod update_key;
 mod use_key;
 use super::lifecycle::DeletionPolicyChange;
-use super::model::MaterialOrigin;
+use super::model::ImportExportFlags;
 use super::operation::{KeyUsePurpose, Operation};
 use super::usage_counts::UsageReportId;
 use super::wrapped::WrappedMaterial;
@@ -67,7 +67,7 @@ pub struct CreateKey {
     pub material: WrappedMaterial,
     /// Whether the material is imported or exportable; `None` means generated and not exportable.
     #[n(10)]
-    pub origin: Option<MaterialOrigin>,
+    pub origin: Option<ImportExportFlags>,
 }
 
 /// Rotates a key by adding a new primary version.

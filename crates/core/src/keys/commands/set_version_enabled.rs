@@ -4,7 +4,7 @@ use super::SetVersionEnabled;
 use crate::keys::history::EventKind;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
-use crate::machine::outcome::VersionProblem;
+use crate::machine::outcome::VersionToggleRefusal;
 use crate::machine::prelude::*;
 
 impl CommandRules for SetVersionEnabled {
@@ -28,13 +28,13 @@ impl CommandRules for SetVersionEnabled {
             let mut record = found.ok_or(Refusal::NotFound { what: ObjectKind::Version })?;
             let refused = |problem| Err(Refusal::VersionSwitch { version, problem });
             if version == key.primary_version && !enabled {
-                return refused(VersionProblem::Newest);
+                return refused(VersionToggleRefusal::Newest);
             }
             if record.enabled == enabled {
                 return refused(if enabled {
-                    VersionProblem::AlreadyEnabled
+                    VersionToggleRefusal::AlreadyEnabled
                 } else {
-                    VersionProblem::AlreadyDisabled
+                    VersionToggleRefusal::AlreadyDisabled
                 });
             }
             record.enabled = enabled;

@@ -7,7 +7,7 @@ mod refusal_details;
 pub use ceremony::CeremonyProblem;
 pub use refusal::{Refusal, join_with_or};
 pub use refusal_details::{
-    KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, VersionProblem,
+    KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, VersionToggleRefusal,
 };
 
 use crate::access::grant::Scope;

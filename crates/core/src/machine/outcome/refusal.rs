@@ -2,7 +2,7 @@
 
 use super::ceremony::CeremonyProblem;
 use super::refusal_details::{
-    KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, VersionProblem,
+    KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, VersionToggleRefusal,
 };
 use crate::access::roles::{Action, Role};
 use crate::approvals::entitlement::EntitlementKind;
@@ -296,7 +296,7 @@ pub enum Refusal {
         version: u32,
         /// Why the version cannot be changed.
         #[n(1)]
-        problem: VersionProblem,
+        problem: VersionToggleRefusal,
     },
     /// A waiting period in the key's policy has not passed yet.
     #[error("{action} is not allowed yet")]
@@ -551,9 +551,9 @@ impl Refusal {
     /// Whether the refusal is stored in the idempotency table and returned to retries. Refusals that depend on the
     /// credential or on how the node prepared the command are evaluated again each time.
     pub(crate) fn is_remembered(&self) -> bool {
-        let is_decided_anew =
+        let is_reevaluated =
             matches!(self, Refusal::RequestIdReused | Refusal::Superseded | Refusal::NotDue);
-        self.covers_earlier_attempts() && !is_decided_anew
+        self.covers_earlier_attempts() && !is_reevaluated
     }
 
     /// Whether the refusal guarantees that no attempt with the same request id took effect, rather than only this attempt.

@@ -5,7 +5,7 @@ use minicbor::{Decode, Encode};
 /// Why a key version cannot be enabled or disabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 #[cbor(index_only)]
-pub enum VersionProblem {
+pub enum VersionToggleRefusal {
     /// The newest version encrypts new data and cannot be disabled.
     #[error("is the newest one, which cannot be disabled")]
     #[n(0)]

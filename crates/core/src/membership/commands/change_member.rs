@@ -20,14 +20,14 @@ impl CommandRules for ChangeMember {
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut members = step.read().members();
-        let wished = Member { voter: true, ..self.member.clone() };
+        let desired = Member { voter: true, ..self.member.clone() };
         match self.to {
-            MemberChange::Voter => members.awaits(wished, step.index)?,
+            MemberChange::Voter => members.awaits(desired, step.index)?,
             MemberChange::Removed => {
-                members.retire_pending_changes(&wished, step.index);
-                members.leaving.push(wished);
+                members.retire_pending_changes(&desired, step.index);
+                members.leaving.push(desired);
             }
-            MemberChange::Leader => members.successor = Some(wished.member),
+            MemberChange::Leader => members.successor = Some(desired.member),
         }
         step.state.put_members(&members);
         Ok(Effect::Member { node_id: self.member.node_id })

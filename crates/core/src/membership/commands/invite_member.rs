@@ -3,7 +3,7 @@
 use super::InviteMember;
 use crate::limits;
 use crate::machine::prelude::*;
-use crate::membership::JoinInvitation;
+use crate::membership::JoinTokenRecord;
 
 impl CommandRules for InviteMember {
     fn about(&self) -> CommandSpec {
@@ -20,7 +20,7 @@ impl CommandRules for InviteMember {
         members.invited.retain(|it| it.node_id != self.node_id && it.until_ms > now_ms);
         LimitKind::MembersComing.check(members.invited.len() + 1, limits::JOINING_MEMBERS)?;
         let until_ms = step.access_expiry_ms(limits::JOIN_TOKEN_MS)?;
-        members.invited.push(JoinInvitation { node_id: self.node_id, hash: self.hash, until_ms });
+        members.invited.push(JoinTokenRecord { node_id: self.node_id, hash: self.hash, until_ms });
         step.state.put_members(&members);
         Ok(Effect::Member { node_id: self.node_id })
     }

@@ -17,7 +17,7 @@ impl CommandRules for SettleMember {
                 // Clear the request, whether the leadership transfer succeeded or failed.
                 members
                     .successor
-                    .take_if(|wished| *wished == self.member)
+                    .take_if(|desired| *desired == self.member)
                     .ok_or(Refusal::NotDue)?;
                 step.state.put_members(&members);
                 return Ok(Effect::Leader { member: self.member });

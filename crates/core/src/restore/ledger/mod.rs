@@ -9,7 +9,7 @@ pub(super) mod v1;
 mod writer;
 
 pub use line::LedgerPosition;
-pub use writer::{LedgerAction, LedgerBatch, LedgerWriter};
+pub use writer::{ExistingLedgerAction, LedgerBatch, LedgerWriter};
 
 use super::ledger_fact::LedgerFact;
 use crate::codec;

@@ -142,7 +142,7 @@ fn was_always_enabled(records: &dyn RecordsRead, place: &[u8], value: &[u8]) -> 
 
 /// What a node should do with the existing ledger file on its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LedgerAction {
+pub enum ExistingLedgerAction {
     /// Append to the file, which ends cleanly at or after the node's state.
     Resume(LedgerPosition),
     /// Keep the file until the state has caught up: it is ahead of the state, but cannot be appended to.
@@ -151,7 +151,7 @@ pub enum LedgerAction {
     Replace,
 }
 
-impl LedgerAction {
+impl ExistingLedgerAction {
     /// Decides from the file's first line and last lines, given the state at `index`.
     pub fn of(
         first: &str,
@@ -159,12 +159,16 @@ impl LedgerAction {
         cluster: Uuid,
         state: &State<'_>,
         index: u64,
-    ) -> LedgerAction {
+    ) -> ExistingLedgerAction {
         let mut lines = tail.lines().rev();
         if first == v1::heading(cluster) {
             let last = lines.find_map(v1::V1LedgerEvent::parse);
             let is_ahead = last.is_some_and(|it| it.seq >= state.machine().next_event.max(1));
-            return if is_ahead { LedgerAction::Keep } else { LedgerAction::Replace };
+            return if is_ahead {
+                ExistingLedgerAction::Keep
+            } else {
+                ExistingLedgerAction::Replace
+            };
         }
         let is_clean = tail.ends_with('\n') && !tail.contains('\0');
         let last = lines.enumerate().find_map(|(after, text)| match LedgerLine::parse(text)? {
@@ -172,9 +176,11 @@ impl LedgerAction {
             LedgerLine::Fact { .. } => None,
         });
         match last.filter(|_| first == line::heading(cluster)) {
-            Some((position, true)) if position.index >= index => LedgerAction::Resume(position),
-            Some((position, false)) if position.index > index => LedgerAction::Keep,
-            _ => LedgerAction::Replace,
+            Some((position, true)) if position.index >= index => {
+                ExistingLedgerAction::Resume(position)
+            }
+            Some((position, false)) if position.index > index => ExistingLedgerAction::Keep,
+            _ => ExistingLedgerAction::Replace,
         }
     }
 }

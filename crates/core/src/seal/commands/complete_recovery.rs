@@ -7,7 +7,7 @@ use crate::access::roles::Role;
 use crate::approvals::commands::approve::check_executable;
 use crate::codec::canonical_hash::CanonicalHasher;
 use crate::ids::{ApprovalId, PrincipalId, TokenId};
-use crate::keys::history::{EventKind, RecoveryProgress};
+use crate::keys::history::{CustodianRecoveryStatus, EventKind};
 use crate::limits;
 use crate::machine::prelude::*;
 use crate::mutants::Mutant;
@@ -36,7 +36,11 @@ impl CommandRules for CompleteRecovery {
             RecoveryGoal::Admin { token, hash } => add_admin(step, token, hash)?,
             RecoveryGoal::Approval(request) => approve_by_recovery(step, request)?,
         };
-        let news = if done.is_some() { RecoveryProgress::Done } else { RecoveryProgress::Stopped };
+        let news = if done.is_some() {
+            CustodianRecoveryStatus::Done
+        } else {
+            CustodianRecoveryStatus::Stopped
+        };
         step.announce(None, EventKind::Recovery { goal, news });
         seal.recoveries = None;
         step.state.put_seal(&seal);

@@ -14,7 +14,7 @@ mod start_renewal;
 mod stop_recovery;
 use super::command_key::CommandKey;
 use super::recovery_model::RecoveryGoal;
-use super::renewal_model::{NextEpoch, NextWrappingKey, RekeyParams};
+use super::renewal_model::{NextRootKeyMetadata, NextWrappingKey, RekeyParams};
 use crate::ids::{CeremonyId, InstanceId, KeyspaceId, MemberId, PrincipalId, TokenId};
 use crate::keys::wrapped::{RewrapCursor, WrappedMaterial, WrappedWrappingKey};
 use minicbor::bytes::{ByteArray, ByteVec};
@@ -221,7 +221,7 @@ pub struct StageRenewal {
     pub renewal: CeremonyId,
     /// For a rekey: the public data of the new share set.
     #[n(2)]
-    pub epoch: Option<NextEpoch>,
+    pub epoch: Option<NextRootKeyMetadata>,
     /// The new wrapping key.
     #[n(3)]
     pub key: NextWrappingKey,

@@ -13,7 +13,7 @@ use conclave_core::events::model::NotificationDestination;
 use conclave_core::events::topic::Topic;
 use conclave_core::ids::{MemberId, RequestId};
 use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset, RestoredKeyState};
-use conclave_core::keys::model::MaterialOrigin;
+use conclave_core::keys::model::ImportExportFlags;
 use conclave_core::machine::command::*;
 use conclave_core::machine::entry::*;
 use conclave_core::membership::RevokedCertificate;
@@ -36,7 +36,7 @@ pub fn commands() -> Vec<Command> {
         labels: labels.clone(),
         expires_at_ms: Some(START_MS + DAY),
         rotate_every_ms: Some(90 * DAY),
-        origin: Some(MaterialOrigin { imported: false, exportable: true }),
+        origin: Some(ImportExportFlags { imported: false, exportable: true }),
         ..create_of("orders")
     };
     let update = UpdateKey {

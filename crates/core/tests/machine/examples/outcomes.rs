@@ -9,7 +9,7 @@ use conclave_core::keys::lifecycle::{Allowed, DeletionPolicyError, KeyAction, Ke
 use conclave_core::machine::command::*;
 use conclave_core::machine::outcome::{
     CeremonyProblem, Effect, KeyKindProblem, LimitKind, ObjectKind, Outcome, ReadmissionRefusal,
-    Refusal, VersionProblem,
+    Refusal, VersionToggleRefusal,
 };
 use std::collections::BTreeSet;
 
@@ -137,7 +137,7 @@ pub fn refusals() -> Vec<Refusal> {
         Refusal::Registered { registrations: 3 },
         Refusal::VersionDisabled { version: 2 },
         Refusal::VersionLimit,
-        Refusal::VersionSwitch { version: 2, problem: VersionProblem::Newest },
+        Refusal::VersionSwitch { version: 2, problem: VersionToggleRefusal::Newest },
         Refusal::TooEarly { action: KeyAction::Purge, from_ms: START_MS },
         Refusal::NotDue,
         Refusal::Permanent { what: ObjectKind::Ring },

@@ -6,7 +6,7 @@ use crate::script::*;
 use conclave_core::access::credentials::{Credential, CredentialRecord};
 use conclave_core::access::issuers::{IssuerRecord, JwtAlgorithm};
 use conclave_core::access::model::{
-    BindingRecord, FormerSecret, PrincipalRecord, SessionBinding, TokenRecord,
+    BindingRecord, PreviousTokenSecret, PrincipalRecord, SessionConstraints, TokenRecord,
 };
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalQuorum, CoveredActions};
@@ -14,7 +14,7 @@ use conclave_core::approvals::statement::ApproverSignature;
 use conclave_core::approvals::{Approval, ApprovalRecord, ApprovalState, PrivilegeImpact};
 use conclave_core::audit::facts::AuditFacts;
 use conclave_core::audit::journal::Operation;
-use conclave_core::audit::model::{AuditRecord, JournalHead};
+use conclave_core::audit::model::{AuditRecord, WorkerAuditLogHead};
 use conclave_core::events::model::{
     DeliveryRecord, NotificationDestination, NotifiedAlarm, NotifiedAlarms, OngoingDeliveryFailure,
     StandingAlarm, SubscriptionRecord,
@@ -22,27 +22,27 @@ use conclave_core::events::model::{
 use conclave_core::events::topic::Topic;
 use conclave_core::ids::{ApprovalId, MemberId, PrincipalId, RecipientId, RequestId};
 use conclave_core::instances::model::{
-    ImportParams, InstanceClosure, InstanceRecord, KeyStateCounts, PolicySweep, Quota,
-    RetrievalLimit, RingRecord,
+    ImportParams, ImportParamsFetchLimit, InstanceClosure, InstanceRecord, KeyPolicySweepCursor,
+    KeyStateCounts, Quota, RingRecord,
 };
 use conclave_core::keys::history::{
-    EventKind, EventRecord, HistoryRecord, RecoveryProgress, Tombstone,
+    CustodianRecoveryStatus, EventKind, EventRecord, HistoryRecord, Tombstone,
 };
 use conclave_core::keys::lifecycle::{DeletionPolicy, DeletionPreset, KeyState};
 use conclave_core::keys::model::{
-    Deletion, DeletionTimerHold, KeyRecord, MaterialOrigin, RegistrationRecord, Rotation,
+    Deletion, DeletionTimerHold, ImportExportFlags, KeyRecord, RegistrationRecord, Rotation,
     UsageLimit, VersionRecord,
 };
 use conclave_core::keys::usage_counts::{
-    LastUse, OperationCount, UsageRecord, UsageReportId, UsageReportsRecord,
+    LastUsageReportIds, LastUse, PrincipalOperationCount, UsageRecord, UsageReportId,
 };
 use conclave_core::machine::command::*;
 use conclave_core::machine::entry::*;
 use conclave_core::machine::model::{
-    AuditRetention, BackupSchedule, IdempotencySummary, MachineRecord, UnconfirmedClockJump,
+    BackupSchedule, IdempotencySummary, MachineRecord, RetainedAuditRange, UnconfirmedClockJump,
 };
 use conclave_core::membership::{
-    JoinInvitation, MembersRecord, PastMembershipChange, ReadmissionHistory, RevokedCertificate,
+    JoinTokenRecord, MembersRecord, PastMembershipChange, ReadmissionHistory, RevokedCertificate,
 };
 use conclave_core::seal::command_key::CommandKey;
 use conclave_core::seal::model::{CeremonyRecord, SealRecord, ShareDrillRecord};
@@ -85,7 +85,7 @@ pub fn key_record() -> KeyRecord {
         changed_at: 300,
         approvals: Some(approval_policy()),
         turned_at: Some(200),
-        origin: Some(MaterialOrigin { imported: true, exportable: true }),
+        origin: Some(ImportExportFlags { imported: true, exportable: true }),
         updated_at_ms: Some(START_MS + 5),
         told_end_ms: Some(START_MS + 365 * DAY),
         usage_limit: Some(UsageLimit { uses: 10_000, rotates: true, set_at: 300 }),
@@ -102,7 +102,7 @@ pub fn import_params() -> ImportParams {
         created_at_ms: START_MS,
         created_by: principal_id("bob"),
         expires_at_ms: START_MS + DAY,
-        retrievals: Some(RetrievalLimit { most: 5, left: 4 }),
+        retrievals: Some(ImportParamsFetchLimit { most: 5, left: 4 }),
     }
 }
 
@@ -135,7 +135,7 @@ pub fn instance_record() -> InstanceRecord {
         }),
         turned_at: Some(400),
         quota: Some(Quota { keys: 100, calls_per_second: 50 }),
-        sweep: Some(PolicySweep { after: Some(key_id("orders")), covers: true }),
+        sweep: Some(KeyPolicySweepCursor { after: Some(key_id("orders")), covers: true }),
     }
 }
 
@@ -207,7 +207,7 @@ pub fn event_records() -> Vec<EventRecord> {
         EventKind::UsageLimit { version: 2, limit: 100, left: 10, rotates: true },
         EventKind::Recovery {
             goal: RecoveryGoal::Approval(approval_id("a")),
-            news: RecoveryProgress::Begun { due_at_ms: START_MS },
+            news: CustodianRecoveryStatus::Begun { due_at_ms: START_MS },
         },
         EventKind::Rekey { epoch: Some(2) },
     ];
@@ -249,7 +249,7 @@ pub fn delivery_record() -> DeliveryRecord {
 }
 
 pub fn usage_record() -> UsageRecord {
-    let used = OperationCount {
+    let used = PrincipalOperationCount {
         principal: principal_id("bob"),
         operation: Operation::Encrypt,
         count: 1_000,
@@ -266,8 +266,8 @@ pub fn report() -> UsageReportId {
     UsageReportId { process: id("process", "a"), number: 300 }
 }
 
-pub fn reports_record() -> UsageReportsRecord {
-    UsageReportsRecord([(7, report())].into())
+pub fn reports_record() -> LastUsageReportIds {
+    LastUsageReportIds([(7, report())].into())
 }
 
 pub fn principal_record() -> PrincipalRecord {
@@ -308,12 +308,12 @@ pub fn token_record() -> TokenRecord {
         over_ms: Some(START_MS + HOUR),
         bound_certificate: Some([0x33; 32]),
         since: Some(300),
-        former: Some(FormerSecret {
+        former: Some(PreviousTokenSecret {
             hash: [0x18; 32],
             until_ms: START_MS + HOUR,
             replaced_ms: START_MS,
         }),
-        session: Some(Box::new(SessionBinding {
+        session: Some(Box::new(SessionConstraints {
             begun_with: CredentialRef::Token(token_id("bob")),
             generation: 2,
             network: Some("192.0.2.7".into()),
@@ -467,7 +467,7 @@ pub fn machine_record() -> MachineRecord {
         command_key: Some([0x88; 32]),
         lineage: Some([0x89; 16]),
         backups: Some(backup_schedule()),
-        kept_audit: Some(AuditRetention { first: 10, floor: 350 }),
+        kept_audit: Some(RetainedAuditRange { first: 10, floor: 350 }),
         warnings_planned: Some(key_id("orders")),
         acceptances_since: Some(250),
         sweeps_policies: Some(true),
@@ -476,8 +476,8 @@ pub fn machine_record() -> MachineRecord {
     }
 }
 
-pub fn journal_end() -> JournalHead {
-    JournalHead { member: 7, node: 3, worker: 1, records: 1_000, link: [0x99; 16] }
+pub fn journal_end() -> WorkerAuditLogHead {
+    WorkerAuditLogHead { member: 7, node: 3, worker: 1, records: 1_000, link: [0x99; 16] }
 }
 
 pub fn backup_schedule() -> BackupSchedule {
@@ -489,7 +489,7 @@ pub fn members_record() -> MembersRecord {
         coming: vec![member(3)],
         leaving: vec![member(4)],
         successor: Some(2),
-        invited: vec![JoinInvitation { node_id: 5, hash: [0x46; 32], until_ms: START_MS + DAY }],
+        invited: vec![JoinTokenRecord { node_id: 5, hash: [0x46; 32], until_ms: START_MS + DAY }],
         removed: BTreeSet::from([6]),
         revoked: vec![RevokedCertificate { sha256: [0x47; 32], over_ms: START_MS + DAY }],
         readmitted: BTreeMap::from([(

@@ -20,7 +20,7 @@ use conclave_core::machine::outcome::{Effect, Refusal};
 use conclave_core::membership::RevokedCertificate;
 use conclave_core::restore::command_rules::ReappliedChange;
 use conclave_core::restore::deletion_hold::HeldDeletionCounts;
-use conclave_core::restore::force_new_cluster::ForcedNewCluster;
+use conclave_core::restore::force_new_cluster::ForceNewClusterParams;
 use conclave_core::restore::ledger::{LedgerSet, LedgerWriter};
 use conclave_core::restore::{LedgerGapPolicy, Restore, RestoreReport};
 use conclave_core::state::records::MemoryRecords;
@@ -50,7 +50,8 @@ fn read<T: AsRef<[u8]>>(files: &[T]) -> LedgerSet {
 
 fn restore(node: &mut Node, ledgers: &LedgerSet, unknown: LedgerGapPolicy) -> RestoreReport {
     node.index += 1;
-    let anew = ForcedNewCluster { action: "RestoreBackup", index: node.index, lineage: [7; 16] };
+    let anew =
+        ForceNewClusterParams { action: "RestoreBackup", index: node.index, lineage: [7; 16] };
     let mut restore = Restore::new(anew, &node.state(), ledgers, unknown);
     while restore.advance(&mut node.records, &mut node.digest) {}
     anew.finish(&mut node.records, &mut node.digest);

@@ -3,7 +3,7 @@
 //! The AEAD's associated data is the canonical encoding of the envelope header and the caller's associated data. This
 //! authenticates the header, and prevents moving bytes from one part to the other.
 
-use crate::canonical::CanonicalFields;
+use crate::canonical::CanonicalEncoder;
 use aws_lc_rs::aead::{self, Aad, LessSafeKey, Nonce, UnboundKey};
 use conclave_core::ports::platform::Entropy;
 use conclave_formats::Algorithm;
@@ -122,7 +122,7 @@ impl std::fmt::Debug for AeadKey {
 }
 
 fn bind(header: &[u8], associated_data: &[u8]) -> Vec<u8> {
-    CanonicalFields::new("conclave/ciphertext/v1").bytes(header).bytes(associated_data).finish()
+    CanonicalEncoder::new("conclave/ciphertext/v1").bytes(header).bytes(associated_data).finish()
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use uuid::Uuid;
 use zeroize::Zeroizing;
 
 use super::kdf;
-use crate::canonical::CanonicalFields;
+use crate::canonical::CanonicalEncoder;
 use crate::hierarchy::{KeyMaterial, RootKey, WrappingKey};
 use crate::secret::SecretBytes;
 
@@ -157,7 +157,7 @@ impl WrappingKey {
 
 impl MaterialContext {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        CanonicalFields::new("conclave/wrapped-key-material/v1")
+        CanonicalEncoder::new("conclave/wrapped-key-material/v1")
             .uuid(self.keyspace_id)
             .uuid(self.key_id)
             .u32(self.version)
@@ -169,7 +169,7 @@ impl MaterialContext {
 
 impl WrappingKeyContext {
     fn encode(&self) -> Vec<u8> {
-        CanonicalFields::new("conclave/wrapped-wrapping-key/v1")
+        CanonicalEncoder::new("conclave/wrapped-wrapping-key/v1")
             .uuid(self.keyspace_id)
             .u32(self.epoch)
             .u32(self.generation)
@@ -179,7 +179,7 @@ impl WrappingKeyContext {
 
 /// Returns the associated data for wrapping the private command key.
 pub(crate) fn command_key_context(keyspace_id: Uuid, generation: u32) -> Vec<u8> {
-    CanonicalFields::new("conclave/wrapped-command-key/v1")
+    CanonicalEncoder::new("conclave/wrapped-command-key/v1")
         .uuid(keyspace_id)
         .u32(generation)
         .finish()
@@ -213,7 +213,7 @@ impl SivCipher<'_> {
     }
 
     fn with<T>(&self, work: impl FnOnce(&mut Aes256Siv) -> T) -> T {
-        let context = CanonicalFields::new("conclave/aes-256-siv/v1").finish();
+        let context = CanonicalEncoder::new("conclave/aes-256-siv/v1").finish();
         wiping_stack(|| {
             let mut key = Zeroizing::new([0u8; 64]);
             kdf::derive(self.label, self.secret, &context, &mut key[..]);

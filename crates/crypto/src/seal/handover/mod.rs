@@ -10,7 +10,7 @@ use rustls::crypto::hpke::{EncapsulatedSecret, Hpke, HpkePrivateKey, HpkePublicK
 use uuid::Uuid;
 use zeroize::Zeroizing;
 
-use crate::canonical::CanonicalFields;
+use crate::canonical::CanonicalEncoder;
 use crate::identity::node_key::{self, NodeKey, SIGNATURE_LEN};
 use crate::secret::SecretBytes;
 
@@ -54,14 +54,14 @@ pub struct HandoverContext {
 }
 
 /// The receiver's ephemeral HPKE key pair for one ceremony. Zeroized on drop.
-pub struct HandoverKey {
+pub struct HandoverReceiverKeyPair {
     private: HpkePrivateKey,
     public: [u8; PUBLIC_KEY_LEN],
 }
 
 /// The receiver's public key, signed by its node key for one context.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HandoverOffer {
+pub struct SignedHandoverPublicKey {
     /// The receiver's ephemeral HPKE public key.
     pub public_key: [u8; PUBLIC_KEY_LEN],
     /// The node's signature over context and public key.
@@ -89,16 +89,16 @@ pub enum HandoverError {
     Content,
 }
 
-impl HandoverKey {
+impl HandoverReceiverKeyPair {
     /// Generates a random key pair.
-    pub fn generate(entropy: &dyn Entropy) -> HandoverKey {
+    pub fn generate(entropy: &dyn Entropy) -> HandoverReceiverKeyPair {
         let secret = SecretBytes::generate(entropy, 32);
         let public = wiping_stack(|| {
             PrivateKey::from_private_key(&X25519, secret.expose())
                 .and_then(|key| key.compute_public_key().map_err(Into::into))
         })
         .expect("any 32 bytes are an X25519 private key");
-        HandoverKey {
+        HandoverReceiverKeyPair {
             private: HpkePrivateKey::from(secret.expose().to_vec()),
             public: public.as_ref().try_into().expect("an X25519 public key has 32 bytes"),
         }
@@ -110,9 +110,9 @@ impl HandoverKey {
     }
 
     /// Returns the public key, signed with `node_key` for this context.
-    pub fn offer(&self, node_key: &NodeKey, context: &HandoverContext) -> HandoverOffer {
+    pub fn offer(&self, node_key: &NodeKey, context: &HandoverContext) -> SignedHandoverPublicKey {
         let signature = node_key.sign(OFFER_DOMAIN, &context.offer_message(&self.public));
-        HandoverOffer { public_key: self.public, signature }
+        SignedHandoverPublicKey { public_key: self.public, signature }
     }
 
     /// Decrypts a message that was encrypted to this key for this context.
@@ -133,13 +133,13 @@ impl HandoverKey {
     }
 }
 
-impl std::fmt::Debug for HandoverKey {
+impl std::fmt::Debug for HandoverReceiverKeyPair {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("HandoverKey").finish_non_exhaustive()
     }
 }
 
-impl HandoverOffer {
+impl SignedHandoverPublicKey {
     /// Checks that the node with this public key made the offer for this context.
     pub fn verify(
         &self,
@@ -153,7 +153,7 @@ impl HandoverOffer {
 }
 
 /// Encrypts `payload` to a public key for one context. The caller must first authenticate the key with
-/// [`HandoverOffer::verify`].
+/// [`SignedHandoverPublicKey::verify`].
 pub fn seal_to(
     public_key: &[u8; PUBLIC_KEY_LEN],
     context: &HandoverContext,
@@ -180,8 +180,8 @@ impl HandoverContext {
         self.fields(OFFER_DOMAIN).bytes(public_key).finish()
     }
 
-    fn fields(&self, label: &str) -> CanonicalFields {
-        CanonicalFields::new(label)
+    fn fields(&self, label: &str) -> CanonicalEncoder {
+        CanonicalEncoder::new(label)
             .u8(self.purpose as u8)
             .uuid(self.keyspace_id)
             .uuid(self.ceremony_id)

@@ -22,8 +22,8 @@ fn other_contexts() -> [HandoverContext; 5] {
     ]
 }
 
-fn key(seed: u64) -> HandoverKey {
-    HandoverKey::generate(&SeededEntropy::new(seed))
+fn key(seed: u64) -> HandoverReceiverKeyPair {
+    HandoverReceiverKeyPair::generate(&SeededEntropy::new(seed))
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn an_offer_holds_for_its_node_and_context_only() {
     for context in other_contexts() {
         assert_eq!(offer.verify(&node.public_key(), &context), Err(HandoverError::Offer));
     }
-    let swapped = HandoverOffer { public_key: *key(2).public_key(), ..offer };
+    let swapped = SignedHandoverPublicKey { public_key: *key(2).public_key(), ..offer };
     assert_eq!(swapped.verify(&node.public_key(), &CONTEXT), Err(HandoverError::Offer));
 }
 

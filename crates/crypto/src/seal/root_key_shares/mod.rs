@@ -5,7 +5,7 @@ use conclave_formats::share_text::{ShareHeader, ShareText};
 use uuid::Uuid;
 
 use super::commitment::{Commitment, commitment};
-use super::shamir::{CombineError, SharePlan, combine, split};
+use super::shamir::{CombineError, ShamirParams, combine, split};
 use super::share::Share;
 use crate::hierarchy::{CHECK_VALUE_LEN, RootKey};
 use crate::secret::SecretBytes;
@@ -32,7 +32,7 @@ pub struct DealtShare {
 
 /// An error from reconstructing the root key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum RecoverError {
+pub enum ReconstructRootKeyError {
     /// The shares cannot be combined.
     #[error(transparent)]
     Combine(#[from] CombineError),
@@ -61,7 +61,12 @@ impl DealtShare {
 }
 
 /// Generates a root key and splits it into shares for this keyspace and epoch.
-pub fn deal(entropy: &dyn Entropy, keyspace_id: Uuid, epoch: u32, plan: SharePlan) -> SplitRootKey {
+pub fn deal(
+    entropy: &dyn Entropy,
+    keyspace_id: Uuid,
+    epoch: u32,
+    plan: ShamirParams,
+) -> SplitRootKey {
     let root = RootKey::generate(entropy);
     let secret = SecretBytes::copy_from(root.expose());
     let shares: Vec<DealtShare> = split(entropy, plan, &secret)
@@ -81,17 +86,17 @@ pub fn recover(
     threshold: u8,
     shares: &[Share],
     check_value: &[u8],
-) -> Result<RootKey, RecoverError> {
+) -> Result<RootKey, ReconstructRootKeyError> {
     let secret = combine(threshold, shares)?;
-    let root = RootKey::from_secret(secret).map_err(|_| RecoverError::CheckValue)?;
+    let root = RootKey::from_secret(secret).map_err(|_| ReconstructRootKeyError::CheckValue)?;
     if root.has_check_value(keyspace_id, epoch, check_value) {
         Ok(root)
     } else {
-        Err(RecoverError::CheckValue)
+        Err(ReconstructRootKeyError::CheckValue)
     }
 }
 
-fn header(keyspace_id: Uuid, epoch: u32, plan: SharePlan, index: u8) -> ShareHeader {
+fn header(keyspace_id: Uuid, epoch: u32, plan: ShamirParams, index: u8) -> ShareHeader {
     ShareHeader {
         keyspace8: ShareHeader::short_keyspace(keyspace_id),
         epoch,

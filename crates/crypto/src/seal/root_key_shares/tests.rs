@@ -5,7 +5,7 @@ use crate::testing::SeededEntropy;
 const KEYSPACE: Uuid = Uuid::from_u128(0x5f0c_1a2b_0000_4000_8000_0000_0000_0001);
 
 fn dealing(seed: u64) -> SplitRootKey {
-    deal(&SeededEntropy::new(seed), KEYSPACE, 1, SharePlan::new(5, 3).unwrap())
+    deal(&SeededEntropy::new(seed), KEYSPACE, 1, ShamirParams::new(5, 3).unwrap())
 }
 
 /// Returns a share after a round trip through its text format, as a custodian would submit it.
@@ -15,7 +15,10 @@ fn submitted(dealing: &SplitRootKey, index: u8) -> Share {
     Share::from_text(&text).unwrap()
 }
 
-fn recover_with(dealing: &SplitRootKey, shares: &[Share]) -> Result<RootKey, RecoverError> {
+fn recover_with(
+    dealing: &SplitRootKey,
+    shares: &[Share],
+) -> Result<RootKey, ReconstructRootKeyError> {
     recover(KEYSPACE, 1, 3, shares, &dealing.check_value)
 }
 
@@ -50,15 +53,15 @@ fn too_few_wrong_and_foreign_shares_do_not_recover() {
     };
     let error = |shares: &[Share]| recover_with(&own, shares).unwrap_err();
     let few = CombineError::TooFew { have: 2, needed: 3 };
-    assert_eq!(error(&pick(&own, &[1, 2])), RecoverError::Combine(few));
+    assert_eq!(error(&pick(&own, &[1, 2])), ReconstructRootKeyError::Combine(few));
     let repeated = CombineError::Repeated { index: 2 };
-    assert_eq!(error(&pick(&own, &[1, 2, 2])), RecoverError::Combine(repeated));
-    assert_eq!(error(&pick(&foreign, &[1, 2, 3])), RecoverError::CheckValue);
+    assert_eq!(error(&pick(&own, &[1, 2, 2])), ReconstructRootKeyError::Combine(repeated));
+    assert_eq!(error(&pick(&foreign, &[1, 2, 3])), ReconstructRootKeyError::CheckValue);
     let mut mixed = pick(&own, &[1, 2]);
     mixed.extend(pick(&foreign, &[3]));
-    assert_eq!(error(&mixed), RecoverError::CheckValue);
+    assert_eq!(error(&mixed), ReconstructRootKeyError::CheckValue);
     let short = [[1u8, 1], [2, 2], [3, 3]].map(|bytes| Share::from_bytes(&bytes).unwrap());
-    assert_eq!(error(&short), RecoverError::CheckValue);
+    assert_eq!(error(&short), ReconstructRootKeyError::CheckValue);
     let right = pick(&own, &[1, 2, 3]);
     assert!(recover(KEYSPACE, 2, 3, &right, &own.check_value).is_err());
 }
@@ -79,7 +82,7 @@ fn a_damaged_share_is_named_by_its_commitment() {
 #[test]
 fn two_dealings_have_nothing_in_common() {
     let entropy = SeededEntropy::new(1);
-    let plan = SharePlan::new(5, 3).unwrap();
+    let plan = ShamirParams::new(5, 3).unwrap();
     let (one, two) = (deal(&entropy, KEYSPACE, 1, plan), deal(&entropy, KEYSPACE, 1, plan));
     assert_ne!(one.root.expose(), two.root.expose());
     assert_ne!(one.check_value, two.check_value);

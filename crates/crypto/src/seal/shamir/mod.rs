@@ -9,14 +9,14 @@ use crate::secret::SecretBytes;
 
 /// A validated share count and threshold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SharePlan {
+pub struct ShamirParams {
     shares: u8,
     threshold: u8,
 }
 
 /// An invalid combination of share count and threshold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum SharePlanError {
+pub enum ShamirParamsError {
     /// The number of shares is zero.
     #[error("there must be 1 to 255 shares")]
     NoShares,
@@ -59,24 +59,27 @@ pub enum CombineError {
     },
 }
 
-impl SharePlan {
+impl ShamirParams {
     /// Creates a plan that satisfies `2 <= threshold <= shares`.
-    pub fn new(shares: u8, threshold: u8) -> Result<SharePlan, SharePlanError> {
-        match SharePlan::allowing_single_share(shares, threshold)? {
-            SharePlan { threshold: 1, .. } => Err(SharePlanError::SingleShare),
+    pub fn new(shares: u8, threshold: u8) -> Result<ShamirParams, ShamirParamsError> {
+        match ShamirParams::allowing_single_share(shares, threshold)? {
+            ShamirParams { threshold: 1, .. } => Err(ShamirParamsError::SingleShare),
             plan => Ok(plan),
         }
     }
 
     /// Creates a plan that may have threshold 1, in which case each share alone reveals the whole key.
-    pub fn allowing_single_share(shares: u8, threshold: u8) -> Result<SharePlan, SharePlanError> {
+    pub fn allowing_single_share(
+        shares: u8,
+        threshold: u8,
+    ) -> Result<ShamirParams, ShamirParamsError> {
         if shares == 0 {
-            return Err(SharePlanError::NoShares);
+            return Err(ShamirParamsError::NoShares);
         }
         if !(1..=shares).contains(&threshold) {
-            return Err(SharePlanError::Threshold { threshold, shares });
+            return Err(ShamirParamsError::Threshold { threshold, shares });
         }
-        Ok(SharePlan { shares, threshold })
+        Ok(ShamirParams { shares, threshold })
     }
 
     /// Returns the total number of shares.
@@ -92,7 +95,7 @@ impl SharePlan {
 
 /// Splits a non-empty secret into shares with indexes starting at 1. Each byte has its own polynomial, whose
 /// coefficients are uniformly random and may be zero.
-pub fn split(entropy: &dyn Entropy, plan: SharePlan, secret: &SecretBytes) -> Vec<Share> {
+pub fn split(entropy: &dyn Entropy, plan: ShamirParams, secret: &SecretBytes) -> Vec<Share> {
     let degree = usize::from(plan.threshold() - 1);
     let coefficients = SecretBytes::generate(entropy, degree * secret.len());
     (1..=plan.shares())

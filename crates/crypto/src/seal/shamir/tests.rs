@@ -4,8 +4,8 @@ use proptest::prelude::*;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-fn plan(shares: u8, threshold: u8) -> SharePlan {
-    SharePlan::allowing_single_share(shares, threshold).unwrap()
+fn plan(shares: u8, threshold: u8) -> ShamirParams {
+    ShamirParams::allowing_single_share(shares, threshold).unwrap()
 }
 
 fn secret(bytes: &[u8]) -> SecretBytes {
@@ -22,14 +22,20 @@ fn copy(share: &Share) -> Share {
 
 #[test]
 fn plans_keep_their_bounds() {
-    assert_eq!(SharePlan::new(0, 0), Err(SharePlanError::NoShares));
-    assert_eq!(SharePlan::new(5, 0), Err(SharePlanError::Threshold { threshold: 0, shares: 5 }));
-    assert_eq!(SharePlan::new(5, 6), Err(SharePlanError::Threshold { threshold: 6, shares: 5 }));
-    assert_eq!(SharePlan::new(5, 1), Err(SharePlanError::SingleShare));
-    assert_eq!(SharePlan::new(1, 1), Err(SharePlanError::SingleShare));
-    assert!(SharePlan::allowing_single_share(1, 1).is_ok());
-    assert!(SharePlan::new(2, 2).is_ok());
-    assert!(SharePlan::new(255, 255).is_ok());
+    assert_eq!(ShamirParams::new(0, 0), Err(ShamirParamsError::NoShares));
+    assert_eq!(
+        ShamirParams::new(5, 0),
+        Err(ShamirParamsError::Threshold { threshold: 0, shares: 5 })
+    );
+    assert_eq!(
+        ShamirParams::new(5, 6),
+        Err(ShamirParamsError::Threshold { threshold: 6, shares: 5 })
+    );
+    assert_eq!(ShamirParams::new(5, 1), Err(ShamirParamsError::SingleShare));
+    assert_eq!(ShamirParams::new(1, 1), Err(ShamirParamsError::SingleShare));
+    assert!(ShamirParams::allowing_single_share(1, 1).is_ok());
+    assert!(ShamirParams::new(2, 2).is_ok());
+    assert!(ShamirParams::new(255, 255).is_ok());
 }
 
 #[test]

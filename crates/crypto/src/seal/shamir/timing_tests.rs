@@ -43,7 +43,7 @@ fn recovery_takes_the_same_time_for_all_shares_and_a_table_version_does_not() {
 #[test]
 fn dealing_takes_the_same_time_for_all_polynomials_and_a_table_version_does_not() {
     let tables = GfLookupTables::new();
-    let plan = SharePlan::new(5, 3).unwrap();
+    let plan = ShamirParams::new(5, 3).unwrap();
     let deal = |entropy: &FixedEntropy| {
         split(entropy, plan, &SecretBytes::zeroed(INPUT / 2))[4].to_bytes()[1]
     };

@@ -4,7 +4,7 @@ use super::introductions::{introduce, peers};
 use super::{DISPUTE_PAUSE, HELLO_PAUSE, JoinError};
 use crate::adapter::types::io_error;
 use crate::apply::Raft;
-use crate::membership::MembershipManager;
+use crate::membership::PeerTracker;
 use crate::transport::messages::{HelloResponse, PeerIntroduction};
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::replica::Member;
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 /// Handles a first start. On the member with the lowest node id, returns the initial membership to bootstrap with. On
 /// the others, returns `None` once the cluster id is known.
 pub(crate) async fn form_cluster(
-    manager: &MembershipManager,
+    manager: &PeerTracker,
 ) -> Result<Option<BTreeMap<u64, Member>>, JoinError> {
     let local = &manager.local;
     let joins = local.config.joins;
@@ -112,7 +112,7 @@ fn has_no_vote(own: u64, answered: &[(u32, HelloResponse)]) -> bool {
 
 /// Stores the cluster id and builds the initial membership, once all initial members responded in one round.
 fn found(
-    manager: &MembershipManager,
+    manager: &PeerTracker,
     own: &PeerIntroduction,
     answered: &[(u32, HelloResponse)],
 ) -> Result<BTreeMap<u64, Member>, JoinError> {

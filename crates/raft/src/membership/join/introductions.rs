@@ -1,6 +1,6 @@
 //! Discovers peers and exchanges introductions (`Hello` requests) with them.
 
-use crate::membership::MembershipManager;
+use crate::membership::PeerTracker;
 use crate::transport::messages::{HelloResponse, PeerIntroduction, PeerRequest, PeerResponse};
 use crate::transport::target_of;
 use crate::transport::{PeerTarget, TransportError};
@@ -17,7 +17,7 @@ const MAX_LEARNED_PEERS: usize = 64;
 
 /// Sends the introduction concurrently to all `peers` that are not in `answered`, and returns the responses.
 pub(super) async fn introduce(
-    manager: &MembershipManager,
+    manager: &PeerTracker,
     own: &PeerIntroduction,
     peers: &[PeerTarget],
     answered: &BTreeMap<u32, HelloResponse>,
@@ -44,7 +44,7 @@ pub(super) async fn introduce(
 }
 
 /// Returns the peers from the membership (or the configuration if there is none), plus those learned from others.
-pub(crate) fn peers(manager: &MembershipManager) -> io::Result<Vec<PeerTarget>> {
+pub(crate) fn peers(manager: &PeerTracker) -> io::Result<Vec<PeerTarget>> {
     let mut peers = known_peers(manager)?;
     let learned = manager.nodes.addresses.lock().clone();
     for (node_id, address) in learned {
@@ -55,7 +55,7 @@ pub(crate) fn peers(manager: &MembershipManager) -> io::Result<Vec<PeerTarget>> 
     Ok(peers)
 }
 
-fn known_peers(manager: &MembershipManager) -> io::Result<Vec<PeerTarget>> {
+fn known_peers(manager: &PeerTracker) -> io::Result<Vec<PeerTarget>> {
     let own = &manager.local.config.member;
     let membership = manager.local.membership()?;
     let known: Vec<PeerTarget> = membership
@@ -76,10 +76,7 @@ fn known_peers(manager: &MembershipManager) -> io::Result<Vec<PeerTarget>> {
 
 /// Returns the peers whose configured address differs from that in the membership. Contacting them reveals a data
 /// directory moved here from another cluster, whose own members are unreachable. No node is counted twice.
-pub(super) fn configured_elsewhere(
-    manager: &MembershipManager,
-    peers: &[PeerTarget],
-) -> Vec<PeerTarget> {
+pub(super) fn configured_elsewhere(manager: &PeerTracker, peers: &[PeerTarget]) -> Vec<PeerTarget> {
     let is_known =
         |id, address: &str| peers.iter().any(|p| p.node_id == id && p.address == address);
     let is_peer = |id| peers.iter().any(|p| p.node_id == id);
@@ -90,7 +87,7 @@ pub(super) fn configured_elsewhere(
         .collect()
 }
 
-impl MembershipManager {
+impl PeerTracker {
     /// Validates and records a peer's response to an introduction. `node_id` comes from the peer's certificate.
     fn meet(&self, node_id: u32, answer: HelloResponse) -> Option<(u32, HelloResponse)> {
         if answer.member.node_id != node_id {

@@ -9,7 +9,7 @@ pub(crate) mod bootstrap;
 mod introductions;
 mod rollback_disputes;
 
-use super::MembershipManager;
+use super::PeerTracker;
 use crate::adapter::types::io_error;
 use crate::apply::read_applied;
 use crate::replication::log_store;
@@ -104,7 +104,7 @@ pub(crate) async fn increment_incarnation(log: &LogFile) -> io::Result<u64> {
     Ok(now)
 }
 
-impl MembershipManager {
+impl PeerTracker {
     /// Returns whether this member has participated in Raft before: it has stored a vote or a log entry.
     pub(crate) fn has_state(&self) -> io::Result<bool> {
         let vote = log_store::stored_vote(&self.local.log)?;
@@ -126,7 +126,7 @@ impl MembershipManager {
 
 /// Returns the node ids of all voters, including this member if it is one. Uses the configured initial members if there
 /// is no membership yet.
-fn voters(manager: &MembershipManager) -> io::Result<BTreeSet<u32>> {
+fn voters(manager: &PeerTracker) -> io::Result<BTreeSet<u32>> {
     let stored = manager.local.membership()?;
     let membership = stored.membership();
     let voting: BTreeSet<u64> = membership.voter_ids().collect();
@@ -141,7 +141,7 @@ fn voters(manager: &MembershipManager) -> io::Result<BTreeSet<u32>> {
 
 /// On restart, waits for a majority of voters (counting this member, if it votes) to respond, with no peer, not even a
 /// learner, reporting it as rolled back. Returns the member ids of the peers that accepted it.
-pub(crate) async fn ask_majority(manager: &MembershipManager) -> Result<BTreeSet<u64>, JoinError> {
+pub(crate) async fn ask_majority(manager: &PeerTracker) -> Result<BTreeSet<u64>, JoinError> {
     let voters = voters(manager)?;
     let majority = voters.len() / 2 + 1;
     let is_voter = |node_id: &&u32| voters.contains(*node_id);
@@ -211,7 +211,7 @@ fn is_majority_now(own: u64, answered: &BTreeMap<u32, HelloResponse>) -> bool {
 /// A peer that `agreed` since this start and objects later has either met another node with the same data or is lying.
 /// All other peers would know of such a newer start and reject this one, so one such peer alone cannot stop the member.
 pub(crate) async fn keep_introducing(
-    manager: Arc<MembershipManager>,
+    manager: Arc<PeerTracker>,
     mut agreed: BTreeSet<u64>,
 ) -> Result<(), JoinError> {
     let mut heard: BTreeMap<u32, u64> = BTreeMap::new();
@@ -262,7 +262,7 @@ pub(crate) async fn keep_introducing(
     Ok(())
 }
 
-impl MembershipManager {
+impl PeerTracker {
     /// Returns the responding peer's cluster id if it differs from this member's.
     fn other_cluster(&self, answer: &HelloResponse) -> Option<Uuid> {
         let own = self.local.cluster_id()?;

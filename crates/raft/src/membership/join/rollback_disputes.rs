@@ -4,7 +4,7 @@
 
 use super::JoinError;
 use crate::adapter::types::io_error;
-use crate::membership::MembershipManager;
+use crate::membership::PeerTracker;
 use crate::replication::log_store::DISPUTES;
 use crate::transport::messages::{HelloResponse, PeerIntroduction};
 use conclave_core::codec::{self, Encodable};
@@ -49,7 +49,7 @@ impl RollbackDisputes {
     }
 }
 
-impl MembershipManager {
+impl PeerTracker {
     /// Updates the stored disputes from `answers`. Returns whether any peer still reports this member as rolled back.
     pub(super) async fn is_disputed(
         &self,

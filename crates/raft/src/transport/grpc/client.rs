@@ -11,7 +11,7 @@ use super::{frame, put_header, unframe};
 use crate::local::LocalMember;
 use crate::transport::messages::{
     self, InstallSnapshotResponse, MAX_FRAME_BYTES, PeerHeader, PeerRequest, PeerResponse,
-    SnapshotHead,
+    SnapshotHeaderFrame,
 };
 use crate::transport::{AppendResponseStream, PeerTarget, PeerTransport, TransportError};
 use conclave_core::codec;
@@ -65,7 +65,7 @@ impl PeerConnections {
 }
 
 /// A gRPC client for a peer, the header that identifies this member, and the peer's revocation check.
-type PeerClientParts = (PeerClient<Channel>, PeerHeader, Arc<PeerRevocationCheck>);
+type PeerCallContext = (PeerClient<Channel>, PeerHeader, Arc<PeerRevocationCheck>);
 
 impl GrpcTransport {
     /// Creates the transport for `node`, usable while the node lives. Records the peers' IPs in `addresses`.
@@ -87,7 +87,7 @@ impl GrpcTransport {
         })
     }
 
-    fn client(&self, to: &PeerTarget) -> Result<PeerClientParts, TransportError> {
+    fn client(&self, to: &PeerTarget) -> Result<PeerCallContext, TransportError> {
         let node = self.node()?;
         let mut peers = self.peers.lock();
         let peer = self.peer(&mut peers, to, &node)?;
@@ -179,7 +179,8 @@ impl PeerTransport for GrpcTransport {
         if is_barrier_request(&request)
             && let Some((direct, header)) = self.direct(&to)
         {
-            let (this, pending) = (self.this.clone(), messages::DirectRequest { header, request });
+            let (this, pending) =
+                (self.this.clone(), messages::PeerRequestWithHeader { header, request });
             let asked = async move {
                 if let Ok(answer) = direct.ask(&pending).await {
                     return Ok(answer);
@@ -225,7 +226,7 @@ impl PeerTransport for GrpcTransport {
     fn snapshot(
         &self,
         to: PeerTarget,
-        head: SnapshotHead,
+        head: SnapshotHeaderFrame,
         file: SnapshotFile,
         idle: Duration,
     ) -> BoxFuture<'static, Result<InstallSnapshotResponse, TransportError>> {
@@ -262,12 +263,12 @@ impl PeerTransport for GrpcTransport {
 }
 
 /// Wraps encoded append requests in frames, and counts the requests that await a response.
-struct CountedFrames {
+struct AppendFrameStream {
     requests: BoxStream<'static, Vec<u8>>,
     outstanding: Arc<AtomicUsize>,
 }
 
-impl Stream for CountedFrames {
+impl Stream for AppendFrameStream {
     type Item = Frame;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Frame>> {
@@ -286,7 +287,7 @@ async fn open_append(
     idle: Duration,
 ) -> Result<AppendResponseStream, TransportError> {
     let outstanding = Arc::new(AtomicUsize::new(0));
-    let frames = CountedFrames { requests, outstanding: outstanding.clone() };
+    let frames = AppendFrameStream { requests, outstanding: outstanding.clone() };
     let opening = client.append(with_header(frames, &header));
     let opened = tokio::time::timeout(idle.max(CONNECT_TIMEOUT), opening)
         .await
@@ -361,8 +362,8 @@ fn with_header<T>(message: T, header: &PeerHeader) -> tonic::Request<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use conclave_storage::{SnapshotStore, SnapshotStream, StateFile};
-    use conclave_testkit::{FatalLog, ManualClock, SimDisk};
+    use conclave_storage::{SnapshotStream, SnapshotTempDir, StateFile};
+    use conclave_testkit::{FatalErrorRecorder, ManualClock, SimDisk};
     use std::sync::mpsc;
 
     /// Raft shares a thread with the transport, so reading a snapshot must not block that thread.
@@ -370,9 +371,9 @@ mod tests {
     async fn nobody_waits_for_a_disk_from_which_a_snapshot_is_read() {
         let disk = SimDisk::default();
         let clock = Arc::new(ManualClock::default());
-        let fatal = FatalLog::default().hook();
+        let fatal = FatalErrorRecorder::default().hook();
         let state = StateFile::open(Arc::new(disk.clone()), clock, fatal).unwrap();
-        let store = SnapshotStore::open(Arc::new(disk.clone())).unwrap();
+        let store = SnapshotTempDir::open(Arc::new(disk.clone())).unwrap();
         let file = store.build(SnapshotStream::new(state.read(), Vec::new())).unwrap();
         let (hangs, hanging) = mpsc::channel();
         let (release, released) = mpsc::channel();

@@ -3,7 +3,7 @@
 //! Each thread has its own connection to each peer, on the same port and with the same mutual TLS as gRPC. A connection
 //! carries one request at a time. Beyond 16 threads, threads share connections.
 //!
-//! A frame is a two-byte length followed by a [`DirectRequest`] or an [`PeerResponse`].
+//! A frame is a two-byte length followed by a [`PeerRequestWithHeader`] or an [`PeerResponse`].
 //!
 //! This is only an optimization: requests use gRPC while a thread has no connection or the peer runs an older release.
 
@@ -12,7 +12,7 @@ use super::server::{InboundPeer, KnownPeerAddresses};
 use super::tls::PeerTls;
 use crate::local::LocalMember;
 use crate::thread_slots::{PerThreadSlots, ThreadSlot};
-use crate::transport::messages::{DirectRequest, PeerRequest, PeerResponse};
+use crate::transport::messages::{PeerRequest, PeerRequestWithHeader, PeerResponse};
 use crate::transport::{PeerHandler, PeerTarget};
 use conclave_core::codec::{self, Encodable};
 use std::io;
@@ -126,7 +126,7 @@ impl DirectConnectionPool {
 
 impl BorrowedConnection {
     /// Sends a request, waits for the response, and returns the connection to its slot.
-    pub(super) async fn ask(mut self, request: &DirectRequest) -> io::Result<PeerResponse> {
+    pub(super) async fn ask(mut self, request: &PeerRequestWithHeader) -> io::Result<PeerResponse> {
         send(&mut self.connection.stream, request).await?;
         let answer = receive(&mut self.connection.stream).await?;
         self.slot.lock().connection = Some(self.connection);
@@ -153,7 +153,7 @@ async fn answer_one(
     from: &InboundPeer,
     handler: &Arc<dyn PeerHandler>,
 ) -> io::Result<()> {
-    let DirectRequest { header, request } = receive(stream).await?;
+    let PeerRequestWithHeader { header, request } = receive(stream).await?;
     let caller = from.caller(header, handler).map_err(io::Error::other)?;
     if !is_barrier_request(&request) {
         return Err(io::Error::other("the question is not one of a barrier round"));

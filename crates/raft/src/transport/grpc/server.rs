@@ -134,9 +134,10 @@ struct PeerAcceptor {
 async fn accept(
     listener: TcpListener,
     door: Arc<PeerAcceptor>,
-    ready: mpsc::Sender<io::Result<PeerStream>>,
+    ready: mpsc::Sender<io::Result<InboundPeerTlsStream>>,
 ) -> io::Result<()> {
-    let (mut strangers, mut members) = (RecentHandshakes::default(), RecentHandshakes::default());
+    let (mut unknown_peers, mut members) =
+        (HandshakeLimiter::default(), HandshakeLimiter::default());
     loop {
         let (socket, from) = match listener.accept().await {
             Ok(accepted) => accepted,
@@ -155,7 +156,7 @@ async fn accept(
                 Ok(Ok(Some(stream))) => {
                     door.addresses.remember(from.ip());
                     if is_direct(&stream.stream) {
-                        let PeerStream { stream, from } = stream;
+                        let InboundPeerTlsStream { stream, from } = stream;
                         tokio::spawn(direct_connection::serve(stream, from, door.handler.clone()));
                         return;
                     }
@@ -169,14 +170,18 @@ async fn accept(
         });
         match is_known {
             true => members.add(shaking.abort_handle(), HANDSHAKES_OF_MEMBERS),
-            false => strangers.add(shaking.abort_handle(), HANDSHAKES),
+            false => unknown_peers.add(shaking.abort_handle(), HANDSHAKES),
         }
     }
 }
 
 impl PeerAcceptor {
     /// Performs the TLS handshake. Returns `None` unless the client presents an unrevoked node certificate.
-    async fn shake(&self, socket: TcpStream, is_known: bool) -> io::Result<Option<PeerStream>> {
+    async fn shake(
+        &self,
+        socket: TcpStream,
+        is_known: bool,
+    ) -> io::Result<Option<InboundPeerTlsStream>> {
         socket.set_nodelay(true)?;
         let greeted = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
         if !is_known {
@@ -188,7 +193,7 @@ impl PeerAcceptor {
         let Some(shown) = shown.filter(is_welcome) else { return Ok(None) };
         let visit = self.allowances.connect(shown.node_id, is_direct(&stream));
         let visit = visit.ok_or_else(|| io::Error::other("its node has too many connections"))?;
-        Ok(Some(PeerStream { stream, from: InboundPeer { shown, visit } }))
+        Ok(Some(InboundPeerTlsStream { stream, from: InboundPeer { shown, visit } }))
     }
 }
 
@@ -198,9 +203,9 @@ fn is_direct(stream: &TlsStream<TcpStream>) -> bool {
 
 /// Abort handles of the most recent TLS handshakes. Adding one beyond the limit aborts the oldest.
 #[derive(Default)]
-struct RecentHandshakes(VecDeque<AbortHandle>);
+struct HandshakeLimiter(VecDeque<AbortHandle>);
 
-impl RecentHandshakes {
+impl HandshakeLimiter {
     fn add(&mut self, shaking: AbortHandle, places: usize) {
         self.0.push_back(shaking);
         if self.0.len() > places
@@ -240,12 +245,12 @@ impl InboundPeer {
 }
 
 /// An inbound TLS connection together with the authenticated peer.
-struct PeerStream {
+struct InboundPeerTlsStream {
     stream: TlsStream<TcpStream>,
     from: InboundPeer,
 }
 
-impl Connected for PeerStream {
+impl Connected for InboundPeerTlsStream {
     type ConnectInfo = InboundPeer;
 
     fn connect_info(&self) -> InboundPeer {
@@ -253,7 +258,7 @@ impl Connected for PeerStream {
     }
 }
 
-impl AsyncRead for PeerStream {
+impl AsyncRead for InboundPeerTlsStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -263,7 +268,7 @@ impl AsyncRead for PeerStream {
     }
 }
 
-impl AsyncWrite for PeerStream {
+impl AsyncWrite for InboundPeerTlsStream {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

@@ -12,9 +12,9 @@ use std::thread;
 use std::time::Duration;
 
 use conclave_cli::record_json;
-use conclave_core::audit::journal::files::AuditStore;
+use conclave_core::audit::journal::files::AuditFileReader;
 use conclave_core::audit::journal::search::{
-    AuditReadRequest, AuditSearchQuery, AuditSearchRecord, JournalCursors,
+    AuditReadRequest, AuditSearchQuery, AuditSearchRecord, WorkerAuditCursors,
 };
 use conclave_core::codec::{self, Encodable};
 use conclave_core::health::alarms::{AlarmKind, Alarms};
@@ -50,7 +50,7 @@ struct AuditSinkCursor {
     change: u64,
     /// The resume positions in the data-plane journals; `None` means their beginning.
     #[n(1)]
-    uses: Option<JournalCursors>,
+    uses: Option<WorkerAuditCursors>,
 }
 
 impl Encodable for AuditSinkCursor {}

@@ -43,7 +43,7 @@ pub struct DataDir {
     /// The cluster and node that the directory belongs to.
     pub identity: Arc<IdentityFile>,
     /// Whether this start creates a new cluster from restored data, with this node as its only member.
-    pub begins_anew: bool,
+    pub is_forced_new: bool,
     /// The exclusive lock that keeps other processes out of the directory.
     pub lock: DirectoryLock,
 }
@@ -95,17 +95,17 @@ impl DataDir {
             ExitError::refused(problem, "check the disk")
         };
         let kept_id = repair::quarantine_damaged_files(path).map_err(not_repaired)?;
-        let begins_anew = restore_marker::starts_new_cluster(&disk).map_err(|error| {
+        let is_forced_new = restore_marker::starts_new_cluster(&disk).map_err(|error| {
             let problem = format!("{}: the directory is not ready: {error}", path.display());
             ExitError::refused(problem, "run that command again, or use another directory")
         })?;
-        let directory = DataDirOpener { config, disk: Arc::new(disk), begins_anew };
+        let directory = DataDirOpener { config, disk: Arc::new(disk), is_forced_new };
         let identity = directory.identity(entropy, kept_id)?;
         repair::finish(path).map_err(not_repaired)?;
         let node_key = directory.node_key()?;
         let identity =
             Arc::new(IdentityFile { disk: directory.disk.clone(), current: Mutex::new(identity) });
-        Ok(DataDir { disk: directory.disk, node_key, identity, begins_anew, lock })
+        Ok(DataDir { disk: directory.disk, node_key, identity, is_forced_new, lock })
     }
 }
 
@@ -173,7 +173,7 @@ impl DataDir {
 struct DataDirOpener<'a> {
     config: &'a Config,
     disk: Arc<FsDisk>,
-    begins_anew: bool,
+    is_forced_new: bool,
 }
 
 impl DataDirOpener<'_> {
@@ -188,7 +188,7 @@ impl DataDirOpener<'_> {
             .map_err(|error| self.io(IDENTITY_FILE, &error))?;
         let identity = match bytes {
             Some(bytes) => self.parse(&bytes)?,
-            None if has_log && !self.begins_anew => return Err(self.incomplete(IDENTITY_FILE)),
+            None if has_log && !self.is_forced_new => return Err(self.incomplete(IDENTITY_FILE)),
             None => return self.make(entropy, kept_id),
         };
         self.refuse_another_owner(&identity)?;

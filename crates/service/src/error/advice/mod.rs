@@ -6,7 +6,7 @@
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::keys::lifecycle::{Allowed, DeletionPolicyError, KeyAction, KeyState};
 use conclave_core::machine::outcome::{
-    CeremonyProblem, KeyKindProblem, ObjectKind, Refusal, VersionProblem, join_with_or,
+    CeremonyProblem, KeyKindProblem, ObjectKind, Refusal, VersionToggleRefusal, join_with_or,
 };
 use std::borrow::Cow;
 
@@ -79,7 +79,7 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
             "let the principal that registered the resource unregister it: `GetImpact`"
         }
         Refusal::Registered { .. } => "see `GetImpact`; unregister them, or delete with `force`",
-        Refusal::VersionSwitch { problem: VersionProblem::Newest, .. } => {
+        Refusal::VersionSwitch { problem: VersionToggleRefusal::Newest, .. } => {
             "rotate the key first, or disable the whole key"
         }
         Refusal::VersionSwitch { .. } => "nothing is needed",

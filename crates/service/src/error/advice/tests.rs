@@ -4,7 +4,7 @@ use conclave_core::keys::lifecycle::{
     DeletionPolicyError, DeletionPreset, KeyAction, KeyState, LifecycleStatus, TransitionError,
     allowed, transition,
 };
-use conclave_core::machine::outcome::{Refusal, VersionProblem};
+use conclave_core::machine::outcome::{Refusal, VersionToggleRefusal};
 use std::collections::BTreeMap;
 
 /// Checks the advice for each refused key action. The preset `soft-delete` does not allow skipping the grace period,
@@ -57,8 +57,11 @@ fn what_each_problem_of_a_policy_a_version_or_a_role_says() {
         DeletionPolicyError::UnderFloor { floor_ms: 86_400_000 },
         DeletionPolicyError::Shortened,
     ];
-    let versions =
-        [VersionProblem::Newest, VersionProblem::AlreadyEnabled, VersionProblem::AlreadyDisabled];
+    let versions = [
+        VersionToggleRefusal::Newest,
+        VersionToggleRefusal::AlreadyEnabled,
+        VersionToggleRefusal::AlreadyDisabled,
+    ];
     let switches = versions.map(|problem| Refusal::VersionSwitch { version: 2, problem });
     let denied = [Action::Encrypt, Action::DeleteKey, Action::PurgeKey, Action::Seal]
         .map(|action| Refusal::PermissionDenied { action });

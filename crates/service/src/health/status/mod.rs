@@ -30,20 +30,20 @@ impl ClusterHealth {
     ) -> Result<v1::StatusAnswer, ApiError> {
         let is_nobody = call.claim()?.is_nothing();
         let timeout = call.deadline.at_most(STATUS_BARRIER_TIMEOUT);
-        let barrier = self.gate.barrier(timeout).await;
+        let barrier = self.ctx.barrier(timeout).await;
         let proven = is_quorum(&barrier);
-        let point = barrier.map_or_else(|_| self.gate.local(), |covered| covered.point);
-        self.gate.prepare(call, &point).await;
+        let point = barrier.map_or_else(|_| self.ctx.local(), |covered| covered.point);
+        self.ctx.prepare(call, &point).await;
         let sees_all = !is_nobody && sees_all(&point, call)?;
         let reports = match request.at_index.filter(|_| sees_all) {
             None => self.reports(call.deadline.at_most(REPORT_TIMEOUT)).await,
-            at_index => self.gate.replica().report_all(at_index, call.deadline.remaining()).await,
+            at_index => self.ctx.replica().report_all(at_index, call.deadline.remaining()).await,
         };
         let quorum = proven || self.wait_for_election(call, &reports).await;
         // Reports for a given log index may be out of date, so do not evaluate alarms from them.
         let alarms = match request.at_index {
             None => self.look(&reports),
-            Some(_) => self.lookout.last(),
+            Some(_) => self.alarm_monitor.last(),
         };
         Ok(match sees_all {
             true => self.full(&point, &reports, quorum, alarms),
@@ -58,7 +58,7 @@ impl ClusterHealth {
             return false;
         }
         is_quorum(
-            &self.gate.replica().read_barrier(call.deadline.at_most(STATUS_ELECTION_TIMEOUT)).await,
+            &self.ctx.replica().read_barrier(call.deadline.at_most(STATUS_ELECTION_TIMEOUT)).await,
         )
     }
 
@@ -70,7 +70,7 @@ impl ClusterHealth {
         alarms: Vec<(u32, Alarm)>,
     ) -> v1::StatusAnswer {
         // Without a majority of clocks to compare, use this node's clock as the reference.
-        let now_ms = majority_clock(reports).unwrap_or_else(|| self.gate.clock.wall_ms());
+        let now_ms = majority_clock(reports).unwrap_or_else(|| self.ctx.clock.wall_ms());
         let nodes =
             reports.iter().map(|(member, report)| node(member, report.as_ref().ok(), now_ms));
         let seal = point.view.seal().map(|seal| seal::full(seal, point, reports));
@@ -102,14 +102,14 @@ impl ClusterHealth {
             sealed: is_sealed(reports),
             id: cluster_id.map_or_else(String::new, |id| id.to_string()),
             keyspace_id: keyspace.unwrap_or_default(),
-            name: self.gate.config.cluster_name.clone(),
+            name: self.ctx.config.cluster_name.clone(),
             failures_survivable: if quorum { failures_survivable(reports) } else { 0 },
             leader: if quorum { leader(reports) } else { None },
             term: answers(reports).map(|(_, report)| report.term).max().unwrap_or(0),
             voters: ids(true).collect(),
             learners: ids(false).collect(),
-            cluster_time: Some(timestamp(self.gate.local().now.at_ms)),
-            feature_level: State(&*self.gate.replica().state()).machine().feature_level(),
+            cluster_time: Some(timestamp(self.ctx.local().now.at_ms)),
+            feature_level: State(&*self.ctx.replica().state()).machine().feature_level(),
             alarms: Vec::new(),
             quorum,
             waits_for: waits_for(reports),

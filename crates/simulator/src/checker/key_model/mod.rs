@@ -1,7 +1,7 @@
 //! The sequential model of a key. It is written from the lifecycle documentation, independently of the code under test.
 
 use super::linearizability::SequentialModel;
-use super::{CheckedModel, describe};
+use super::{CheckedObjectKind, describe};
 use crate::history::{Action, KeyVersionSet, ObservedKeyState, ObservedResponse, Outcome};
 
 /// Maximum number of versions of a key.
@@ -13,7 +13,7 @@ pub struct KeyModel;
 
 /// The model's state for an existing key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ModelKey {
+pub struct ExistingKeyState {
     /// The lifecycle state.
     pub state: ObservedKeyState,
     /// The version that protects new data.
@@ -26,7 +26,7 @@ pub struct ModelKey {
 
 /// Lower bounds on a key's monotonic counters. Both are zero for a key that does not exist.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct KeyLowerBounds {
+pub struct KeyCounterLowerBounds {
     /// Lower bound on the key's primary version.
     pub primary: u32,
     /// Lower bound on the key's revision.
@@ -34,7 +34,7 @@ pub struct KeyLowerBounds {
 }
 
 /// The model's state for a key, or `None` before the key is created.
-pub type KeyState = Option<ModelKey>;
+pub type KeyState = Option<ExistingKeyState>;
 
 /// Error reasons that reveal the state of a key. All other reasons concern the caller or the cluster.
 const KEY_STATE_REASONS: [&str; 6] = [
@@ -50,7 +50,7 @@ const KEY_STATE_REASONS: [&str; 6] = [
 impl SequentialModel for KeyModel {
     type State = KeyState;
     type Op = (Action, Outcome);
-    type Floor = KeyLowerBounds;
+    type Floor = KeyCounterLowerBounds;
 
     fn initial() -> KeyState {
         None
@@ -65,21 +65,21 @@ impl SequentialModel for KeyModel {
         }
     }
 
-    fn floor(state: &KeyState) -> KeyLowerBounds {
-        state.map_or(KeyLowerBounds::default(), |key| KeyLowerBounds {
+    fn floor(state: &KeyState) -> KeyCounterLowerBounds {
+        state.map_or(KeyCounterLowerBounds::default(), |key| KeyCounterLowerBounds {
             primary: key.primary,
             revision: key.revision,
         })
     }
 
-    fn raise(floor: &mut KeyLowerBounds, (action, outcome): &Self::Op) {
+    fn raise(floor: &mut KeyCounterLowerBounds, (action, outcome): &Self::Op) {
         if action.is_mutation() && matches!(outcome, Outcome::Done(_)) {
             floor.revision += 1;
             floor.primary += u32::from(matches!(action, Action::Create(_) | Action::Rotate(_)));
         }
     }
 
-    fn is_past(floor: &KeyLowerBounds, (action, outcome): &Self::Op) -> bool {
+    fn is_past(floor: &KeyCounterLowerBounds, (action, outcome): &Self::Op) -> bool {
         match (action, outcome) {
             (Action::Create(_), Outcome::Done(_)) => floor.revision > 0,
             (Action::Encrypt(_), Outcome::Done(answer)) => answer.version < floor.primary,
@@ -98,17 +98,17 @@ impl SequentialModel for KeyModel {
     }
 }
 
-impl CheckedModel for KeyModel {
+impl CheckedObjectKind for KeyModel {
     const INVARIANT: &'static str = "linearizability of a key";
 
-    fn is_telling(_: Action, reason: &str) -> bool {
+    fn is_informative(_: Action, reason: &str) -> bool {
         KEY_STATE_REASONS.contains(&reason)
     }
 
     fn show(state: &KeyState) -> String {
         match state {
             None => "absent".to_owned(),
-            Some(ModelKey { state, primary, revision, off }) => {
+            Some(ExistingKeyState { state, primary, revision, off }) => {
                 let state = describe::state(*state);
                 let off = describe::off(*off);
                 format!("{state} at version {primary}{off}, revision {revision}")
@@ -121,7 +121,7 @@ impl CheckedModel for KeyModel {
 pub fn ask(state: KeyState, action: Action) -> Result<KeyState, &'static str> {
     let Some(key) = state else {
         return match action {
-            Action::Create(_) => Ok(Some(ModelKey {
+            Action::Create(_) => Ok(Some(ExistingKeyState {
                 state: ObservedKeyState::Enabled,
                 primary: 1,
                 revision: 1,
@@ -130,8 +130,8 @@ pub fn ask(state: KeyState, action: Action) -> Result<KeyState, &'static str> {
             _ => Err("NOT_FOUND"),
         };
     };
-    let changed = ModelKey { revision: key.revision + 1, ..key };
-    let moved = |state| Ok(Some(ModelKey { state, ..changed }));
+    let changed = ExistingKeyState { revision: key.revision + 1, ..key };
+    let moved = |state| Ok(Some(ExistingKeyState { state, ..changed }));
     match action {
         Action::Create(_) => Err("ALREADY_EXISTS"),
         Action::Decrypt(_, version) if !(1..=key.primary).contains(&version) => {
@@ -142,10 +142,10 @@ pub fn ask(state: KeyState, action: Action) -> Result<KeyState, &'static str> {
         Action::Disable(_) | Action::Cancel(_) => moved(ObservedKeyState::Disabled),
         Action::Delete(_) => moved(ObservedKeyState::PendingDeletion),
         Action::Rotate(_) if key.primary >= MAX_MODEL_VERSIONS => Err("VERSION_LIMIT"),
-        Action::Rotate(_) => Ok(Some(ModelKey { primary: key.primary + 1, ..changed })),
+        Action::Rotate(_) => Ok(Some(ExistingKeyState { primary: key.primary + 1, ..changed })),
         Action::Switch(_, version, on) => {
             let off = switched(&key, version, on)?;
-            Ok(Some(ModelKey { off, ..changed }))
+            Ok(Some(ExistingKeyState { off, ..changed }))
         }
         Action::Decrypt(_, version) if key.off.has(version) => Err("VERSION_STATE"),
         Action::Update(_) => Ok(Some(changed)),
@@ -169,7 +169,7 @@ fn allows(state: ObservedKeyState, action: Action) -> bool {
 }
 
 /// Returns the disabled versions after enabling or disabling `version`. The newest cannot be disabled.
-fn switched(key: &ModelKey, version: u32, on: bool) -> Result<KeyVersionSet, &'static str> {
+fn switched(key: &ExistingKeyState, version: u32, on: bool) -> Result<KeyVersionSet, &'static str> {
     if !(1..=key.primary).contains(&version) {
         return Err("NOT_FOUND");
     }
@@ -189,7 +189,7 @@ fn fits(state: KeyState, action: Action, answer: &ObservedResponse) -> bool {
         Action::Encrypt(_) => answer.version == key.primary,
         Action::Decrypt(_, version) => answer.version == version,
         Action::Get(_) => {
-            let seen = ModelKey {
+            let seen = ExistingKeyState {
                 state: answer.state,
                 primary: answer.version,
                 revision: answer.revision,

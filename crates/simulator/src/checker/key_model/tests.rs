@@ -104,7 +104,7 @@ impl RealStateMachine {
     }
 
     /// Applies `action` to the real state machine. Returns the key's new state or the rejection reason.
-    fn change(&mut self, action: Action) -> Result<ModelKey, String> {
+    fn change(&mut self, action: Action) -> Result<ExistingKeyState, String> {
         let command = self.command(action);
         let credential = CredentialRef::Token(TOKEN);
         let effect = self.give(Caller::Principal { principal: ADMIN, credential }, command)?;
@@ -113,7 +113,7 @@ impl RealStateMachine {
         };
         let versions = CoreStateOf(&self.records).versions(KEY);
         let off = versions.iter().filter(|version| !version.enabled);
-        Ok(ModelKey {
+        Ok(ExistingKeyState {
             state: shown(state),
             primary: primary_version,
             revision,
@@ -216,7 +216,7 @@ fn changes_are_what_the_state_machine_makes_of_them() {
 fn uses_are_allowed_where_the_lifecycle_allows_them() {
     for core in [CoreState::Enabled, CoreState::Disabled, CoreState::PendingDeletion] {
         let off = KeyVersionSet::default().set(2, true);
-        let facts = ModelKey { state: shown(core), primary: 3, revision: 9, off };
+        let facts = ExistingKeyState { state: shown(core), primary: 3, revision: 9, off };
         let state = Some(facts);
         let uses = [
             (Action::Encrypt(0), KeyAction::Encrypt),
@@ -242,7 +242,7 @@ fn uses_are_allowed_where_the_lifecycle_allows_them() {
 
 #[test]
 fn an_answer_fits_its_state_and_no_other() {
-    let facts = ModelKey {
+    let facts = ExistingKeyState {
         state: ObservedKeyState::Enabled,
         primary: 3,
         revision: 9,
@@ -296,7 +296,7 @@ fn an_answer_fits_its_state_and_no_other() {
         assert_eq!(KeyModel::step(&state, &op), fits.then_some(state), "{op:?}");
     }
     // The response to a change is rendered from a later state, so the model ignores its contents.
-    let rotated = Some(ModelKey { primary: 4, revision: 10, ..facts });
+    let rotated = Some(ExistingKeyState { primary: 4, revision: 10, ..facts });
     assert_eq!(KeyModel::step(&state, &(Action::Rotate(0), answer(9, false, 99))), Some(rotated));
     assert_eq!(KeyModel::step(&state, &(Action::Rotate(0), Outcome::Unknown)), Some(rotated));
 }

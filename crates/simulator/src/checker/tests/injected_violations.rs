@@ -2,7 +2,7 @@
 //! the operations with unknown outcome did, and does nothing if there is no such point.
 
 use super::generator::{GeneratedHistory, START, answer_of};
-use crate::checker::key_model::{KeyState, ModelKey};
+use crate::checker::key_model::{ExistingKeyState, KeyState};
 use crate::checker::version_oracle::LoggedKeyChange;
 use crate::history::{
     Action, KeyNo, ObservedKeyState, ObservedResponse, Operation, Outcome, TokenNo,
@@ -303,7 +303,7 @@ fn effect_of_refused(site: &mut InjectionTarget) -> bool {
 /// Injects a rotation whose effect one client sees while it is in flight, but a later client does not.
 fn back_in_time(site: &mut InjectionTarget) -> bool {
     let states = site.run.states(site.key);
-    let is_enabled = |key: &ModelKey| key.state == ObservedKeyState::Enabled;
+    let is_enabled = |key: &ExistingKeyState| key.state == ObservedKeyState::Enabled;
     let Some(key) = states[states.len() - 1].filter(is_enabled) else { return false };
     if site.has_unknown_changes() {
         return false;

@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::key_model::KeyModel;
 use super::timeline::{ChangeInterval, KeyStateTimeline};
-use super::{CheckedModel, describe, reveals_state};
+use super::{CheckedObjectKind, describe, reveals_state};
 use crate::history::{Action, KeyNo, Operation, Outcome};
 use crate::violation::Violation;
 use conclave_testkit::trace::Micros;

@@ -1,5 +1,5 @@
 use crate::invariants::member_state;
-use conclave_core::machine::model::AuditRetention;
+use conclave_core::machine::model::RetainedAuditRange;
 use conclave_core::state::records::{MemoryRecords, Records, Table};
 
 use super::*;
@@ -139,7 +139,7 @@ fn a_chain_whose_beginning_was_dropped_verifies_from_there() {
         (3, Some("record 4 stands where 3 should be")),
         (5, Some("record 4 stands where 5 should be")),
     ] {
-        let kept = AuditRetention { first, floor: first };
+        let kept = RetainedAuditRange { first, floor: first };
         change_machine(&mut end.records, |machine| machine.kept_audit = Some(kept));
         assert_eq!(broken(&end).as_deref(), wrong);
     }

@@ -41,7 +41,7 @@ pub const NAME: &str = "sealed nodes do not use keys";
 
 /// Checks the invariant.
 pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
-    let Some(judge) = SealedUseChecker::of(evidence) else { return Vec::new() };
+    let Some(judge) = SealedKeyUseChecker::of(evidence) else { return Vec::new() };
     let uses = evidence.history.operations.iter().filter(|op| op.action.is_use());
     uses.filter(|used| used.done().is_some())
         .filter_map(|used| {
@@ -76,7 +76,7 @@ struct LogEntryTimeBounds {
     to: Micros,
 }
 
-struct SealedUseChecker<'a> {
+struct SealedKeyUseChecker<'a> {
     lives: &'a [IncarnationRecord],
     threshold: usize,
     shares: Vec<ShareSubmissionWindow>,
@@ -88,12 +88,12 @@ struct SealedUseChecker<'a> {
     readmitted: Option<Vec<LogEntryTimeBounds>>,
 }
 
-impl SealedUseChecker<'_> {
+impl SealedKeyUseChecker<'_> {
     /// Builds the checker. Returns `None` if no member is running or the cluster has no seal record.
-    fn of(evidence: &RunEvidence) -> Option<SealedUseChecker<'_>> {
+    fn of(evidence: &RunEvidence) -> Option<SealedKeyUseChecker<'_>> {
         let end = member_state::longest(evidence)?;
         let chain = MemberAuditLog::of(end);
-        Some(SealedUseChecker {
+        Some(SealedKeyUseChecker {
             lives: &evidence.lives,
             threshold: member_state::seal(end)?.threshold.into(),
             shares: shares(&evidence.history),

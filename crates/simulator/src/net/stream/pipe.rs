@@ -8,7 +8,7 @@ use futures::stream::BoxStream;
 use tokio::sync::mpsc;
 
 use super::{Connection, Frame, once};
-use crate::net::route::{Endpoint, too_long};
+use crate::net::route::{IncarnationEndpoint, too_long};
 use crate::net::state::InFlightFrame;
 
 /// One direction of a stream connection.
@@ -101,14 +101,14 @@ impl StreamDirection {
         }
     }
 
-    fn source(&self) -> &Endpoint {
+    fn source(&self) -> &IncarnationEndpoint {
         match self {
             StreamDirection::Forth(connection) => &connection.route.from,
             StreamDirection::Back(connection) => &connection.route.to,
         }
     }
 
-    fn sink(&self) -> &Endpoint {
+    fn sink(&self) -> &IncarnationEndpoint {
         match self {
             StreamDirection::Forth(connection) => &connection.route.to,
             StreamDirection::Back(connection) => &connection.route.from,

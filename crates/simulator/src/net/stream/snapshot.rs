@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_core::codec;
-use conclave_raft::transport::messages::{InstallSnapshotResponse, SnapshotHead};
+use conclave_raft::transport::messages::{InstallSnapshotResponse, SnapshotHeaderFrame};
 use conclave_raft::transport::{PeerRejection, TransportError};
 use conclave_storage::SnapshotFile;
 use futures::stream::{self, BoxStream};
@@ -27,7 +27,7 @@ const WINDOW: usize = 1;
 /// Sends a snapshot.
 pub(in crate::net) async fn snapshot(
     route: Route,
-    head: SnapshotHead,
+    head: SnapshotHeaderFrame,
     file: SnapshotFile,
     idle: Duration,
 ) -> Result<InstallSnapshotResponse, TransportError> {
@@ -101,7 +101,7 @@ fn answer(heard: StreamResponseEvent) -> Result<InstallSnapshotResponse, Transpo
 /// Runs the receiving end of a snapshot transfer: passes chunks to the handler and sends its response back.
 async fn serve(
     connection: Arc<Connection>,
-    head: SnapshotHead,
+    head: SnapshotHeaderFrame,
     mut arriving: mpsc::Receiver<Frame>,
     answered: mpsc::Sender<Frame>,
 ) {

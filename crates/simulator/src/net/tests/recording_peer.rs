@@ -9,7 +9,8 @@ use conclave_core::ports::replica::Barrier;
 use conclave_raft::adapter::codec::VoteForm;
 use conclave_raft::adapter::types::Vote;
 use conclave_raft::transport::messages::{
-    InstallSnapshotResponse, PeerHeader, PeerRequest, PeerResponse, ProposalOutcome, SnapshotHead,
+    InstallSnapshotResponse, PeerHeader, PeerRequest, PeerResponse, ProposalOutcome,
+    SnapshotHeaderFrame,
 };
 use conclave_raft::transport::{PeerCertIdentity, PeerHandler, PeerRejection};
 use futures::StreamExt;
@@ -137,7 +138,7 @@ impl PeerHandler for RecordingPeerHandler {
     fn snapshot(
         &self,
         _: PeerHeader,
-        head: SnapshotHead,
+        head: SnapshotHeaderFrame,
         mut chunks: BoxStream<'static, Result<Vec<u8>, PeerRejection>>,
     ) -> BoxFuture<'_, Result<InstallSnapshotResponse, PeerRejection>> {
         Box::pin(async move {

@@ -2,23 +2,23 @@
 
 use conclave_raft::adapter::types::SnapshotMeta;
 use conclave_raft::transport::TransportError;
-use conclave_raft::transport::messages::{InstallSnapshotResponse, SnapshotHead};
-use conclave_storage::{SnapshotFile, SnapshotStore, SnapshotStream, StateFile};
+use conclave_raft::transport::messages::{InstallSnapshotResponse, SnapshotHeaderFrame};
+use conclave_storage::{SnapshotFile, SnapshotStream, SnapshotTempDir, StateFile};
 
 use super::recording_peer::vote;
 use super::*;
-use conclave_testkit::{FatalLog, ManualClock, SimDisk};
+use conclave_testkit::{FatalErrorRecorder, ManualClock, SimDisk};
 
 const SNAPSHOT_IDLE: Duration = Duration::from_secs(10);
 
 /// A snapshot of some 60 kB, and its bytes.
 fn snapshot() -> (SnapshotFile, Vec<u8>) {
     let disk = Arc::new(SimDisk::default());
-    let fatal = FatalLog::default();
+    let fatal = FatalErrorRecorder::default();
     let clock = Arc::new(ManualClock::default());
     let state = StateFile::open(disk.clone(), clock, fatal.hook()).unwrap();
     let extra = vec![("filling".to_owned(), (0..60_000u32).map(|at| at as u8).collect())];
-    let store = SnapshotStore::open(disk).unwrap();
+    let store = SnapshotTempDir::open(disk).unwrap();
     let file = store.build(SnapshotStream::new(state.read(), extra)).unwrap();
     let bytes = file.read_chunk(0, file.len() as usize).unwrap();
     (file, bytes)
@@ -26,7 +26,8 @@ fn snapshot() -> (SnapshotFile, Vec<u8>) {
 
 impl TestNetwork {
     async fn send(&self, file: SnapshotFile) -> Result<InstallSnapshotResponse, TransportError> {
-        let head = SnapshotHead { vote: vote(3, member(1), true), meta: SnapshotMeta::default() };
+        let head =
+            SnapshotHeaderFrame { vote: vote(3, member(1), true), meta: SnapshotMeta::default() };
         self.nodes[&1].transport.snapshot(target(2), head, file, SNAPSHOT_IDLE).await
     }
 }

@@ -15,7 +15,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use conclave_core::audit::AuditRecord;
-use conclave_core::audit::journal::search::{AuditSearchQuery, RecordCollector};
+use conclave_core::audit::journal::search::{AuditSearchQuery, NewestRecordCollector};
 use redb::StorageBackend;
 
 use super::ExpectedFileLength;
@@ -335,7 +335,7 @@ impl ControlAuditFiles {
         &self,
         before: u64,
         search: &AuditSearchQuery,
-        newest: &mut RecordCollector,
+        newest: &mut NewestRecordCollector,
     ) -> io::Result<()> {
         let files = self.files().all.clone();
         if let Some((_, oldest)) = files.first_key_value().filter(|(first, _)| **first > 0) {

@@ -1,6 +1,6 @@
 //! Verifies the hash chain of the control-plane audit files, in the data directory or in a copy.
 
-use conclave_core::audit::JournalHead;
+use conclave_core::audit::WorkerAuditLogHead;
 
 use super::{frame, parse};
 use crate::audit::journal::{Anchors, AuditFileSource, AuditVerifyError};
@@ -17,7 +17,7 @@ pub(crate) struct ControlAuditSummary {
     /// Timestamp of the newest record.
     pub(crate) newest_ms: u64,
     /// The data-plane journal checkpoints found in the records, each with its record's timestamp.
-    pub(crate) journals: Vec<(u64, JournalHead)>,
+    pub(crate) journals: Vec<(u64, WorkerAuditLogHead)>,
 }
 
 /// Verifies that no record in `folder` was modified, removed or reordered. Truncation at the end of the log can only be

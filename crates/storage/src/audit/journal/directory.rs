@@ -11,7 +11,7 @@ use conclave_core::ports::platform::Clock;
 use redb::StorageBackend;
 
 use super::JournalConfig;
-use super::segment::{AuditSegmentHeader, FORMAT, HEADER_BYTES, HeaderError};
+use super::segment::{AuditSegmentHeader, AuditSegmentHeaderError, FORMAT, HEADER_BYTES};
 use crate::audit::ExpectedFileLength;
 use crate::database::unfinished;
 use crate::disk::{Disk, OpenMode};
@@ -123,8 +123,8 @@ impl SegmentDirectory {
         let (header, bytes) = look().map_err(OpenError::file(&name, "read it"))?;
         let begun_ms = match AuditSegmentHeader::decode(&header) {
             Ok(header) => header.begun_ms,
-            Err(HeaderError::Newer(found)) => return Err(newer(id, found)),
-            Err(HeaderError::Damaged(_)) => 0,
+            Err(AuditSegmentHeaderError::Newer(found)) => return Err(newer(id, found)),
+            Err(AuditSegmentHeaderError::Damaged(_)) => 0,
         };
         self.closed.lock().insert(id, ClosedAuditSegment { begun_ms, bytes });
         Ok(())

@@ -1,7 +1,7 @@
 //! The data-plane audit log on disk: one journal per worker, a hash chain stored in segment files in `audit/`.
 //!
 //! A record is written (not synced) before its response is sent, so killing the process loses none. Records are synced
-//! every [`AUDIT_SYNC_INTERVAL`]. Start reading at [`JournalFile`] and [`AuditJournals`]; `segment` defines the file format,
+//! every [`AUDIT_SYNC_INTERVAL`]. Start reading at [`WorkerAuditJournal`] and [`AuditJournals`]; `segment` defines the file format,
 //! `open` handles recovery at startup, and `directory` enforces the size limit.
 //!
 //! Out of scope: interpreting records, authorizing readers, and exporting records.
@@ -20,7 +20,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use conclave_core::audit::JournalHead;
+use conclave_core::audit::WorkerAuditLogHead;
 use conclave_core::ports::platform::Clock;
 use tokio::sync::Notify;
 
@@ -37,7 +37,7 @@ pub use verify::{
     Anchor, Anchors, AuditVerifyError, AuditVerifySummary, contradiction, journal_anchors, verify,
 };
 pub(crate) use verify::{AuditFileSource, verify_in};
-pub use worker::JournalFile;
+pub use worker::WorkerAuditJournal;
 
 /// Configuration of the data-plane audit log: the identity written to segment headers, and retention.
 #[derive(Clone, Debug)]
@@ -60,7 +60,7 @@ pub struct JournalConfig {
 
 /// A node's data-plane audit log: one journal per worker.
 pub struct AuditJournals {
-    journals: Vec<Arc<JournalFile>>,
+    journals: Vec<Arc<WorkerAuditJournal>>,
     directory: Arc<SegmentDirectory>,
     /// Cached time ranges of closed segments. Held for the duration of a search.
     spans: Mutex<search::SegmentTimeRanges>,
@@ -86,12 +86,12 @@ impl AuditJournals {
     }
 
     /// The journals of the workers, in order.
-    pub fn all(&self) -> &[Arc<JournalFile>] {
+    pub fn all(&self) -> &[Arc<WorkerAuditJournal>] {
         &self.journals[..self.directory.config.workers.clone().count()]
     }
 
     /// Returns the journal that records copies of the state (backups and snapshots), if configured.
-    pub fn copies(&self) -> Option<&Arc<JournalFile>> {
+    pub fn copies(&self) -> Option<&Arc<WorkerAuditJournal>> {
         self.journals.iter().find(|journal| journal.worker() == COPIES)
     }
 
@@ -101,7 +101,7 @@ impl AuditJournals {
     }
 
     /// Returns the position up to which each journal is durable.
-    pub fn ends(&self) -> Vec<JournalHead> {
+    pub fn ends(&self) -> Vec<WorkerAuditLogHead> {
         self.journals.iter().map(|journal| journal.end()).collect()
     }
 

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use conclave_core::audit::journal::search::{
-    AuditReadPage, AuditReadRequest, AuditSearchRecord, JournalCursor, JournalCursors, JournalId,
+    AuditLogCursor, AuditReadPage, AuditReadRequest, AuditSearchRecord, JournalId,
+    WorkerAuditCursors,
 };
 use conclave_core::audit::journal::{LINK_BYTES, MAX_JOURNAL_FRAME_BYTES, read_frame};
 
@@ -32,7 +33,8 @@ impl AuditJournals {
         let (search, count) = (&reading.search, workers.len());
         let (limit, mut left) =
             ((search.limit as usize / count.max(1)).max(1), MAX_SCANNED_RECORDS);
-        let ends: JournalCursors = self.journals.iter().map(|journal| journal.place()).collect();
+        let ends: WorkerAuditCursors =
+            self.journals.iter().map(|journal| journal.place()).collect();
         for worker in workers {
             let mut place = match (&reading.places, reading.only_new) {
                 (Some(places), _) => places.get(&worker).copied().unwrap_or_default(),
@@ -72,9 +74,9 @@ impl AuditJournals {
         &self,
         begun: &BTreeMap<SegmentId, u64>,
         worker: u32,
-        mut place: JournalCursor,
+        mut place: AuditLogCursor,
         limit: usize,
-    ) -> io::Result<(Vec<AuditSearchRecord>, JournalCursor, bool)> {
+    ) -> io::Result<(Vec<AuditSearchRecord>, AuditLogCursor, bool)> {
         let mut is_damaged = false;
         loop {
             if begun.contains_key(&(worker, place.file)) {
@@ -88,7 +90,7 @@ impl AuditJournals {
             let Some(((_, file), _)) = begun.range(after).next() else {
                 return Ok((Vec::new(), place, is_damaged));
             };
-            place = JournalCursor { file: *file, offset: 0 };
+            place = AuditLogCursor { file: *file, offset: 0 };
         }
     }
 
@@ -97,10 +99,10 @@ impl AuditJournals {
         &self,
         begun: &BTreeMap<SegmentId, u64>,
         worker: u32,
-    ) -> io::Result<JournalCursor> {
+    ) -> io::Result<AuditLogCursor> {
         let last = begun.range((worker, 0)..(worker + 1, 0)).next_back();
         let file = last.map_or(0, |((_, file), _)| *file);
-        Ok(JournalCursor { file, offset: self.directory.open((worker, file))?.len()? })
+        Ok(AuditLogCursor { file, offset: self.directory.open((worker, file))?.len()? })
     }
 
     /// Returns each segment's creation time. Active segments come first, so one that closes meanwhile is not missed.
@@ -113,9 +115,9 @@ impl AuditJournals {
     fn read_segment(
         &self,
         worker: u32,
-        place: JournalCursor,
+        place: AuditLogCursor,
         limit: usize,
-    ) -> io::Result<(Vec<AuditSearchRecord>, JournalCursor, bool)> {
+    ) -> io::Result<(Vec<AuditSearchRecord>, AuditLogCursor, bool)> {
         let id = (worker, place.file);
         let open = self.journals.iter().map(|journal| (journal.segment(), journal));
         let open = open.into_iter().find(|((open, _), _)| *open == id);
@@ -157,17 +159,17 @@ impl AuditJournals {
             }
         }
         let offset = from + at as u64;
-        Ok((records, JournalCursor { file: place.file, offset }, is_damaged))
+        Ok((records, AuditLogCursor { file: place.file, offset }, is_damaged))
     }
 }
 
 /// Returns the position from which to read a worker's journal to see all records at or after `from_ms`.
-fn start_position(begun: &BTreeMap<SegmentId, u64>, worker: u32, from_ms: u64) -> JournalCursor {
+fn start_position(begun: &BTreeMap<SegmentId, u64>, worker: u32, from_ms: u64) -> AuditLogCursor {
     let of_worker = begun.range((worker, 0)..(worker + 1, 0));
     // A segment is created before its records, but allow slack because the wall clock can be adjusted.
     let is_before = |begun_ms: u64| begun_ms.saturating_add(SLACK_MS) < from_ms;
     let last_before = of_worker.rev().find(|(_, begun_ms)| is_before(**begun_ms));
-    last_before.map_or_else(JournalCursor::default, |((_, file), _)| JournalCursor {
+    last_before.map_or_else(AuditLogCursor::default, |((_, file), _)| AuditLogCursor {
         file: *file,
         offset: 0,
     })

@@ -9,8 +9,8 @@ use tokio::sync::Notify;
 
 use super::JournalConfig;
 use super::directory::{COPIES, SegmentDirectory, SegmentId, name, newer};
-use super::segment::{self, AuditSegmentHeader, HeaderError, SegmentScan};
-use super::worker::{ActiveAuditSegment, JournalFile};
+use super::segment::{self, AuditSegmentHeader, AuditSegmentHeaderError, AuditSegmentScanResult};
+use super::worker::{ActiveAuditSegment, WorkerAuditJournal};
 use crate::disk::Disk;
 use crate::error::OpenError;
 use crate::fatal::FatalHook;
@@ -32,7 +32,7 @@ pub(super) fn open(
     config: JournalConfig,
     fatal: &FatalHook,
     work: &Arc<Notify>,
-) -> Result<(Arc<SegmentDirectory>, Vec<Arc<JournalFile>>), OpenError> {
+) -> Result<(Arc<SegmentDirectory>, Vec<Arc<WorkerAuditJournal>>), OpenError> {
     let workers = config.workers.clone().chain(config.records_copies.then_some(COPIES));
     let directory = Arc::new(SegmentDirectory::new(disk, clock, config, fatal.clone()));
     let found =
@@ -60,7 +60,7 @@ pub(super) fn open(
                 begin(&directory, worker, last, HashChainPosition::START)?
             }
         };
-        Ok(Arc::new(JournalFile::new(directory.clone(), worker, active, work.clone())))
+        Ok(Arc::new(WorkerAuditJournal::new(directory.clone(), worker, active, work.clone())))
     };
     let journals = ends.into_iter().map(journal).collect::<Result<_, _>>()?;
     Ok((directory, journals))
@@ -115,14 +115,14 @@ fn look(directory: &SegmentDirectory, id: SegmentId) -> Result<JournalResumePoin
     let (file, bytes) = directory.read(id)?;
     let header = match AuditSegmentHeader::decode(&bytes) {
         Ok(header) => header,
-        Err(HeaderError::Newer(found)) => return Err(newer(id, found)),
-        Err(HeaderError::Damaged(what)) => {
+        Err(AuditSegmentHeaderError::Newer(found)) => return Err(newer(id, found)),
+        Err(AuditSegmentHeaderError::Damaged(what)) => {
             let beyond = segment::last_beyond(&bytes, 0);
             damaged(id, 0, what);
             return Ok(beyond.map_or(JournalResumePoint::Unknown, JournalResumePoint::After));
         }
     };
-    let SegmentScan { whole, position, rest } = segment::scan(&bytes, header.start());
+    let AuditSegmentScanResult { whole, position, rest } = segment::scan(&bytes, header.start());
     if let Some(rest) = rest {
         if rest.beyond.is_some() || rest.error != JournalFrameError::Short {
             damaged(id, whole, &rest.error.to_string());

@@ -6,7 +6,7 @@ use std::io;
 use std::ops::RangeInclusive;
 
 use conclave_core::audit::journal::search::{
-    AuditSearchQuery, AuditSearchRecord, AuditSearchResult, JournalId, RecordCollector,
+    AuditSearchQuery, AuditSearchRecord, AuditSearchResult, JournalId, NewestRecordCollector,
 };
 use conclave_core::audit::journal::{LINK_BYTES, parse_frame, read_frame};
 
@@ -34,7 +34,7 @@ impl AuditJournals {
         let open: BTreeMap<_, _> = self.journals.iter().map(|journal| journal.segment()).collect();
         let begun = self.begun();
         spans.retain(|id, _| begun.contains_key(id));
-        let mut newest = RecordCollector::of(search);
+        let mut newest = NewestRecordCollector::of(search);
         for (id, begun_ms) in &begun {
             let is_first = begun.range((id.0, 0)..*id).next().is_none();
             if is_first && id.1 > 1 {
@@ -84,7 +84,7 @@ impl AuditJournals {
         id: SegmentId,
         segment: &[u8],
         search: &AuditSearchQuery,
-        newest: &mut RecordCollector,
+        newest: &mut NewestRecordCollector,
     ) -> RangeInclusive<u64> {
         let chain = JournalId { node: self.directory.config.node, worker: id.0 };
         let (mut first_ms, mut last_ms) = (u64::MAX, 0);

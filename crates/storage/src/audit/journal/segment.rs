@@ -2,8 +2,8 @@
 //! previous segment, so the hash chain continues in the first record.
 
 use conclave_core::audit::journal::{
-    HashChainPosition, JournalFrame, JournalFrameError, LINK_BYTES, MIN_JOURNAL_FRAME_BYTES, link,
-    read_frame,
+    DecodedDataAuditRecord, HashChainPosition, JournalFrameError, LINK_BYTES,
+    MIN_JOURNAL_FRAME_BYTES, link, read_frame,
 };
 
 /// First bytes of every segment.
@@ -48,7 +48,7 @@ pub(super) struct AuditSegmentHeader {
 
 /// Why a segment header cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum HeaderError {
+pub(super) enum AuditSegmentHeaderError {
     /// Written by a newer release, in this format.
     Newer(u32),
     /// The header is truncated or corrupt, or the file is not a segment.
@@ -57,7 +57,7 @@ pub(super) enum HeaderError {
 
 /// The result of scanning a segment's records.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct SegmentScan {
+pub(super) struct AuditSegmentScanResult {
     /// Length of the segment's valid prefix, in bytes.
     pub(super) whole: usize,
     /// The position of the hash chain at the end of the valid prefix.
@@ -101,8 +101,8 @@ impl AuditSegmentHeader {
     }
 
     /// Reads a header of any format up to [`FORMAT`].
-    pub(super) fn decode(bytes: &[u8]) -> Result<AuditSegmentHeader, HeaderError> {
-        let short = HeaderError::Damaged("a header that is cut off");
+    pub(super) fn decode(bytes: &[u8]) -> Result<AuditSegmentHeader, AuditSegmentHeaderError> {
+        let short = AuditSegmentHeaderError::Damaged("a header that is cut off");
         let mut rest = bytes;
         let mut take = |count| {
             let (taken, left) = rest.split_at_checked(count)?;
@@ -110,7 +110,7 @@ impl AuditSegmentHeader {
             Some(taken)
         };
         if take(MAGIC.len()).ok_or(short)? != MAGIC {
-            return Err(HeaderError::Damaged("it does not begin like a segment"));
+            return Err(AuditSegmentHeaderError::Damaged("it does not begin like a segment"));
         }
         let mut small = || take(4).map(le).ok_or(short);
         let format = small()? as u32;
@@ -127,11 +127,11 @@ impl AuditSegmentHeader {
             _ => (last, None, check(&bytes[..FIELDS_BYTES], &last) == first),
         };
         if !is_whole {
-            return Err(HeaderError::Damaged("a header whose check does not match"));
+            return Err(AuditSegmentHeaderError::Damaged("a header whose check does not match"));
         }
         // Check the version only after the checksum, so that a flipped bit is not mistaken for a newer format.
         if format > FORMAT {
-            return Err(HeaderError::Newer(format));
+            return Err(AuditSegmentHeaderError::Newer(format));
         }
         let position = HashChainPosition { next_seq, head };
         Ok(AuditSegmentHeader {
@@ -155,7 +155,7 @@ fn check(fields: &[u8], head: &[u8; LINK_BYTES]) -> [u8; LINK_BYTES] {
 
 /// Scans the records after a segment's header, up to the first invalid one. `position` is the chain position after the
 /// header.
-pub(super) fn scan(bytes: &[u8], mut position: HashChainPosition) -> SegmentScan {
+pub(super) fn scan(bytes: &[u8], mut position: HashChainPosition) -> AuditSegmentScanResult {
     let mut whole = HEADER_BYTES;
     while whole < bytes.len() {
         match frame_at(bytes, whole) {
@@ -165,11 +165,11 @@ pub(super) fn scan(bytes: &[u8], mut position: HashChainPosition) -> SegmentScan
             }
             Err(error) => {
                 let rest = Some(InvalidSegmentTail { error, beyond: last_beyond(bytes, whole) });
-                return SegmentScan { whole, position, rest };
+                return AuditSegmentScanResult { whole, position, rest };
             }
         }
     }
-    SegmentScan { whole, position, rest: None }
+    AuditSegmentScanResult { whole, position, rest: None }
 }
 
 /// Returns the chain position after the last valid record that starts at any offset beyond `at`. A record's hash covers
@@ -185,11 +185,11 @@ pub(super) fn next_good(bytes: &[u8], at: usize) -> Option<usize> {
         .find(|start| frame_at(bytes, *start).is_ok())
 }
 
-fn frame_at(bytes: &[u8], start: usize) -> Result<JournalFrame, JournalFrameError> {
+fn frame_at(bytes: &[u8], start: usize) -> Result<DecodedDataAuditRecord, JournalFrameError> {
     read_frame(start.checked_sub(LINK_BYTES).and_then(|from| bytes.get(from..)).unwrap_or_default())
 }
 
-fn after(frame: &JournalFrame) -> HashChainPosition {
+fn after(frame: &DecodedDataAuditRecord) -> HashChainPosition {
     HashChainPosition { next_seq: frame.seq + 1, head: frame.link }
 }
 
@@ -222,9 +222,15 @@ mod tests {
         };
         let mut bytes = header.encode();
         bytes[8] = FORMAT as u8 + 1;
-        assert!(matches!(AuditSegmentHeader::decode(&bytes), Err(HeaderError::Damaged(_))));
+        assert!(matches!(
+            AuditSegmentHeader::decode(&bytes),
+            Err(AuditSegmentHeaderError::Damaged(_))
+        ));
         let check = check(&bytes[..FIELDS_BYTES], &position.head);
         bytes[FIELDS_BYTES..][..LINK_BYTES].copy_from_slice(&check);
-        assert_eq!(AuditSegmentHeader::decode(&bytes).unwrap_err(), HeaderError::Newer(FORMAT + 1));
+        assert_eq!(
+            AuditSegmentHeader::decode(&bytes).unwrap_err(),
+            AuditSegmentHeaderError::Newer(FORMAT + 1)
+        );
     }
 }

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{fs, io};
 
-use conclave_core::audit::JournalHead;
+use conclave_core::audit::WorkerAuditLogHead;
 use conclave_core::audit::journal::search::JournalId;
 use conclave_core::audit::journal::{HashChainPosition, LINK_BYTES, read_frame};
 
 use super::directory::{SegmentId, parse};
-use super::segment::{AuditSegmentHeader, HEADER_BYTES, HeaderError, last_beyond};
+use super::segment::{AuditSegmentHeader, AuditSegmentHeaderError, HEADER_BYTES, last_beyond};
 
 /// Known record hashes, keyed by chain (`None` for the control-plane log) and sequence number.
 pub type Anchors = BTreeMap<(Option<JournalId>, u64), Anchor>;
@@ -168,7 +168,7 @@ pub(crate) fn verify_in(
         return Err(AuditVerifyError::Chain { segment, record, reason });
     }
     // Detect a member that wrote records on this node after the oldest segment was created, yet has no segments.
-    let is_other = |(at_ms, end): &&(u64, JournalHead)| {
+    let is_other = |(at_ms, end): &&(u64, WorkerAuditLogHead)| {
         let is_unknown = nodes.contains(&end.node) && !members.contains(&(end.node, end.member));
         is_unknown && end.records > 0 && *at_ms > begun_ms.saturating_add(MAX_COPY_DURATION_MS)
     };
@@ -184,9 +184,9 @@ pub(crate) fn verify_in(
 }
 
 /// Finds a journal checkpoint that contradicts an earlier one. Journals only grow, so this indicates tampering.
-pub fn contradiction(ends: &[(u64, JournalHead)]) -> Option<AuditVerifyError> {
-    let mut last: BTreeMap<(u64, u32), JournalHead> = BTreeMap::new();
-    let is_other = |(_, end): &&(u64, JournalHead)| {
+pub fn contradiction(ends: &[(u64, WorkerAuditLogHead)]) -> Option<AuditVerifyError> {
+    let mut last: BTreeMap<(u64, u32), WorkerAuditLogHead> = BTreeMap::new();
+    let is_other = |(_, end): &&(u64, WorkerAuditLogHead)| {
         let before = last.insert((end.member, end.worker), *end);
         before.is_some_and(|before| {
             end.records < before.records
@@ -203,10 +203,10 @@ pub fn contradiction(ends: &[(u64, JournalHead)]) -> Option<AuditVerifyError> {
 
 /// Converts timestamped journal checkpoints from the control-plane log to anchors, keeping those `counts` accepts.
 pub fn journal_anchors(
-    ends: &[(u64, JournalHead)],
-    counts: impl Fn(&JournalHead) -> bool,
+    ends: &[(u64, WorkerAuditLogHead)],
+    counts: impl Fn(&WorkerAuditLogHead) -> bool,
 ) -> Anchors {
-    let anchor = |(at_ms, end): &(u64, JournalHead)| {
+    let anchor = |(at_ms, end): &(u64, WorkerAuditLogHead)| {
         let chain = JournalId { node: end.node, worker: end.worker };
         let seq = end.records.checked_sub(1)?;
         Some(((Some(chain), seq), Anchor { hash: end.link.to_vec(), at_ms: *at_ms }))
@@ -227,10 +227,10 @@ fn segment(
     };
     let next = before.as_ref().map_or(0, |before| before.end.next_seq);
     let header = AuditSegmentHeader::decode(bytes).map_err(|error| match error {
-        HeaderError::Newer(format) => {
+        AuditSegmentHeaderError::Newer(format) => {
             broken(next, &format!("format {format} is of a newer release"))
         }
-        HeaderError::Damaged(what) => broken(next, what),
+        AuditSegmentHeaderError::Damaged(what) => broken(next, what),
     })?;
     if (header.worker, header.number) != id {
         return Err(broken(next, "it is another segment, put in this place"));

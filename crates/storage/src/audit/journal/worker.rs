@@ -5,10 +5,10 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use conclave_core::audit::JournalHead;
-use conclave_core::audit::journal::search::JournalCursor;
+use conclave_core::audit::WorkerAuditLogHead;
+use conclave_core::audit::journal::search::AuditLogCursor;
 use conclave_core::audit::journal::{
-    AuditJournal, HashChainPosition, JournalBlocked, JournalRecord, LINK_BYTES, append_frame,
+    AuditLogUnwritable, DataPlaneLog, DataPlaneRecord, HashChainPosition, LINK_BYTES, append_frame,
 };
 use conclave_core::ports::replica::BoxFuture;
 use redb::StorageBackend;
@@ -21,7 +21,7 @@ use crate::audit::ExpectedFileLength;
 use crate::limits::AUDIT_PROBE_BYTES;
 
 /// One worker's data-plane audit journal. Designed for a single appending thread; the lock is for the sync task.
-pub struct JournalFile {
+pub struct WorkerAuditJournal {
     directory: Arc<SegmentDirectory>,
     worker: u32,
     active: Mutex<ActiveAuditSegment>,
@@ -55,16 +55,16 @@ pub(super) struct ActiveAuditSegment {
     pub(super) buffer: Vec<u8>,
 }
 
-impl JournalFile {
+impl WorkerAuditJournal {
     pub(super) fn new(
         directory: Arc<SegmentDirectory>,
         worker: u32,
         active: ActiveAuditSegment,
         work: Arc<Notify>,
-    ) -> JournalFile {
+    ) -> WorkerAuditJournal {
         let synced = watch::Sender::new(active.end());
         let (active, blocked) = (Mutex::new(active), AtomicBool::new(false));
-        JournalFile { directory, worker, active, blocked, synced, work }
+        WorkerAuditJournal { directory, worker, active, blocked, synced, work }
     }
 
     pub(super) fn worker(&self) -> u32 {
@@ -78,9 +78,9 @@ impl JournalFile {
     }
 
     /// Returns the worker and its durable position. Readers stop there: a crash may replace unsynced records.
-    pub(super) fn place(&self) -> (u32, JournalCursor) {
+    pub(super) fn place(&self) -> (u32, AuditLogCursor) {
         let synced = *self.synced.borrow();
-        (self.worker, JournalCursor { file: synced.number, offset: synced.bytes })
+        (self.worker, AuditLogCursor { file: synced.number, offset: synced.bytes })
     }
 
     /// Returns the active segment's file name and minimum length.
@@ -147,12 +147,12 @@ impl JournalFile {
     }
 
     /// Returns a checkpoint of the journal's durable position, for the control-plane audit log.
-    pub(super) fn end(&self) -> JournalHead {
+    pub(super) fn end(&self) -> WorkerAuditLogHead {
         let JournalConfig { node, member, .. } = &self.directory.config;
         let HashChainPosition { next_seq: records, head } = self.synced.borrow().position;
         let mut link = [0; 16];
         link.copy_from_slice(&head[..16]);
-        JournalHead { member: *member, node: *node, worker: self.worker, records, link }
+        WorkerAuditLogHead { member: *member, node: *node, worker: self.worker, records, link }
     }
 
     /// Whether the last attempt to write into this journal has failed.
@@ -172,7 +172,7 @@ impl JournalFile {
     fn try_append(
         &self,
         active: &mut ActiveAuditSegment,
-        uses: &[JournalRecord],
+        uses: &[DataPlaneRecord],
     ) -> io::Result<()> {
         if self.cannot_write() {
             active.cut()?;
@@ -221,10 +221,10 @@ impl JournalFile {
     }
 }
 
-impl AuditJournal for JournalFile {
-    fn append(&self, uses: &[JournalRecord]) -> Result<(), JournalBlocked> {
+impl DataPlaneLog for WorkerAuditJournal {
+    fn append(&self, uses: &[DataPlaneRecord]) -> Result<(), AuditLogUnwritable> {
         if self.directory.is_held_up.load(Ordering::Acquire) {
-            return Err(JournalBlocked);
+            return Err(AuditLogUnwritable);
         }
         let mut active = self.active.lock();
         let was_dirty = active.dirty;
@@ -235,7 +235,7 @@ impl AuditJournal for JournalFile {
         if !was_dirty {
             self.work.notify_one();
         }
-        result.map_err(|_| JournalBlocked)
+        result.map_err(|_| AuditLogUnwritable)
     }
 
     fn is_blocked(&self) -> bool {
@@ -260,7 +260,7 @@ impl ActiveAuditSegment {
     }
 
     /// Appends a batch of records with a single write. The chain position advances only if the write succeeds.
-    fn append(&mut self, uses: &[JournalRecord]) -> io::Result<()> {
+    fn append(&mut self, uses: &[DataPlaneRecord]) -> io::Result<()> {
         let mut position = self.position;
         self.buffer.clear();
         self.buffer.extend_from_slice(&position.head);

@@ -15,7 +15,7 @@ async fn one_ceremony_opens_the_whole_cluster() {
     assert_eq!((third.have, third.node_unsealed), (3, true));
     assert_eq!(seals(&third.members), [Some(false); 3]);
     assert_eq!(sealed_nodes(&cluster), [false; 3]);
-    let seal = cluster.nodes[1].shared().gate.view.load().seal().unwrap().clone();
+    let seal = cluster.nodes[1].shared().ctx.view.load().seal().unwrap().clone();
     assert!(seal.confirmed && seal.ceremony.is_none());
     let proven: Vec<bool> = seal.last_proven_ms.iter().map(Option::is_some).collect();
     assert_eq!(proven, [true, false, false, true, true]);
@@ -200,7 +200,7 @@ async fn the_fact_of_an_unseal_is_recorded_later_if_it_must() {
     let last = cluster.submit(1, &shares[2]).await.unwrap();
     assert!(last.node_unsealed);
     let shared = cluster.nodes[0].shared();
-    let confirmed = || shared.gate.view.load().seal().is_some_and(|seal| seal.confirmed);
+    let confirmed = || shared.ctx.view.load().seal().is_some_and(|seal| seal.confirmed);
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert!(!confirmed());
     cluster.quorum.store(true, Ordering::SeqCst);
@@ -236,7 +236,7 @@ async fn an_unseal_goes_on_without_its_caller() {
         node.barriers_open.send_replace(true);
     }
     let confirmed = || {
-        let view = cluster.nodes[2].shared().gate.view.load_full();
+        let view = cluster.nodes[2].shared().ctx.view.load_full();
         view.seal().is_some_and(|seal| seal.confirmed)
     };
     while sealed_nodes(&cluster) != [false; 3] || !confirmed() {
@@ -259,5 +259,5 @@ async fn a_deadline_during_the_hand_over_leaves_the_unseal_running() {
     cluster.nodes[1].barriers_open.send_replace(true);
     tokio::time::sleep(Duration::from_secs(10)).await;
     assert_eq!(sealed_nodes(&cluster), [false; 2]);
-    assert!(cluster.nodes[0].shared().gate.view.load().seal().is_some_and(|seal| seal.confirmed));
+    assert!(cluster.nodes[0].shared().ctx.view.load().seal().is_some_and(|seal| seal.confirmed));
 }

@@ -38,7 +38,7 @@ fn refused(reply: SealPeerReply) -> Option<Reason> {
 
 /// Makes node 1 hand a forged wrapping key to node 2, which must reject it.
 async fn hand_over_foreign_keys(cluster: &FakeCluster, generation: u32) {
-    let seal = cluster.nodes[0].shared().gate.view.load().seal().unwrap().clone();
+    let seal = cluster.nodes[0].shared().ctx.view.load().seal().unwrap().clone();
     let (ceremony, seal_generation) = (seal.ceremony.clone().unwrap().id, seal.generation);
     let member = cluster.nodes[1].member_id();
     let context = handover_context(
@@ -48,13 +48,13 @@ async fn hand_over_foreign_keys(cluster: &FakeCluster, generation: u32) {
         member,
         seal_generation,
     );
-    let ask = SealRequest_::HandoverKey { ceremony, seal_generation }.encode();
+    let ask = SealPeerRequest::HandoverKey { ceremony, seal_generation }.encode();
     let offer = answer(cluster, 2, 1, &ask).await.into_offer().unwrap();
     let entropy = crate::testing::SeededEntropy::new(77);
     let key = conclave_crypto::WrappingKey::generate(&entropy, generation);
     let plain = conclave_crypto::hierarchy::wrapping_keys::encode(&[&key]).unwrap();
     let sealed = seal_to(&offer.public_key, &context, &plain).unwrap();
-    let ask = SealRequest_::WrappingKeys { ceremony, seal_generation, sealed }.encode();
+    let ask = SealPeerRequest::WrappingKeys { ceremony, seal_generation, sealed }.encode();
     assert_eq!(refused(answer(cluster, 2, 1, &ask).await), None);
 }
 
@@ -62,7 +62,7 @@ async fn hand_over_foreign_keys(cluster: &FakeCluster, generation: u32) {
 async fn a_hand_over_replayed_to_anybody_opens_nothing() {
     let (cluster, messages) = recorded().await;
     let is_keys = |message: &&Vec<u8>| {
-        matches!(SealRequest_::decode(message), Some(SealRequest_::WrappingKeys { .. }))
+        matches!(SealPeerRequest::decode(message), Some(SealPeerRequest::WrappingKeys { .. }))
     };
     let keys = messages.iter().find(is_keys).unwrap();
     cluster.nodes[1].restart();
@@ -79,9 +79,9 @@ async fn a_hand_over_replayed_to_anybody_opens_nothing() {
 async fn keys_for_one_member_do_not_open_another_in_the_same_ceremony() {
     let (cluster, init) = FakeCluster::initialized(3).await;
     cluster.submit(1, &texts(init)[0]).await.unwrap();
-    let seal = cluster.nodes[0].shared().gate.view.load().seal().unwrap().clone();
+    let seal = cluster.nodes[0].shared().ctx.view.load().seal().unwrap().clone();
     let (ceremony, seal_generation) = (seal.ceremony.clone().unwrap().id, seal.generation);
-    let ask = SealRequest_::HandoverKey { ceremony, seal_generation }.encode();
+    let ask = SealPeerRequest::HandoverKey { ceremony, seal_generation }.encode();
     let two = answer(&cluster, 2, 1, &ask).await.into_offer().unwrap();
     let three = answer(&cluster, 3, 1, &ask).await.into_offer().unwrap();
     let context = |node: usize| {
@@ -89,14 +89,14 @@ async fn keys_for_one_member_do_not_open_another_in_the_same_ceremony() {
         let purpose = HandoverPurpose::WrappingKeys;
         handover_context(purpose, seal.keyspace, ceremony, member, seal_generation)
     };
-    let members = cluster.nodes[0].shared().gate.replica().members();
+    let members = cluster.nodes[0].shared().ctx.replica().members();
     assert!(two.verify(&members[1].node_key, &context(2)).is_ok());
     // An offer verifies only with its own node's key and its own member context.
     assert!(two.verify(&members[2].node_key, &context(2)).is_err());
     assert!(two.verify(&members[1].node_key, &context(3)).is_err());
     // Encrypt to node 3's key, but with node 2's context.
     let sealed = seal_to(&three.public_key, &context(2), b"keys").unwrap();
-    let ask = SealRequest_::WrappingKeys { ceremony, seal_generation, sealed }.encode();
+    let ask = SealPeerRequest::WrappingKeys { ceremony, seal_generation, sealed }.encode();
     assert_eq!(refused(answer(&cluster, 3, 1, &ask).await), Some(Reason::NoQuorum));
     assert_eq!(sealed_nodes(&cluster), [true; 3]);
 }
@@ -105,7 +105,7 @@ async fn keys_for_one_member_do_not_open_another_in_the_same_ceremony() {
 async fn only_the_collector_of_the_running_ceremony_gets_a_key_to_hand_over_to() {
     let (cluster, init) = FakeCluster::initialized(3).await;
     cluster.submit(1, &texts(init)[0]).await.unwrap();
-    let seal = cluster.nodes[0].shared().gate.view.load().seal().unwrap().clone();
+    let seal = cluster.nodes[0].shared().ctx.view.load().seal().unwrap().clone();
     let ceremony = seal.ceremony.as_ref().unwrap().id;
     let other = CeremonyId(uuid::Uuid::nil());
     let cases = [
@@ -116,7 +116,7 @@ async fn only_the_collector_of_the_running_ceremony_gets_a_key_to_hand_over_to()
         (1, ceremony, seal.generation - 1, false),
     ];
     for (from, ceremony, seal_generation, offered) in cases {
-        let ask = SealRequest_::HandoverKey { ceremony, seal_generation }.encode();
+        let ask = SealPeerRequest::HandoverKey { ceremony, seal_generation }.encode();
         let reply = answer(&cluster, 2, from, &ask).await;
         assert_eq!(matches!(reply, SealPeerReply::Key { .. }), offered, "{from} {reply:?}");
     }
@@ -151,9 +151,9 @@ async fn an_open_node_takes_no_keys() {
     let (cluster, _, shares) = FakeCluster::unsealed(3).await;
     cluster.nodes[2].restart();
     cluster.submit(1, &shares[0]).await.unwrap();
-    let seal = cluster.nodes[0].shared().gate.view.load().seal().unwrap().clone();
+    let seal = cluster.nodes[0].shared().ctx.view.load().seal().unwrap().clone();
     let (ceremony, seal_generation) = (seal.ceremony.clone().unwrap().id, seal.generation);
-    let ask = SealRequest_::HandoverKey { ceremony, seal_generation }.encode();
+    let ask = SealPeerRequest::HandoverKey { ceremony, seal_generation }.encode();
     assert_eq!(refused(answer(&cluster, 2, 1, &ask).await), Some(Reason::CeremonyExpired));
     assert!(answer(&cluster, 3, 1, &ask).await.into_offer().is_ok());
 }
@@ -179,7 +179,7 @@ async fn a_share_for_a_ceremony_that_this_node_does_not_collect_is_not_taken() {
     let (cluster, _) = FakeCluster::initialized(2).await;
     let ceremony = CeremonyId(uuid::Uuid::nil());
     let sealed = vec![1; 80];
-    let ask = SealRequest_::Share {
+    let ask = SealPeerRequest::Share {
         ceremony,
         seal_generation: 1,
         sealed,

@@ -1,7 +1,7 @@
 use crate::testing::{FakeCluster, TestCaller, fact, reason, request_id};
 use conclave_formats::Reason;
 use conclave_proto::v1;
-use conclave_service::peer::messages::{SealPeerReply, SealRequest_};
+use conclave_service::peer::messages::{SealPeerReply, SealPeerRequest};
 use std::sync::atomic::Ordering;
 
 fn sealed_nodes(cluster: &FakeCluster) -> Vec<bool> {

@@ -3,7 +3,7 @@ use crate::testing::DAY;
 use conclave_core::ids::CeremonyId;
 use conclave_core::limits::{CANCELS_PER_DAY, CEREMONY_MS, RENEWAL_MS};
 use conclave_core::machine::command::CustodianIntent;
-use conclave_crypto::seal::handover::{HandoverKey, HandoverPurpose};
+use conclave_crypto::seal::handover::{HandoverPurpose, HandoverReceiverKeyPair};
 use conclave_service::seal::background_steps::ObservedCeremonyProgress;
 use conclave_service::seal::handover_context;
 use std::sync::Arc;
@@ -247,7 +247,7 @@ async fn the_new_key_waits_for_a_majority_and_is_for_unsealed_members_only() {
         member,
         seal.generation,
     );
-    let offer = HandoverKey::generate(&*thief.entropy).offer(&thief.node_key, &context);
+    let offer = HandoverReceiverKeyPair::generate(&*thief.entropy).offer(&thief.node_key, &context);
     let given = cluster.nodes[0].shared().ceremonies.give_next_key(member, &offer, &[0; 64]).await;
     assert_eq!(given.unwrap_err().reason(), Some(Reason::Sealed));
 }

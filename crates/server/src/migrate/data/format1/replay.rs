@@ -11,7 +11,7 @@ use conclave_core::machine::apply::apply;
 use conclave_core::machine::command::Command;
 use conclave_core::machine::entry::{Caller, Entry};
 use conclave_core::machine::idempotency::{self, UsedRequestId};
-use conclave_core::machine::model::AuditRetention;
+use conclave_core::machine::model::RetainedAuditRange;
 use conclave_core::state::digest::StateDigest;
 use conclave_core::state::records::{MemoryRecords, Record, Records, RecordsRead, Table};
 use conclave_core::state::{State, StateMut};
@@ -37,7 +37,7 @@ pub fn finish_state(
     machine.remembered = index_requests(records, &requests);
     // Retain all existing audit records, or new ones would evict them before the node has copied them to files.
     let first = machine.audit_begins();
-    machine.kept_audit = Some(AuditRetention { first, floor: first });
+    machine.kept_audit = Some(RetainedAuditRange { first, floor: first });
     StateMut(records).put_machine(&machine);
     index_tokens(records, machine.unscaled_ms);
     count_keys(records)

@@ -125,7 +125,7 @@ fn a_full_audit_table_loses_no_record_to_the_migration() {
     (machine.next_audit, machine.kept_audit) = (AUDIT_RECORDS, None);
     StateMut(&mut records).put_machine(&machine);
     replay::finish_state(&mut records, Format1IdempotencyTable::default(), &[]);
-    let forced = conclave_core::restore::force_new_cluster::ForcedNewCluster {
+    let forced = conclave_core::restore::force_new_cluster::ForceNewClusterParams {
         action: "MigrateData",
         index: 1,
         lineage: [0; 16],
