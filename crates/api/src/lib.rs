@@ -5,6 +5,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
+mod handler_macro;
 mod middleware;
 mod pagination;
 
@@ -14,12 +15,11 @@ mod audit;
 mod bench;
 mod crypto;
 mod events;
-mod handlers;
 mod health;
 mod instances;
 mod keys;
 mod operator;
-mod routes;
+pub mod routes;
 
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

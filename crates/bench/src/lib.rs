@@ -12,15 +12,15 @@
 
 mod args;
 pub mod baseline;
-mod cpu;
-pub mod growth;
 mod json;
+pub mod key_count_scaling;
 pub mod load;
 mod machine;
 pub mod plan;
 pub mod report;
+mod resource_usage;
 mod rounds;
-pub mod target;
+pub mod target_cluster;
 pub mod workloads;
 
 pub use args::{BenchArgs, BenchOptions};
@@ -53,11 +53,11 @@ pub fn measure<'a>(
 ) -> LocalBoxFuture<'a, Result<RenderedBenchReport, Error>> {
     Box::pin(async move {
         if let Some(keys) = keys {
-            let growth = growth::run(options, keys, progress).await?;
+            let growth = key_count_scaling::run(options, keys, progress).await?;
             return Ok(RenderedBenchReport { json: json!(growth), text: text::of_growth(&growth) });
         }
         let measured = plan::chosen(&options.only)?;
-        let target = target::TargetCluster::find(options).await?;
+        let target = target_cluster::TargetCluster::find(options).await?;
         let report = rounds::run(&target, &measured, options.span, progress).await?;
         Ok(RenderedBenchReport { json: json!(report), text: text::of_report(&report) })
     })

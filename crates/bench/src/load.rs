@@ -9,7 +9,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use hdrhistogram::Histogram;
 use tokio::time::sleep;
 
-use crate::cpu::{ResourceMeter, ResourceUsage};
+use crate::resource_usage::{ResourceMeter, ResourceUsage};
 use serde::{Deserialize, Serialize};
 
 /// Duration of the unmeasured warm-up before each measurement, which opens connections and fills caches.

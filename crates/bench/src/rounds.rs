@@ -9,7 +9,7 @@ use crate::load::{self, LoadPacing, MeasurementSample};
 use crate::machine;
 use crate::plan::{LoadLevel, MeasurementSpec, ROUNDS, WorkloadKind};
 use crate::report::{BenchReport, RoundSamples};
-use crate::target::TargetCluster;
+use crate::target_cluster::TargetCluster;
 use crate::workloads::{
     self, ClusterConnections, EchoWorkload, EncryptJsonWorkload, EncryptWorkload, KeyToggleWorkload,
 };

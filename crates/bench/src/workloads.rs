@@ -20,7 +20,7 @@ use uuid::Uuid;
 use crate::json::post;
 use crate::load::BenchWorkload;
 use crate::plan::NodeSelector;
-use crate::target::TargetCluster;
+use crate::target_cluster::TargetCluster;
 
 /// The payload of Encrypt and Echo requests.
 pub(crate) const PAYLOAD: [u8; 64] = [0x61; 64];

@@ -7,8 +7,8 @@ use indicatif::ProgressBar;
 
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::files::{AtomicOutputFile, OverwritePolicy};
 use crate::io::output::{CliResult, CommandOutput};
+use crate::io::output_file::{AtomicOutputFile, OverwritePolicy};
 
 /// How often the spinner is redrawn: rarely, so that it does not disturb the measurement.
 const SPINNER_INTERVAL: Duration = Duration::from_millis(500);

@@ -1,18 +1,16 @@
 //! `conclave notify …`: manages webhook and email subscriptions to event notifications.
 
-use std::path::PathBuf;
-
 use crate::error::CliError;
 use crate::exit;
 use crate::globals::GlobalArgs;
-use crate::io::output::change_json;
-use crate::io::output::{CliResult, CommandOutput};
-use crate::io::values::time_or_empty;
-use crate::io::values::{text_json, time_json};
-use crate::io::{files, table};
-use clap::{Args, Subcommand};
+use crate::io::output::{CliResult, CommandOutput, change_json};
+use crate::io::value_formats::{text_json, time_json, time_or_empty};
+use crate::io::{output_file, table};
 use conclave_client::v1;
 use conclave_client::v1::add_subscription_request::To;
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
 /// Verbs of `notify`.
@@ -88,7 +86,7 @@ fn request(
     let AddSubscriptionArgs { name, webhook, secret_file, email, events } = args;
     let to = match (webhook, secret_file, email) {
         (Some(url), Some(file), _) => {
-            let secret = files::read(&file)?;
+            let secret = output_file::read(&file)?;
             let secret = String::from_utf8_lossy(&secret).trim().to_owned();
             Some(To::Webhook(v1::Webhook { url, secret }))
         }

@@ -2,7 +2,7 @@
 
 use crate::error::CliError;
 use crate::io::output::{self, OutputFormat};
-use crate::io::values::parse_duration;
+use crate::io::value_formats::parse_duration;
 use conclave_client::{Client, Error, Reason, RequestId};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;

@@ -6,14 +6,15 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
 mod access;
-pub mod advice;
 mod approvals;
 mod command;
 mod completions;
 mod error;
+pub mod error_advice;
 mod events;
 pub mod exit;
 pub mod globals;
+mod help_footer;
 mod instances;
 mod io;
 mod keys;
@@ -22,7 +23,6 @@ pub mod pki;
 mod audit;
 mod bench;
 mod crypto;
-mod help;
 mod migrate;
 pub mod offline;
 mod operator;
@@ -34,7 +34,7 @@ mod status;
 pub use audit::record_json;
 pub use command::CliCommand;
 pub use globals::GlobalArgs;
-pub use help::{EXAMPLES, parse};
+pub use help_footer::{EXAMPLES, parse};
 pub use io::output::OutputFormat;
-pub use io::values::parse_duration;
+pub use io::value_formats::parse_duration;
 pub use run::{run, usage_error};

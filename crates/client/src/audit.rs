@@ -4,7 +4,7 @@ use conclave_proto::{rpc, v1};
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::transport::call::RetryKind;
+use crate::transport::retry::RetryKind;
 
 /// Calls of `conclave.v1.Audit`.
 impl Client {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::reason::Reason;
+use crate::error_reason::Reason;
 use crate::transport::attempt::AttemptSender;
 use crate::transport::instance_header::instance_header;
 use crate::transport::node::NodeEndpoint;

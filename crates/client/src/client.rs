@@ -9,7 +9,7 @@ use http::HeaderValue;
 
 use crate::builder::ClientBuilder;
 use crate::error::Error;
-use crate::reason::Reason;
+use crate::error_reason::Reason;
 use crate::transport::attempt::AttemptSender;
 use crate::transport::node::NodeEndpoint;
 

@@ -8,7 +8,7 @@ use conclave_proto::v1;
 use tonic::{Code, Status};
 use tonic_types::StatusExt;
 
-use crate::reason::Reason;
+use crate::error_reason::Reason;
 use crate::request_id::RequestId;
 
 /// The `domain` of every `google.rpc.ErrorInfo` that a node sends.

@@ -21,6 +21,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
+mod error_reason;
 mod pagination;
 pub mod stream;
 mod transport;
@@ -37,12 +38,11 @@ mod forward;
 mod instances;
 mod keys;
 mod operator;
-mod reason;
 mod request_id;
 
 pub use builder::{ClientBuilder, DEFAULT_TIMEOUT};
 pub use client::Client;
 pub use conclave_proto::v1;
 pub use error::Error;
-pub use reason::Reason;
+pub use error_reason::Reason;
 pub use request_id::RequestId;

@@ -5,7 +5,7 @@ use conclave_proto::{rpc, v1};
 use crate::client::Client;
 use crate::error::Error;
 use crate::forward::forward_calls;
-use crate::transport::call::RetryKind;
+use crate::transport::retry::RetryKind;
 
 /// Calls of `conclave.v1.Operator`.
 impl Client {

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use uuid::Uuid;
 
 use crate::error::Error;
-use crate::reason::Reason;
+use crate::error_reason::Reason;
 
 /// The idempotency key of a mutation, with the log index seen before the mutation was first sent. Together they let a
 /// retry run at most once. Nodes remember ids for at most a day, and use the index to detect and reject a retry that is

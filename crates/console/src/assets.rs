@@ -1,7 +1,7 @@
 //! Static assets (CSS, JavaScript, icon), embedded in the binary.
 
 use crate::response::ROOT;
-use conclave_front::messages::response;
+use conclave_front::http_helpers::response;
 use http::header::{CACHE_CONTROL, X_CONTENT_TYPE_OPTIONS};
 use http::request::Parts;
 use http::{HeaderValue, Response, StatusCode};

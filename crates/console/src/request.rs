@@ -7,7 +7,7 @@ use conclave_core::ports::platform::Clock;
 use conclave_formats::approval_reason;
 use conclave_formats::token::Token;
 use conclave_front::InProcessClient;
-use conclave_front::messages::{fields, path_segments};
+use conclave_front::http_helpers::{fields, path_segments};
 use conclave_proto::rpc::{Change, Rpc};
 use http::header::{HOST, ORIGIN};
 use http::request::Parts;

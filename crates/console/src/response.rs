@@ -1,7 +1,7 @@
 //! HTTP responses of the console, with their security headers.
 
 use askama::Template;
-use conclave_front::messages::response;
+use conclave_front::http_helpers::response;
 use http::header::{
     CACHE_CONTROL, CONTENT_DISPOSITION, LOCATION, REFERRER_POLICY, SET_COOKIE,
     X_CONTENT_TYPE_OPTIONS,

@@ -8,8 +8,8 @@
 
 mod algorithm;
 mod base32;
+mod error_reason;
 mod name_suggestion;
-mod reason;
 mod share_header;
 mod share_line_checksum;
 mod stack_wipe;
@@ -25,6 +25,6 @@ pub mod stream_chunks;
 pub mod token;
 
 pub use algorithm::{Algorithm, AlgorithmSpec, ImportedLen, KeyKind};
+pub use error_reason::Reason;
 pub use name_suggestion::nearest;
-pub use reason::Reason;
 pub use stack_wipe::wiping_stack;

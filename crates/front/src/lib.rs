@@ -3,13 +3,13 @@
 //!
 //! A front end sees only the public API, so authentication, roles, limits, approvals and auditing exist once.
 
-mod client;
 mod connect;
 mod error;
-pub mod messages;
+pub mod http_helpers;
+mod in_process_client;
 mod router;
 
-pub use client::InProcessClient;
 pub use connect::Connect;
 pub use error::{CallError, parse_reason};
+pub use in_process_client::InProcessClient;
 pub use router::{Disabled, FrontEnd, ResponseFuture, Router, is_grpc_request};

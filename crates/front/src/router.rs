@@ -1,7 +1,7 @@
 //! Passes gRPC requests to the services, and every other request to the first front end that matches it.
 
-use crate::client::InProcessClient;
-use crate::messages::response;
+use crate::http_helpers::response;
+use crate::in_process_client::InProcessClient;
 use futures::future::{BoxFuture, Either};
 use http::header::CONTENT_TYPE;
 use http::request::Parts;

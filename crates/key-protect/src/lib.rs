@@ -8,11 +8,11 @@ mod key_actions;
 mod key_json;
 mod keys;
 mod list;
-mod login;
 mod policies;
 mod request;
 mod response;
 mod subresources;
+mod token_exchange;
 
 use conclave_core::ports::platform::Clock;
 use conclave_front::{FrontEnd, InProcessClient, ResponseFuture};
@@ -35,8 +35,8 @@ impl KeyProtect {
     }
 
     async fn answer(&self, mut parts: Parts, body: Body, client: InProcessClient) -> RestResult {
-        login::unpack(&mut parts.headers);
-        let is_login = login::PATHS.contains(&parts.uri.path());
+        token_exchange::unpack(&mut parts.headers);
+        let is_login = token_exchange::PATHS.contains(&parts.uri.path());
         if !is_login && !parts.headers.contains_key(request::INSTANCE) {
             let sentence = "say which instance: its id or name";
             return Err(RestError::header("Bluemix-Instance", sentence));
@@ -47,7 +47,8 @@ impl KeyProtect {
 
 impl FrontEnd for KeyProtect {
     fn matches(&self, request: &Parts) -> bool {
-        request.uri.path().starts_with("/api/v2/") || login::PATHS.contains(&request.uri.path())
+        request.uri.path().starts_with("/api/v2/")
+            || token_exchange::PATHS.contains(&request.uri.path())
     }
 
     fn serve(&self, request: Parts, body: Body, client: InProcessClient) -> ResponseFuture<'_> {
@@ -83,7 +84,7 @@ async fn route(asked: &RestRequest) -> RestResult {
         }
     }
     match (method, &path[..]) {
-        ("POST", ["identity" | "oidc", "token"]) => login::login(asked).await,
+        ("POST", ["identity" | "oidc", "token"]) => token_exchange::login(asked).await,
         ("HEAD", ["keys"]) => keys::count(asked).await,
         ("GET", ["keys"]) => keys::list(asked).await,
         ("POST", ["keys"]) => keys::create(asked, false).await,

@@ -5,7 +5,7 @@ use conclave_core::ports::platform::Clock;
 use conclave_formats::approval_reason;
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_front::InProcessClient;
-use conclave_front::messages::{fields, path_segments};
+use conclave_front::http_helpers::{fields, path_segments};
 use conclave_proto::{rpc, v1};
 use http::request::Parts;
 use http::{HeaderMap, Method};

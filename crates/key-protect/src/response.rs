@@ -1,6 +1,6 @@
 //! HTTP responses in Key Protect's format.
 
-use conclave_front::messages::response;
+use conclave_front::http_helpers::response;
 use http::{Response, StatusCode};
 use serde_json::{Value, json};
 use tonic::body::Body;

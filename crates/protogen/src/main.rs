@@ -6,8 +6,8 @@
 
 #![allow(clippy::print_stderr)]
 
-mod calls;
 mod openapi;
+mod rpc_types;
 
 use prost::Message;
 use prost_types::{FileDescriptorProto, FileDescriptorSet};
@@ -72,7 +72,7 @@ fn generate(protos: &Path) -> Result<Vec<GeneratedFile>, Box<dyn Error>> {
     let public: Vec<_> = descriptors.file.iter().filter(|file| is_public(file)).cloned().collect();
     let openapi = openapi::describe(&public, env!("CARGO_PKG_VERSION"));
     let openapi = (serde_json::to_string_pretty(&openapi)? + "\n").into_bytes();
-    let calls = calls::generate(&descriptors.file, &public)?;
+    let calls = rpc_types::generate(&descriptors.file, &public)?;
     let mut outputs = vec![
         ("docs/openapi.json".to_owned(), openapi.clone()),
         (format!("{GENERATED}/openapi.json"), openapi),

@@ -3,10 +3,10 @@
 use crate::adapter::codec;
 use crate::adapter::types::{AppendRequest, AppendResponse, SeededRuntime, last_of};
 use crate::apply::{Raft, SnapshotData};
-use crate::audit::audit_files::ControlAuditArchiver;
+use crate::audit::control_plane_files::ControlAuditArchiver;
 use crate::local::LocalMember;
 use crate::membership::PeerTracker;
-use crate::membership::admission::PeerAuthLevel;
+use crate::membership::peer_authorization::PeerAuthLevel;
 use crate::read::ReadBarrier;
 use crate::read::read_index::PiggybackedVote;
 use crate::replication::SharedReplicationState;

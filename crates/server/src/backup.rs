@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::limits::{RESERVE_BYTES, RESERVE_PART};
 use crate::node::data_dir::IdentityFile;
-use crate::process::system::SystemClock;
+use crate::process::clock_and_entropy::SystemClock;
 
 /// How often to poll for new log entries. Entries from one interval are written as one increment.
 const BACKUP_POLL_INTERVAL: Duration = Duration::from_secs(5);

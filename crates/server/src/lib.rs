@@ -13,7 +13,7 @@ mod config;
 mod dev;
 mod events;
 mod exit;
-mod failure;
+mod exit_error;
 mod health;
 mod limits;
 mod listen;
@@ -27,7 +27,7 @@ mod tls;
 
 use conclave_cli::{CliCommand, GlobalArgs};
 use dev::DevArgs;
-use failure::ExitError;
+use exit_error::ExitError;
 use node::command::{self, ServerArgs};
 use process::allocator;
 use std::future::Future;

@@ -1,7 +1,7 @@
 //! The transport interface for notifications. Its implementation knows the mail server and the allowed destinations.
 
 use conclave_core::audit::journal::DataPlaneLog;
-use conclave_core::audit::journal::files::AuditFileReader;
+use conclave_core::audit::journal::file_reader::AuditFileReader;
 use conclave_core::ports::BoxFuture;
 use std::future::Future;
 use std::pin::Pin;

@@ -11,17 +11,17 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
 pub mod audit;
-mod checksum;
 pub mod disk;
 pub mod limits;
 pub mod log;
+mod record_checksum;
+mod redb_open;
+mod redb_read_only;
 pub mod snapshot;
 pub mod state;
 
-mod database;
 mod error;
 mod fatal;
-mod read_only;
 mod tables;
 
 pub use audit::control_plane::{AuditGap, ControlAuditFiles};
@@ -37,7 +37,7 @@ pub use disk::{Disk, OpenMode, Spawner, ThreadPriority, ThreadSpawner};
 pub use error::{DataLossKind, LOST_NODE, OpenError};
 pub use fatal::{FatalHook, FatalPanicPayload};
 pub use log::{LOG_DIRECTORY, LogFailure, LogFile, LogOptions, MetaKey};
-pub use read_only::{ReadOnlyDatabase, TableKeyType};
+pub use redb_read_only::{ReadOnlyDatabase, TableKeyType};
 pub use snapshot::{
     SNAPSHOT_DIRECTORY, SnapshotError, SnapshotFile, SnapshotItem, SnapshotReader, SnapshotTempDir,
     SnapshotWriter,

@@ -24,8 +24,8 @@ pub mod dev;
 mod members;
 pub mod network;
 pub mod node;
-mod observe;
 pub mod pki;
+mod status_queries;
 
 /// If this environment variable is set, test directories are kept instead of deleted.
 pub const KEEP_VARIABLE: &str = "CONCLAVE_KEEP";

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use conclave_bench::BenchOptions;
 use conclave_bench::load::{LoadPacing, MeasurementSample, measure, measure_beside};
 use conclave_bench::plan::NodeSelector;
-use conclave_bench::target::TargetCluster;
+use conclave_bench::target_cluster::TargetCluster;
 use conclave_bench::workloads::{
     ClusterConnections, EncryptWorkload, KeyToggleWorkload, create_keys, prepare_key,
 };

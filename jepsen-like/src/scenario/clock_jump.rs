@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::fake_time::all_are;
+use super::leader_clock_skew::all_are;
 use super::{ScenarioContext, ScenarioReport};
 use crate::cli::CliRunner;
 use crate::cluster::{Cluster, directory};

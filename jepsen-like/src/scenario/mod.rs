@@ -6,22 +6,22 @@ use crate::binary::BinaryUnderTest;
 use crate::failure::Result;
 use crate::scale::Scale;
 
-pub mod approvals;
 pub mod availability;
+pub mod backup_restore;
 pub mod catch_up;
+pub mod ceremony_cost;
 pub mod ceremony_crashes;
 pub mod clock_jump;
-pub mod fake_time;
+pub mod dual_control;
+pub mod fault_injector_check;
 pub mod fsync_error;
 pub mod kill_all;
-pub mod members;
+pub mod leader_clock_skew;
+pub mod membership_changes;
 pub mod mutants;
 pub mod partition;
-pub mod restores;
 pub mod revocation;
-pub mod rewrap;
-pub mod seal_rounds;
-pub mod self_test;
+pub mod seal_unseal_cycles;
 pub mod soak;
 pub mod upgrade;
 pub mod usage_limit;
@@ -76,7 +76,7 @@ pub const ALL: &[Scenario] = &[
     Scenario {
         name: "self-test",
         about: "each fault does to ordinary programs what it says",
-        run: self_test::run,
+        run: fault_injector_check::run,
     },
     Scenario {
         name: "kill-all",
@@ -86,7 +86,7 @@ pub const ALL: &[Scenario] = &[
     Scenario {
         name: "restores",
         about: "after kill -9 of all nodes or a power cut, the newest scheduled backup restores with its keys Enabled",
-        run: restores::run,
+        run: backup_restore::run,
     },
     Scenario {
         name: "revocation",
@@ -121,12 +121,12 @@ pub const ALL: &[Scenario] = &[
     Scenario {
         name: "members",
         about: "nodes come, get a vote and leave while leaders die: nothing acknowledged is lost",
-        run: members::run,
+        run: membership_changes::run,
     },
     Scenario {
         name: "approvals",
         about: "one person with many credentials never deletes what takes two, while leaders die",
-        run: approvals::run,
+        run: dual_control::run,
     },
     Scenario {
         name: "partition-smoke",
@@ -136,7 +136,7 @@ pub const ALL: &[Scenario] = &[
     Scenario {
         name: "fake-time-smoke",
         about: "the leader's wall clock is 100 days wrong and swings: no key is destroyed, no token ends",
-        run: fake_time::run,
+        run: leader_clock_skew::run,
     },
     Scenario {
         name: "all-clocks",
@@ -156,12 +156,12 @@ pub const ALL: &[Scenario] = &[
     Scenario {
         name: "seal-rounds",
         about: "the cluster is sealed and unsealed again and again under load: memory stays as it is",
-        run: seal_rounds::run,
+        run: seal_unseal_cycles::run,
     },
     Scenario {
         name: "rewrap",
         about: "with many keys a rewrap is hardly noticed, and an unseal is as fast as with few",
-        run: rewrap::run,
+        run: ceremony_cost::run,
     },
     Scenario {
         name: "soak",

@@ -9,7 +9,7 @@ use conclave_core::ids::{InstanceId, PrincipalId, TokenId};
 use conclave_core::machine::command::{Command, FirstAdmin, InitializeSeal};
 use conclave_core::machine::entry::{Caller, Entry, EntryTime};
 use conclave_core::machine::model::MachineRecord;
-use conclave_core::seal::command_key::CommandKey;
+use conclave_core::seal::command_signing_key::CommandKey;
 use conclave_core::seal::model::SealRecord;
 use conclave_core::state::{State, StateMut};
 use conclave_harness::{Cluster, Failure, Result, ensure};

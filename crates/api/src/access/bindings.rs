@@ -1,6 +1,6 @@
 //! Role bindings.
 
-use super::{AccessService, parse};
+use super::{AccessService, parse_credentials};
 use crate::pagination::PageRequest;
 use conclave_core::access::model::BindingRecord;
 use conclave_core::access::roles::Action;
@@ -14,7 +14,7 @@ use conclave_proto::v1::unbind_role_request::Subject as UnbindSubject;
 use conclave_proto::{rpc, v1};
 use conclave_service::access::render;
 use conclave_service::error::ApiError;
-use conclave_service::request::call::CallContext;
+use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
 use conclave_service::request::read_point::AccessTarget;
 use conclave_service::request::selector;
@@ -32,7 +32,9 @@ impl AccessService {
         let until_ms = validate::time("until", request.until)?;
         let subject = match request.subject.as_ref().ok_or_else(validate::no_subject)? {
             BindSubject::Principal(name) => of_principal(name)?,
-            BindSubject::Group(name) => SubjectSelector::Group(parse::group_with_roles(name)?),
+            BindSubject::Group(name) => {
+                SubjectSelector::Group(parse_credentials::group_with_roles(name)?)
+            }
         };
         let id = random_uuid(&*self.entropy);
         let mut bound = None;
@@ -61,7 +63,9 @@ impl AccessService {
         let scope = selector::scope(&request.scope)?;
         let subject = match request.subject.as_ref().ok_or_else(validate::no_subject)? {
             UnbindSubject::Principal(name) => of_principal(name)?,
-            UnbindSubject::Group(name) => SubjectSelector::Group(parse::group_with_roles(name)?),
+            UnbindSubject::Group(name) => {
+                SubjectSelector::Group(parse_credentials::group_with_roles(name)?)
+            }
         };
         let mut unbound = None;
         let (action, on) = (Action::BindRole, AccessTarget::Scope(&scope));

@@ -1,6 +1,6 @@
 //! RPCs that manage a principal's credentials other than API tokens, and the trusted JWT issuers.
 
-use super::{AccessService, parse};
+use super::{AccessService, parse_credentials};
 use conclave_core::access::roles::Action;
 use conclave_core::machine::command::{
     AddCredential, AddIssuer, Command, RemoveIssuer, RevokeCredential,
@@ -11,7 +11,7 @@ use conclave_core::state::State;
 use conclave_proto::{rpc, v1};
 use conclave_service::access::render;
 use conclave_service::error::ApiError;
-use conclave_service::request::call::CallContext;
+use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{Mutation, unexpected_effect};
 use conclave_service::request::read_point::AccessTarget;
 use conclave_service::request::validate;
@@ -24,7 +24,8 @@ impl AccessService {
     ) -> Result<v1::PrincipalAnswer, ApiError> {
         let asked = call.asked::<rpc::AddCredential>(request)?;
         let selector = validate::principal(&request.principal)?;
-        let credential = parse::credential(request.credential.as_ref(), &self.ctx.config)?;
+        let credential =
+            parse_credentials::credential(request.credential.as_ref(), &self.ctx.config)?;
         let (action, on) = (Action::ManagePrincipals, AccessTarget::Cluster);
         let done = self
             .mutations
@@ -60,7 +61,7 @@ impl AccessService {
         request: &v1::AddIssuerRequest,
     ) -> Result<v1::IssuerAnswer, ApiError> {
         let asked = call.asked::<rpc::AddIssuer>(request)?;
-        let issuer = parse::issuer(request)?;
+        let issuer = parse_credentials::issuer(request)?;
         let command = || Command::AddIssuer(AddIssuer { issuer: issuer.clone() });
         self.change_issuer(call, asked, &issuer.name, command).await
     }
@@ -79,7 +80,7 @@ impl AccessService {
     async fn change_issuer(
         &self,
         call: &CallContext,
-        asked: conclave_service::request::call::IdempotencyKey,
+        asked: conclave_service::request::call_context::IdempotencyKey,
         name: &str,
         command: impl Fn() -> Command + Send + Sync,
     ) -> Result<v1::IssuerAnswer, ApiError> {

@@ -2,12 +2,12 @@
 
 mod bindings;
 mod credentials;
-pub mod parse;
+pub mod parse_credentials;
 mod permissions;
 mod principals;
 mod tokens;
 
-use crate::handlers::handlers;
+use crate::handler_macro::handlers;
 use conclave_core::ports::platform::Entropy;
 use conclave_proto::v1::access_server::Access;
 use conclave_service::request::mutation::MutationPipeline;

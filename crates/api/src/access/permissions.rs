@@ -11,7 +11,7 @@ use conclave_core::state::State;
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
 use conclave_service::keys::render;
-use conclave_service::request::call::CallContext;
+use conclave_service::request::call_context::CallContext;
 use conclave_service::request::read_point::AccessTarget;
 use conclave_service::request::selector;
 

@@ -15,7 +15,7 @@ use conclave_core::state::State;
 use conclave_proto::{rpc, v1};
 use conclave_service::access::render;
 use conclave_service::error::ApiError;
-use conclave_service::request::call::{CallContext, IdempotencyKey};
+use conclave_service::request::call_context::{CallContext, IdempotencyKey};
 use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
 use conclave_service::request::read_point::AccessTarget;
 use conclave_service::request::validate;

@@ -18,7 +18,7 @@ use conclave_service::access::credential::{PresentedCredential, network};
 use conclave_service::access::render;
 use conclave_service::error::ApiError;
 use conclave_service::limits::{SESSION_MS, TOKEN_TTL_DEFAULT_S, TOKEN_TTL_S};
-use conclave_service::request::call::CallContext;
+use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
 use conclave_service::request::read_point::AccessTarget;
 use conclave_service::request::validate;

@@ -1,10 +1,10 @@
 //! The service `conclave.v1.Approvals`.
 
-mod acceptance;
+mod accept_approvers;
 pub mod parse;
 mod policies;
 
-use crate::handlers::handlers;
+use crate::handler_macro::handlers;
 use conclave_core::approvals::{ApprovalRecord, is_visible_to};
 use conclave_core::ids::{ApprovalId, PrincipalId};
 use conclave_core::machine::command::{Approve, Command, RejectApproval, WithdrawApproval};
@@ -16,7 +16,7 @@ use conclave_proto::v1::approvals_server::Approvals;
 use conclave_proto::{rpc, v1};
 use conclave_service::approvals::render;
 use conclave_service::error::ApiError;
-use conclave_service::request::call::CallContext;
+use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{AppliedMutation, MutationPipeline, unexpected_effect};
 use conclave_service::request::node_context::NodeContext;
 use conclave_service::request::validate;

@@ -35,7 +35,7 @@ pub fn approval_policy(given: &v1::SetApprovalPolicyRequest) -> Result<ApprovalP
     }
     policy.signed = given.signed;
     if given.life_s != 0 {
-        policy.life_ms = crate::keys::parse::millis("life_s", given.life_s)?;
+        policy.life_ms = crate::keys::parse_deletion_policy::millis("life_s", given.life_s)?;
     }
     Ok(policy)
 }

@@ -16,7 +16,7 @@ use conclave_proto::v1;
 use conclave_service::access::render;
 use conclave_service::approvals;
 use conclave_service::error::ApiError;
-use conclave_service::request::call::CallContext;
+use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{Mutation, unexpected_effect};
 use conclave_service::request::read_point::{AccessTarget, ReadPoint};
 use conclave_service::request::selector::{self, ScopeSelector};

@@ -1,6 +1,6 @@
 //! The service `conclave.v1.Audit`: queries the audit logs of all nodes and merges the records by time.
 
-use crate::handlers::handlers;
+use crate::handler_macro::handlers;
 use conclave_core::access::roles::Action;
 use conclave_core::audit::journal::search::{
     AuditSearchQuery, AuditSearchResult, NewestRecordCollector, merged,
@@ -13,7 +13,7 @@ use conclave_service::audit::render::records;
 use conclave_service::audit::search::{AUDIT_READ_BATCH, ask_others, blocking, uses};
 use conclave_service::error::ApiError;
 use conclave_service::peer::messages::{SealPeerReply, SealPeerRequest};
-use conclave_service::request::call::CallContext;
+use conclave_service::request::call_context::CallContext;
 use conclave_service::request::node_context::NodeContext;
 use conclave_service::request::read_point::ReadPoint;
 use conclave_service::request::validate::{self, KeySelector};

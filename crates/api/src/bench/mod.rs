@@ -10,7 +10,7 @@ use conclave_proto::{dispatch, v1};
 use conclave_service::audit::journal_writer::{AuditDraft, Unaudited};
 use conclave_service::error::ApiError;
 use conclave_service::keyring::KeyVersionSelector;
-use conclave_service::request::call::CallContext;
+use conclave_service::request::call_context::CallContext;
 use conclave_service::request::validate;
 use tonic::{Request, Response, Status};
 

@@ -9,7 +9,7 @@ use conclave_proto::v1::decrypt_result::Result as Decrypted;
 use conclave_proto::v1::encrypt_result::Result as Encrypted;
 use conclave_service::audit::journal_writer::{AuditDraft, Unaudited};
 use conclave_service::error::ApiError;
-use conclave_service::request::call::CallContext;
+use conclave_service::request::call_context::CallContext;
 use futures::future::join_all;
 use tonic::{Code, Request, Response, Status};
 

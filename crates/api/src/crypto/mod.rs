@@ -20,7 +20,7 @@ use conclave_service::keyring::{
     DecryptPurpose, KeyUseAuthorizer, KeyVersionSelector, RewrapPurpose, not_authentic,
 };
 use conclave_service::limits::{DATA_KEY_BYTES, DATA_KEY_DEFAULT, RANDOM_DEFAULT};
-use conclave_service::request::call::CallContext;
+use conclave_service::request::call_context::CallContext;
 use conclave_service::request::node_context::NodeContext;
 use conclave_service::request::validate::{self, KeySelector};
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 pub mod parse;
 
-use crate::handlers::handlers;
+use crate::handler_macro::handlers;
 use crate::pagination::PageRequest;
 use conclave_core::access::roles::Action;
 use conclave_core::access::{Authenticated, Resource};
@@ -21,11 +21,11 @@ use conclave_proto::v1::add_subscription_request::To;
 use conclave_proto::v1::events_server::Events;
 use conclave_proto::{rpc, v1};
 use conclave_service::error::ApiError;
-use conclave_service::events::test_limiter::SubscriptionTestLimiter;
+use conclave_service::events::notification_test_limit::SubscriptionTestLimiter;
 use conclave_service::events::{NotificationBuilder, webhook_context};
 use conclave_service::keyring::KeyUseAuthorizer;
 use conclave_service::keys::render;
-use conclave_service::request::call::CallContext;
+use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{
     AppliedMutation, Mutation, MutationPipeline, unexpected_effect,
 };

@@ -3,8 +3,8 @@
 pub(crate) mod render;
 mod rings;
 
-use crate::handlers::handlers;
-use crate::keys::parse;
+use crate::handler_macro::handlers;
+use crate::keys::parse_deletion_policy;
 use crate::pagination::PageRequest;
 use conclave_core::access::roles::Action;
 use conclave_core::ids::InstanceId;
@@ -20,7 +20,7 @@ use conclave_core::state::State;
 use conclave_proto::v1::instances_server::Instances;
 use conclave_proto::{rpc, v1};
 use conclave_service::error::ApiError;
-use conclave_service::request::call::{CallContext, IdempotencyKey};
+use conclave_service::request::call_context::{CallContext, IdempotencyKey};
 use conclave_service::request::mutation::{
     AppliedMutation, Mutation, MutationPipeline, unexpected_effect,
 };
@@ -47,7 +47,7 @@ impl InstancesService {
     ) -> Result<v1::InstanceAnswer, ApiError> {
         let asked = call.asked::<rpc::CreateInstance>(request)?;
         let name = selector::group_name(&request.name)?;
-        let policy = parse::policy_change(request.policy.as_ref())?;
+        let policy = parse_deletion_policy::policy_change(request.policy.as_ref())?;
         let id = InstanceId(random_uuid(&*self.entropy));
         let (action, on) = (Action::CreateInstance, AccessTarget::Cluster);
         let done = self
@@ -67,7 +67,7 @@ impl InstancesService {
     ) -> Result<v1::InstanceAnswer, ApiError> {
         let asked = call.asked::<rpc::SetInstancePolicy>(request)?;
         let selector = selector::instance("instance", &request.instance)?;
-        let policy = parse::policy_change(request.policy.as_ref())?;
+        let policy = parse_deletion_policy::policy_change(request.policy.as_ref())?;
         let (action, on) = (Action::SetInstancePolicy, AccessTarget::Instance(&selector));
         let done = self
             .mutations
@@ -236,7 +236,7 @@ impl InstancesService {
         request: &v1::SetDeletionFloorRequest,
     ) -> Result<v1::DeletionFloorAnswer, ApiError> {
         let asked = call.asked::<rpc::SetDeletionFloor>(request)?;
-        let floor_ms = parse::millis("floor_s", request.floor_s)?;
+        let floor_ms = parse_deletion_policy::millis("floor_s", request.floor_s)?;
         let (action, on) = (Action::SetDeletionFloor, AccessTarget::Cluster);
         let mutation = Mutation { call, asked, action, on };
         let done = self

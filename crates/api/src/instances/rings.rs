@@ -12,7 +12,7 @@ use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
 use conclave_proto::{rpc, v1};
 use conclave_service::error::ApiError;
-use conclave_service::request::call::CallContext;
+use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{Mutation, unexpected_effect};
 use conclave_service::request::read_point::AccessTarget;
 use conclave_service::request::selector;

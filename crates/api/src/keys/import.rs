@@ -13,14 +13,13 @@ use conclave_crypto::hierarchy::import::{
 };
 use conclave_crypto::hierarchy::wrap::WrapContext;
 use conclave_crypto::{KeyMaterial, SecretBytes};
-use conclave_formats::ImportedLen;
-use conclave_formats::Reason;
 use conclave_formats::limits::NONCE_LEN;
+use conclave_formats::{ImportedLen, Reason};
 use conclave_proto::v1::import_key_request::Material;
 use conclave_proto::{rpc, v1};
 use conclave_service::error::ApiError;
 use conclave_service::keys::render;
-use conclave_service::request::call::CallContext;
+use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
 use conclave_service::request::read_point::{AccessTarget, ReadPoint};
 use conclave_service::request::validate;

@@ -13,7 +13,7 @@ use conclave_proto::v1;
 use conclave_service::error::ApiError;
 use conclave_service::keys::render;
 use conclave_service::limits::{ALIASES_SEARCHED, LIST_REGISTRATIONS, LIST_SCANNED};
-use conclave_service::request::call::CallContext;
+use conclave_service::request::call_context::CallContext;
 use conclave_service::request::read_point::AccessTarget;
 use conclave_service::request::visibility::Visibility;
 use conclave_service::request::{selector, validate};

@@ -1,14 +1,14 @@
 //! The service `conclave.v1.Keys`.
 
-mod change;
-mod create;
+mod create_and_rotate;
 mod import;
 mod list;
-pub mod parse;
+pub mod parse_deletion_policy;
 mod read;
+mod state_and_metadata;
 mod usage;
 
-use crate::handlers::handlers;
+use crate::handler_macro::handlers;
 use conclave_core::ports::platform::Entropy;
 use conclave_proto::v1::keys_server::Keys;
 use conclave_service::backup::BackupManager;

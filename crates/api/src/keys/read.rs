@@ -9,7 +9,7 @@ use conclave_core::state::State;
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
 use conclave_service::keys::render;
-use conclave_service::request::call::CallContext;
+use conclave_service::request::call_context::CallContext;
 use conclave_service::request::read_point::{AccessTarget, ReadPoint};
 use conclave_service::request::validate::{self, KeySelector};
 
@@ -86,7 +86,7 @@ impl KeysService {
         let log_index = AppliedStateRecords::applied_index(&*snapshot);
         Ok(v1::ImpactAnswer {
             log_index,
-            ..conclave_service::keys::impact::impact(&State(&*snapshot), &point, &key)
+            ..conclave_service::keys::impact_report::impact(&State(&*snapshot), &point, &key)
         })
     }
 }

@@ -5,7 +5,7 @@ use conclave_formats::Reason;
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_service::error::ApiError;
 use conclave_service::request::barrier_batcher::ReadBarrierBatcher;
-use conclave_service::request::call::{CallContext, INDEX};
+use conclave_service::request::call_context::{CallContext, INDEX};
 use conclave_service::request::node_context::NodeContext;
 use http::{HeaderValue, Request, Response};
 use std::convert::Infallible;

@@ -6,7 +6,7 @@ use conclave_core::machine::command::{Command, ConfirmRestore};
 use conclave_core::machine::outcome::Effect;
 use conclave_proto::{rpc, v1};
 use conclave_service::error::ApiError;
-use conclave_service::request::call::CallContext;
+use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{Mutation, PrepareContext, unexpected_effect};
 use conclave_service::request::read_point::AccessTarget;
 

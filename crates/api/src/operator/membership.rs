@@ -17,7 +17,7 @@ use conclave_proto::v1;
 use conclave_service::error::ApiError;
 use conclave_service::health::member_reports::{MemberReports, answers};
 use conclave_service::limits::REPORT_TIMEOUT;
-use conclave_service::request::call::CallContext;
+use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{
     AppliedMutation, Mutation, MutationPipeline, PrepareCommand, PrepareContext,
 };

@@ -1,16 +1,16 @@
 //! The service `conclave.v1.Operator`.
 
-mod accept_time;
+mod accept_clock_jump;
 mod confirm_restore;
 pub mod membership;
 
-use crate::handlers::handlers;
+use crate::handler_macro::handlers;
 use conclave_proto::v1;
 use conclave_proto::v1::operator_server::Operator;
 use conclave_service::backup::BackupManager;
 use conclave_service::error::ApiError;
 use conclave_service::health::ClusterHealth;
-use conclave_service::request::call::CallContext;
+use conclave_service::request::call_context::CallContext;
 use conclave_service::request::node_context::NodeContext;
 use conclave_service::request::validate;
 use conclave_service::seal::CeremonyCoordinator;

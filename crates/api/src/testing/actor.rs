@@ -23,7 +23,7 @@ use conclave_proto::v1::events_server::Events;
 use conclave_proto::v1::instances_server::Instances;
 use conclave_proto::v1::keys_server::Keys;
 use conclave_proto::v1::operator_server::Operator;
-use conclave_service::access::peer_identity::{CertificateIdentity, PeerIdentity};
+use conclave_service::access::client_identity::{CertificateIdentity, PeerIdentity};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tonic::{Request, Status};

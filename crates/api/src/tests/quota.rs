@@ -1,7 +1,7 @@
 //! Tests of the call quotas.
 
 use conclave_service::config::ApiConfig;
-use conclave_service::request::quota::CallRateLimits;
+use conclave_service::request::call_rate_limits::CallRateLimits;
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
 use std::time::Duration;

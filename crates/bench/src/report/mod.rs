@@ -147,7 +147,7 @@ impl RowMetric {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cpu::ResourceUsage;
+    use crate::resource_usage::ResourceUsage;
 
     fn sample(calls: u64, median_us: f64, cpu_s: f64) -> MeasurementSample {
         let cost = ResourceUsage {

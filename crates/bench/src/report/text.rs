@@ -3,7 +3,7 @@
 use comfy_table::{Table, presets};
 
 use super::performance_page::{aim, figure, is_met};
-use crate::growth::GrowthReport;
+use crate::key_count_scaling::GrowthReport;
 use crate::machine::MachineInfo;
 use crate::plan::ROUNDS;
 use crate::report::BenchReport;

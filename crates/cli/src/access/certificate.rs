@@ -1,5 +1,6 @@
 //! Reads X.509 certificates from PEM files.
 
+use crate::io::output_file;
 use std::path::Path;
 
 use aws_lc_rs::digest;
@@ -7,7 +8,6 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::pem::Pem;
 
 use crate::error::CliError;
-use crate::io::files;
 
 /// The properties of an X.509 certificate that the CLI commands need.
 pub(crate) struct Certificate {
@@ -23,7 +23,7 @@ pub(crate) struct Certificate {
 
 /// The first certificate in a PEM file.
 pub(crate) fn read(path: &Path) -> Result<Certificate, CliError> {
-    let pem = files::read(path)?;
+    let pem = output_file::read(path)?;
     let first = Pem::iter_from_buffer(&pem).next().and_then(Result::ok);
     let section = first.filter(|section| section.label == "CERTIFICATE");
     let parsed = section.as_ref().and_then(|section| section.parse_x509().ok());

@@ -1,13 +1,12 @@
 //! `conclave issuer …`: manages the OpenID Connect issuers whose JWTs the cluster trusts.
 
+use crate::globals::GlobalArgs;
+use crate::io::output::{CliResult, CommandOutput, change_json};
+use crate::io::{output_file, table};
+use conclave_client::{Error, Reason, v1};
 use std::path::PathBuf;
 
-use crate::globals::GlobalArgs;
-use crate::io::output::change_json;
-use crate::io::output::{CliResult, CommandOutput};
-use crate::io::{files, table};
 use clap::Subcommand;
-use conclave_client::{Error, Reason, v1};
 use serde_json::{Value, json};
 
 /// Verbs of `issuer`.
@@ -50,7 +49,8 @@ pub(crate) async fn run(verb: IssuerSubcommand, globals: &GlobalArgs) -> CliResu
             return Ok(CommandOutput::new(json, list_text(&answer.issuers)));
         }
         IssuerSubcommand::Add { name, url, jwks_file, audience, algorithm: algorithms } => {
-            let jwks = jwks_file.map(|path| files::read(&path)).transpose()?.unwrap_or_default();
+            let jwks =
+                jwks_file.map(|path| output_file::read(&path)).transpose()?.unwrap_or_default();
             let jwks = String::from_utf8(jwks).map_err(|_| {
                 let text = "the file of --jwks-file is not JSON: it is no UTF-8 text";
                 Error::new(Reason::LocalFile, text, "give a JSON Web Key Set")

@@ -1,8 +1,8 @@
 //! The verbs for principals, roles, tokens and issuers.
 
 pub mod certificate;
+pub(crate) mod ed25519_key_file;
 pub(crate) mod issuer;
 pub(crate) mod principal;
 pub(crate) mod role;
-pub(crate) mod signing;
 pub(crate) mod token;

@@ -1,18 +1,16 @@
 //! `conclave principal …`.
 
-use std::path::PathBuf;
-
-use super::signing;
+use super::ed25519_key_file;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::output::change_json;
-use crate::io::output::{CliResult, CommandOutput};
-use crate::io::pagination;
-use crate::io::table;
-use crate::io::values::{text_json, time_json, time_text};
-use clap::{Args, Subcommand};
+use crate::io::output::{CliResult, CommandOutput, change_json};
+use crate::io::value_formats::{text_json, time_json, time_text};
+use crate::io::{pagination, table};
 use conclave_client::v1::add_credential_request::Credential;
 use conclave_client::{Client, Error, v1};
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
 /// Page size for listing principals.
@@ -162,7 +160,9 @@ fn credential_request(
     let credential = match (args.cert_san, args.jwt_sub, args.signing_key) {
         (Some(uri), ..) => Some(Credential::CertSan(uri)),
         (_, Some(subject), _) => Some(Credential::JwtSubject(subject)),
-        (.., Some(path)) => Some(Credential::SigningKey(signing::public_key(&path)?.to_vec())),
+        (.., Some(path)) => {
+            Some(Credential::SigningKey(ed25519_key_file::public_key(&path)?.to_vec()))
+        }
         _ => None,
     };
     Ok(v1::AddCredentialRequest { request_id, principal: args.name, credential })

@@ -1,12 +1,10 @@
 //! `conclave role …`.
 
 use crate::globals::GlobalArgs;
-use crate::io::output::change_json;
-use crate::io::output::{CliResult, CommandOutput};
+use crate::io::output::{CliResult, CommandOutput, change_json};
 use crate::io::pagination::{self, PageArgs};
 use crate::io::table;
-use crate::io::values::time_or_empty;
-use crate::io::values::{parse_time, time_json};
+use crate::io::value_formats::{parse_time, time_json, time_or_empty};
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 use conclave_client::v1;

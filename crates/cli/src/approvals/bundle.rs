@@ -1,12 +1,9 @@
 //! Approval bundles: files of signed approvals that can be verified offline.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
-
-use crate::access::signing;
+use crate::access::ed25519_key_file;
 use crate::error::CliError;
-use crate::io::files::{self, AtomicOutputFile, OverwritePolicy};
 use crate::io::output::{CliResult, CommandOutput};
+use crate::io::output_file::{self, AtomicOutputFile, OverwritePolicy};
 use crate::io::table;
 use conclave_client::{Error, Reason, v1};
 use conclave_core::approvals::description::{NameResolver, describe};
@@ -15,6 +12,9 @@ use conclave_core::approvals::statement::{ApprovalStatement, ApproverSignature};
 use conclave_core::codec;
 use conclave_core::ids::{ApprovalId, KeyspaceId, PrincipalId};
 use conclave_core::machine::command::Command;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
 use data_encoding::{BASE64, HEXLOWER};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -122,13 +122,13 @@ pub(super) fn verify(bundle: &Path, trust: &Path) -> CliResult {
         CliError::usage(text, "write one: conclave approval show ID --bundle FILE")
     };
     let bundle: ApprovalBundle =
-        serde_json::from_slice(&files::read(path)?).map_err(|_| damaged())?;
+        serde_json::from_slice(&output_file::read(path)?).map_err(|_| damaged())?;
     let known = trusted(trust)?;
     let (statement, signatures) = parts(&bundle).ok_or_else(damaged)?;
     let mut approvers = BTreeSet::new();
     for signature in &signatures {
         let name = known.get(&signature.key).ok_or_else(|| {
-            let key = signing::to_openssh(&signature.key);
+            let key = ed25519_key_file::to_openssh(&signature.key);
             let text = format!("nobody in {} has the key {key}", trust.display());
             refused(text, "if you know and trust its holder, add the line: NAME ssh-ed25519 AAAA…")
         })?;
@@ -186,7 +186,7 @@ fn parts(bundle: &ApprovalBundle) -> Option<(ApprovalStatement, Vec<ApproverSign
 
 /// Reads signer names by public key from an ssh-keygen `allowed_signers` file (`NAME ssh-ed25519 KEY` lines).
 fn trusted(path: &Path) -> Result<BTreeMap<[u8; 32], String>, CliError> {
-    let content = files::read(path)?;
+    let content = output_file::read(path)?;
     let text = String::from_utf8_lossy(&content);
     let mut known = BTreeMap::new();
     for (number, line) in (1..).zip(text.lines()) {
@@ -196,7 +196,7 @@ fn trusted(path: &Path) -> Result<BTreeMap<[u8; 32], String>, CliError> {
         }
         let found = line.split_once(char::is_whitespace).and_then(|(name, rest)| {
             // A key with ssh-keygen options is trusted only for some purposes, so such lines are rejected.
-            Some((signing::of_openssh(rest.trim())?, name.to_owned()))
+            Some((ed25519_key_file::of_openssh(rest.trim())?, name.to_owned()))
         });
         let (key, name) = found.ok_or_else(|| {
             let text = format!("line {number} of {} names no Ed25519 key", path.display());

@@ -3,16 +3,13 @@
 mod bundle;
 pub(crate) mod policy;
 
-use crate::access::signing;
+use crate::access::ed25519_key_file;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
-use crate::io::output::change_json;
-use crate::io::output::{self, CliResult, CommandOutput};
-use crate::io::pagination;
-use crate::io::table;
-use crate::io::values::time_or_empty;
-use crate::io::values::{text_json, time_json, time_text};
+use crate::io::output::{self, CliResult, CommandOutput, change_json};
+use crate::io::value_formats::{text_json, time_json, time_or_empty, time_text};
+use crate::io::{pagination, table};
 use crate::{crypto, exit, instances, keys};
 use aws_lc_rs::signature::KeyPair;
 use conclave_client::{Client, Error, Reason, v1};
@@ -186,7 +183,7 @@ async fn sign(
     key: &Path,
     question: &ConfirmationPrompt<'_>,
 ) -> Result<v1::Signature, CliError> {
-    let pair = signing::private_key(key).await?;
+    let pair = ed25519_key_file::private_key(key).await?;
     let approval = client.get_approval(id).await?.approval.unwrap_or_default();
     let statement = bundle::statement(&approval).ok_or_else(bundle::missing_statement_error)?;
     if id.parse() != Ok(statement.approval.0) {

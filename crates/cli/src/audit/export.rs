@@ -14,9 +14,9 @@ use serde_json::json;
 use super::{PAGE, SinceArg, nodes_text, parse_since, record_json};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::files::{directory, exists};
 use crate::io::output::{self, CliResult, CommandOutput};
-use crate::io::values::{counted, parse_time, time_json};
+use crate::io::output_file::{directory, exists};
+use crate::io::value_formats::{counted, parse_time, time_json};
 
 /// Arguments of `audit export`.
 #[derive(Debug, Args)]

@@ -6,19 +6,20 @@ mod tail;
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use clap::{Args, Subcommand};
-use conclave_client::v1;
-use prost_types::Timestamp;
-use serde_json::{Value, json};
-
 use crate::error::CliError;
 use crate::exit;
 use crate::globals::GlobalArgs;
 use crate::io::output::{self, CliResult, CommandOutput};
 use crate::io::table;
-use crate::io::values::time_or_empty;
-use crate::io::values::{parse_seconds, parse_time, text_json, time_json, time_text};
+use crate::io::value_formats::{
+    parse_seconds, parse_time, text_json, time_json, time_or_empty, time_text,
+};
 use crate::offline::{OfflineRunner, OfflineTask};
+use clap::{Args, Subcommand};
+use conclave_client::v1;
+use prost_types::Timestamp;
+use serde_json::{Value, json};
+
 use data_encoding::HEXLOWER;
 
 /// Maximum number of audit records that a node returns in one response.

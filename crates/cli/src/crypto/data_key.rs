@@ -10,9 +10,9 @@ use zeroize::Zeroizing;
 
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::files::{AtomicOutputFile, OverwritePolicy};
 use crate::io::input::AadArgs;
 use crate::io::output::{CliResult, CommandOutput};
+use crate::io::output_file::{AtomicOutputFile, OverwritePolicy};
 use crate::io::table;
 
 /// Maximum length of a data key in bytes (the API's limit).

@@ -10,13 +10,11 @@ pub(crate) use decrypt::envelope_of;
 
 use std::io::Write;
 
-use conclave_client::{Error, Reason};
-
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::files::{AtomicOutputFile, OverwritePolicy};
-use crate::io::output;
-use crate::io::output::CliResult;
+use crate::io::output::{self, CliResult};
+use crate::io::output_file::{AtomicOutputFile, OverwritePolicy};
+use conclave_client::{Error, Reason};
 
 /// The verbs of the data plane.
 #[derive(Debug, clap::Subcommand)]

@@ -1,16 +1,13 @@
 //! `conclave key-ring …`: manages the key rings of the instance selected by `--instance`.
 
+use super::deleted_answer;
+use crate::globals::GlobalArgs;
+use crate::io::output::{CliResult, CommandOutput, change_json};
+use crate::io::table;
+use crate::io::value_formats::{text_json, time_json, time_or_empty};
 use clap::Subcommand;
 use conclave_client::v1;
 use serde_json::{Value, json};
-
-use super::deleted_answer;
-use crate::globals::GlobalArgs;
-use crate::io::output::change_json;
-use crate::io::output::{CliResult, CommandOutput};
-use crate::io::table;
-use crate::io::values::time_or_empty;
-use crate::io::values::{text_json, time_json};
 
 /// Verbs of `key-ring`.
 #[derive(Debug, Subcommand)]

@@ -1,14 +1,13 @@
 //! `conclave instance …`.
 
 pub(crate) mod key_ring;
-mod show;
+mod render;
 
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
-use crate::io::output::change_json;
-use crate::io::output::{CliResult, CommandOutput};
-use crate::io::values::{parse_seconds, seconds_text};
+use crate::io::output::{CliResult, CommandOutput, change_json};
+use crate::io::value_formats::{parse_seconds, seconds_text};
 use crate::keys::deletion_policy::{DeletionPolicyArgs, POLICY_FLAGS, WINDOW_FLAGS};
 use clap::{Args, Subcommand};
 use conclave_client::{Client, v1};
@@ -97,7 +96,7 @@ pub(crate) async fn run(verb: InstanceSubcommand, globals: &GlobalArgs) -> CliRe
     let answer = match verb {
         InstanceSubcommand::List => return list(&client).await,
         InstanceSubcommand::Delete(args) => {
-            args.confirm("instance delete", &client, show::delete_impact).await?;
+            args.confirm("instance delete", &client, render::delete_impact).await?;
             let request = v1::InstanceRequest { request_id, instance: args.name };
             return Ok(deleted_answer("instance", &client.delete_instance(request).await?));
         }
@@ -107,7 +106,7 @@ pub(crate) async fn run(verb: InstanceSubcommand, globals: &GlobalArgs) -> CliRe
             client.create_instance(v1::CreateInstanceRequest { request_id, name, policy }).await?
         }
         InstanceSubcommand::Close(args) => {
-            args.confirm("instance close", &client, show::close_impact).await?;
+            args.confirm("instance close", &client, render::close_impact).await?;
             client.close_instance(v1::InstanceRequest { request_id, instance: args.name }).await?
         }
         InstanceSubcommand::Reopen(args) => {
@@ -126,12 +125,12 @@ pub(crate) async fn run(verb: InstanceSubcommand, globals: &GlobalArgs) -> CliRe
         }
     };
     let json = answer_json(&answer);
-    Ok(CommandOutput::new(json, show::text(&answer.instance.unwrap_or_default())))
+    Ok(CommandOutput::new(json, render::text(&answer.instance.unwrap_or_default())))
 }
 
 pub(crate) fn answer_json(answer: &v1::InstanceAnswer) -> Value {
     let instance = answer.instance.clone().unwrap_or_default();
-    change_json!(answer, "instance": show::json(&instance))
+    change_json!(answer, "instance": render::json(&instance))
 }
 
 /// Formats the result of deleting an instance or a key ring; `what` names the kind of object.
@@ -142,9 +141,9 @@ pub(crate) fn deleted_answer(what: &str, answer: &v1::DeletedAnswer) -> CommandO
 
 async fn list(client: &Client) -> CliResult {
     let answer = client.list_instances().await?;
-    let instances: Vec<Value> = answer.instances.iter().map(show::json).collect();
+    let instances: Vec<Value> = answer.instances.iter().map(render::json).collect();
     let json = json!({"instances": instances, "log_index": answer.log_index});
-    Ok(CommandOutput::new(json, show::list(&answer.instances)))
+    Ok(CommandOutput::new(json, render::list(&answer.instances)))
 }
 
 async fn floor(duration: Option<u64>, globals: &GlobalArgs, client: &Client) -> CliResult {

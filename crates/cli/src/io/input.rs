@@ -129,7 +129,7 @@ impl AadArgs {
     pub(crate) fn bytes(&self) -> Result<Vec<u8>, CliError> {
         let bytes = match (&self.aad, &self.aad_file) {
             (Some(text), _) => text.clone().into_bytes(),
-            (None, Some(path)) => crate::io::files::read(path)?,
+            (None, Some(path)) => crate::io::output_file::read(path)?,
             (None, None) => Vec::new(),
         };
         if bytes.len() > MAX_ASSOCIATED_DATA {

@@ -1,10 +1,10 @@
 //! Reading arguments, files and prompts, and writing results.
 
 pub(crate) mod confirm;
-pub(crate) mod files;
 pub(crate) mod input;
 pub(crate) mod output;
+pub(crate) mod output_file;
 pub(crate) mod pagination;
 pub(crate) mod prompt;
 pub(crate) mod table;
-pub(crate) mod values;
+pub(crate) mod value_formats;

@@ -7,8 +7,8 @@ use conclave_client::Error;
 use conclave_formats::names::is_hidden;
 use serde_json::{Value, json};
 
-use crate::advice::with_cli_names;
 use crate::error::CliError;
+use crate::error_advice::with_cli_names;
 use crate::exit;
 
 /// The output of a completed command, in JSON and text form, with its exit code.

@@ -6,7 +6,7 @@ use clap::Args;
 use conclave_client::v1;
 
 use crate::globals::GlobalArgs;
-use crate::io::values::{parse_duration, parse_label, parse_time};
+use crate::io::value_formats::{parse_duration, parse_label, parse_time};
 
 /// Arguments of `key create`.
 #[derive(Debug, Args)]

@@ -4,8 +4,7 @@ use super::registration::{registrations_json, registrations_text};
 use super::usage::{recent_json, recent_text};
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
-use crate::io::values::time_json;
-use crate::io::values::time_or_empty;
+use crate::io::value_formats::{time_json, time_or_empty};
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};
 

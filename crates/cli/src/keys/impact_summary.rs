@@ -3,7 +3,7 @@
 use super::registration::{registrations_count, registrations_text};
 use super::text::state;
 use super::usage::recent_text;
-use crate::io::values::{counted, seconds_text, time_text};
+use crate::io::value_formats::{counted, seconds_text, time_text};
 use conclave_client::{Error, v1};
 use conclave_core::codec;
 use conclave_core::machine::command::Command;

@@ -9,7 +9,7 @@ use super::deletion_policy::policy_json;
 use super::registration::registrations_json;
 use super::state_name;
 use crate::io::output::change_json;
-use crate::io::values::{backup_json, text_json, time_json};
+use crate::io::value_formats::{backup_json, text_json, time_json};
 
 /// Formats the response of a `key` command as JSON. `purged` is present only if the key no longer exists.
 pub(crate) fn answer(answer: &v1::KeyAnswer) -> Value {

@@ -1,11 +1,11 @@
 //! `conclave key list`.
 
 use super::json::key as key_json;
-use super::state::{KeyStateArg, STATES};
+use super::state_names::{KeyStateArg, STATES};
 use super::text;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
-use crate::io::values::text_json;
+use crate::io::value_formats::text_json;
 use clap::Args;
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};

@@ -1,18 +1,18 @@
 //! `conclave key …`.
 
 mod create;
-mod deletion;
 pub(crate) mod deletion_policy;
-mod enable;
+mod disable_and_delete;
+mod enable_all;
 mod history;
 mod impact;
 mod impact_summary;
-mod import;
+mod import_export;
 mod json;
 mod list;
 mod policy;
 mod registration;
-mod state;
+mod state_names;
 mod text;
 mod update;
 mod usage;
@@ -26,7 +26,7 @@ use serde_json::json;
 pub(crate) use impact::impact_json;
 pub(crate) use impact_summary::for_approver as question_for_approver;
 pub(crate) use json::answer as answer_json;
-pub(crate) use state::{STATES, state_name};
+pub(crate) use state_names::{STATES, state_name};
 
 /// Verbs of `key`. KEY is a key id (UUID) or an alias everywhere.
 #[derive(Debug, Subcommand)]
@@ -34,11 +34,11 @@ pub enum KeySubcommand {
     /// Create a key
     Create(create::CreateArgs),
     /// Get a public key under which to wrap a key that you want to import
-    ImportParams(import::ImportParamsArgs),
+    ImportParams(import_export::ImportParamsArgs),
     /// Import a key, or a new version of an imported key
-    Import(import::ImportArgs),
+    Import(import_export::ImportArgs),
     /// Get the bytes of an exportable key
-    Export(import::ExportArgs),
+    Export(import_export::ExportArgs),
     /// List keys
     List(list::ListArgs),
     /// Show a key
@@ -54,9 +54,9 @@ pub enum KeySubcommand {
     /// Create a new primary version of a key; older versions still decrypt
     Rotate(KeyArg),
     /// Enable a disabled key, or all of them
-    Enable(enable::EnableArgs),
+    Enable(enable_all::EnableArgs),
     /// Disable a key on every node: it neither encrypts nor decrypts
-    Disable(deletion::KeyConfirmationArgs),
+    Disable(disable_and_delete::KeyConfirmationArgs),
     /// Enable a disabled version of a key
     VersionEnable(update::ToggleVersionArgs),
     /// Disable one version of a key; the primary version cannot be disabled
@@ -90,15 +90,15 @@ pub enum KeySubcommand {
         resource: String,
     },
     /// Request the deletion of a key; its deletion policy sets when it is destroyed and purged
-    Delete(deletion::DeleteArgs),
+    Delete(disable_and_delete::DeleteArgs),
     /// Cancel the deletion of a key during its grace period
     CancelDeletion(KeyArg),
     /// Destroy a key now and skip the rest of its grace period
-    DeleteNow(deletion::KeyConfirmationArgs),
+    DeleteNow(disable_and_delete::KeyConfirmationArgs),
     /// Restore a destroyed key during its restore window
     Restore(KeyArg),
     /// Permanently remove a destroyed key; only a tombstone is left
-    Purge(deletion::KeyConfirmationArgs),
+    Purge(disable_and_delete::KeyConfirmationArgs),
 }
 
 /// The key that a verb is about.
@@ -126,15 +126,17 @@ pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult 
         KeySubcommand::History(arg) => return history::run(&arg.key, &client).await,
         KeySubcommand::Usage(arg) => return usage::run(&arg.key, &client).await,
         KeySubcommand::Impact(arg) => return impact::run(&arg.key, &client).await,
-        KeySubcommand::ImportParams(args) => return import::params(args, globals, &client).await,
-        KeySubcommand::Import(args) => import::import(args, globals, &client).await?,
-        KeySubcommand::Export(args) => return import::export(args, &client).await,
+        KeySubcommand::ImportParams(args) => {
+            return import_export::params(args, globals, &client).await;
+        }
+        KeySubcommand::Import(args) => import_export::import(args, globals, &client).await?,
+        KeySubcommand::Export(args) => return import_export::export(args, &client).await,
         KeySubcommand::Create(args) => client.create_key(args.request(globals)).await?,
         KeySubcommand::Show(arg) => client.get_key(&arg.key).await?,
         KeySubcommand::Rotate(arg) => client.rotate_key(request(arg)).await?,
         KeySubcommand::Enable(args) => match args.key {
             Some(key) => client.enable_key(request(KeyArg { key })).await?,
-            None => return enable::all(args.yes, globals, &client).await,
+            None => return enable_all::all(args.yes, globals, &client).await,
         },
         KeySubcommand::Disable(args) => {
             let request = args.confirm("key disable", globals, &client, impact_summary::disable);
@@ -161,7 +163,7 @@ pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult 
                 v1::UnregisterResourceRequest { request_id: globals.request_id(), key, resource };
             client.unregister_resource(request).await?
         }
-        KeySubcommand::Delete(args) => deletion::delete(args, globals, &client).await?,
+        KeySubcommand::Delete(args) => disable_and_delete::delete(args, globals, &client).await?,
         KeySubcommand::CancelDeletion(arg) => client.cancel_deletion(request(arg)).await?,
         KeySubcommand::DeleteNow(args) => {
             let request =

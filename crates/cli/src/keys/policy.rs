@@ -6,7 +6,7 @@ use crate::approvals::policy;
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::CliResult;
-use crate::io::values::parse_duration;
+use crate::io::value_formats::parse_duration;
 use clap::Args;
 use conclave_client::{Client, v1};
 

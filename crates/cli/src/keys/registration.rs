@@ -1,11 +1,9 @@
 //! `conclave key register|unregister`, and the formatting of resource registrations.
 
+use crate::io::table;
+use crate::io::value_formats::{counted, text_json, time_json, time_or_empty, yes_no};
 use conclave_client::v1;
 use serde_json::{Value, json};
-
-use crate::io::table;
-use crate::io::values::time_or_empty;
-use crate::io::values::{counted, text_json, time_json, yes_no};
 
 pub(super) fn registrations_json(registrations: &[v1::Registration]) -> Vec<Value> {
     let registration = |registration: &v1::Registration| {

@@ -1,13 +1,13 @@
 //! Formats keys as human-readable text.
 
-use conclave_client::v1;
-
 use super::deletion_policy::windows_text;
 use super::registration::registrations_count;
 use super::state_name;
 use crate::io::table;
-use crate::io::values::time_or_empty;
-use crate::io::values::{backup_text, minute_text, seconds_text, time_text, yes_no};
+use crate::io::value_formats::{
+    backup_text, minute_text, seconds_text, time_or_empty, time_text, yes_no,
+};
+use conclave_client::v1;
 
 /// Formats the response of a `key` command as human-readable text.
 pub(super) fn answer(answer: &v1::KeyAnswer) -> String {

@@ -1,7 +1,7 @@
 //! `conclave key update|alias|version-enable|version-disable`.
 
 use crate::globals::GlobalArgs;
-use crate::io::values::parse_label;
+use crate::io::value_formats::parse_label;
 use clap::{Args, Subcommand};
 use conclave_client::{Client, Error, v1};
 

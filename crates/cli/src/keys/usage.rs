@@ -2,8 +2,7 @@
 
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
-use crate::io::values::time_or_empty;
-use crate::io::values::{text_json, time_json, time_text};
+use crate::io::value_formats::{text_json, time_json, time_or_empty, time_text};
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};
 

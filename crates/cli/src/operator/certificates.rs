@@ -2,17 +2,14 @@
 
 use std::path::PathBuf;
 
-use clap::Args;
-use conclave_client::v1;
-use serde_json::json;
-
 use crate::access::certificate;
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
-use crate::io::output::change_json;
-use crate::io::output::{CliResult, CommandOutput};
-use crate::io::values::time_json;
-use crate::io::values::time_or_empty;
+use crate::io::output::{CliResult, CommandOutput, change_json};
+use crate::io::value_formats::{time_json, time_or_empty};
+use clap::Args;
+use conclave_client::v1;
+use serde_json::json;
 
 /// Arguments of `operator revoke-certificate`.
 #[derive(Debug, Args)]

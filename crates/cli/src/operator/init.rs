@@ -3,9 +3,9 @@
 use super::share_output::{self, ShareFiles};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::files::{AtomicOutputFile, OverwritePolicy};
 use crate::io::output::{CliResult, CommandOutput};
-use crate::io::values::{counted, parse_duration, time_text};
+use crate::io::output_file::{AtomicOutputFile, OverwritePolicy};
+use crate::io::value_formats::{counted, parse_duration, time_text};
 use conclave_client::{Error, Reason, v1};
 use conclave_formats::limits::MAX_SHARES;
 use std::path::{Path, PathBuf};

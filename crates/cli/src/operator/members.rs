@@ -4,12 +4,10 @@ use std::path::PathBuf;
 
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
-use crate::io::files::{AtomicOutputFile, OverwritePolicy};
-use crate::io::output::change_json;
-use crate::io::output::{CliResult, CommandOutput};
+use crate::io::output::{CliResult, CommandOutput, change_json};
+use crate::io::output_file::{AtomicOutputFile, OverwritePolicy};
 use crate::io::table;
-use crate::io::values::time_json;
-use crate::io::values::time_or_empty;
+use crate::io::value_formats::{time_json, time_or_empty};
 use crate::status;
 use clap::Subcommand;
 use conclave_client::{Client, v1};

@@ -1,17 +1,17 @@
 //! `conclave operator …`.
 
-mod accept_time;
+mod accept_clock_jump;
 mod certificates;
 mod confirm_restore;
 mod custodian;
+mod custodian_recovery;
 mod diagnose;
-mod drill;
 mod init;
 mod members;
 mod qr;
-mod recover;
 mod rekey_and_rotate;
 mod seal;
+mod share_drill;
 mod share_input;
 mod share_output;
 mod snapshot;
@@ -22,7 +22,7 @@ use conclave_client::{Error, Reason};
 
 use crate::globals::GlobalArgs;
 use crate::io::output::CliResult;
-use crate::io::values::text_json;
+use crate::io::value_formats::text_json;
 use crate::offline::OfflineRunner;
 use conclave_client::v1::MemberSeal;
 use serde_json::json;
@@ -49,7 +49,7 @@ pub enum OperatorSubcommand {
     RotateWrappingKey(rekey_and_rotate::RotateWrappingKeySubcommand),
     /// Let custodians stand in for an Administrator or for approvers who are gone, after a public delay
     #[command(subcommand)]
-    Recover(recover::RecoverSubcommand),
+    Recover(custodian_recovery::RecoverSubcommand),
     /// Seal the cluster: every node removes the keys from its memory
     Seal {
         /// Do not ask for confirmation
@@ -92,12 +92,14 @@ pub(crate) async fn run(
     match verb {
         OperatorSubcommand::Init(args) => init::run(args, globals).await,
         OperatorSubcommand::Unseal(args) => unseal::run(&args, globals, offline).await,
-        OperatorSubcommand::Drill { share_file } => drill::run(share_file, globals, offline).await,
+        OperatorSubcommand::Drill { share_file } => {
+            share_drill::run(share_file, globals, offline).await
+        }
         OperatorSubcommand::Rekey(verb) => rekey_and_rotate::rekey(verb, globals, offline).await,
         OperatorSubcommand::RotateWrappingKey(verb) => {
             rekey_and_rotate::rotate(verb, globals, offline).await
         }
-        OperatorSubcommand::Recover(verb) => recover::run(verb, globals, offline).await,
+        OperatorSubcommand::Recover(verb) => custodian_recovery::run(verb, globals, offline).await,
         OperatorSubcommand::Seal { yes } => seal::run(yes, globals).await,
         OperatorSubcommand::Members(verb) => members::run(verb, globals).await,
         OperatorSubcommand::Snapshot(verb) => snapshot::run(verb, globals, offline).await,
@@ -105,7 +107,7 @@ pub(crate) async fn run(
         OperatorSubcommand::Diagnose => diagnose::run(globals).await,
         OperatorSubcommand::Reload => certificates::reload(globals).await,
         OperatorSubcommand::RevokeCertificate(args) => certificates::revoke(&args, globals).await,
-        OperatorSubcommand::AcceptTime { yes } => accept_time::accept(yes, globals).await,
+        OperatorSubcommand::AcceptTime { yes } => accept_clock_jump::accept(yes, globals).await,
         OperatorSubcommand::ConfirmRestore { yes } => confirm_restore::run(yes, globals).await,
     }
 }

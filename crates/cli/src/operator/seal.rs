@@ -7,7 +7,7 @@ use super::{members_json, members_text};
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::{CliResult, CommandOutput};
-use crate::io::values::counted;
+use crate::io::value_formats::counted;
 
 pub(super) async fn run(yes: bool, globals: &GlobalArgs) -> CliResult {
     let question = ConfirmationPrompt::new(yes, "operator seal")?;

@@ -1,13 +1,13 @@
 //! Where new shares are written: to files, or to a terminal.
 
-use std::path::{Path, PathBuf};
-
 use super::qr;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::files::{self, AtomicOutputFile, OverwritePolicy};
+use crate::io::output_file::{self, AtomicOutputFile, OverwritePolicy};
 use crate::io::{output, prompt};
 use conclave_client::v1::DealtShare;
+use std::path::{Path, PathBuf};
+
 use zeroize::Zeroizing;
 
 /// One file for each share. All are opened before any share exists, so that no share is lost because its
@@ -19,7 +19,7 @@ pub(super) struct ShareFiles {
 impl ShareFiles {
     /// Opens `share-1.ENDING` to `share-N.ENDING` in `dir`, creating `dir` with mode 0700 if necessary.
     pub(super) fn create(dir: &Path, count: u32, ending: &str) -> Result<Self, CliError> {
-        files::make_private_dir(dir)?;
+        output_file::make_private_dir(dir)?;
         let open = |index| {
             AtomicOutputFile::create(
                 &dir.join(format!("share-{index}.{ending}")),

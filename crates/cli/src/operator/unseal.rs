@@ -6,7 +6,7 @@ use super::{members_json, members_text};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{self, CliResult, CommandOutput};
-use crate::io::values::counted;
+use crate::io::value_formats::counted;
 use crate::offline::OfflineRunner;
 use crate::status::seal::{ceremony_text, seal_text};
 use clap::Args;

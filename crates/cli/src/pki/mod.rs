@@ -6,21 +6,19 @@
 mod authority;
 pub mod issue;
 
+use crate::access::certificate;
+use crate::error::CliError;
+use crate::io::output::{CliResult, CommandOutput};
+use crate::io::output_file::{self, AtomicOutputFile, OverwritePolicy};
+use crate::io::table;
+use crate::io::value_formats::{time_json, time_or_empty};
+use conclave_client::{Error, Reason};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use conclave_client::{Error, Reason};
 use prost_types::Timestamp;
 use serde_json::json;
 use zeroize::Zeroizing;
-
-use crate::access::certificate;
-use crate::error::CliError;
-use crate::io::files::{self, AtomicOutputFile, OverwritePolicy};
-use crate::io::output::{CliResult, CommandOutput};
-use crate::io::table;
-use crate::io::values::time_json;
-use crate::io::values::time_or_empty;
 
 pub use authority::init;
 pub use issue::{CertificateSubject, issue};
@@ -140,7 +138,7 @@ fn write_pair(
     let paths =
         CertFiles { cert: dir.join(format!("{stem}.pem")), key: dir.join(format!("{stem}.key")) };
     let write = || -> Result<(), CliError> {
-        files::make_private_dir(dir)?;
+        output_file::make_private_dir(dir)?;
         let mut cert_file = AtomicOutputFile::create(&paths.cert, OverwritePolicy::Keep)?;
         let mut key_file = AtomicOutputFile::create(&paths.key, OverwritePolicy::Keep)?;
         cert_file.write(cert.as_bytes())?;

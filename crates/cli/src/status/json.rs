@@ -3,7 +3,7 @@
 use conclave_client::v1;
 use serde_json::{Value, json};
 
-use crate::io::values::{text_json, time_json};
+use crate::io::value_formats::{text_json, time_json};
 
 /// Formats the status with all fields present. For unauthenticated callers most are `null` or empty.
 pub(super) fn status(status: &v1::StatusAnswer) -> Value {
@@ -48,7 +48,7 @@ fn alarm(alarm: &v1::Alarm) -> Value {
         "node": (alarm.node != 0).then_some(alarm.node),
         "since": time_json(alarm.since),
         "text": alarm.text,
-        "next": crate::advice::with_cli_names(&alarm.next),
+        "next": crate::error_advice::with_cli_names(&alarm.next),
     })
 }
 

@@ -1,11 +1,9 @@
 //! Formats the seal status and its ceremonies as text and as JSON.
 
+use crate::io::output::CommandOutput;
+use crate::io::value_formats::{counted, text_json, time_json, time_or_empty};
 use conclave_client::v1;
 use serde_json::{Value, json};
-
-use crate::io::output::CommandOutput;
-use crate::io::values::time_or_empty;
-use crate::io::values::{counted, text_json, time_json};
 
 /// The values of `Renewal::kind`: a rekey, or a rotation of the wrapping key.
 pub(crate) const REKEY: &str = "rekey";

@@ -1,12 +1,10 @@
 //! Formats the cluster status as human-readable text.
 
-use conclave_client::v1;
-
 use super::json;
-use crate::advice::with_cli_names;
+use crate::error_advice::with_cli_names;
 use crate::io::table;
-use crate::io::values::time_or_empty;
-use crate::io::values::{counted, time_text};
+use crate::io::value_formats::{counted, time_or_empty, time_text};
+use conclave_client::v1;
 
 pub(super) fn status(status: &v1::StatusAnswer) -> String {
     let cluster = status.cluster.clone().unwrap_or_default();

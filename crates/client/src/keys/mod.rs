@@ -1,7 +1,7 @@
 //! Calls that create keys and manage their lifecycle.
 
 mod deletion;
-mod resources;
+mod resources_and_history;
 
 use conclave_proto::{rpc, v1};
 

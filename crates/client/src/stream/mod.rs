@@ -17,7 +17,7 @@ use zeroize::Zeroizing;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::reason::Reason;
+use crate::error_reason::Reason;
 
 /// The result of encrypting or decrypting a whole stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

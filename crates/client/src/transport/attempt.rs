@@ -19,7 +19,7 @@ use super::connection::TransportError;
 use super::encoded_call::{AnyResponse, EncodedCall};
 use super::node::{ConnectionHandle, NodeEndpoint};
 use crate::error::Error;
-use crate::reason::Reason;
+use crate::error_reason::Reason;
 
 /// Request header: the node must have applied at least this log index before it responds.
 const MIN_INDEX: &str = "x-conclave-min-index";

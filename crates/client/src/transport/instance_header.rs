@@ -3,7 +3,7 @@
 use http::HeaderValue;
 
 use crate::error::Error;
-use crate::reason::Reason;
+use crate::error_reason::Reason;
 
 /// Maximum length of an instance id or name in bytes; nodes reject longer ones.
 const MAX_INSTANCE_BYTES: usize = 64;

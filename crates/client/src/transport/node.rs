@@ -9,7 +9,7 @@ use tokio::sync::Mutex;
 
 use super::connection::{self, Connection};
 use crate::error::Error;
-use crate::reason::Reason;
+use crate::error_reason::Reason;
 
 /// A node's API address and the cached connection to it, if any.
 pub(crate) struct NodeEndpoint {

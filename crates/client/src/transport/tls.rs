@@ -9,7 +9,7 @@ use rustls::{ClientConfig, RootCertStore};
 use zeroize::Zeroizing;
 
 use crate::error::Error;
-use crate::reason::Reason;
+use crate::error_reason::Reason;
 
 /// The ALPN identifier of HTTP/2, which gRPC requires.
 pub(crate) const ALPN_H2: &[u8] = b"h2";

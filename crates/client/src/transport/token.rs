@@ -8,7 +8,7 @@ use tonic::codegen::Bytes;
 use zeroize::Zeroizing;
 
 use crate::error::Error;
-use crate::reason::Reason;
+use crate::error_reason::Reason;
 
 /// Reads the token in `path` as an `authorization` header value. The bytes are zeroized when the last clone is dropped.
 /// The value is marked sensitive, so it is neither printed by `Debug` nor stored in HTTP/2's HPACK table.

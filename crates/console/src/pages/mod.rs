@@ -5,13 +5,13 @@ mod approvals;
 mod audit;
 mod cluster;
 mod instances;
-mod key;
 mod key_actions;
-mod keys;
+mod key_detail;
+mod key_list;
 mod overview;
 mod recent_uses;
 mod sign_in;
-mod upcoming;
+mod upcoming_key_events;
 
 use crate::error::{ConsoleError, PageError, PageResult};
 use crate::layout::PageLayout;
@@ -61,10 +61,10 @@ async fn route(visit: &ConsoleRequest) -> PageResult {
     match (visit.is_change(), &path[..]) {
         (true, ["sign-out"]) => sign_in::sign_out(visit).await,
         (false, []) => overview::show(visit).await,
-        (false, ["keys"]) => keys::list(visit).await,
-        (false, ["keys", "new"]) => keys::new(visit).await,
-        (true, ["keys", "new"]) => keys::create(visit).await,
-        (false, ["keys", key]) => key::show(visit, key).await,
+        (false, ["keys"]) => key_list::list(visit).await,
+        (false, ["keys", "new"]) => key_list::new(visit).await,
+        (true, ["keys", "new"]) => key_list::create(visit).await,
+        (false, ["keys", key]) => key_detail::show(visit, key).await,
         (false, ["keys", key, deed]) => key_actions::ask(visit, key, deed).await,
         (true, ["keys", key, deed]) => key_actions::act(visit, key, deed).await,
         (false, ["approvals"]) => approvals::list(visit).await,

@@ -1,6 +1,6 @@
 //! The overview page: cluster health, requests awaiting the user's approval, and upcoming events.
 
-use super::upcoming;
+use super::upcoming_key_events;
 use crate::display::{HtmlTime, KeyStateLabel, name_of, time};
 use crate::error::PageResult;
 use crate::layout::PageLayout;
@@ -77,7 +77,7 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
 }
 
 fn of_key(key: &v1::Key, now_ms: u64) -> Option<UpcomingEventRow> {
-    let (at, what) = upcoming::of(key, now_ms).into_iter().next()?;
+    let (at, what) = upcoming_key_events::of(key, now_ms).into_iter().next()?;
     let href = format!("/console/keys/{}", key.id);
     Some(UpcomingEventRow {
         at,

@@ -1,14 +1,14 @@
 //! Authentication and authorization: the only place where credentials and roles are checked. `apply` checks against the
 //! state at its log index, the data plane against a view at or after its read barrier.
 
-pub(crate) mod bindings;
+pub(crate) mod binding_limits_and_gc;
 pub(crate) mod caller;
 pub(crate) mod commands;
 pub mod credentials;
 pub(crate) mod grant;
 pub mod issuers;
 pub mod model;
-pub(crate) mod principals;
+pub(crate) mod principal_helpers;
 pub mod roles;
 
 use crate::ids::{ApprovalId, InstanceId, KeyId, PrincipalId, RingId, TokenId};

@@ -11,16 +11,16 @@
 //! itself: that is its [`PrivilegeImpact`]. A policy of an instance or a key cannot delay commands outside its instance, so it
 //! restricts whose votes count instead: see [`acceptance`].
 
-pub mod acceptance;
+pub mod accepted_approvers;
 pub(crate) mod commands;
 pub mod description;
 mod dry_run;
 pub mod entitlement;
+pub(crate) mod justification;
 pub(crate) mod key_policy_sweep;
 pub mod policy;
 pub(crate) mod privilege_impact;
-pub(crate) mod reason;
-pub(crate) mod record;
+pub(crate) mod request_record;
 mod requirements;
 pub mod roster;
 pub mod statement;
@@ -28,7 +28,7 @@ mod votes;
 
 pub(crate) use dry_run::dry_run_command;
 pub use privilege_impact::PrivilegeImpact;
-pub use record::{Approval, ApprovalRecord, ApprovalState};
+pub use request_record::{Approval, ApprovalRecord, ApprovalState};
 pub use requirements::{ApprovalPolicySource, PolicyInForce, approvers};
 pub use votes::awaits;
 pub(crate) use votes::{

@@ -126,7 +126,7 @@ pub struct ApprovalPolicy {
     /// Whether only signed approvals count. If so, the requester must sign too.
     #[n(4)]
     pub signed: bool,
-    /// Log index at which the scope first got a policy: later approvers need [`super::acceptance`]. Set by `apply`;
+    /// Log index at which the scope first got a policy: later approvers need [`crate::approvals::accepted_approvers`]. Set by `apply`;
     /// `None` for policies from before that feature level.
     #[n(5)]
     pub set_at: Option<u64>,

@@ -1,7 +1,7 @@
 //! Determines which approval policies a command must satisfy.
 
 use super::policy::{ApprovalPolicy, CoveredActions};
-use super::{ApprovalCheckInput, PrivilegeImpact, acceptance};
+use super::{ApprovalCheckInput, PrivilegeImpact, accepted_approvers};
 use crate::access::grant::{Scope, Subject};
 use crate::access::model::BindingRecord;
 use crate::access::roles::{Action, Role};
@@ -71,7 +71,7 @@ pub(super) fn needs(state: &State<'_>, command: ApprovalCheckInput<'_>) -> Vec<P
         PrivilegeImpact::Role(role, scope) => needs.extend(counting(*role, *scope)),
         PrivilegeImpact::As(subject) => {
             let mut bindings = bindings_with_groups(state, subject);
-            if acceptance::is_required(state) {
+            if accepted_approvers::is_required(state) {
                 // Tenants control the other bindings, and must not be able to delay a cluster-wide command.
                 bindings.retain(|binding| binding.grant.scope == Scope::Cluster);
             }
@@ -128,7 +128,7 @@ pub(super) fn in_force(
 /// The policies that a command on a whole scope must satisfy. For an instance, this includes its keys' policies.
 pub(super) fn in_force_within(state: &State<'_>, scope: Scope) -> Vec<PolicyInForce> {
     let instances = match scope {
-        Scope::Cluster if acceptance::is_required(state) => Vec::new(),
+        Scope::Cluster if accepted_approvers::is_required(state) => Vec::new(),
         Scope::Cluster => state.instances(),
         Scope::Instance(id) | Scope::Ring(id, _) => state.instance(id).into_iter().collect(),
         Scope::Key(_) => return in_force(state, scope, key_of(state, scope).as_ref()),

@@ -1,6 +1,6 @@
 //! Finds the principals that could approve under a policy, and those that the policy has not accepted yet.
 
-use super::acceptance::{self, AcceptedEntitlements};
+use super::accepted_approvers::{self, AcceptedEntitlements};
 use super::entitlement::Entitlement;
 use super::requirements::{PolicyInForce, bindings_with_groups, in_force_within};
 use crate::access::Resource;
@@ -93,15 +93,17 @@ impl<'a> ApproverRoster<'a> {
             Credential::SigningKey(_) => false,
         };
         let credentials = who.credentials().filter(works);
-        let credentials = credentials.map(|it| acceptance::of_credential(self.state, who, &it));
-        let tokens = self.tokens.get(&who.id).into_iter().flatten().map(acceptance::of_token);
+        let credentials =
+            credentials.map(|it| accepted_approvers::of_credential(self.state, who, &it));
+        let tokens =
+            self.tokens.get(&who.id).into_iter().flatten().map(accepted_approvers::of_token);
         credentials.chain(tokens).collect()
     }
 }
 
 /// Whether any policy has too few approvers at `now_ms`, on the clock by which credentials and roles expire.
 pub fn has_unsatisfiable_policy(state: &State<'_>, now_ms: u64) -> bool {
-    if !acceptance::is_required(state) {
+    if !accepted_approvers::is_required(state) {
         return false;
     }
     let roster = std::cell::LazyCell::new(|| ApproverRoster::read(state, now_ms));
@@ -118,7 +120,7 @@ fn overlaps(state: &State<'_>, one: Scope, other: Scope) -> bool {
 
 fn signing_keys(state: &State<'_>, who: &PrincipalRecord) -> Vec<Vec<Entitlement>> {
     let keys = who.credentials().filter(|it| matches!(it, Credential::SigningKey(_)));
-    keys.map(|key| acceptance::of_credential(state, who, &key)).collect()
+    keys.map(|key| accepted_approvers::of_credential(state, who, &key)).collect()
 }
 
 /// The valid tokens of each principal, excluding sessions: a session votes with its sign-in credential.

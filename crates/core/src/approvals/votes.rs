@@ -1,6 +1,6 @@
 //! Determines which votes count for an approval request, and whether they reach the quorum.
 
-use super::acceptance::{self, AcceptedEntitlements};
+use super::accepted_approvers::{self, AcceptedEntitlements};
 use super::entitlement::Entitlement;
 use super::requirements::{ApprovalPolicySource, PolicyInForce, bindings_with_groups};
 use super::statement::ApproverSignature;
@@ -61,7 +61,9 @@ impl ApprovalVote<'_> {
 
     /// Checks the requester like a voter: its request counts as a vote, so a fake requester would replace an approver.
     fn as_requester(self, need: &PolicyInForce) -> VoteValidity {
-        if need.source == ApprovalPolicySource::BuiltIn || !acceptance::is_required(self.state) {
+        if need.source == ApprovalPolicySource::BuiltIn
+            || !accepted_approvers::is_required(self.state)
+        {
             return VoteValidity::Counts;
         }
         let on = Resource::of_scope(self.state, self.request.scope);
@@ -85,7 +87,8 @@ impl ApprovalVote<'_> {
             return VoteValidity::NoRole;
         }
         let signature = self.signature.filter(|_| need.policy.signed);
-        let shown = self.credential.map(|it| acceptance::of_call(state, who, it, signature));
+        let shown =
+            self.credential.map(|it| accepted_approvers::of_call(state, who, it, signature));
         let (shown, accepted) =
             (shown.unwrap_or_default(), AcceptedEntitlements::by(state, need, who.id));
         let verdict = |binding: &BindingRecord| {

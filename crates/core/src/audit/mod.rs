@@ -1,8 +1,8 @@
 //! The control-plane audit log: a hash chain with one record per applied command, including refused ones. Every replica
 //! computes the same chain. Records refer to keys by id only and never contain payloads.
 
+pub mod attributes;
 pub(crate) mod commands;
-pub mod facts;
 pub mod journal;
 pub mod model;
 
@@ -12,7 +12,7 @@ use crate::limits;
 use crate::machine::model::{MachineRecord, RetainedAuditRange};
 use crate::state::StateMut;
 use crate::state::records::Table;
-use facts::AuditFacts;
+use attributes::AuditFacts;
 pub use model::{AuditFileProgress, AuditRecord, WorkerAuditLogHead};
 
 /// The action name of anchor records, which store the chain heads of the data-plane audit logs.

@@ -1,6 +1,6 @@
 //! The records of the control-plane audit log, and how far the audit files have come.
 
-use super::facts::AuditFacts;
+use super::attributes::AuditFacts;
 use crate::codec::Encodable;
 use crate::codec::canonical_hash::CanonicalHasher;
 use crate::ids::{KeyId, PrincipalId, RequestId};

@@ -1,10 +1,10 @@
 //! Helpers shared by the commands on instances and key rings.
 
-pub(crate) mod closure;
+pub(crate) mod check_open;
 pub(crate) mod commands;
 pub mod model;
 
-use crate::access::bindings;
+use crate::access::binding_limits_and_gc;
 use crate::approvals::policy::ApprovalPolicy;
 use crate::audit::{self, AuditRecordDraft};
 use crate::ids::{InstanceId, KeyId, PrincipalId, RequestId};
@@ -15,7 +15,7 @@ use crate::machine::context::ApplyContext;
 use crate::machine::outcome::{LimitKind, ObjectKind, Refusal};
 use crate::state::StateMut;
 use crate::{feature_levels, keys, limits, seal};
-use closure::is_open;
+use check_open::is_open;
 use model::{InstanceClosure, InstanceRecord, RingRecord};
 
 /// The name of the instance that init creates, and of the key ring that every instance has.
@@ -106,7 +106,7 @@ pub(crate) fn remove(step: &mut ApplyContext, instance: &InstanceRecord) {
     for ring in step.read().rings(instance.id) {
         step.state.delete_ring(&ring);
         // The default ring has the id of the instance, so this covers the bindings on the instance.
-        bindings::orphan(step, ring.id.0);
+        binding_limits_and_gc::orphan(step, ring.id.0);
     }
     for params in step.read().import_params_of(instance.id) {
         step.state.delete_import_params(instance.id, params.id);

@@ -18,7 +18,7 @@ pub(crate) use due_timers::records_of;
 pub(crate) use store::{move_to, put, remove};
 
 use crate::approvals::policy::ApprovalPolicy;
-use crate::instances::closure;
+use crate::instances::check_open;
 use crate::limits;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::{Effect, LimitKind, ObjectKind, Refusal};
@@ -42,7 +42,7 @@ pub(crate) fn on_key(
     let mut after = before.clone();
     // Allow automatic rotations in a closing instance: they are harmless, and a refused one would be retried forever.
     let is_free = command.about().given_by == RequiredCaller::Cluster;
-    let open = if is_free { Ok(()) } else { closure::check_open(step, before.instance) };
+    let open = if is_free { Ok(()) } else { check_open::check_open(step, before.instance) };
     let next = match open.and_then(|()| work(step, &mut after)) {
         Ok(next) => next,
         Err(refusal) => {

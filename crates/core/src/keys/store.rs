@@ -4,7 +4,8 @@ use super::history::{EventKind, Tombstone};
 use super::lifecycle::KeyState;
 use super::model::KeyRecord;
 use super::timers;
-use crate::access::bindings;
+use crate::access::binding_limits_and_gc;
+use crate::approvals::accepted_approvers;
 use crate::ids::{KeyId, RingId};
 use crate::instances::model::{KeyStateCounts, RingRecord};
 use crate::machine::context::ApplyContext;
@@ -73,7 +74,7 @@ fn index(
     }
     let (was, is) =
         (before.and_then(|it| it.approvals.as_ref()), after.and_then(|it| it.approvals.as_ref()));
-    if was != is && approvals::acceptance::is_required(&state.read()) {
+    if was != is && accepted_approvers::is_required(&state.read()) {
         state.index_key_policy(before, after);
     }
     let ring = |key: &KeyRecord| (key.instance, key.ring);
@@ -162,7 +163,7 @@ pub(crate) fn remove(step: &mut ApplyContext, key: &KeyRecord, at_ms: u64) {
     forget(state, key.id, None, at_ms, limits::HISTORY_PER_PURGE);
     let tombstone = Tombstone { instance: key.instance, index: step.index, purged_at_ms: at_ms };
     state.put_tombstone(key.id.0, &tombstone);
-    bindings::orphan(step, key.id.0);
+    binding_limits_and_gc::orphan(step, key.id.0);
     let kind = EventKind::StateChanged { from: Some(key.state), to: None };
     step.raise(key, at_ms, kind);
 }

@@ -7,7 +7,7 @@ use crate::access::roles::Action;
 use crate::access::{Authorized, Resource};
 use crate::approvals::policy::ApprovalPolicy;
 use crate::ids::KeyId;
-use crate::instances::closure;
+use crate::instances::check_open;
 use crate::instances::model::InstanceClosure;
 use crate::machine::outcome::{Effect, KeyKindProblem, Refusal};
 use crate::mutants::Mutant;
@@ -116,7 +116,7 @@ pub(crate) fn check_key(
         RequiredKeyKind::Kind(kind) => (kind != key.algorithm.spec().kind).then(|| wrong_kind(key)),
     };
     problem.map_or(Ok(()), |problem| Err(Refusal::KeyKind { problem }))?;
-    closure::is_open(closing)
+    check_open::is_open(closing)
 }
 
 /// Checks that some operation of this key counts against a usage limit.

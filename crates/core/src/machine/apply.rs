@@ -8,8 +8,10 @@ use super::outcome::{Applied, Effect, ObjectKind, Outcome, Refusal};
 use super::rules::{CommandRules, CommandSpec, RequiredCaller};
 use super::{command_signature, idempotency};
 use crate::access::{self, Authenticated, Resource};
-use crate::approvals::{self, ApprovalCheckInput, ApprovalRecord, ApprovalState};
-use crate::audit::facts::AuditFacts;
+use crate::approvals::{
+    self, ApprovalCheckInput, ApprovalRecord, ApprovalState, accepted_approvers, justification,
+};
+use crate::audit::attributes::AuditFacts;
 use crate::audit::{self, AuditRecordDraft};
 use crate::ids::{ApprovalId, PrincipalId};
 use crate::seal::rewrap;
@@ -145,7 +147,7 @@ fn answer(step: &mut ApplyContext, entry: &Entry) -> Applied {
         execute(step, &who, &entry.proposal.command).map_or_else(Outcome::Refused, Outcome::Done);
     if let (Outcome::Done(Effect::Waits { approval }), Some(reason)) = (&outcome, &proposal.reason)
     {
-        approvals::reason::record(step, *approval, reason);
+        justification::record(step, *approval, reason);
     }
     if let Outcome::Refused(refusal) = &outcome
         && !refusal.is_remembered()
@@ -286,7 +288,7 @@ fn execute_as_requester(
     // Custodians have no principal, so a recovery is recorded as an approval by `NOBODY`.
     step.approved_by.extend(record.recovered_at_ms.map(|_| PrincipalId::NOBODY));
     let effect = rules.apply(step, &who)?;
-    approvals::acceptance::accept_newcomer(step, record);
+    accepted_approvers::accept_newcomer(step, record);
     Ok(effect)
 }
 

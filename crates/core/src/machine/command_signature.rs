@@ -10,11 +10,10 @@ use super::context::ApplyContext;
 use super::entry::{Caller, Proposal};
 use super::outcome::Refusal;
 use super::rules::RequiredCaller;
-use crate::codec;
 use crate::codec::canonical_hash::CanonicalHasher;
-use crate::limits;
 use crate::mutants::Mutant;
-use crate::seal::command_key::is_signed;
+use crate::seal::command_signing_key::is_signed;
+use crate::{codec, limits};
 use minicbor::{Decode, Encode};
 
 /// A proposal's command signature, with the Merkle path from the proposal to the signed root.

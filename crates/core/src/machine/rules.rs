@@ -7,7 +7,7 @@ use crate::access::Authenticated;
 use crate::access::grant::Scope;
 use crate::access::roles::Action;
 use crate::approvals::privilege_impact::PrivilegeImpact;
-use crate::audit::facts::AuditFacts;
+use crate::audit::attributes::AuditFacts;
 use crate::ids::{ApprovalId, KeyId};
 use std::fmt;
 

@@ -6,16 +6,16 @@
 //!   grants are ignored, except that a cancelled deletion stays cancelled and an enabled key stays enabled.
 //! * No timer destroys anything until an Administrator has confirmed the restore ([`hold`]).
 
-mod access;
 pub mod command_rules;
 pub(crate) mod commands;
 mod context;
 pub mod deletion_hold;
 pub mod force_new_cluster;
-mod instances;
-mod keys;
 pub mod ledger;
 mod ledger_fact;
+mod reapply_access;
+mod reapply_instances;
+mod reapply_keys;
 mod report;
 
 pub use report::RestoreReport;
@@ -41,16 +41,16 @@ type RestoreRecordFn = fn(&mut ApplyContext, &mut RestoreContext, &[u8], &[u8]);
 /// The order matters: roles decide who is an Administrator and which rings grant access, and a ring or an instance can
 /// be removed only after its keys.
 const PASSES: [(Table, RestoreRecordFn); 10] = [
-    (Table::Bindings, access::binding),
-    (Table::Issuers, access::issuer),
-    (Table::Principals, access::principal),
-    (Table::Tokens, access::token),
-    (Table::Subscriptions, access::subscription),
+    (Table::Bindings, reapply_access::binding),
+    (Table::Issuers, reapply_access::issuer),
+    (Table::Principals, reapply_access::principal),
+    (Table::Tokens, reapply_access::token),
+    (Table::Subscriptions, reapply_access::subscription),
     (Table::Approvals, void_request),
-    (Table::Keys, keys::key),
-    (Table::ImportParams, instances::import_params),
-    (Table::Rings, instances::ring),
-    (Table::Instances, instances::instance),
+    (Table::Keys, reapply_keys::key),
+    (Table::ImportParams, reapply_instances::import_params),
+    (Table::Rings, reapply_instances::ring),
+    (Table::Instances, reapply_instances::instance),
 ];
 
 /// What a restore assumes about keys for the period that no ledger (revocation log) covers.
@@ -106,7 +106,7 @@ impl<'a> Restore<'a> {
         // Keep releases without restore holds from opening the result. No old members remain, so this is safe.
         raise_level(step, feature_levels::RESTORE_HOLDS);
         step.machine.releases_holds = None;
-        access::cluster(step, &mut self.merge);
+        reapply_access::cluster(step, &mut self.merge);
         self.pass = Some(0);
     }
 

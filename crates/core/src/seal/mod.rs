@@ -1,10 +1,10 @@
 //! Helpers common to the seal commands. Shares never reach the state machine; their signatures are verified against the
 //! share commitments.
 
-pub mod command_key;
+pub mod command_signing_key;
 pub(crate) mod commands;
+mod custodian_recovery;
 pub mod model;
-mod recovery;
 pub mod recovery_model;
 mod renewal;
 pub mod renewal_model;

@@ -1,6 +1,6 @@
 //! Records of the seal and of the running ceremony.
 
-use super::command_key::CommandKey;
+use super::command_signing_key::CommandKey;
 use super::recovery_model::Recovery;
 use super::renewal_model::{Renewal, RenewalPhase, RewrapState};
 use crate::codec::Encodable;

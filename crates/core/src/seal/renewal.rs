@@ -1,9 +1,9 @@
 //! Helpers shared by the commands of a renewal (rekey or wrapping-key rotation). [`RenewalPhase`] lists the stages.
 
+use super::custodian_recovery;
 use super::model::{SealRecord, ShareDrillRecord};
-use super::recovery;
 use super::renewal_model::{Renewal, RenewalPhase};
-use crate::audit::facts::AuditFacts;
+use crate::audit::attributes::AuditFacts;
 use crate::audit::{self, AuditRecordDraft};
 use crate::ids::CeremonyId;
 use crate::keys::history::EventKind;
@@ -67,7 +67,7 @@ pub(crate) fn switch(step: &mut ApplyContext, seal: &mut SealRecord) -> Result<(
     seal.drills = Some(ShareDrillRecord::since(now_ms));
     // Abort the ceremonies and recoveries that the old shares started.
     seal.ceremony = None;
-    recovery::stop(step, seal, |_| true);
+    custodian_recovery::stop(step, seal, |_| true);
     seal.enter(RenewalPhase::Distributing(key), now_ms);
     step.announce(None, EventKind::Rekey { epoch: Some(seal.epoch) });
     let (index, principal, request) = (step.index, step.principal, step.request);

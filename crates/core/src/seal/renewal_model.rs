@@ -1,6 +1,6 @@
 //! Records of a renewal: a new wrapping key and, in a rekey, also a new root key with new shares.
 
-use super::command_key::CommandKey;
+use super::command_signing_key::CommandKey;
 use crate::codec::Encodable;
 use crate::ids::{CeremonyId, PrincipalId};
 use crate::keys::wrapped::{RewrapCursor, WrappedWrappingKey};

@@ -3,9 +3,9 @@
 mod approvals;
 mod bindings;
 pub mod digest;
-mod notifications;
 pub mod records;
 mod table_keys;
+mod usage_and_notifications;
 pub mod view;
 
 pub use approvals::KeyApprovalIndexEntry;
@@ -15,7 +15,7 @@ pub use table_keys::{alias_of, key_id_of, version_key};
 use crate::access::issuers::IssuerRecord;
 use crate::access::model::{PrincipalRecord, TokenRecord};
 use crate::approvals::policy::ApprovalPolicy;
-use crate::approvals::record::ApprovalRecord;
+use crate::approvals::request_record::ApprovalRecord;
 use crate::audit::model::AuditRecord;
 use crate::codec::{self, Encodable};
 use crate::ids::{

@@ -3,7 +3,7 @@
 use crate::examples::journal_end;
 use crate::idempotency::pretend;
 use crate::script::*;
-use conclave_core::audit::facts::AuditFacts;
+use conclave_core::audit::attributes::AuditFacts;
 use conclave_core::audit::model::AuditRecord;
 use conclave_core::ids::{PrincipalId, RequestId};
 use conclave_core::machine::command::{AnchorAudit, Command, Seal};

@@ -9,7 +9,7 @@ use conclave_core::machine::command_signature::{self, CommandSignature};
 use conclave_core::machine::entry::{Caller, Proposal};
 use conclave_core::machine::outcome::{Effect, Outcome, Refusal};
 use conclave_core::restore::force_new_cluster::ForceNewClusterParams;
-use conclave_core::seal::command_key::CommandKey;
+use conclave_core::seal::command_signing_key::CommandKey;
 use conclave_core::state::view::StateView;
 use conclave_core::{feature_levels, limits};
 use minicbor::bytes::ByteArray;

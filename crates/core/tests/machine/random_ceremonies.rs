@@ -8,7 +8,7 @@ use conclave_core::feature_levels;
 use conclave_core::machine::command::*;
 use conclave_core::machine::entry::{Entry, EntryTime};
 use conclave_core::machine::outcome::{Applied, Effect, Outcome};
-use conclave_core::seal::command_key::CommandKey;
+use conclave_core::seal::command_signing_key::CommandKey;
 use conclave_core::seal::model::SealRecord;
 use conclave_core::seal::recovery_model::RecoveryGoal;
 use conclave_core::seal::renewal_model::{

@@ -3,7 +3,7 @@
 pub mod import;
 pub(crate) mod kdf;
 pub mod wrap;
-pub mod wrapping_keys;
+pub mod wrapping_keys_codec;
 
 use conclave_core::ports::platform::Entropy;
 use conclave_formats::Algorithm;

@@ -1,6 +1,6 @@
 //! The keys and secrets that prove who sent something: node, command, token and webhook.
 
-pub mod command_key;
+pub mod command_signing_key;
 pub mod node_key;
 pub mod token;
 pub mod webhook;

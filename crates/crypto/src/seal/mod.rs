@@ -7,4 +7,4 @@ pub mod renewal;
 pub mod root_key_shares;
 pub mod shamir;
 pub mod share;
-pub mod share_file;
+pub mod share_encryption;

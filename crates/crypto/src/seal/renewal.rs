@@ -1,18 +1,17 @@
 //! The cryptography of a rekey or wrapping-key rotation: generating new keys and rewrapping secrets under them.
 
+use crate::canonical::CanonicalEncoder;
+use crate::hierarchy::import::ImportKeyAad;
+use crate::hierarchy::wrap::{MaterialContext, WrapContext, WrapError, WrappingKeyContext};
+use crate::hierarchy::{RootKey, WrappingKey};
+use crate::identity::command_signing_key::{self, CommandSigner};
+use crate::identity::webhook::WebhookWrapContext;
+use crate::secret::SecretBytes;
 use conclave_core::machine::command::{WrappedMaterial, WrappedWrappingKey};
 use conclave_core::ports::platform::Entropy;
 use conclave_core::seal::renewal_model::NextWrappingKey;
 use conclave_core::seal::rewrap::WrappedSecretOwner;
 use uuid::Uuid;
-
-use crate::canonical::CanonicalEncoder;
-use crate::hierarchy::import::ImportKeyAad;
-use crate::hierarchy::wrap::{MaterialContext, WrapContext, WrapError, WrappingKeyContext};
-use crate::hierarchy::{RootKey, WrappingKey};
-use crate::identity::command_key::{self, CommandSigner};
-use crate::identity::webhook::WebhookWrapContext;
-use crate::secret::SecretBytes;
 
 /// A root key with the keyspace and epoch that its wrapped keys are bound to.
 pub struct EpochRootKey {
@@ -48,7 +47,7 @@ impl EpochRootKey {
     ) -> (WrappingKey, NextWrappingKey) {
         let key = WrappingKey::generate(entropy, generation);
         let command_key =
-            command_key::generate(entropy, self.keyspace_id, std::slice::from_ref(&key));
+            command_signing_key::generate(entropy, self.keyspace_id, std::slice::from_ref(&key));
         let wrapped = self.wrap(&key);
         (key, NextWrappingKey { wrapped, command_key })
     }

@@ -1,7 +1,7 @@
 //! Converts between HTTP bodies (proto3 JSON or binary protobuf) and gRPC message frames.
 
 use super::error_response::ConnectError;
-use super::item_limit;
+use super::json_item_limit;
 use super::parse_errors::explain;
 use conclave_proto::dispatch::too_many_items;
 
@@ -65,7 +65,7 @@ impl RpcMessageTypes {
     /// Parses a JSON request body. An empty body is treated as an empty message.
     fn read_json(&self, json: &[u8]) -> Result<DynamicMessage, ConnectError> {
         let json = if json.is_empty() { b"{}" } else { json };
-        if item_limit::has_too_many(json) {
+        if json_item_limit::has_too_many(json) {
             return Err(ConnectError::field("items", &too_many_items(), None));
         }
         let mut reader = serde_json::Deserializer::from_slice(json);

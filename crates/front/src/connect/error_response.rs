@@ -1,10 +1,9 @@
 //! Error responses in the Connect protocol format: an HTTP status and a JSON object with code, message and details.
 
 use crate::error::CallError;
-use crate::messages::response;
-use conclave_formats::Reason;
+use crate::http_helpers::response;
 use conclave_formats::limits::MAX_MESSAGE;
-use conclave_formats::nearest;
+use conclave_formats::{Reason, nearest};
 use data_encoding::BASE64_NOPAD;
 use http::header::ALLOW;
 use http::{HeaderValue, Method, Response, StatusCode};

@@ -6,11 +6,11 @@
 
 mod body_encoding;
 mod error_response;
-mod item_limit;
+mod json_item_limit;
 mod parse_errors;
 
-use crate::client::InProcessClient;
-use crate::messages::response;
+use crate::http_helpers::response;
+use crate::in_process_client::InProcessClient;
 use crate::router::{FrontEnd, ResponseFuture};
 use body_encoding::{BodyEncoding, RpcMessageTypes};
 use conclave_formats::limits::MAX_MESSAGE;

@@ -2,7 +2,9 @@
 
 use super::applied_meta::read_applied;
 use super::applier::{ApplierHandle, ApplierJob, BATCH, EntryToApply};
-use super::snapshot::{SnapshotData, SnapshotTransfers, covered_by_file, covered_by_state};
+use super::snapshot_transfer::{
+    SnapshotData, SnapshotTransfers, covered_by_file, covered_by_state,
+};
 use crate::adapter::types::{LogId, Membership, SnapshotMeta, TypeConfig, io_error};
 use conclave_storage::{LogFile, ReadTxn, SnapshotTempDir, Spawner, StateFile};
 use futures::{Stream, StreamExt};

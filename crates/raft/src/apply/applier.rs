@@ -4,7 +4,7 @@
 //! caches, then publishes the applied index, then responds to the proposers, in that order.
 
 use super::applied_meta::{APPLIED, AppliedMeta, membership_hash, read_applied};
-use super::digests::StateDigestHistory;
+use super::digest_history::StateDigestHistory;
 use super::latest_state::{AppliedState, LatestAppliedState};
 use super::pacing::{ApplyPacer, HighestAwaitedIndex};
 use super::scrub::ScrubChangeTracker;

@@ -1,4 +1,4 @@
 //! Copies the control-plane audit log into files, and anchors those files in the state.
 
 pub(crate) mod anchors;
-pub(crate) mod audit_files;
+pub(crate) mod control_plane_files;

@@ -1,7 +1,7 @@
 //! What all parts of a member share: its configuration, storage, openraft instance and transport, and the queries that
 //! need nothing else.
 
-mod members;
+mod membership_view;
 
 use crate::adapter::types::{Metrics, RaftRoleMetrics};
 use crate::apply::{ApplierHandle, ApplyBacklogCheck, Raft, StateMachineAdapter};

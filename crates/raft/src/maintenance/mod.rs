@@ -3,7 +3,7 @@
 pub(crate) mod clock_poller;
 pub(crate) mod disk_health;
 mod feature_level;
-pub(crate) mod supervisor;
+pub(crate) mod state_supervisor;
 pub(crate) mod timer_ticks;
 
 use crate::local::LocalMember;

@@ -1,9 +1,9 @@
 //! Joining a cluster, reconciling its membership, and changing its leader.
 
-pub(crate) mod admission;
 mod fast_failover;
 pub(crate) mod join;
 pub(crate) mod leadership_transfer;
+pub(crate) mod peer_authorization;
 pub(crate) mod reconciler;
 
 use crate::local::LocalMember;

@@ -3,7 +3,7 @@
 use super::NodeParts;
 use crate::adapter::types::io_error;
 use crate::maintenance::disk_health::watch_disk;
-use crate::maintenance::supervisor::supervise_member;
+use crate::maintenance::state_supervisor::supervise_member;
 use crate::maintenance::timer_ticks::keep_ticking;
 use crate::membership::join::bootstrap::{form_cluster, initialize};
 use crate::membership::join::{JoinError, ask_majority, keep_introducing};

@@ -8,13 +8,13 @@ mod replica;
 pub(crate) mod start;
 
 use crate::adapter::types::io_error;
-use crate::audit::audit_files::ControlAuditArchiver;
-use crate::forwarding::ProposalForwarder;
+use crate::audit::control_plane_files::ControlAuditArchiver;
 use crate::local::LocalMember;
 use crate::maintenance::MaintenanceContext;
 use crate::membership::PeerTracker;
 use crate::membership::leadership_transfer::transfer_leadership;
 use crate::peer_handler::PeerRequestHandler;
+use crate::proposal_forwarding::ProposalForwarder;
 use crate::read::ReadBarrier;
 use crate::replication::SharedReplicationState;
 use crate::restore::rebuild_state::StateRebuilder;

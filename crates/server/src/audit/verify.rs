@@ -8,7 +8,7 @@ use std::path::Path;
 use conclave_cli::offline::OfflineResult;
 use conclave_client::{Error, Reason};
 use conclave_core::audit::WorkerAuditLogHead;
-use conclave_core::audit::facts::AuditFacts;
+use conclave_core::audit::attributes::AuditFacts;
 use conclave_core::audit::journal::AuditOutcome;
 use conclave_core::audit::journal::search::{AuditSearchRecord, JournalId};
 use conclave_core::ids::{KeyId, PrincipalId, RequestId};

@@ -6,11 +6,11 @@
 //! Reading order: [`Config`] (the settings), [`declare`] (the macro that declares them), [`fields`] (allowed values),
 //! [`source`] (merges file and environment into one table), [`check`] (cross-field rules).
 
-mod check;
+mod cross_field_checks;
 mod declare;
 mod error;
-mod fields;
-mod source;
+mod merge_sources;
+mod schema;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use declare::settings;
 pub use error::ConfigErrors;
-use fields::{ConfigField, ValueKind};
+use schema::{ConfigField, ValueKind};
 
 /// The cap on the default number of API worker threads. `api.workers` may exceed it.
 const MAX_DEFAULT_WORKERS: usize = 4;
@@ -302,7 +302,7 @@ impl TryFrom<String> for AuditSinkAddress {
 
     fn try_from(text: String) -> Result<AuditSinkAddress, &'static str> {
         let path = |path: &str| PathBuf::from(format!("/{path}"));
-        let server = |address: &str| match fields::host_port_problem(address) {
+        let server = |address: &str| match schema::host_port_problem(address) {
             Some(problem) => Err(problem),
             None => Ok(address.to_owned()),
         };
@@ -378,7 +378,7 @@ impl TryFrom<String> for AllowedDestination {
         if let Ok(IpNetwork(network)) = IpNetwork::try_from(text.clone()) {
             return Ok(AllowedDestination::Network(network));
         }
-        match fields::host_port_problem(&format!("{text}:1")) {
+        match schema::host_port_problem(&format!("{text}:1")) {
             Some(_) => Err("neither a network nor a host"),
             None => Ok(AllowedDestination::Host(text.to_ascii_lowercase())),
         }
@@ -401,8 +401,8 @@ impl Config {
     /// # Errors
     /// Returns all problems found, each with the allowed values and a suggested fix.
     pub fn load(file: &Path) -> Result<Config, ConfigErrors> {
-        let text = source::read(file)?;
-        let parsed = Config::parse(&text, source::environment());
+        let text = merge_sources::read(file)?;
+        let parsed = Config::parse(&text, merge_sources::environment());
         let config = parsed.map_err(|errors| errors.in_file(file))?;
         Ok(Config { file: file.to_owned(), ..config })
     }
@@ -419,9 +419,9 @@ impl Config {
         text: &str,
         environment: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Config, ConfigErrors> {
-        let table = source::table(text, environment)?;
+        let table = merge_sources::table(text, environment)?;
         let config: Config = table.try_into().map_err(ConfigErrors::not_a_configuration)?;
-        check::check(&config)?;
+        cross_field_checks::check(&config)?;
         Ok(config)
     }
 

@@ -1,6 +1,6 @@
 //! Tests of valid configurations and of each validation error.
 
-use super::*;
+use super::{schema, *};
 
 const GOOD: &str = r#"
 [cluster]
@@ -61,7 +61,7 @@ fn the_example_is_valid_and_shows_every_field() {
     let config = parse(text).unwrap_or_else(|errors| panic!("{errors}"));
     assert_eq!(config.cluster.initial_members.len(), 3);
     let table: toml::Table = text.parse().unwrap();
-    for field in fields::FIELDS.iter() {
+    for field in schema::FIELDS.iter() {
         let (section, name) = field.name.rsplit_once('.').unwrap();
         let section = section.split('.').fold(&table, |it, part| it[part].as_table().unwrap());
         // A field that conflicts with another one appears commented out in the example file.

@@ -2,8 +2,8 @@
 //! itself, so a second principal is created.
 
 use super::folder::DevClusterFolder;
-use super::layout::DevPortLayout;
-use crate::failure::ExitError;
+use super::port_layout::DevPortLayout;
+use crate::exit_error::ExitError;
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_core::access::roles::Role;
 use conclave_core::limits::TOKEN_LIFE_MS;

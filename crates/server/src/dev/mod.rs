@@ -8,14 +8,14 @@
 //! By design, `dev` does not restart nodes or do anything that a real cluster could not do.
 
 mod backups;
-mod ceremony;
-mod demo;
+mod certs_and_configs;
 mod folder;
-mod layout;
+mod init_and_unseal;
 mod nodes;
-mod prepare;
+mod port_layout;
 mod progress;
 mod report;
+mod smoke_test;
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -23,11 +23,11 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::exit;
-use crate::failure::ExitError;
+use crate::exit_error::ExitError;
 use crate::process::signals::StopSignals;
 use folder::DevClusterFolder;
-use layout::DevPortLayout;
 use nodes::DevNodeProcesses;
+use port_layout::DevPortLayout;
 use progress::StartupProgress;
 
 /// Arguments of `dev`.
@@ -93,18 +93,18 @@ async fn start_and_smoke_test(
 ) -> Result<bool, ExitError> {
     let progress = StartupProgress::new();
     progress.step("certificates and configuration");
-    let clock_rate = prepare::prepare(folder, layout, clock_rate)?;
+    let clock_rate = certs_and_configs::prepare(folder, layout, clock_rate)?;
     progress.step(&format!("starting {} nodes", layout.nodes.len()));
     nodes.start(folder, layout).await?;
     let opened = async {
-        let cluster_id = ceremony::open(folder, layout, &progress).await?;
+        let cluster_id = init_and_unseal::open(folder, layout, &progress).await?;
         progress.step("scheduling backups");
         // In a folder from an earlier release, a policy or a disabled principal can block this; that is not fatal.
         if let Err(failure) = backups::schedule(folder, layout).await {
             say_on_stderr(&format!("warning: backups are not scheduled\n{failure}"));
         }
         progress.step("key \"demo\": encrypting, decrypting and comparing a file");
-        let round = demo::run(folder, layout).await?;
+        let round = smoke_test::run(folder, layout).await?;
         Ok::<_, ExitError>((cluster_id, round))
     };
     let (cluster_id, round) = tokio::select! {

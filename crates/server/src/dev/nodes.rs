@@ -13,8 +13,8 @@ use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
 
 use super::folder::DevClusterFolder;
-use super::layout::DevPortLayout;
-use crate::failure::ExitError;
+use super::port_layout::DevPortLayout;
+use crate::exit_error::ExitError;
 
 /// The time limit for a node to print `ready`. It allows for a debug build loading its log on a busy machine.
 const NODE_READY_TIMEOUT: Duration = Duration::from_secs(60);

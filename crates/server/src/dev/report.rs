@@ -6,12 +6,12 @@ use std::path::Path;
 use serde_json::json;
 
 use super::backups::OPERATOR;
-use super::ceremony::{SHARES, THRESHOLD};
-use super::demo::ALIAS;
 use super::folder::DevClusterFolder;
-use super::layout::{DevNodePorts, DevPortLayout};
+use super::init_and_unseal::{SHARES, THRESHOLD};
 use super::nodes::{DevNodeExit, DevNodeProcesses};
-use crate::failure::ExitError;
+use super::port_layout::{DevNodePorts, DevPortLayout};
+use super::smoke_test::ALIAS;
+use crate::exit_error::ExitError;
 
 /// Facts about the started cluster that are written to `dev.json`.
 pub struct DevClusterInfo<'a> {

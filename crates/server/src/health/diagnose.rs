@@ -13,7 +13,7 @@ use rustix::process::{Resource, geteuid, getrlimit};
 
 use super::self_check::nearly_full;
 use crate::limits::SLOW_COMMIT;
-use crate::process::system::SystemClock;
+use crate::process::clock_and_entropy::SystemClock;
 
 /// The temporary file used to measure fsync latency.
 const PROBE: &str = "diagnose.tmp";

@@ -13,7 +13,7 @@ use crate::limits::{
     CERTIFICATE_WARNING, DISK_SPACE_CHECK_INTERVAL, FREE_BYTES, FREE_PART, RESERVE_BYTES,
     RESERVE_PART, SELF_CHECK_INTERVAL, SLOW_COMMIT,
 };
-use crate::process::system::SystemClock;
+use crate::process::clock_and_entropy::SystemClock;
 use crate::tls::NodeTls;
 
 /// Periodic checks of the node's certificate and disk, which raise and clear alarms.

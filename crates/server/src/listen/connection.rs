@@ -10,7 +10,7 @@ use axum::body::Body;
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_front::is_grpc_request;
 use conclave_proto::{BufferedBody, BufferingUnit};
-use conclave_service::access::peer_identity::{
+use conclave_service::access::client_identity::{
     CertificateIdentity, ConnectionAuthState, PeerIdentity,
 };
 use http::Request;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use conclave_proto::MemoryBudget;
-use conclave_service::access::peer_identity::{ConnectionAuthState, network_of};
+use conclave_service::access::client_identity::{ConnectionAuthState, network_of};
 use conclave_service::error::too_many_in_flight;
 use rustix::process::{Resource, getrlimit};
 use tokio::sync::Notify;

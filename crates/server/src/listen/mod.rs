@@ -15,7 +15,7 @@ mod workers;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 
-use crate::failure::ExitError;
+use crate::exit_error::ExitError;
 
 pub use accept::accept;
 #[cfg(test)]

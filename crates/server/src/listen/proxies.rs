@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::Request;
-use conclave_service::access::peer_identity::PeerIdentity;
+use conclave_service::access::client_identity::PeerIdentity;
 use http::HeaderMap;
 use tower::util::MapRequestLayer;
 

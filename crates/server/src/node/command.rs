@@ -1,8 +1,8 @@
 //! The `conclave server` command, which runs a node.
 
 use crate::config::Config;
-use crate::failure::ExitError;
-use crate::process::system::SystemClock;
+use crate::exit_error::ExitError;
+use crate::process::clock_and_entropy::SystemClock;
 use crate::process::{hardening, logging};
 use crate::tls::NodeTls;
 use crate::{exit, node};

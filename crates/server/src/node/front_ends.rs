@@ -1,6 +1,6 @@
 //! Assembles the HTTP front ends of a node.
 
-use crate::process::system::{SystemClock, SystemEntropy};
+use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
 use conclave_console::{Console, ConsoleTlsMode};
 use conclave_core::ports::platform::random_uuid;
 use conclave_front::{Connect, Disabled, FrontEnd, Router};

@@ -10,7 +10,7 @@ use conclave_formats::token::Token;
 use conclave_raft::transport::messages::JoinSecret;
 
 use crate::config::{Config, InitialMember};
-use crate::failure::ExitError;
+use crate::exit_error::ExitError;
 
 /// The delay before retrying a request to the node in `cluster.join`.
 const PAUSE: Duration = Duration::from_secs(1);

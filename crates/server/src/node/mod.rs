@@ -8,23 +8,23 @@ mod reload;
 pub(crate) mod repair;
 mod seal_observer;
 
-use crate::audit::journals::NodeAuditLogs;
+use crate::audit::log_files::NodeAuditLogs;
 use crate::audit::sinks::AuditSinks;
 use crate::backup::BackupWriter;
 use crate::config::{self, Config};
 use crate::events::{self, NotifierThread};
-use crate::failure::ExitError;
+use crate::exit_error::ExitError;
 use crate::health::diagnose;
 use crate::health::self_check::CertAndDiskMonitor;
 use crate::limits::{
     FINAL_USAGE_REPORT_TIMEOUT, FINAL_WRITES_TIMEOUT, LEADERSHIP_TRANSFER_TIMEOUT,
 };
 use crate::listen::{self, ApiWorkerPool, DrainSignal, health_probes};
+use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
 use crate::process::signals::{self, StopSignals};
-use crate::process::system::{SystemClock, SystemEntropy};
 use crate::process::systemd_notify::{self, notify};
 use crate::process::watchdog::{Watchdog, WatchdogProbe};
-use crate::restore::ledger::RevocationLogObserver;
+use crate::restore::revocation_log::RevocationLogObserver;
 use crate::tls::NodeTls;
 use crate::{exit, outbound_client};
 use conclave_core::health::alarms::Alarms;

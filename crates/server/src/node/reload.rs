@@ -9,7 +9,7 @@ use tokio::signal::unix::Signal;
 
 use crate::config::{Config, ConfigErrors};
 use crate::health::self_check::CertAndDiskMonitor;
-use crate::process::system::SystemClock;
+use crate::process::clock_and_entropy::SystemClock;
 use crate::tls::NodeTls;
 
 /// The node's configuration, with the parts that can be reloaded at run time: TLS files and `peer.refuse`.

@@ -1,6 +1,6 @@
 //! `conclave server --test-mutant NAME`, which exists only in debug builds: runs the node with a deliberate bug.
 
-use crate::failure::ExitError;
+use crate::exit_error::ExitError;
 
 /// Switches the named mutant of `conclave-core` on for this process.
 ///

@@ -2,7 +2,7 @@
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::failure::ExitError;
+use crate::exit_error::ExitError;
 
 /// Listens for SIGINT (Ctrl-C) and SIGTERM from the moment it is created.
 pub struct StopSignals {

@@ -1,6 +1,6 @@
 //! Offline implementation of `conclave operator snapshot` and `recover-quorum`; no running cluster is needed.
 
-pub(crate) mod ledger;
+pub(crate) mod revocation_log;
 mod summary;
 
 use crate::node::data_dir::restore_marker::{READY, RESTORE_MARKER_FILE, UNFINISHED};
@@ -33,7 +33,7 @@ use uuid::Uuid;
 use self::summary::RestoreSummary;
 use crate::exit;
 use crate::node::data_dir::{self, IDENTITY_FILE, KEY_FILE};
-use crate::process::system::{SystemClock, SystemEntropy};
+use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
 
 /// An opened backup.
 struct OpenedBackup {

@@ -16,7 +16,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 
 use super::*;
-use crate::process::system::SystemClock;
+use crate::process::clock_and_entropy::SystemClock;
 
 type TestCaIssuer = CertifiedIssuer<'static, KeyPair>;
 

@@ -1,7 +1,7 @@
 //! Parses the caller's credential and resolves it to a principal. Nothing here writes to the replicated log.
 
+use super::client_identity::{PeerIdentity, network_of};
 use super::jwt_verifier::Jwt;
-use super::peer_identity::{PeerIdentity, network_of};
 use crate::config::ApiConfig;
 use crate::error::ApiError;
 use conclave_core::ports::platform::Clock;

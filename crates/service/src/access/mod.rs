@@ -1,7 +1,7 @@
 //! Authentication: who a caller is, by token, JWT or certificate.
 
+pub mod client_identity;
 pub mod credential;
 pub mod jwt_verifier;
-pub mod peer_identity;
 pub mod render;
 mod token_cache;

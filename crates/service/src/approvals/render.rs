@@ -2,7 +2,7 @@
 
 use super::command_description::description;
 use crate::access::render::{hex, scope_text};
-use crate::keys::impact::impact;
+use crate::keys::impact_report::impact;
 use crate::keys::render::name_of;
 use crate::request::read_point::ReadPoint;
 use crate::time::timestamp;

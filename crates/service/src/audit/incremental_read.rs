@@ -3,7 +3,7 @@
 use super::search::{ask_others, read_changes, read_uses};
 use crate::error::ApiError;
 use crate::peer::messages::{SealPeerReply, SealPeerRequest};
-use crate::request::call::CallContext;
+use crate::request::call_context::CallContext;
 use crate::request::node_context::NodeContext;
 use conclave_core::audit::journal::search::{
     AuditReadPage, AuditReadRequest, AuditSearchQuery, WorkerAuditCursors,

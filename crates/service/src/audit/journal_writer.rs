@@ -5,7 +5,7 @@
 //! ready tasks, then writes all collected records at once and wakes their calls. Calls that complete in the same
 //! scheduler pass therefore share one write.
 
-use crate::access::peer_identity::PeerIdentity;
+use crate::access::client_identity::PeerIdentity;
 use crate::error::ApiError;
 use crate::keys::usage_counters::UsageCounters;
 use crate::metrics::Metrics;

@@ -3,9 +3,9 @@
 //! Any client can cause these records, so they go into a separate log that has a fixed share of the disk space.
 
 use super::journal_writer::{AuditDraft, verdict};
-use crate::access::peer_identity::PeerIdentity;
+use crate::access::client_identity::PeerIdentity;
 use crate::error::ApiError;
-use crate::request::call::{CallContext, RefusalAuditTarget};
+use crate::request::call_context::{CallContext, RefusalAuditTarget};
 use crate::request::node_context::NodeContext;
 use conclave_core::audit::journal::{
     AuditOutcome, DataPlaneRecord, Operation, OptionalAuditFields,

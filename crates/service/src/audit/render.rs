@@ -3,7 +3,7 @@
 use crate::access::render::scope_text;
 use crate::keys::render::{approver, name_of};
 use crate::time::timestamp;
-use conclave_core::audit::facts::AuditFacts;
+use conclave_core::audit::attributes::AuditFacts;
 use conclave_core::audit::journal::AuditOutcome;
 use conclave_core::audit::journal::search::AuditSearchRecord;
 use conclave_core::audit::model::WorkerAuditLogHead;

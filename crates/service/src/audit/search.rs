@@ -2,7 +2,7 @@
 
 use crate::error::ApiError;
 use crate::peer::messages::{SealPeerReply, SealPeerRequest, unexpected};
-use crate::request::call::CallContext;
+use crate::request::call_context::CallContext;
 use crate::request::node_context::NodeContext;
 use conclave_core::audit::journal::search::{
     AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult, NewestRecordCollector,

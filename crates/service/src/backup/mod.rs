@@ -6,7 +6,7 @@ pub mod scheduled;
 
 use crate::error::ApiError;
 use crate::keyring::KeyUseAuthorizer;
-use crate::request::call::CallContext;
+use crate::request::call_context::CallContext;
 use crate::request::mutation::MutationPipeline;
 use crate::request::node_context::NodeContext;
 use crate::time::timestamp;

@@ -4,7 +4,7 @@
 use super::{BackupManager, ShareEpochAndSignerKey, SignedBackup};
 use crate::error::ApiError;
 use crate::limits::READY_TIMEOUT;
-use crate::request::call::CallContext;
+use crate::request::call_context::CallContext;
 use crate::request::mutation::{Mutation, MutationPipeline, PrepareContext, unexpected_effect};
 use crate::request::read_point::AccessTarget;
 use crate::time::timestamp;

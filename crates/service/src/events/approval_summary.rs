@@ -2,7 +2,7 @@
 
 use super::description::{minute, prefixed};
 use crate::approvals::render;
-use crate::keys::impact::RECENT_DAYS;
+use crate::keys::impact_report::RECENT_DAYS;
 use crate::request::read_point::ReadPoint;
 use crate::time::rfc3339;
 use conclave_core::approvals::ApprovalRecord;

@@ -6,8 +6,8 @@
 
 mod approval_summary;
 mod description;
+pub mod notification_test_limit;
 mod outgoing;
-pub mod test_limiter;
 
 pub use outgoing::{NotificationBuilder, OutgoingNotification, webhook_context};
 

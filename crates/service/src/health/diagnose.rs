@@ -4,7 +4,7 @@ use super::ClusterHealth;
 use crate::error::ApiError;
 use crate::limits::REPORT_TIMEOUT;
 use crate::ports::FindingSeverity;
-use crate::request::call::CallContext;
+use crate::request::call_context::CallContext;
 use conclave_core::access::roles::Action;
 use conclave_core::health::alarms::AlarmKind;
 use conclave_proto::v1;

@@ -7,7 +7,7 @@ mod usage_reservation;
 
 use crate::audit::journal_writer::{AuditDraft, Unaudited};
 use crate::error::ApiError;
-use crate::request::call::CallContext;
+use crate::request::call_context::CallContext;
 use crate::request::mutation::{MutationPipeline, unexpected_effect};
 use crate::request::node_context::NodeContext;
 use crate::request::read_point::{AccessTarget, KeyLookup, ReadPoint};

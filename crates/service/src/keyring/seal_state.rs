@@ -5,8 +5,8 @@ use conclave_core::ids::KeyspaceId;
 use conclave_core::seal::model::SealRecord;
 use conclave_core::seal::renewal_model::{NextWrappingKey, Renewal};
 use conclave_crypto::WrappingKey;
-use conclave_crypto::hierarchy::wrapping_keys;
-use conclave_crypto::identity::command_key::CommandSigner;
+use conclave_crypto::hierarchy::wrapping_keys_codec;
+use conclave_crypto::identity::command_signing_key::CommandSigner;
 use conclave_crypto::identity::node_key::SIGNATURE_LEN;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
@@ -157,7 +157,7 @@ impl SealState {
         keyspace: KeyspaceId,
     ) -> Option<Zeroizing<Vec<u8>>> {
         self.with_all(seal_generation, keyspace, |opened| {
-            wrapping_keys::encode(&opened.keys.iter().map(|(key, _)| key).collect::<Vec<_>>())
+            wrapping_keys_codec::encode(&opened.keys.iter().map(|(key, _)| key).collect::<Vec<_>>())
         })
     }
 

@@ -4,7 +4,7 @@ use super::KeyUseAuthorizer;
 use super::record_cache::RecordCacheKey;
 use crate::error::ApiError;
 use crate::limits::{RECORDS_PER_SHARD, SHARDS};
-use crate::request::call::CallContext;
+use crate::request::call_context::CallContext;
 use conclave_core::ids::KeyId;
 use conclave_core::keys::model::{KeyRecord, UsageLimit};
 use conclave_core::machine::command::{Command, ReserveUses, RotateAtLimit, RotateKey};

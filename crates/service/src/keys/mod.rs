@@ -1,6 +1,6 @@
 //! Background jobs on keys, and keys as API messages.
 
-pub mod impact;
+pub mod impact_report;
 pub mod render;
 pub mod scheduled_rotation;
 pub mod usage_counters;

@@ -6,7 +6,7 @@ use crate::audit::render;
 use crate::backup::BackupManager;
 use crate::config::ApiConfig;
 use crate::events::Notifier;
-use crate::events::test_limiter::SubscriptionTestLimiter;
+use crate::events::notification_test_limit::SubscriptionTestLimiter;
 use crate::health::ClusterHealth;
 use crate::health::readiness::NotReady;
 use crate::keyring::KeyUseAuthorizer;

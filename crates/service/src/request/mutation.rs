@@ -1,6 +1,6 @@
 //! The mutation pipeline: authorize, prepare a command, propose it and read back the outcome.
 
-use super::call::{CallContext, IdempotencyKey};
+use super::call_context::{CallContext, IdempotencyKey};
 use super::node_context::NodeContext;
 use super::proposal_signer::ProposalSigner;
 use super::read_point::{AccessTarget, ReadPoint};

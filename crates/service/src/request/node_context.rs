@@ -1,9 +1,9 @@
 //! The context that every request handler uses. It holds the latest view of the state, issues read barriers, and
 //! provides the single consistent view against which a call is authorized.
 
-use super::call::{CallContext, MIN_INDEX};
+use super::call_context::{CallContext, MIN_INDEX};
+use super::call_rate_limits::CallRateLimits;
 use super::deadline::Deadline;
-use super::quota::CallRateLimits;
 use super::read_point::ReadPoint;
 use crate::access::credential::PresentedCredential;
 use crate::access::jwt_verifier::JwtVerifier;

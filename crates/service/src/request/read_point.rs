@@ -1,6 +1,6 @@
 //! Authenticates and authorizes requests, and resolves their names, against one view at one point in time.
 
-use super::call::{CallContext, RefusalAuditTarget};
+use super::call_context::{CallContext, RefusalAuditTarget};
 use super::selector::{InstanceSelector, RingSelector, ScopeSelector};
 use super::validate::KeySelector;
 use super::visibility::Visibility;

@@ -13,8 +13,8 @@ use conclave_core::ports::replica::ProposeError;
 use conclave_core::seal::model::SealRecord;
 use conclave_core::seal::renewal_model::RenewalPhase;
 use conclave_crypto::WrappingKey;
-use conclave_crypto::hierarchy::wrapping_keys;
-use conclave_crypto::identity::command_key;
+use conclave_crypto::hierarchy::wrapping_keys_codec;
+use conclave_crypto::identity::command_signing_key;
 use conclave_crypto::seal::commitment::sign;
 use conclave_crypto::seal::renewal::EpochRootKey;
 use conclave_crypto::seal::root_key_shares;
@@ -71,7 +71,7 @@ impl CeremonyCoordinator {
             _ => None,
         };
         drop(root);
-        let encoded = wrapping_keys::encode(&keys.iter().collect::<Vec<_>>())
+        let encoded = wrapping_keys_codec::encode(&keys.iter().collect::<Vec<_>>())
             .ok_or_else(|| ApiError::alarm("the wrapping keys are not in order"))?;
         let fact = self.signed_unseal_command(seal, &collection, &keys);
         drop(collection);
@@ -105,7 +105,8 @@ impl CeremonyCoordinator {
             ceremony: collection.ceremony,
             epoch,
             indexes: shares.iter().map(Share::index).collect(),
-            command_key: is_new.then(|| command_key::generate(&*self.entropy, keyspace, keys)),
+            command_key: is_new
+                .then(|| command_signing_key::generate(&*self.entropy, keyspace, keys)),
             signatures: None,
         };
         if is_signed {
@@ -177,7 +178,7 @@ pub(super) fn recover(
         keys.map_err(|_| ApiError::alarm("a wrapping key does not open under the root key"))?;
     // The command key must unwrap too. If it does not, the state was forged and then restored here.
     let is_made_up = seal.command_key.as_ref().zip(keys.last()).is_some_and(|(key, newest)| {
-        command_key::CommandSigner::unwrap(key, keyspace_id, newest).is_err()
+        command_signing_key::CommandSigner::unwrap(key, keyspace_id, newest).is_err()
     });
     if is_made_up {
         return Err(ApiError::alarm(

@@ -9,7 +9,7 @@ use crate::limits::{
     ADMIN_TTL_DEFAULT_S, FEATURE_LEVEL_POLL_INTERVAL, FEATURE_LEVEL_TIMEOUT, PREPARE_ATTEMPTS,
     REPORT_TIMEOUT, SHARES_DEFAULT, THRESHOLD_DEFAULT, TOKEN_TTL_S,
 };
-use crate::request::call::CallContext;
+use crate::request::call_context::CallContext;
 use crate::request::deadline::Deadline;
 use crate::request::read_point::ReadPoint;
 use crate::request::validate;
@@ -24,7 +24,7 @@ use conclave_core::ports::replica::ProposeError;
 use conclave_core::seal::ADMIN;
 use conclave_core::state::State;
 use conclave_crypto::WrappingKey;
-use conclave_crypto::identity::{command_key, token};
+use conclave_crypto::identity::{command_signing_key, token};
 use conclave_crypto::seal::renewal::EpochRootKey;
 use conclave_crypto::seal::root_key_shares;
 use conclave_crypto::seal::shamir::ShamirParams;
@@ -181,7 +181,7 @@ impl CeremonyCoordinator {
             EpochRootKey { key: dealing.root, keyspace_id: keyspace.0, epoch }.wrap(&wrapping_key);
         let level = State(&*self.ctx.replica().state()).machine().feature_level();
         let command_key = (level >= feature_levels::PROOFS)
-            .then(|| command_key::generate(&*self.entropy, keyspace.0, &[wrapping_key]));
+            .then(|| command_signing_key::generate(&*self.entropy, keyspace.0, &[wrapping_key]));
         let admin = token::issue(&*self.entropy);
         let command = InitializeSeal {
             keyspace,

@@ -4,11 +4,10 @@
 //! loses all ceremony state in this module, and custodians must then submit their shares again.
 
 pub mod background_steps;
-mod complete_ceremony;
 #[cfg(debug_assertions)]
-mod fault_injection;
+mod byzantine_handover;
+mod complete_ceremony;
 mod forward_share;
-mod handover;
 mod init;
 mod next_wrapping_key;
 mod peer_assisted_unseal;
@@ -19,13 +18,14 @@ mod share_distribution;
 mod share_proof;
 mod share_validation;
 mod submit_share;
+mod wrapping_key_handover;
 
 use crate::error::ApiError;
 use crate::keyring::KeyUseAuthorizer;
 use crate::limits::{BAD_SHARES_BURST, BAD_SHARES_PER_SECOND};
 use crate::request::mutation::MutationPipeline;
 use crate::request::node_context::NodeContext;
-use crate::request::rate_limit::RateLimiter;
+use crate::request::token_bucket::RateLimiter;
 use conclave_core::feature_levels;
 use conclave_core::ids::{CeremonyId, KeyspaceId, MemberId};
 use conclave_core::ports::platform::Entropy;

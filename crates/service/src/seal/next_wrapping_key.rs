@@ -1,6 +1,6 @@
 //! Distributes the next wrapping key among unsealed members before it is activated, so that none stops serving.
 
-use super::handover::failed;
+use super::wrapping_key_handover::failed;
 use super::{CeremonyCoordinator, handover_context};
 use crate::error::ApiError;
 use crate::limits::CATCH_UP_TIMEOUT;

@@ -2,7 +2,7 @@
 //! configured to allow it. If all members have restarted, custodians must unseal the cluster.
 
 use super::CeremonyCoordinator;
-use super::handover::{check_keys, failed};
+use super::wrapping_key_handover::{check_keys, failed};
 use crate::error::ApiError;
 use crate::limits::{CATCH_UP_TIMEOUT, HANDOVER_TIMEOUT, REPORT_TIMEOUT};
 use crate::peer::messages::{SealPeerReply, SealPeerRequest, unexpected};
@@ -13,7 +13,7 @@ use conclave_core::machine::outcome::Outcome;
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::replica::MemberIncarnation;
 use conclave_core::seal::model::SealRecord;
-use conclave_crypto::hierarchy::wrapping_keys;
+use conclave_crypto::hierarchy::wrapping_keys_codec;
 use conclave_crypto::seal::handover::{
     HandoverContext, HandoverPurpose, HandoverReceiverKeyPair, SignedHandoverPublicKey,
 };
@@ -116,7 +116,7 @@ impl CeremonyCoordinator {
         sealed: &[u8],
     ) -> Result<bool, ApiError> {
         let plain = key.open(context, sealed).map_err(failed)?;
-        let keys = wrapping_keys::decode(&plain).map_err(failed)?;
+        let keys = wrapping_keys_codec::decode(&plain).map_err(failed)?;
         drop(plain);
         check_keys(&*self.ctx.replica().state(), seal, &keys)?;
         let opened = self.key_use.seal.open(seal.generation, seal.keyspace, keys);

@@ -4,7 +4,7 @@ use super::complete_ceremony::recover;
 use super::share_distribution::{check_recipients, hand_out, share_plan};
 use super::{CeremonyCoordinator, CollectedShares, ProgressAfterShare};
 use crate::error::ApiError;
-use crate::request::call::{CallContext, IdempotencyKey};
+use crate::request::call_context::{CallContext, IdempotencyKey};
 use crate::request::mutation::{
     AppliedMutation, Mutation, PrepareCommand, PrepareContext, unexpected_effect,
 };

@@ -3,7 +3,7 @@
 use super::CeremonyCoordinator;
 use crate::error::ApiError;
 use crate::limits::SEAL_REPORT_TIMEOUT;
-use crate::request::call::CallContext;
+use crate::request::call_context::CallContext;
 use crate::request::mutation::Mutation;
 use crate::request::read_point::AccessTarget;
 use conclave_core::access::roles::Action;

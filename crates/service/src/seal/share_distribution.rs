@@ -4,7 +4,7 @@ use crate::error::ApiError;
 use crate::request::validate;
 use conclave_crypto::seal::root_key_shares::DealtShare;
 use conclave_crypto::seal::shamir::ShamirParams;
-use conclave_crypto::seal::share_file;
+use conclave_crypto::seal::share_encryption;
 use conclave_proto::v1;
 
 /// Validates the share count and threshold in `given`. A value of 0 selects the one in `default`.
@@ -36,7 +36,8 @@ pub(super) fn check_recipients(recipients: &[String], shares: u8) -> Result<(), 
         return Err(ApiError::field("recipients", sentence));
     }
     let check = |recipient: &String| {
-        share_file::check_recipient(recipient).map_err(|error| ApiError::field("recipients", error))
+        share_encryption::check_recipient(recipient)
+            .map_err(|error| ApiError::field("recipients", error))
     };
     recipients.iter().try_for_each(check)
 }
@@ -50,7 +51,7 @@ pub(super) fn hand_out(
         let (index, text) = (dealt.index().into(), dealt.to_text());
         match recipients.get(at) {
             None => Ok(v1::DealtShare { index, text: text.encode().to_string(), encrypted: false }),
-            Some(recipient) => share_file::encrypt_share_to(recipient, &text)
+            Some(recipient) => share_encryption::encrypt_share_to(recipient, &text)
                 .map(|text| v1::DealtShare { index, text, encrypted: true })
                 .map_err(|error| ApiError::field("recipients", error)),
         }

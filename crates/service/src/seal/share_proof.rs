@@ -3,7 +3,7 @@
 use super::CeremonyCoordinator;
 use super::share_validation::{check_header, damaged, is_bad_share, wrong};
 use crate::error::ApiError;
-use crate::request::call::CallContext;
+use crate::request::call_context::CallContext;
 use crate::request::validate;
 use crate::time::timestamp;
 use conclave_core::codec::canonical_hash::CanonicalHasher;

@@ -9,10 +9,10 @@
 //! Source: invariants 8 and 9 of `docs/ARCHITECTURE.md`, and the key lifecycle in `conclave_core`.
 
 mod call_events;
+pub mod concurrency_stats;
 mod describe;
 pub mod key_model;
 pub mod linearizability;
-pub mod overlap;
 mod timeline;
 pub mod token_model;
 pub mod version_oracle;

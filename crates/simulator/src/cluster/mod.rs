@@ -4,8 +4,8 @@ mod audit_journal;
 pub(crate) mod byzantine;
 pub mod entropy;
 pub(crate) mod host;
-mod ledger;
 pub mod panics;
+mod revocation_log;
 mod services_link;
 pub mod sim_clock;
 
@@ -45,7 +45,7 @@ use conclave_testkit::trace::{Trace, TraceEventKind};
 use conclave_testkit::{SMALL_LOG, SeededRng, SimDisk, TaskSpawner};
 use entropy::SeededEntropy;
 use host::{NodeIncarnation, SimHost, initial_member, peer_address};
-use ledger::{LEDGER_FILE, SimRevocationObserver};
+use revocation_log::{LEDGER_FILE, SimRevocationObserver};
 use services_link::ServicesLink;
 
 /// Name of the simulated cluster, as it appears in certificates.

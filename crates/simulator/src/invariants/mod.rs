@@ -5,27 +5,27 @@
 //! happened, a check assumes that the cluster behaved correctly.
 
 pub mod acknowledged_writes;
+pub mod audit_before_response;
 pub mod audit_chain;
 pub mod cluster_time;
 pub mod deletion;
 pub mod digests_equal;
 pub mod dual_approval;
+pub mod enough_concurrency;
 pub mod idempotency;
 pub mod key_change_order;
 pub mod liveness;
 mod member_state;
+pub mod no_double_counted_use;
 pub mod no_fatal_errors;
+pub mod no_self_grant;
 pub mod one_leader;
-pub mod overlap;
 pub mod renewal;
 pub mod restore;
 pub mod sealed_nodes;
-pub mod self_grant;
 #[cfg(test)]
 mod testing;
 pub mod usage_limit;
-pub mod uses_counted;
-pub mod uses_recorded;
 pub mod versions_contiguous;
 
 use std::collections::BTreeMap;
@@ -50,12 +50,12 @@ pub const ALL: [(&str, InvariantCheck); 19] = [
     (one_leader::NAME, one_leader::check),
     (sealed_nodes::NAME, sealed_nodes::check),
     (cluster_time::NAME, cluster_time::check),
-    (self_grant::NAME, self_grant::check),
+    (no_self_grant::NAME, no_self_grant::check),
     (dual_approval::NAME, dual_approval::check),
     (liveness::NAME, liveness::check),
-    (overlap::NAME, overlap::check),
-    (uses_recorded::NAME, uses_recorded::check),
-    (uses_counted::NAME, uses_counted::check),
+    (enough_concurrency::NAME, enough_concurrency::check),
+    (audit_before_response::NAME, audit_before_response::check),
+    (no_double_counted_use::NAME, no_double_counted_use::check),
     (usage_limit::NAME, usage_limit::check),
     (renewal::NAME, renewal::check),
     (restore::NAME, restore::check),

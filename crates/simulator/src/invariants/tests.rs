@@ -1,6 +1,7 @@
 use super::testing::{STEP, ScriptedRun, change_audit, key_id, last_audit};
 use super::{
-    acknowledged_writes, cluster_time, dual_approval, idempotency, liveness, no_fatal_errors, *,
+    acknowledged_writes, audit_before_response, cluster_time, dual_approval, enough_concurrency,
+    idempotency, liveness, no_double_counted_use, no_fatal_errors, no_self_grant, *,
 };
 use crate::history::{Action, ObservedKeyState, ObservedResponse, Outcome, ShortLivedKeyAction};
 use crate::recorder::DualControlDeletionCase;
@@ -93,7 +94,7 @@ fn every_invariant_is_asked() {
             evidence.history.operations.retain(|op| !matches!(op.action, Action::SubmitShare(_)));
         }),
         (cluster_time::NAME, |evidence| evidence.reached_ms = 0),
-        (self_grant::NAME, |evidence| {
+        (no_self_grant::NAME, |evidence| {
             let all = &mut evidence.history.operations;
             let bind = all.iter_mut().find(|op| op.action == Action::BindSelf).unwrap();
             bind.outcome = Outcome::Done(Default::default());
@@ -102,13 +103,13 @@ fn every_invariant_is_asked() {
             evidence.guarded.insert(key_id(0), DualControlDeletionCase::Agreed);
         }),
         (liveness::NAME, |evidence| evidence.probes.clear()),
-        (overlap::NAME, |evidence| {
+        (enough_concurrency::NAME, |evidence| {
             for operation in &mut evidence.history.operations {
                 operation.returned = operation.invoked;
             }
         }),
-        (uses_recorded::NAME, |evidence| evidence.unrecorded.push("an answer".to_owned())),
-        (uses_counted::NAME, |evidence| {
+        (audit_before_response::NAME, |evidence| evidence.unrecorded.push("an answer".to_owned())),
+        (no_double_counted_use::NAME, |evidence| {
             let records = &mut evidence.ends[0].records;
             let key = conclave_core::state::State(records).keys(None, 1)[0].id;
             let (principal, operation) = (PrincipalId::NOBODY, journal::Operation::Encrypt);

@@ -19,7 +19,7 @@ use conclave_proto::v1::access_client::AccessClient;
 use conclave_proto::v1::bind_role_request::Subject as Whom;
 use conclave_proto::v1::keys_client::KeysClient;
 use conclave_proto::v1::operator_client::OperatorClient;
-use conclave_service::access::peer_identity::{CertificateIdentity, PeerIdentity};
+use conclave_service::access::client_identity::{CertificateIdentity, PeerIdentity};
 use conclave_service::config::ApiConfig;
 use conclave_service::node::{NodeComponents, Services};
 use conclave_storage::{AuditJournals, JournalConfig};
@@ -28,7 +28,7 @@ use tonic::Request;
 use tonic::service::Routes;
 use uuid::Uuid;
 
-use super::node::{BenchmarkReplica, InMemoryStateMachine};
+use super::stub_replica::{BenchmarkReplica, InMemoryStateMachine};
 use crate::cluster::entropy::SeededEntropy;
 use conclave_testkit::{FatalErrorRecorder, ManualClock, SimDisk};
 

@@ -3,12 +3,12 @@
 //!
 //! The cases are as deterministic as the simulator: one thread, fixed seeds and frozen clocks.
 
+mod api_calls;
 mod ciphers;
 mod fixture;
-mod node;
-mod requests;
 mod state_machine;
 mod storage;
+mod stub_replica;
 
 use std::sync::Arc;
 
@@ -79,9 +79,9 @@ pub const CASES: [&str; 21] = [
 /// If there is no such case.
 pub fn measure<M: BenchmarkMeter>(case: &str, world: BenchmarkEnvironment, meter: &mut M) {
     match case {
-        "request/encrypt_64" => requests::encrypt(&BenchmarkFixture::new(), 64, meter),
-        "request/decrypt_64" => requests::decrypt(&BenchmarkFixture::new(), 64, meter),
-        "request/disable_enable" => requests::switch(BenchmarkFixture::new(), meter),
+        "request/encrypt_64" => api_calls::encrypt(&BenchmarkFixture::new(), 64, meter),
+        "request/decrypt_64" => api_calls::decrypt(&BenchmarkFixture::new(), 64, meter),
+        "request/disable_enable" => api_calls::switch(BenchmarkFixture::new(), meter),
         "authorization/judge" => state_machine::judge(&BenchmarkFixture::new(), 10, meter),
         "authorization/judge_10000" => {
             state_machine::judge(&BenchmarkFixture::new(), 10_000, meter)

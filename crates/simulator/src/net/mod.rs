@@ -8,13 +8,13 @@
 //! Each directed link has its own RNG, drawn once per message. Faults elsewhere therefore do not change a link's
 //! behaviour, as long as the same messages are sent on it.
 
-mod call;
 mod delivery;
 mod route;
 mod running_flag;
 mod state;
 mod stream;
 mod transport;
+mod unary_rpc;
 
 #[cfg(test)]
 mod tests;

@@ -1,19 +1,18 @@
 //! The Raft `PeerTransport` implementation for the simulated network.
 
-use std::sync::{Arc, Weak};
-use std::time::Duration;
-
+use super::route::{IncarnationEndpoint, Route};
+use super::{RunningFlag, SimNet, SimNetShared, stream, unary_rpc};
 use conclave_core::ports::BoxFuture;
 use conclave_raft::transport::messages::{
     InstallSnapshotResponse, PeerHeader, PeerRequest, PeerResponse, SnapshotHeaderFrame,
 };
 use conclave_raft::transport::{AppendResponseStream, PeerTarget, PeerTransport, TransportError};
 use conclave_storage::SnapshotFile;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
 use futures::stream::BoxStream;
 use tokio::time::{sleep, timeout};
-
-use super::route::{IncarnationEndpoint, Route};
-use super::{RunningFlag, SimNet, SimNetShared, call, stream};
 
 /// The peer transport of one incarnation of a node.
 pub(super) struct SimTransport {
@@ -84,7 +83,7 @@ impl PeerTransport for SimTransport {
         let way = self.way(&to);
         Box::pin(async move {
             let route = SimTransport::find(way, patience).await?;
-            timeout(patience, call::ask(route, request))
+            timeout(patience, unary_rpc::ask(route, request))
                 .await
                 .unwrap_or_else(|_| Err(TransportError::Lost("no answer in time".to_owned())))
         })

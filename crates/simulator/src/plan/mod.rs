@@ -2,7 +2,7 @@
 
 mod generate;
 mod maintenance;
-mod outage;
+mod outage_estimate;
 mod validate;
 
 use serde::{Deserialize, Serialize};

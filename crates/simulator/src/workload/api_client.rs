@@ -12,7 +12,7 @@ use conclave_proto::v1::crypto_client::CryptoClient;
 use conclave_proto::v1::instances_client::InstancesClient;
 use conclave_proto::v1::keys_client::KeysClient;
 use conclave_proto::v1::operator_client::OperatorClient;
-use conclave_service::access::peer_identity::{CertificateIdentity, PeerIdentity};
+use conclave_service::access::client_identity::{CertificateIdentity, PeerIdentity};
 use tonic::Request;
 
 use crate::cluster::{CLUSTER, Reply, ResponseFuture, SimCluster};

@@ -7,7 +7,7 @@ mod ciphertext_archive;
 pub mod custodians;
 pub mod deletion_windows;
 mod operator;
-mod send;
+mod send_attempt;
 mod setup;
 mod short_lived_keys;
 mod tokens;
@@ -22,7 +22,6 @@ use futures::future::join_all;
 use tokio::time::sleep;
 use uuid::Uuid;
 
-use self::send::{HistoryReply, alias, told, without_answer};
 use self::setup::{WorkloadSetup, expect};
 use super::cluster::{Reply, SimCluster};
 use super::history::{Action, KeyNo, ObservedResponse, Operation, Outcome, TokenNo};
@@ -34,6 +33,7 @@ use ciphertext_archive::CiphertextArchive;
 use conclave_testkit::SeededRng;
 use conclave_testkit::trace::Micros;
 use deletion_windows::INSTANCES;
+use send_attempt::{HistoryReply, alias, told, without_answer};
 use short_lived_keys::ShortLivedKey;
 
 /// Timeout of one client request.

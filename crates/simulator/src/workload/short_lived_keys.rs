@@ -7,7 +7,7 @@ use futures::future::join_all;
 use uuid::Uuid;
 
 use super::deletion_windows::windows;
-use super::send::{HistoryReply, told, without_answer};
+use super::send_attempt::{HistoryReply, told, without_answer};
 use super::{Ciphertext, WorkloadClient};
 use crate::cluster::Reply;
 use crate::history::{

@@ -2,7 +2,7 @@
 
 use conclave_proto::v1;
 
-use super::send::without_answer;
+use super::send_attempt::without_answer;
 use super::{GUEST_KEY, GUESTS, MAX_THINK_MS, WorkloadClient, uuid};
 use crate::cluster::Reply;
 use crate::history::{Action, ObservedResponse, TokenNo};

@@ -8,7 +8,7 @@ use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use conclave_core::audit::journal::files::AuditFileReader;
+use conclave_core::audit::journal::file_reader::AuditFileReader;
 use conclave_core::audit::journal::search::{
     AuditReadPage, AuditReadRequest, AuditSearchQuery, AuditSearchResult, NewestRecordCollector,
 };

@@ -2,9 +2,9 @@
 //! through one ordered queue with group commit. Entries and metadata are opaque bytes.
 
 mod disk_reader;
-mod frame;
 mod record;
 mod retained_entries;
+mod segment_format;
 mod segments;
 mod shared_state;
 mod writer;

@@ -4,17 +4,16 @@
 //! the frame is dropped. If a member loses acknowledged entries this way, its peers detect the rollback, because they
 //! remember the state that it reported.
 
-use std::sync::Arc;
-
-use redb::StorageBackend;
-
-use super::frame::{self, BLOCK, LogHeaderError, LogSegmentTail, SegmentChecksumKey};
 use super::record::LogMetadata;
 use super::retained_entries::{EntryLocation, after};
+use super::segment_format::{self, BLOCK, LogHeaderError, LogSegmentTail, SegmentChecksumKey};
 use super::shared_state::{LogOperation, RecoveredLog};
 use super::{LOG_DIRECTORY, LogOptions};
 use crate::disk::{Disk, OpenMode, retry_while_disk_full};
 use crate::error::{DataLossKind, OpenError};
+use std::sync::Arc;
+
+use redb::StorageBackend;
 
 /// A segment is preallocated with zeros in this many steps.
 const PREALLOCATION_STEPS: u64 = 16;
@@ -109,7 +108,7 @@ impl LogSegments {
             let ActiveLogSegment { number, last, .. } = std::mem::replace(&mut self.active, next);
             self.full.push(ClosedLogSegment { number, last });
         }
-        frame::begin(&mut self.buffer);
+        segment_format::begin(&mut self.buffer);
         if self.active.end == BLOCK as u64 {
             self.standing.put(&mut self.buffer);
         }
@@ -154,7 +153,7 @@ impl ActiveLogSegment {
         buffer: &mut Vec<u8>,
         segment_bytes: u64,
     ) -> std::io::Result<()> {
-        frame::finish(buffer, self.end, self.key);
+        segment_format::finish(buffer, self.end, self.key);
         let end = self.end + buffer.len() as u64;
         if end > self.filled {
             let ahead = (segment_bytes / PREALLOCATION_STEPS).next_multiple_of(BLOCK as u64);
@@ -204,16 +203,20 @@ fn read(
         let what = format!("{name}: {what}");
         OpenError::Damaged { what, lost: DataLossKind::Word }
     };
-    let key = match frame::read_header(&bytes, number) {
+    let key = match segment_format::read_header(&bytes, number) {
         Ok(key) => key,
         Err(LogHeaderError::Format(found)) => {
-            return Err(OpenError::NewerFormat { file: name, found, known: frame::FORMAT });
+            return Err(OpenError::NewerFormat {
+                file: name,
+                found,
+                known: segment_format::FORMAT,
+            });
         }
         // Frames are only written after the header is durable, so this segment has never held any.
         Err(LogHeaderError::Broken) if is_last && bytes.len() <= BLOCK => return Ok(None),
         Err(LogHeaderError::Broken) => return Err(damaged("its header is damaged".to_owned())),
     };
-    let frames = frame::frames(&bytes, key);
+    let frames = segment_format::frames(&bytes, key);
     match frames.rest {
         LogSegmentTail::Blank => {}
         LogSegmentTail::Torn if is_last => {
@@ -254,7 +257,7 @@ fn read(
 fn begin(disk: &dyn Disk, number: u64, options: LogOptions) -> std::io::Result<ActiveLogSegment> {
     let file = retry_while_disk_full(disk, || disk.open(&name(number), OpenMode::New))?;
     let salt = u128::from(options.salt) << 64 | u128::from(number);
-    let (header, key) = frame::header(number, salt);
+    let (header, key) = segment_format::header(number, salt);
     retry_while_disk_full(disk, || file.write(0, &header))?;
     file.sync_data()?;
     disk.sync_dir(LOG_DIRECTORY)?;

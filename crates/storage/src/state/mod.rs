@@ -6,7 +6,7 @@
 
 mod apply;
 mod export;
-mod install;
+mod install_snapshot;
 mod lock;
 mod on_disk;
 mod overlay;
@@ -14,27 +14,26 @@ mod read;
 mod sorted_runs;
 mod write;
 
-use parking_lot::RwLock;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-
-use conclave_core::ports::platform::Clock;
-use redb::Database;
-
-use crate::database::{self, DatabaseOptions};
 use crate::disk::Disk;
 use crate::error::OpenError;
 use crate::fatal::FatalHook;
 use crate::limits::{STATE_CACHE_BYTES, UNSYNCED_BYTES};
+use crate::redb_open::{self, DatabaseOptions};
 use crate::tables;
+use conclave_core::ports::platform::Clock;
 use lock::{StateLock, StateLockGuard};
 use on_disk::OnDiskState;
 use overlay::{BatchChanges, LiveKeyLowerBounds, UnsyncedOverlay};
+use parking_lot::RwLock;
 use read::StateVersion;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use redb::Database;
 
 pub use apply::ApplyTxn;
 pub use export::SnapshotStream;
-pub use install::StagedStateFile;
+pub use install_snapshot::StagedStateFile;
 pub use read::ReadTxn;
 
 /// Name of the state file.
@@ -85,7 +84,7 @@ impl StateFile {
         fatal: FatalHook,
     ) -> Result<StateFile, OpenError> {
         let create = tables::create_all;
-        let database = database::open_or_create(&disk, STATE_FILE, DATABASE_OPTIONS, create)?;
+        let database = redb_open::open_or_create(&disk, STATE_FILE, DATABASE_OPTIONS, create)?;
         tables::create_missing(&database).map_err(OpenError::database(STATE_FILE))?;
         let current = RwLock::new(CurrentStateVersion::of(Arc::new(database), &fatal));
         let (turns, writing, building) = <(StateLock, StateLock, StateLock)>::default();

@@ -9,9 +9,9 @@ use conclave_core::state::records::{Record, Table};
 use redb::{Database, ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable};
 
 use super::{STATE_FILE, stop};
-use crate::checksum::{damaged, verified};
 use crate::error::DataLossKind;
 use crate::fatal::FatalHook;
+use crate::record_checksum::{damaged, verified};
 use crate::tables;
 
 /// An immutable view of the state as of one sync. It pins every page that is freed during its lifetime. Reading a

@@ -7,8 +7,8 @@ use conclave_core::state::records::Table;
 use redb::{Database, Durability, ReadableTable};
 
 use super::overlay::UnsyncedOverlay;
-use crate::checksum::with_checksum;
 use crate::disk::rest;
+use crate::record_checksum::with_checksum;
 use crate::tables;
 
 /// Minimum number of consecutive inserts or removals for which it is worth trying a bulk write.

@@ -75,7 +75,10 @@ pub const ENTROPY: TidyRule = TidyRule {
         lines_with(path, text, |line| sources.iter().any(|word| line.contains(word)))
     },
     planted: ("crates/api/src/x.rs", "fn f() {\n    let id = Uuid::new_v4();\n}"),
-    clean: ("crates/server/src/process/system.rs", "fn f() {\n    getrandom::fill(&mut b);\n}"),
+    clean: (
+        "crates/server/src/process/clock_and_entropy.rs",
+        "fn f() {\n    getrandom::fill(&mut b);\n}",
+    ),
 };
 
 pub const SYNCING: TidyRule = TidyRule {
@@ -119,7 +122,9 @@ fn is_node_code(path: &str) -> bool {
         "server",
     ];
     let inside = |name: &&str| path.starts_with(&format!("crates/{name}/src/"));
-    is_source(path) && path != "crates/server/src/process/system.rs" && NODE.iter().any(inside)
+    is_source(path)
+        && path != "crates/server/src/process/clock_and_entropy.rs"
+        && NODE.iter().any(inside)
 }
 
 fn is_source(path: &str) -> bool {

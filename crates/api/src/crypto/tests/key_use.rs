@@ -8,7 +8,7 @@ use conclave_proto::v1;
 use conclave_service::audit::journal_writer::AuditDraft;
 use conclave_service::keyring::{CachedKeyLookup, KeyUseBlocker, KeyVersionSelector};
 use conclave_service::node::NodeComponents;
-use conclave_service::request::call::CallContext;
+use conclave_service::request::call_context::CallContext;
 use conclave_service::request::read_point::KeyLookup;
 use conclave_service::request::validate::KeySelector;
 use std::sync::Arc;

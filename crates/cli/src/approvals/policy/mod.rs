@@ -1,14 +1,12 @@
 //! `conclave policy …`: approval policies, which define who must approve which actions.
 
-mod acceptance;
+mod accept_approvers;
 
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
-use crate::io::output::change_json;
-use crate::io::output::{CliResult, CommandOutput};
-use crate::io::pagination;
-use crate::io::table;
-use crate::io::values::{parse_seconds, seconds_text, text_json};
+use crate::io::output::{CliResult, CommandOutput, change_json};
+use crate::io::value_formats::{parse_seconds, seconds_text, text_json};
+use crate::io::{pagination, table};
 use clap::{Args, Subcommand};
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};
@@ -26,9 +24,9 @@ pub enum PolicySubcommand {
     /// Remove the approval policy of the cluster or an instance; its approvers must agree
     Remove(ScopeArg),
     /// List the roles and credentials that cannot approve in an instance or for a key, because they are newer than its policy
-    Unaccepted(acceptance::InstanceOrKeyArg),
+    Unaccepted(accept_approvers::InstanceOrKeyArg),
     /// Let principals approve with roles and credentials that are newer than the policy; its approvers must agree
-    Accept(acceptance::AcceptApproversArgs),
+    Accept(accept_approvers::AcceptApproversArgs),
 }
 
 /// Where a policy is.
@@ -75,8 +73,10 @@ pub(crate) async fn run(verb: PolicySubcommand, globals: &GlobalArgs) -> CliResu
     let client = globals.client()?;
     let (scope, answer) = match verb {
         PolicySubcommand::List => return list(&client).await,
-        PolicySubcommand::Unaccepted(arg) => return acceptance::list(arg, &client).await,
-        PolicySubcommand::Accept(args) => return acceptance::accept(args, globals, &client).await,
+        PolicySubcommand::Unaccepted(arg) => return accept_approvers::list(arg, &client).await,
+        PolicySubcommand::Accept(args) => {
+            return accept_approvers::accept(args, globals, &client).await;
+        }
         PolicySubcommand::Show(arg) => {
             let answer = client.get_approval_policy(&arg.scope).await?;
             (arg.scope, answer)

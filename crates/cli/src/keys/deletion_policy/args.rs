@@ -4,7 +4,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 use conclave_client::v1;
 
-use crate::io::values::parse_seconds;
+use crate::io::value_formats::parse_seconds;
 
 /// Argument ids of the [`DeletionWindowArgs`] flags, for clap groups that require at least one of them.
 pub(crate) const WINDOW_FLAGS: [&str; 4] = ["grace", "restore_window", "purge_floor", "auto_purge"];

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 pub(crate) use args::{DeletionPolicyArgs, DeletionWindowArgs, POLICY_FLAGS, WINDOW_FLAGS};
 
-use crate::io::values::{seconds_text, text_json, yes_no};
+use crate::io::value_formats::{seconds_text, text_json, yes_no};
 
 /// Formats a deletion policy as JSON, using the field names of the API.
 pub(crate) fn policy_json(policy: &v1::DeletionPolicy) -> Value {

@@ -6,10 +6,9 @@ use std::path::{Path, PathBuf};
 
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
-use crate::io::files::{AtomicOutputFile, OverwritePolicy};
 use crate::io::output::{CliResult, CommandOutput};
-use crate::io::values::time_or_empty;
-use crate::io::values::{parse_time, time_json};
+use crate::io::output_file::{AtomicOutputFile, OverwritePolicy};
+use crate::io::value_formats::{parse_time, time_json, time_or_empty};
 use crate::offline::{OfflineRunner, OfflineTask};
 use clap::{Args, Subcommand};
 use conclave_client::{Client, Error, v1};

@@ -2,17 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use clap::Args;
-use conclave_client::v1;
-use serde_json::json;
-
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
-use crate::io::output::change_json;
-use crate::io::output::{self, CliResult, CommandOutput};
+use crate::io::output::{self, CliResult, CommandOutput, change_json};
 use crate::io::table;
-use crate::io::values::{backup_json, backup_text, counted, parse_seconds, seconds_text};
+use crate::io::value_formats::{backup_json, backup_text, counted, parse_seconds, seconds_text};
+use clap::Args;
+use conclave_client::v1;
+use serde_json::json;
 
 /// Arguments of `operator snapshot schedule`.
 #[derive(Debug, Args)]

@@ -3,8 +3,8 @@
 use super::AddCredential;
 use crate::access::credentials::{Credential, CredentialRecord};
 use crate::access::grant::Subject;
-use crate::access::principals;
-use crate::approvals::{PrivilegeImpact, acceptance};
+use crate::access::principal_helpers;
+use crate::approvals::{PrivilegeImpact, accepted_approvers};
 use crate::limits;
 use crate::machine::prelude::*;
 
@@ -16,7 +16,7 @@ impl CommandRules for AddCredential {
     fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
         // A signing key is the second factor that a token thief lacks, so adding one is subject to approval. Adding a
         // login credential for oneself grants no new privilege.
-        if self.is_signing_key() && acceptance::is_required(&step.read()) {
+        if self.is_signing_key() && accepted_approvers::is_required(&step.read()) {
             return PrivilegeImpact::Policy(Scope::Cluster);
         }
         match self.principal == step.principal {
@@ -34,7 +34,7 @@ impl CommandRules for AddCredential {
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
-        let mut owner = principals::find(step.state, self.principal)?;
+        let mut owner = principal_helpers::find(step.state, self.principal)?;
         let id = self.credential.id();
         if let Credential::Subject { issuer, .. } = &self.credential
             && step.read().issuer(issuer).is_none()
@@ -45,7 +45,8 @@ impl CommandRules for AddCredential {
             return Err(Refusal::AlreadyExists { what: ObjectKind::Credential });
         }
         LimitKind::CertificateBytes.check(id.len(), limits::CERTIFICATE_URI_BYTES)?;
-        let inherited = acceptance::inherited(step, who, &owner).filter(|_| !self.is_signing_key());
+        let inherited =
+            accepted_approvers::inherited(step, who, &owner).filter(|_| !self.is_signing_key());
         let credentials = owner.credentials.get_or_insert_default();
         LimitKind::Credentials.check(credentials.len() + 1, limits::CREDENTIALS_PER_PRINCIPAL)?;
         let credential = self.credential.clone();

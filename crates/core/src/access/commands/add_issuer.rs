@@ -2,7 +2,7 @@
 
 use super::AddIssuer;
 use crate::access::issuers::IssuerRecord;
-use crate::approvals::{PrivilegeImpact, acceptance};
+use crate::approvals::{PrivilegeImpact, accepted_approvers};
 use crate::machine::prelude::*;
 use crate::{limits, seal};
 
@@ -48,7 +48,7 @@ impl CommandRules for AddIssuer {
         let with = |changed_at| IssuerRecord { changed_at, ..issuer.clone() };
         // Resubmitting the same settings must not invalidate the acceptance of approvers.
         let unchanged = had_it.filter(|former| *former == with(former.changed_at));
-        let now = acceptance::is_required(&step.read()).then_some(step.index);
+        let now = accepted_approvers::is_required(&step.read()).then_some(step.index);
         step.state.put_issuer(&unchanged.unwrap_or_else(|| with(now)));
         Ok(Effect::Issuer)
     }

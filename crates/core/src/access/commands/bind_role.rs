@@ -5,8 +5,8 @@ use crate::access::caller::Caller;
 use crate::access::credentials::Credential;
 use crate::access::grant::{Grant, Subject};
 use crate::access::model::BindingRecord;
-use crate::access::{HeldRoles, Resource, bindings, principals};
-use crate::approvals::{PrivilegeImpact, acceptance};
+use crate::access::{HeldRoles, Resource, binding_limits_and_gc, principal_helpers};
+use crate::approvals::{PrivilegeImpact, accepted_approvers};
 use crate::ids::PrincipalId;
 use crate::machine::prelude::*;
 use crate::mutants::Mutant;
@@ -32,12 +32,12 @@ impl CommandRules for BindRole {
         if let Subject::Group(group) = &self.grant.subject {
             LimitKind::NameBytes.check(group.len(), limits::NAME_BYTES)?;
         }
-        bindings::check_room(step, &self.grant)?;
+        binding_limits_and_gc::check_room(step, &self.grant)?;
         let (id, grant, until_ms) = (self.id, self.grant.clone(), self.until_ms);
         // Rebinding a role without extending it must not invalidate an approver's acceptance.
         let is_kept = |former: &BindingRecord| {
             let end = |until_ms: Option<u64>| until_ms.unwrap_or(u64::MAX);
-            end(until_ms) <= end(former.until_ms) && acceptance::is_required(&step.read())
+            end(until_ms) <= end(former.until_ms) && accepted_approvers::is_required(&step.read())
         };
         let since = step.read().binding(&grant).filter(is_kept).map_or(step.since(), |it| it.since);
         step.state.put_binding(&BindingRecord { id, grant, until_ms, since });
@@ -74,7 +74,7 @@ pub(super) fn check_grant(
     }
     seal::confirmed(step.state)?;
     if let Subject::Principal(subject) = &grant.subject {
-        principals::find(step.state, *subject)?;
+        principal_helpers::find(step.state, *subject)?;
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use super::CreatePrincipal;
 use crate::access::model::PrincipalRecord;
-use crate::events::commands::set_mail::set_mail;
+use crate::events::commands::set_email_address::set_mail;
 use crate::machine::prelude::*;
 use crate::{feature_levels, limits, seal};
 use std::collections::BTreeSet;

@@ -3,8 +3,8 @@
 use super::CreateToken;
 use crate::access::grant::Subject;
 use crate::access::model::{SessionConstraints, TokenRecord};
-use crate::access::principals;
-use crate::approvals::{PrivilegeImpact, acceptance};
+use crate::access::principal_helpers;
+use crate::approvals::{PrivilegeImpact, accepted_approvers};
 use crate::machine::prelude::*;
 use crate::{limits, seal};
 
@@ -43,7 +43,7 @@ impl CreateToken {
         session: Option<SessionConstraints>,
     ) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
-        let mut owner = principals::find(step.state, self.principal)?;
+        let mut owner = principal_helpers::find(step.state, self.principal)?;
         if step.read().token(self.token).is_some() {
             return Err(Refusal::AlreadyExists { what: ObjectKind::Token });
         }
@@ -62,7 +62,8 @@ impl CreateToken {
             bound_certificate: self.bound_certificate,
             since: step.since(),
             former: None,
-            inherited: acceptance::inherited(step, who, &owner).filter(|_| session.is_none()),
+            inherited: accepted_approvers::inherited(step, who, &owner)
+                .filter(|_| session.is_none()),
             session: session.map(Box::new),
         };
         step.state.put_token(&token);

@@ -1,7 +1,7 @@
 //! Disabling a principal.
 
 use super::DisablePrincipal;
-use crate::access::principals;
+use crate::access::principal_helpers;
 use crate::machine::prelude::*;
 use crate::seal;
 
@@ -16,7 +16,7 @@ impl CommandRules for DisablePrincipal {
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
-        let mut record = principals::find(step.state, self.principal)?;
+        let mut record = principal_helpers::find(step.state, self.principal)?;
         record.disabled = true;
         step.state.put_principal(&record);
         Ok(Effect::Principal(self.principal))

@@ -1,7 +1,7 @@
 //! Revoking a credential.
 
 use super::RevokeCredential;
-use crate::access::principals;
+use crate::access::principal_helpers;
 use crate::machine::prelude::*;
 
 impl CommandRules for RevokeCredential {
@@ -16,8 +16,8 @@ impl CommandRules for RevokeCredential {
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let owner = step.read().owner_of(&self.credential);
         let owner = owner.ok_or(Refusal::NotFound { what: ObjectKind::Credential })?;
-        let mut owner = principals::find(step.state, owner)?;
-        principals::remove_credential(step.state, &mut owner, &self.credential);
+        let mut owner = principal_helpers::find(step.state, owner)?;
+        principal_helpers::remove_credential(step.state, &mut owner, &self.credential);
         step.state.put_principal(&owner);
         Ok(Effect::Principal(owner.id))
     }

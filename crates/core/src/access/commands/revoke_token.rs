@@ -1,7 +1,7 @@
 //! Revoking a token.
 
 use super::RevokeToken;
-use crate::access::principals;
+use crate::access::principal_helpers;
 use crate::machine::prelude::*;
 use crate::seal;
 
@@ -20,7 +20,7 @@ impl CommandRules for RevokeToken {
         let mut token = token.ok_or(Refusal::NotFound { what: ObjectKind::Token })?;
         if !token.revoked {
             token.revoked = true;
-            principals::end(step.state, token.clone(), step.time.unscaled_ms);
+            principal_helpers::end(step.state, token.clone(), step.time.unscaled_ms);
         }
         Ok(Effect::Token { token: self.token, expires_at_ms: token.expires_at_ms })
     }

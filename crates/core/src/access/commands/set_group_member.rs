@@ -2,8 +2,8 @@
 
 use super::SetGroupMember;
 use crate::access::grant::Subject;
-use crate::access::principals;
-use crate::approvals::{PrivilegeImpact, acceptance};
+use crate::access::principal_helpers;
+use crate::approvals::{PrivilegeImpact, accepted_approvers};
 use crate::machine::prelude::*;
 use crate::mutants::Mutant;
 use crate::{limits, seal};
@@ -32,13 +32,13 @@ impl CommandRules for SetGroupMember {
             return Err(Refusal::SelfGrant);
         }
         seal::confirmed(step.state)?;
-        let mut record = principals::find(step.state, self.principal)?;
+        let mut record = principal_helpers::find(step.state, self.principal)?;
         if self.member {
             LimitKind::NameBytes.check(self.group.len(), limits::NAME_BYTES)?;
             let has_roles =
                 !step.read().bindings_of(&Subject::Group(self.group.clone())).is_empty();
             let is_new = record.groups.insert(self.group.clone());
-            if is_new && acceptance::is_required(&step.read()) {
+            if is_new && accepted_approvers::is_required(&step.read()) {
                 record.joined.get_or_insert_default().insert(self.group.clone(), step.index);
             } else if is_new && has_roles {
                 record.since = step.since();

@@ -1,7 +1,7 @@
 //! Signing out.
 
 use super::SignOut;
-use crate::access::principals;
+use crate::access::principal_helpers;
 use crate::machine::prelude::*;
 
 impl CommandRules for SignOut {
@@ -19,7 +19,7 @@ impl CommandRules for SignOut {
         let own = token.filter(|it| it.principal == step.principal && it.session.is_some());
         let token = own.ok_or(Refusal::NotFound { what: ObjectKind::Token })?;
         let expires_at_ms = token.expires_at_ms;
-        principals::end(step.state, token, step.time.unscaled_ms);
+        principal_helpers::end(step.state, token, step.time.unscaled_ms);
         // Delete the token at once: sign-outs are frequent, and no client needs to learn why the session ended.
         step.state.delete_token(self.token);
         Ok(Effect::Token { token: self.token, expires_at_ms })

@@ -2,7 +2,7 @@
 
 use super::AcceptApprovers;
 use crate::approvals::entitlement::Entitlement;
-use crate::approvals::{PrivilegeImpact, acceptance};
+use crate::approvals::{PrivilegeImpact, accepted_approvers};
 use crate::machine::prelude::*;
 use crate::{instances, keys, limits};
 
@@ -34,11 +34,11 @@ impl CommandRules for AcceptApprovers {
             Scope::Cluster | Scope::Ring(..) => return Err(Refusal::NothingToAccept),
         };
         LimitKind::Entitlements.check(self.entitlements.len(), limits::ENTITLEMENTS_PER_COMMAND)?;
-        let is_held = |it: &Entitlement| acceptance::is_held(&step.read(), it);
+        let is_held = |it: &Entitlement| accepted_approvers::is_held(&step.read(), it);
         if self.entitlements.is_empty() || !self.entitlements.iter().all(is_held) {
             return Err(Refusal::NothingToAccept);
         }
-        acceptance::accept(step, id, &self.entitlements);
+        accepted_approvers::accept(step, id, &self.entitlements);
         if let Some(key) = step.key.take() {
             keys::note_unchanged(step, key, NAME, None);
         }

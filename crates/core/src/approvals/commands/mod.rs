@@ -2,9 +2,9 @@
 
 mod accept_approvers;
 pub(crate) mod approve;
-mod reject_approval;
+mod reject_request;
 mod set_approval_policy;
-mod withdraw_approval;
+mod withdraw_request;
 use super::entitlement::Entitlement;
 use super::policy::ApprovalPolicy;
 use super::statement::ApproverSignature;

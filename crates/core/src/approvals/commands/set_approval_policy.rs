@@ -3,7 +3,7 @@
 use super::SetApprovalPolicy;
 use crate::approvals::policy::{ApprovalPolicy, CoveredActions};
 use crate::approvals::roster::check_satisfiable;
-use crate::approvals::{PolicyInForce, PrivilegeImpact, acceptance, key_policy_sweep};
+use crate::approvals::{PolicyInForce, PrivilegeImpact, accepted_approvers, key_policy_sweep};
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
 use crate::machine::prelude::*;
@@ -82,7 +82,7 @@ impl SetApprovalPolicy {
             return Err(Refusal::ApprovalLife);
         }
         // Keep `set_at`, so that changing a policy does not implicitly accept newer approvers.
-        let now = acceptance::is_required(&step.read()).then_some(step.index);
+        let now = accepted_approvers::is_required(&step.read()).then_some(step.index);
         let set_at = former.map_or(now, |former| former.set_at);
         let need = PolicyInForce::of(self.scope, ApprovalPolicy { set_at, ..policy.clone() });
         check_satisfiable(step, &need)?;

@@ -3,7 +3,7 @@
 //! Nodes and offline verifiers use the same description and differ only in their [`NameResolver`]. Every pattern below names
 //! all fields of its command, so a new command or field does not compile until it is described.
 
-mod settings;
+mod format_values;
 
 use super::entitlement::Entitlement;
 use crate::codec::hex;
@@ -13,7 +13,7 @@ use crate::keys::model::ImportExportFlags;
 use crate::machine::command::*;
 use crate::membership::RevokedCertificate;
 use crate::ports::replica::Member;
-use settings::{counted, duration, list, quoted};
+use format_values::{counted, duration, list, quoted};
 
 /// Resolves ids to names in command descriptions. The defaults print ids, as an offline verifier must.
 pub trait NameResolver {
@@ -76,9 +76,9 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
             false => format!("remove the alias {alias} from {}", words.key(key)),
         },
         Command::SetKeyPolicy(SetKeyPolicy { key, rotation, windows, usage_limit }) => {
-            let mut changes = settings::deletion_policy(windows);
-            changes.extend(rotation.map(settings::rotation));
-            changes.extend(usage_limit.map(settings::usage_limit));
+            let mut changes = format_values::deletion_policy(windows);
+            changes.extend(rotation.map(format_values::rotation));
+            changes.extend(usage_limit.map(format_values::usage_limit));
             format!("change the policy of {}: {}", words.key(key), list(changes, "no change"))
         }
         Command::RegisterResource(RegisterResource {
@@ -119,15 +119,15 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         }
 
         Command::CreateInstance(CreateInstance { id: _, name, policy }) => {
-            let policy = list(settings::deletion_policy(policy), "the default");
+            let policy = list(format_values::deletion_policy(policy), "the default");
             format!("create instance {name} with this deletion policy: {policy}")
         }
         Command::SetInstancePolicy(SetInstancePolicy { instance, policy }) => {
-            let changes = list(settings::deletion_policy(policy), "no change");
+            let changes = list(format_values::deletion_policy(policy), "no change");
             format!("change the deletion policy of {}: {changes}", words.instance(instance))
         }
         Command::SetQuota(SetQuota { instance, keys, calls_per_second }) => {
-            let changes = settings::quota(*keys, *calls_per_second);
+            let changes = format_values::quota(*keys, *calls_per_second);
             format!("change the quota of {}: {changes}", words.instance(instance))
         }
         Command::CloseInstance(CloseInstance { instance }) => {
@@ -155,7 +155,7 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
             let existing = if *existing_keys == Some(true) { " and its existing keys" } else { "" };
             let scope = format!("{}{existing}", words.scope(scope));
             match policy {
-                Some(policy) => settings::approval_policy(policy, &scope),
+                Some(policy) => format_values::approval_policy(policy, &scope),
                 None => format!("remove the approval policy of {scope}"),
             }
         }
@@ -207,7 +207,7 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         Command::RevokeCredential(RevokeCredential { credential }) => {
             format!("revoke the credential {}", quoted(credential))
         }
-        Command::AddIssuer(AddIssuer { issuer }) => settings::issuer(issuer),
+        Command::AddIssuer(AddIssuer { issuer }) => format_values::issuer(issuer),
         Command::RemoveIssuer(RemoveIssuer { name }) => {
             format!("stop trusting the JWTs of the issuer {name}")
         }
@@ -235,7 +235,7 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
 
         Command::Seal(Seal) => "seal the cluster".to_owned(),
         Command::StartRenewal(StartRenewal { shares }) => match shares {
-            Some(shares) => settings::rekey(shares),
+            Some(shares) => format_values::rekey(shares),
             None => "start a rotation of the wrapping key".to_owned(),
         },
         Command::EndRenewal(EndRenewal { renewal, accept_epoch }) => match accept_epoch {
@@ -267,7 +267,7 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
             "confirm the restore: destroyed keys and closed instances will be purged after their windows".to_owned()
         }
         Command::ScheduleBackups(ScheduleBackups { schedule }) => match schedule {
-            Some(schedule) => settings::backups(schedule),
+            Some(schedule) => format_values::backups(schedule),
             None => "turn scheduled backups off".to_owned(),
         },
 
@@ -357,7 +357,8 @@ impl CommandDescriber<'_> {
         details.extend(imported.then(|| "imported material".to_owned()));
         details.extend(exportable.then(|| "exportable".to_owned()));
         details.extend(expires_at_ms.map(|at| format!("expires {}", self.0.time(at))));
-        details.extend(rotate_every_ms.map(|ms| settings::rotation(RotationChange::Every(ms))));
+        details
+            .extend(rotate_every_ms.map(|ms| format_values::rotation(RotationChange::Every(ms))));
         if !description.is_empty() {
             details.push(format!("description {}", quoted(description)));
         }

@@ -5,7 +5,7 @@
 //! covers its record and the 32 bytes before it, which are the previous link, so a sequential reader needs nothing else
 //! to verify them. `docs/formats.md` describes the files.
 
-pub mod files;
+pub mod file_reader;
 mod frame;
 mod optional_fields;
 pub mod search;

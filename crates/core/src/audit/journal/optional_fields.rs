@@ -2,7 +2,7 @@
 //! releases pass on unchanged.
 
 use super::frame::take;
-use crate::audit::facts::AuditFacts;
+use crate::audit::attributes::AuditFacts;
 use crate::ids::InstanceId;
 use std::net::IpAddr;
 use std::str::FromStr;

@@ -5,7 +5,7 @@ use super::{
     Operation, OptionalAuditFields, append_frame,
 };
 use crate::audit::ANCHOR;
-use crate::audit::facts::AuditFacts;
+use crate::audit::attributes::AuditFacts;
 use crate::audit::model::{AuditRecord, WorkerAuditLogHead};
 use crate::codec::Encodable;
 use crate::ids::{KeyId, PrincipalId, RequestId};

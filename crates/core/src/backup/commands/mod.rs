@@ -1,6 +1,6 @@
 //! Commands that schedule and track backups.
 
-mod note_backup;
+mod record_backup_time;
 mod schedule_backups;
 use crate::machine::model::BackupSchedule;
 use minicbor::{Decode, Encode};

@@ -1,10 +1,10 @@
 //! Commands on subscriptions and notification delivery.
 
 mod add_subscription;
-mod note_deliveries;
+mod record_deliveries;
 mod remove_subscription;
-pub(crate) mod set_mail;
-mod tell_alarms;
+mod report_alarms;
+pub(crate) mod set_email_address;
 use super::model::{DeliveryRecord, NotificationDestination, StandingAlarm};
 use super::topic::Topic;
 use crate::ids::{PrincipalId, RecipientId};

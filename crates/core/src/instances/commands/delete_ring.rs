@@ -1,7 +1,7 @@
 //! Deleting a key ring.
 
 use super::DeleteRing;
-use crate::access::bindings;
+use crate::access::binding_limits_and_gc;
 use crate::approvals::PrivilegeImpact;
 use crate::machine::prelude::*;
 use crate::{instances, keys, limits};
@@ -43,7 +43,7 @@ impl CommandRules for DeleteRing {
             keys::move_to(step, &key, instance.default_ring());
         }
         step.state.delete_ring(&ring);
-        bindings::orphan(step, id.0);
+        binding_limits_and_gc::orphan(step, id.0);
         record.rings = record.rings.saturating_sub(1);
         step.state.put_instance(&record);
         Ok(Effect::Ring { instance, ring: id })

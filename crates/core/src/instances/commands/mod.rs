@@ -7,7 +7,7 @@ mod delete_instance;
 mod delete_ring;
 mod reopen_instance;
 mod set_deletion_floor;
-mod set_instance_policy;
+mod set_deletion_policy;
 mod set_quota;
 use crate::ids::{InstanceId, RingId};
 use crate::keys::lifecycle::DeletionPolicyChange;

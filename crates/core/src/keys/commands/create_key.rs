@@ -2,7 +2,7 @@
 
 use super::CreateKey;
 use super::set_alias::is_free;
-use crate::instances::closure;
+use crate::instances::check_open;
 use crate::keys::lifecycle::KeyState;
 use crate::keys::model::KeyRecord;
 use crate::keys::{self, check_texts, rotation};
@@ -29,7 +29,7 @@ impl CommandRules for CreateKey {
         let now_ms = step.now_ms;
         let instance = step.read().instance(self.instance);
         let instance = instance.ok_or(Refusal::NotFound { what: ObjectKind::Instance })?;
-        closure::is_open(instance.closing)?;
+        check_open::is_open(instance.closing)?;
         instances::has_room(step, &instance)?;
         if step.read().ring(self.instance, self.ring).is_none() {
             return Err(Refusal::NotFound { what: ObjectKind::Ring });

@@ -1,7 +1,7 @@
 //! Destroying a key before its deletion grace period ends.
 
 use super::DeleteNow;
-use super::delete_key::unprotected;
+use super::request_deletion::unprotected;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
 use crate::machine::prelude::*;

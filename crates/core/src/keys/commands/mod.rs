@@ -1,27 +1,27 @@
 //! Commands on keys.
 
+mod authorize_key_use;
 mod cancel_deletion;
 mod count_uses;
 mod create_import_params;
 mod create_key;
-mod delete_key;
 mod delete_now;
 mod disable_key;
 mod enable_key;
 mod purge_key;
 mod register_resource;
+mod request_deletion;
 mod reserve_uses;
 mod restore_key;
+mod retrieve_import_params;
 mod rotate_at_limit;
 mod rotate_key;
 mod scheduled_rotation;
 mod set_alias;
 mod set_key_policy;
 mod set_version_enabled;
-mod take_import_params;
 mod unregister_resource;
 mod update_key;
-mod use_key;
 use super::lifecycle::DeletionPolicyChange;
 use super::model::ImportExportFlags;
 use super::operation::{KeyUsePurpose, Operation};

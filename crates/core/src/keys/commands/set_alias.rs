@@ -1,7 +1,7 @@
 //! Aliases of a key.
 
 use super::SetAlias;
-use crate::approvals::{PrivilegeImpact, acceptance};
+use crate::approvals::{PrivilegeImpact, accepted_approvers};
 use crate::ids::InstanceId;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
@@ -18,7 +18,7 @@ impl CommandRules for SetAlias {
     }
 
     fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
-        let frees = !self.present && acceptance::is_required(&step.read());
+        let frees = !self.present && accepted_approvers::is_required(&step.read());
         if frees { PrivilegeImpact::Alias } else { PrivilegeImpact::Nothing }
     }
 

@@ -1,7 +1,7 @@
 //! Raising the cluster's feature level.
 
 use super::RaiseFeatureLevel;
-use crate::access::bindings;
+use crate::access::binding_limits_and_gc;
 use crate::approvals::key_policy_sweep;
 use crate::feature_levels;
 use crate::machine::prelude::*;
@@ -23,7 +23,7 @@ pub(crate) fn raise_level(step: &mut ApplyContext, level: u32) -> u32 {
     if step.machine.feature_level() < feature_levels::TENANT_BOUNDS
         && level >= feature_levels::TENANT_BOUNDS
     {
-        bindings::build_index(step);
+        binding_limits_and_gc::build_index(step);
     }
     step.machine.feature_level = Some(level);
     if level >= feature_levels::ACCEPTED_APPROVERS && step.machine.acceptances_since.is_none() {

@@ -1,7 +1,7 @@
 //! Periodic, time-driven housekeeping.
 
 use super::Tick;
-use crate::access::{bindings, principals};
+use crate::access::{binding_limits_and_gc, principal_helpers};
 use crate::approvals::{self, key_policy_sweep};
 use crate::audit::{self, AuditRecordDraft};
 use crate::instances;
@@ -19,8 +19,8 @@ impl CommandRules for Tick {
         let keys = due_timers::tick(step)
             + instances::purge_closed(step)
             + deletion_hold::release_keys(step);
-        let lapsed = principals::end_tokens(step)
-            + bindings::remove_orphans(step)
+        let lapsed = principal_helpers::end_tokens(step)
+            + binding_limits_and_gc::remove_orphans(step)
             + idempotency::forget_old(step)
             + approvals::lapse(step)
             + due_timers::warn(step);

@@ -1,10 +1,10 @@
 //! The outcomes of commands. They are closed enums and identical on every replica.
 
-mod ceremony;
+mod ceremony_refusal;
 mod refusal;
 mod refusal_details;
 
-pub use ceremony::CeremonyProblem;
+pub use ceremony_refusal::CeremonyProblem;
 pub use refusal::{Refusal, join_with_or};
 pub use refusal_details::{
     KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, VersionToggleRefusal,

@@ -1,6 +1,6 @@
 //! The reasons for refusing a command, in order of precedence.
 
-use super::ceremony::CeremonyProblem;
+use super::ceremony_refusal::CeremonyProblem;
 use super::refusal_details::{
     KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, VersionToggleRefusal,
 };

@@ -1,11 +1,11 @@
 //! Commands that change the desired membership.
 
 mod add_member;
-mod admit_member;
 mod change_member;
-mod invite_member;
+mod complete_change;
+mod create_join_token;
+mod redeem_join_token;
 mod revoke_certificate;
-mod settle_member;
 use super::{Member, RevokedCertificate};
 use minicbor::{Decode, Encode};
 

@@ -12,7 +12,7 @@ use crate::limits;
 use crate::machine::prelude::*;
 use crate::mutants::Mutant;
 use crate::seal::recovery_model::RecoveryGoal;
-use crate::seal::{self, recovery};
+use crate::seal::{self, custodian_recovery};
 use std::collections::BTreeSet;
 
 impl CommandRules for CompleteRecovery {
@@ -112,11 +112,11 @@ fn approve_by_recovery(
     if let Some(Scope::Key(key)) = step.read().approval(approval).map(|request| request.scope) {
         step.settle(key);
     }
-    let Ok(mut request) = recovery::open_request(step, approval) else { return Ok(None) };
+    let Ok(mut request) = custodian_recovery::open_request(step, approval) else { return Ok(None) };
     check_executable(step, &request).map_err(|_| Refusal::NotDue)?;
     request.recovered_at_ms = Some(step.now_ms);
     step.state.put_approval(&request);
     // Keep the request alive so that the requester has time to perform a granted key use.
-    recovery::hold(step, request, limits::DAY_MS);
+    custodian_recovery::hold(step, request, limits::DAY_MS);
     Ok(Some(Effect::Approval { approval, complete: true }))
 }

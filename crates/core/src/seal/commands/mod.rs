@@ -1,18 +1,18 @@
 //! Commands of the ceremonies: init, unseal, rekey, drill and recovery.
 
 mod advance_renewal;
+mod authorize_peer_unseal;
+mod cancel_or_force_renewal;
 mod complete_recovery;
 mod complete_unseal;
-mod end_renewal;
 mod initialize_seal;
 mod prove_share;
-mod readmit_member;
 mod record_share;
 mod seal;
 mod stage_renewal;
 mod start_renewal;
-mod stop_recovery;
-use super::command_key::CommandKey;
+mod veto_recovery;
+use super::command_signing_key::CommandKey;
 use super::recovery_model::RecoveryGoal;
 use super::renewal_model::{NextRootKeyMetadata, NextWrappingKey, RekeyParams};
 use crate::ids::{CeremonyId, InstanceId, KeyspaceId, MemberId, PrincipalId, TokenId};

@@ -8,7 +8,7 @@ use crate::machine::prelude::*;
 use crate::mutants::Mutant;
 use crate::seal::model::{SealRecord, ShareDrillRecord};
 use crate::seal::renewal_model::{Renewal, RenewalPhase};
-use crate::seal::{self, recovery, renewal};
+use crate::seal::{self, custodian_recovery, renewal};
 use crate::{feature_levels, limits};
 
 impl CustodianIntent {
@@ -122,11 +122,13 @@ impl CommandRules for ProveShare {
             Some(CustodianIntent::Cancel(id)) => cancel(step, &mut seal, id, index)?,
             Some(CustodianIntent::NewShare(id)) => count_new_share(step, &mut seal, id, index)?,
             Some(CustodianIntent::StartRecovery(goal)) => {
-                recovery::start(step, &mut seal, goal, index)?
+                custodian_recovery::start(step, &mut seal, goal, index)?
             }
-            Some(CustodianIntent::Recover(id)) => recovery::sign(step, &mut seal, id, index)?,
+            Some(CustodianIntent::Recover(id)) => {
+                custodian_recovery::sign(step, &mut seal, id, index)?
+            }
             Some(CustodianIntent::StopRecovery(id)) => {
-                recovery::object(step, &mut seal, id, index)?
+                custodian_recovery::object(step, &mut seal, id, index)?
             }
         }
         step.state.put_seal(&seal);

@@ -1,7 +1,8 @@
 //! Commands that resolve an unconfirmed clock jump.
 
-mod accept_time;
-mod settle_time;
+mod accept_clock_jump;
+mod auto_accept_clock_jump;
+
 use minicbor::{Decode, Encode};
 
 /// Confirms that the wall clocks are right, and advances cluster time to match them.

@@ -12,7 +12,7 @@ use conclave_core::access::roles::{Action, Role};
 use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalQuorum, CoveredActions};
 use conclave_core::approvals::statement::ApproverSignature;
 use conclave_core::approvals::{Approval, ApprovalRecord, ApprovalState, PrivilegeImpact};
-use conclave_core::audit::facts::AuditFacts;
+use conclave_core::audit::attributes::AuditFacts;
 use conclave_core::audit::journal::Operation;
 use conclave_core::audit::model::{AuditRecord, WorkerAuditLogHead};
 use conclave_core::events::model::{
@@ -44,7 +44,7 @@ use conclave_core::machine::model::{
 use conclave_core::membership::{
     JoinTokenRecord, MembersRecord, PastMembershipChange, ReadmissionHistory, RevokedCertificate,
 };
-use conclave_core::seal::command_key::CommandKey;
+use conclave_core::seal::command_signing_key::CommandKey;
 use conclave_core::seal::model::{CeremonyRecord, SealRecord, ShareDrillRecord};
 use conclave_core::seal::recovery_model::{Recovery, RecoveryGoal};
 use conclave_core::seal::renewal_model::{Renewal, RenewalPhase};

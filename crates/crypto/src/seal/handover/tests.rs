@@ -1,5 +1,5 @@
 use super::*;
-use crate::hierarchy::{WrappingKey, wrapping_keys};
+use crate::hierarchy::{WrappingKey, wrapping_keys_codec};
 use crate::testing::SeededEntropy;
 use proptest::prelude::*;
 
@@ -30,11 +30,11 @@ fn key(seed: u64) -> HandoverReceiverKeyPair {
 fn wrapping_keys_reach_the_member() {
     let entropy = SeededEntropy::new(1);
     let (one, two) = (WrappingKey::generate(&entropy, 1), WrappingKey::generate(&entropy, 2));
-    let payload = wrapping_keys::encode(&[&one, &two]).unwrap();
+    let payload = wrapping_keys_codec::encode(&[&one, &two]).unwrap();
     let receiver = key(1);
     let sealed = seal_to(receiver.public_key(), &CONTEXT, &payload).unwrap();
     let opened = receiver.open(&CONTEXT, &sealed).unwrap();
-    let keys = wrapping_keys::decode(&opened).unwrap();
+    let keys = wrapping_keys_codec::decode(&opened).unwrap();
     assert_eq!(keys[0].expose(), one.expose());
     assert_eq!(keys[1].expose(), two.expose());
 }

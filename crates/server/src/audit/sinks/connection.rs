@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use crate::config::{AuditSinkAddress, AuditSinkConfig};
 use crate::outbound_client::{HttpsClient, OutboundStream, connect, https, with_causes};
-use crate::process::system::SystemClock;
+use crate::process::clock_and_entropy::SystemClock;
 
 /// Facility "log audit", severity "informational" (RFC 5424).
 const PRIORITY: u32 = 13 * 8 + 6;

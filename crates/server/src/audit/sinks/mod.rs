@@ -12,7 +12,7 @@ use std::thread;
 use std::time::Duration;
 
 use conclave_cli::record_json;
-use conclave_core::audit::journal::files::AuditFileReader;
+use conclave_core::audit::journal::file_reader::AuditFileReader;
 use conclave_core::audit::journal::search::{
     AuditReadRequest, AuditSearchQuery, AuditSearchRecord, WorkerAuditCursors,
 };
@@ -28,7 +28,7 @@ use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::config::{AuditSinkConfig, AuditSinkFilter, Config};
-use crate::process::system::SystemClock;
+use crate::process::clock_and_entropy::SystemClock;
 use connection::AuditSinkConnection;
 
 /// How often to poll for new audit records.

@@ -18,7 +18,7 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use crate::node::data_dir;
-use crate::process::system::SystemEntropy;
+use crate::process::clock_and_entropy::SystemEntropy;
 use format1::Format1Directory;
 use staging::StagingDirectory;
 

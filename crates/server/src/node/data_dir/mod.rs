@@ -23,7 +23,7 @@ use zeroize::Zeroizing;
 
 use super::repair;
 use crate::config::{Config, InitialMember};
-use crate::failure::ExitError;
+use crate::exit_error::ExitError;
 
 /// The file that records which cluster and node the directory belongs to.
 pub const IDENTITY_FILE: &str = "node.json";

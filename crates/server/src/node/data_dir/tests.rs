@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::*;
 use crate::exit;
-use crate::process::system::SystemEntropy;
+use crate::process::clock_and_entropy::SystemEntropy;
 
 fn config(data_dir: &Path, cluster: &str, node: u32) -> Config {
     let text = format!(

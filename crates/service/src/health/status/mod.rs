@@ -9,7 +9,7 @@ use super::member_reports::{
 };
 use crate::error::ApiError;
 use crate::limits::{REPORT_TIMEOUT, STATUS_BARRIER_TIMEOUT, STATUS_ELECTION_TIMEOUT};
-use crate::request::call::CallContext;
+use crate::request::call_context::CallContext;
 use crate::request::read_point::ReadPoint;
 use crate::time::timestamp;
 use conclave_core::access::roles::Action;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::builder::RangedU64ValueParser;
 use clap::{Args, Parser, Subcommand};
 
-use crate::run_options::PlanRunOptions;
+use crate::run_plan::PlanRunOptions;
 
 /// Runs whole clusters on one thread, from a seed, under faults, and judges what they did
 ///

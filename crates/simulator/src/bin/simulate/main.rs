@@ -3,11 +3,11 @@
 #![allow(clippy::unwrap_used, clippy::panic, clippy::print_stdout, clippy::print_stderr)]
 
 mod args;
-mod failure;
 #[cfg(debug_assertions)]
 mod mutants;
 mod output;
-mod run_options;
+mod run_plan;
+mod save_failing_plan;
 mod seed_range;
 
 use std::fs::File;
@@ -21,7 +21,7 @@ use conclave_simulator::report::SimulationReport;
 
 use args::{Cli, Command, ReplayPlanArgs, SeedRunArgs};
 use output::say;
-use run_options::PlanRunOptions;
+use run_plan::PlanRunOptions;
 
 fn main() -> ExitCode {
     let cli = Cli::parse();
@@ -61,8 +61,14 @@ fn seeds(options: SeedRunArgs) -> Result<bool, String> {
     let plan = SimulationPlan::from_seed(which.seed.unwrap_or_default());
     let report = one(&plan, narrative.as_deref(), &how)?;
     if !report.violations.is_empty() {
-        failure::keep(&plan, &how)?;
-        failure::shrink_and_save(&plan, &report, shrink, &failure::name(&plan), &how)?;
+        save_failing_plan::keep(&plan, &how)?;
+        save_failing_plan::shrink_and_save(
+            &plan,
+            &report,
+            shrink,
+            &save_failing_plan::name(&plan),
+            &how,
+        )?;
     }
     Ok(report.violations.is_empty())
 }
@@ -79,7 +85,7 @@ fn replay(options: &ReplayPlanArgs) -> Result<bool, String> {
     let report = one(&plan, narrative.as_deref(), how)?;
     if !report.violations.is_empty() {
         let name = file.file_stem().unwrap_or_default().to_string_lossy();
-        failure::shrink_and_save(&plan, &report, *shrink, &name, how)?;
+        save_failing_plan::shrink_and_save(&plan, &report, *shrink, &name, how)?;
     }
     Ok(report.violations.is_empty())
 }

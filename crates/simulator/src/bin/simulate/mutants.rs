@@ -13,7 +13,7 @@ use conclave_simulator::run;
 
 use super::args;
 use crate::output::say;
-use crate::run_options::caught;
+use crate::run_plan::caught;
 use crate::seed_range::threads;
 
 /// Reported in place of an invariant name when a run panicked without a report.

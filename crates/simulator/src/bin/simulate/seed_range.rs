@@ -1,5 +1,6 @@
 //! Runs a range of seeds in parallel. Each run is single-threaded.
 
+use crate::save_failing_plan;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Mutex;
@@ -9,9 +10,8 @@ use std::time::Instant;
 use conclave_simulator::plan::SimulationPlan;
 use conclave_simulator::report::SimulationReport;
 
-use super::failure;
 use crate::output::say;
-use crate::run_options::PlanRunOptions;
+use crate::run_plan::PlanRunOptions;
 
 /// Returns the requested number of threads, or by default one per processor.
 pub(super) fn threads(asked: Option<usize>) -> usize {
@@ -32,11 +32,17 @@ pub(super) fn run(
     let failed: Vec<&SimulationReport> =
         reports.iter().filter(|r| !r.violations.is_empty()).collect();
     for report in &failed {
-        failure::keep(&SimulationPlan::from_seed(report.seed), how)?;
+        save_failing_plan::keep(&SimulationPlan::from_seed(report.seed), how)?;
     }
     if let Some(first) = failed.first() {
         let plan = SimulationPlan::from_seed(first.seed);
-        failure::shrink_and_save(&plan, first, shrink, &failure::name(&plan), how)?;
+        save_failing_plan::shrink_and_save(
+            &plan,
+            first,
+            shrink,
+            &save_failing_plan::name(&plan),
+            how,
+        )?;
         return Ok(false);
     }
     if broken > 0 {

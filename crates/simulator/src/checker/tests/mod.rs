@@ -5,7 +5,7 @@ mod brute_force;
 pub(super) mod generator;
 mod injected_violations;
 
-use super::{linearizability, *};
+use super::{concurrency_stats, linearizability, *};
 use crate::history::{ObservedKeyState, ObservedResponse};
 use conclave_testkit::SeededRng;
 use generator::{GeneratedHistory, HistoryParams};
@@ -29,14 +29,14 @@ fn shape(dice: &mut SeededRng) -> HistoryParams {
 
 #[test]
 fn what_a_right_cluster_answers_is_accepted() {
-    let mut overlap = overlap::ConcurrencyStats::default();
+    let mut overlap = concurrency_stats::ConcurrencyStats::default();
     for seed in 0..HISTORIES {
         let mut dice = SeededRng::new(seed);
         let shape = shape(&mut dice);
         let run = GeneratedHistory::draw(&mut dice, &shape);
         let violations = check_history(&run.history, Some(&run.orders));
         assert!(violations.is_empty(), "seed {seed}, {shape:?}: {}", text(&violations));
-        let of_run = overlap::ConcurrencyStats::of(&run.history);
+        let of_run = concurrency_stats::ConcurrencyStats::of(&run.history);
         overlap.on_keys += of_run.on_keys;
         overlap.overlapping += of_run.overlapping;
         overlap.operations += of_run.operations;

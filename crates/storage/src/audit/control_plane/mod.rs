@@ -5,7 +5,7 @@
 //!
 //! Start reading at [`ControlAuditFiles`]; `frame` defines the file format and `check` verifies a copy.
 
-mod frame;
+mod file_format;
 mod verify;
 
 use parking_lot::{Mutex, MutexGuard};
@@ -20,10 +20,10 @@ use redb::StorageBackend;
 
 use super::ExpectedFileLength;
 use super::journal::AUDIT_DIRECTORY;
-use crate::database::unfinished;
 use crate::disk::{Disk, OpenMode};
 use crate::fatal::FatalHook;
 use crate::limits::CHANGES_FILE_BYTES;
+use crate::redb_open::unfinished;
 
 pub(crate) use verify::check;
 
@@ -141,7 +141,7 @@ impl ControlAuditFiles {
             self.files().open = Some(file);
             return Ok(());
         };
-        let bytes = frame::all(records);
+        let bytes = file_format::all(records);
         if let Err(error) = file.write(current.bytes, &bytes) {
             // If truncating the partial write fails too, the next append overwrites it.
             let _ = file.set_len(current.bytes);
@@ -302,18 +302,18 @@ impl ControlAuditFiles {
         file: AuditFileMetadata,
         from: u64,
     ) -> io::Result<Vec<AuditRecord>> {
-        let bytes = self.bytes(first, frame::HEADER_BYTES as u64..file.bytes)?;
+        let bytes = self.bytes(first, file_format::HEADER_BYTES as u64..file.bytes)?;
         let damaged = |what| {
             let what = format!("{}: {what}", name(first));
             io::Error::new(io::ErrorKind::InvalidData, what)
         };
         let mut at = 0;
         for _ in first..from {
-            at += frame::bytes_of(&bytes[at..]).ok_or_else(|| damaged(frame::SHORT))?;
+            at += file_format::bytes_of(&bytes[at..]).ok_or_else(|| damaged(file_format::SHORT))?;
         }
-        let (mut records, end) = (Vec::new(), (at + frame::READ_BYTES).min(bytes.len()));
+        let (mut records, end) = (Vec::new(), (at + file_format::READ_BYTES).min(bytes.len()));
         while at < end {
-            let (record, length) = frame::read_checked(&bytes[at..]).map_err(damaged)?;
+            let (record, length) = file_format::read_checked(&bytes[at..]).map_err(damaged)?;
             records.push(record);
             at += length;
         }
@@ -348,10 +348,10 @@ impl ControlAuditFiles {
             if file.first_ms >= search.before_ms {
                 continue;
             }
-            let bytes = self.bytes(*first, frame::HEADER_BYTES as u64..file.bytes)?;
+            let bytes = self.bytes(*first, file_format::HEADER_BYTES as u64..file.bytes)?;
             let mut at = 0;
             while at < bytes.len() {
-                let Ok((record, length, _)) = frame::read(&bytes[at..]) else {
+                let Ok((record, length, _)) = file_format::read(&bytes[at..]) else {
                     self.lose(&name(*first))?;
                     break;
                 };
@@ -380,7 +380,7 @@ impl ControlAuditFiles {
         if self.disk.exists(&unfinished)? {
             self.disk.remove(&unfinished)?;
         }
-        let bytes = [frame::header(), frame::all(records)].concat();
+        let bytes = [file_format::header(), file_format::all(records)].concat();
         let file = self.disk.open(&unfinished, OpenMode::New)?;
         file.write(0, &bytes)?;
         self.synced(file.sync_data())?;
@@ -445,13 +445,15 @@ impl AuditFileMetadata {
 fn look(disk: &dyn Disk, first: u64) -> io::Result<Option<AuditFileMetadata>> {
     let file = disk.open(&name(first), OpenMode::Existing)?;
     let length = file.len()?;
-    let start = length.min(frame::READ_BYTES as u64);
+    let start = length.min(file_format::READ_BYTES as u64);
     let mut bytes = vec![0; usize::try_from(start).map_err(io::Error::other)?];
     file.read(0, &mut bytes)?;
-    let first_one = frame::check_header(&bytes).ok().and_then(|()| {
-        frame::read_checked(&bytes[frame::HEADER_BYTES..]).ok().map(|(record, _)| record)
+    let first_one = file_format::check_header(&bytes).ok().and_then(|()| {
+        file_format::read_checked(&bytes[file_format::HEADER_BYTES..])
+            .ok()
+            .map(|(record, _)| record)
     });
-    let last_one = frame::read_last(&*file, length)?;
+    let last_one = file_format::read_last(&*file, length)?;
     let both = first_one.zip(last_one).filter(|(one, last)| one.seq == first && last.seq >= first);
     Ok(both.map(|(one, last)| AuditFileMetadata::of(&one, &last, length)))
 }
@@ -464,7 +466,7 @@ fn recover_newest_file(
     let file = disk.open(&name(first), OpenMode::Existing)?;
     let mut bytes = vec![0; usize::try_from(file.len()?).map_err(io::Error::other)?];
     file.read(0, &mut bytes)?;
-    let (mut chain, mut ends) = (frame::AuditChainReader::new(&bytes, first, None), None);
+    let (mut chain, mut ends) = (file_format::AuditChainReader::new(&bytes, first, None), None);
     while let Ok(Some(record)) = chain.next() {
         let one = ends.map_or_else(|| record.clone(), |(one, _)| one);
         ends = Some((one, record));

@@ -1,9 +1,8 @@
 //! Verifies the hash chain of the control-plane audit files, in the data directory or in a copy.
 
-use conclave_core::audit::WorkerAuditLogHead;
-
-use super::{frame, parse};
+use super::{file_format, parse};
 use crate::audit::journal::{Anchors, AuditFileSource, AuditVerifyError};
+use conclave_core::audit::WorkerAuditLogHead;
 
 /// The result of verifying the control-plane audit files.
 #[derive(Debug, Default)]
@@ -41,7 +40,8 @@ pub(crate) fn check(
             return Err(broken(next, format!("the records before {first} are missing")));
         }
         let bytes = (folder.read)(name)?;
-        let mut chain = frame::AuditChainReader::new(&bytes, *first, end.map(|(_, head)| head));
+        let mut chain =
+            file_format::AuditChainReader::new(&bytes, *first, end.map(|(_, head)| head));
         loop {
             let record = match chain.next() {
                 Ok(Some(record)) => record,

@@ -11,13 +11,13 @@ use conclave_core::ports::platform::Clock;
 use redb::StorageBackend;
 
 use super::JournalConfig;
-use super::segment::{AuditSegmentHeader, AuditSegmentHeaderError, FORMAT, HEADER_BYTES};
+use super::segment_format::{AuditSegmentHeader, AuditSegmentHeaderError, FORMAT, HEADER_BYTES};
 use crate::audit::ExpectedFileLength;
-use crate::database::unfinished;
 use crate::disk::{Disk, OpenMode};
 use crate::error::OpenError;
 use crate::fatal::FatalHook;
 use crate::limits::{AUDIT_SEGMENT_BYTES, AUDIT_SEGMENTS_PER_WORKER};
+use crate::redb_open::unfinished;
 
 /// Subdirectory of the data directory that holds the audit logs.
 pub const AUDIT_DIRECTORY: &str = "audit";
@@ -285,5 +285,5 @@ pub(super) fn parse(name: &str) -> Option<SegmentId> {
 
 /// Returns the error for a segment written by a newer release.
 pub(super) fn newer(id: SegmentId, found: u32) -> OpenError {
-    OpenError::NewerFormat { file: name(id), found, known: super::segment::FORMAT }
+    OpenError::NewerFormat { file: name(id), found, known: super::segment_format::FORMAT }
 }

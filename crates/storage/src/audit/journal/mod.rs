@@ -10,9 +10,9 @@ mod directory;
 mod read;
 mod recovery;
 mod search;
-mod segment;
+mod segment_format;
 pub mod verify;
-mod worker;
+mod worker_journal;
 
 use parking_lot::Mutex;
 use std::io;
@@ -37,7 +37,7 @@ pub use verify::{
     Anchor, Anchors, AuditVerifyError, AuditVerifySummary, contradiction, journal_anchors, verify,
 };
 pub(crate) use verify::{AuditFileSource, verify_in};
-pub use worker::WorkerAuditJournal;
+pub use worker_journal::WorkerAuditJournal;
 
 /// Configuration of the data-plane audit log: the identity written to segment headers, and retention.
 #[derive(Clone, Debug)]

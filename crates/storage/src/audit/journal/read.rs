@@ -12,7 +12,7 @@ use conclave_core::audit::journal::{LINK_BYTES, MAX_JOURNAL_FRAME_BYTES, read_fr
 use super::AuditJournals;
 use super::directory::SegmentId;
 use super::search::SLACK_MS;
-use super::segment::{HEADER_BYTES, next_good};
+use super::segment_format::{HEADER_BYTES, next_good};
 
 /// Maximum number of records read from one worker's journal in one batch.
 const READ_BATCH_RECORDS: usize = 1_000;

@@ -1,19 +1,20 @@
 //! Startup recovery of the data-plane audit log: finds where each worker's hash chain resumes.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
-use conclave_core::audit::journal::{HashChainPosition, JournalFrameError};
-use conclave_core::ports::platform::Clock;
-use tokio::sync::Notify;
-
 use super::JournalConfig;
 use super::directory::{COPIES, SegmentDirectory, SegmentId, name, newer};
-use super::segment::{self, AuditSegmentHeader, AuditSegmentHeaderError, AuditSegmentScanResult};
-use super::worker::{ActiveAuditSegment, WorkerAuditJournal};
+use super::segment_format::{
+    self, AuditSegmentHeader, AuditSegmentHeaderError, AuditSegmentScanResult,
+};
+use super::worker_journal::{ActiveAuditSegment, WorkerAuditJournal};
 use crate::disk::Disk;
 use crate::error::OpenError;
 use crate::fatal::FatalHook;
+use conclave_core::audit::journal::{HashChainPosition, JournalFrameError};
+use conclave_core::ports::platform::Clock;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tokio::sync::Notify;
 
 /// Where a journal's hash chain resumes after a restart.
 enum JournalResumePoint {
@@ -77,7 +78,7 @@ fn preserve_chain_end(
     let position = match end_of_chain(directory, worker, numbers)? {
         JournalResumePoint::On(active) => {
             directory.note_closed((worker, active.number))?;
-            (active.bytes > segment::HEADER_BYTES as u64).then_some(active.position)
+            (active.bytes > segment_format::HEADER_BYTES as u64).then_some(active.position)
         }
         JournalResumePoint::After(position) => Some(position),
         JournalResumePoint::Unknown => None,
@@ -117,12 +118,13 @@ fn look(directory: &SegmentDirectory, id: SegmentId) -> Result<JournalResumePoin
         Ok(header) => header,
         Err(AuditSegmentHeaderError::Newer(found)) => return Err(newer(id, found)),
         Err(AuditSegmentHeaderError::Damaged(what)) => {
-            let beyond = segment::last_beyond(&bytes, 0);
+            let beyond = segment_format::last_beyond(&bytes, 0);
             damaged(id, 0, what);
             return Ok(beyond.map_or(JournalResumePoint::Unknown, JournalResumePoint::After));
         }
     };
-    let AuditSegmentScanResult { whole, position, rest } = segment::scan(&bytes, header.start());
+    let AuditSegmentScanResult { whole, position, rest } =
+        segment_format::scan(&bytes, header.start());
     if let Some(rest) = rest {
         if rest.beyond.is_some() || rest.error != JournalFrameError::Short {
             damaged(id, whole, &rest.error.to_string());
@@ -139,7 +141,7 @@ fn look(directory: &SegmentDirectory, id: SegmentId) -> Result<JournalResumePoin
     }
     // A killed process may have left records that are written but not synced.
     file.sync_data().map_err(OpenError::file(&name(id), "sync it"))?;
-    if header.member != directory.config.member || header.format != segment::FORMAT {
+    if header.member != directory.config.member || header.format != segment_format::FORMAT {
         // The header fixes the segment's member and format, so a change of either needs a new segment.
         return Ok(JournalResumePoint::After(position));
     }
@@ -180,7 +182,7 @@ fn begin(
         number,
         begun_ms: made.begun_ms,
         file: made.file,
-        bytes: segment::HEADER_BYTES as u64,
+        bytes: segment_format::HEADER_BYTES as u64,
         position,
         dirty: false,
         buffer: Vec::new(),

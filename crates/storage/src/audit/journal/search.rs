@@ -12,7 +12,7 @@ use conclave_core::audit::journal::{LINK_BYTES, parse_frame, read_frame};
 
 use super::AuditJournals;
 use super::directory::{SegmentId, name};
-use super::segment::{HEADER_BYTES, next_good};
+use super::segment_format::{HEADER_BYTES, next_good};
 use crate::limits::AUDIT_SEARCHED_BYTES;
 
 /// Tolerance when estimating record times from a segment's creation time: the first record can predate its segment, and

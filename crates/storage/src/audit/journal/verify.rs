@@ -10,7 +10,9 @@ use conclave_core::audit::journal::search::JournalId;
 use conclave_core::audit::journal::{HashChainPosition, LINK_BYTES, read_frame};
 
 use super::directory::{SegmentId, parse};
-use super::segment::{AuditSegmentHeader, AuditSegmentHeaderError, HEADER_BYTES, last_beyond};
+use super::segment_format::{
+    AuditSegmentHeader, AuditSegmentHeaderError, HEADER_BYTES, last_beyond,
+};
 
 /// Known record hashes, keyed by chain (`None` for the control-plane log) and sequence number.
 pub type Anchors = BTreeMap<(Option<JournalId>, u64), Anchor>;

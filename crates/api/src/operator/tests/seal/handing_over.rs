@@ -52,7 +52,7 @@ async fn hand_over_foreign_keys(cluster: &FakeCluster, generation: u32) {
     let offer = answer(cluster, 2, 1, &ask).await.into_offer().unwrap();
     let entropy = crate::testing::SeededEntropy::new(77);
     let key = conclave_crypto::WrappingKey::generate(&entropy, generation);
-    let plain = conclave_crypto::hierarchy::wrapping_keys::encode(&[&key]).unwrap();
+    let plain = conclave_crypto::hierarchy::wrapping_keys_codec::encode(&[&key]).unwrap();
     let sealed = seal_to(&offer.public_key, &context, &plain).unwrap();
     let ask = SealPeerRequest::WrappingKeys { ceremony, seal_generation, sealed }.encode();
     assert_eq!(refused(answer(cluster, 2, 1, &ask).await), None);

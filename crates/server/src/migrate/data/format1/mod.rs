@@ -7,13 +7,13 @@
 //! Records and log entries are postcard, which has no field names or numbers: the order in which the decoders here read
 //! fields and list variants *is* the format, and must never change. They decode directly into the current types.
 
+mod data_plane_audit;
 mod entries;
-mod journal;
-mod log;
+mod idempotency;
 mod postcard;
+mod raft_log;
 mod records;
 mod replay;
-mod requests;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -31,7 +31,7 @@ use conclave_storage::{Disk, ReadOnlyDatabase};
 use rustix::fs::{FlockOperation, flock};
 use serde::Deserialize;
 
-use log::Format1LogTail;
+use raft_log::Format1LogTail;
 
 const LOCK_FILE: &str = "LOCK";
 const IDENTITY_FILE: &str = "node.json";
@@ -99,7 +99,7 @@ impl Format1Directory {
             return Err(incomplete_write(path));
         }
         let log = Format1LogTail::read(&log_file, applied.last).map_err(in_file(path, LOG_FILE))?;
-        let use_records = journal::verify(path)?;
+        let use_records = data_plane_audit::verify(path)?;
 
         let mut commands = log.commands.iter().map(|(_, entry)| &entry.proposal.command);
         has_seal |= commands.any(|command| matches!(command, Command::InitializeSeal(_)));
@@ -133,7 +133,7 @@ impl Format1Directory {
     /// # Errors
     /// Fails if a segment can no longer be read, or cannot be written.
     pub fn copy_journals(&self, target: &dyn Disk) -> Result<(), Error> {
-        journal::copy(&self.path, target)
+        data_plane_audit::copy(&self.path, target)
     }
 
     /// The error for a directory without a root key.

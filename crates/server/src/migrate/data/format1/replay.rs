@@ -3,7 +3,7 @@
 //! At feature level 1 the current state machine gives each command the same outcome as format 1 did. It expires tokens
 //! and request ids differently, so those indexes are hidden from it until the log has been applied.
 
-use super::requests::Format1IdempotencyTable;
+use super::idempotency::Format1IdempotencyTable;
 use conclave_core::ids::{InstanceId, PrincipalId};
 use conclave_core::instances::model::KeyStateCounts;
 use conclave_core::keys::history::{EventKind, EventRecord};

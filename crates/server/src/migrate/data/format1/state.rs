@@ -10,8 +10,8 @@ use conclave_core::state::{MACHINE, SEAL};
 use conclave_storage::{ReadOnlyDatabase, TableKeyType};
 
 use super::entries::{LogId, log_id, skip_membership};
+use super::idempotency::Format1IdempotencyTable;
 use super::postcard::{MalformedPostcard, PostcardReader, PostcardResult, decode};
-use super::requests::Format1IdempotencyTable;
 use super::{damaged, records};
 
 const TABLES: usize = 25;

@@ -12,7 +12,7 @@ use redb::{Database, ReadableTable, TableDefinition};
 use tempfile::TempDir;
 use uuid::Uuid;
 
-use super::requests::Format1IdempotencyTable;
+use super::idempotency::Format1IdempotencyTable;
 use super::*;
 
 const FIXTURES: &str =

@@ -1,0 +1,155 @@
+//! RPCs that create keys and key versions, which need new key material.
+
+use super::import::{self, ImportedMaterial};
+use super::{KeysService, parse_deletion_policy};
+use conclave_core::access::roles::Action;
+use conclave_core::ids::KeyId;
+use conclave_core::keys::model::ImportExportFlags;
+use conclave_core::machine::command::{Command, CreateKey, RotateKey};
+use conclave_core::ports::platform::time_ordered_uuid;
+use conclave_core::state::State;
+use conclave_formats::{Algorithm, Reason};
+use conclave_proto::{rpc, v1};
+use conclave_service::error::ApiError;
+use conclave_service::keys::render;
+use conclave_service::request::call_context::{CallContext, IdempotencyKey};
+use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
+use conclave_service::request::read_point::AccessTarget;
+use conclave_service::request::selector;
+use conclave_service::request::validate::{self, KeySelector};
+
+impl KeysService {
+    pub(super) async fn create_key(
+        &self,
+        call: &CallContext,
+        request: v1::CreateKeyRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let asked = call.asked::<rpc::CreateKey>(&request)?;
+        self.create(call, asked, request, None).await
+    }
+
+    /// Creates a key from generated material, or from imported material if `given` is set.
+    pub(super) async fn create(
+        &self,
+        call: &CallContext,
+        asked: IdempotencyKey,
+        request: v1::CreateKeyRequest,
+        given: Option<ImportedMaterial>,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let alias = validate::alias(&request.alias)?;
+        let algorithm = validate::algorithm(&request.algorithm)?;
+        validate::description(&request.description)?;
+        let labels = validate::labels("labels", request.labels)?;
+        let ring = selector::ring(&request.ring)?;
+        let expires_at_ms = validate::time("expires_at", request.expires_at)?;
+        let rotate_every_ms = match request.rotate_every_s {
+            0 => None,
+            seconds => Some(parse_deletion_policy::millis("rotate_every_s", seconds)?),
+        };
+        let (action, on) = (Action::CreateKey, AccessTarget::Ring(&ring));
+        let given = match given {
+            Some(given) => {
+                Some(import::material(algorithm, &self.opened(call, given, action, on).await?)?)
+            }
+            None => None,
+        };
+        let (imported, exportable) =
+            (given.is_some(), request.exportable || algorithm == Algorithm::Secret);
+        let origin = (imported || exportable).then_some(ImportExportFlags { imported, exportable });
+        let key = KeyId(time_ordered_uuid(&*self.ctx.clock, &*self.entropy));
+        let done = self
+            .mutations
+            .run(Mutation { call, asked, action, on }, &mut |basis| {
+                let (instance, ring) = basis.ring(&ring)?;
+                let material = match &given {
+                    Some(given) => self.key_use.wrap(basis.point, key, 1, given)?,
+                    None => self.key_use.fresh_material(basis.point, key, 1, algorithm)?,
+                };
+                Ok(Command::CreateKey(CreateKey {
+                    key,
+                    instance,
+                    ring,
+                    alias: alias.clone(),
+                    algorithm,
+                    description: request.description.clone(),
+                    labels: labels.clone(),
+                    expires_at_ms,
+                    rotate_every_ms,
+                    material,
+                    origin,
+                }))
+            })
+            .await
+            .map_err(|error| taken(error, alias.as_deref()))?;
+        self.key_answer(call, done, Some(key)).await
+    }
+
+    pub(super) async fn rotate_key(
+        &self,
+        call: &CallContext,
+        request: v1::KeyRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let asked = call.asked::<rpc::RotateKey>(&request)?;
+        self.rotate(call, asked, &validate::key(&request.key)?, None).await
+    }
+
+    /// Creates a key version from generated material, or from imported material if `given` is set.
+    pub(super) async fn rotate(
+        &self,
+        call: &CallContext,
+        asked: IdempotencyKey,
+        selector: &KeySelector,
+        given: Option<ImportedMaterial>,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let (action, on) = (Action::RotateKey, AccessTarget::Key(selector));
+        let given = match given {
+            Some(given) => Some(self.opened(call, given, action, on).await?),
+            None => None,
+        };
+        let done = self
+            .mutations
+            .run(Mutation { call, asked, action, on }, &mut |basis| {
+                let key = basis.key(selector)?;
+                let (key, version, algorithm) = (key.id, key.next_version(), key.algorithm);
+                let material = match &given {
+                    Some(given) => {
+                        let given = import::material(algorithm, given)?;
+                        self.key_use.wrap(basis.point, key, version, &given)?
+                    }
+                    None => self.key_use.fresh_material(basis.point, key, version, algorithm)?,
+                };
+                let imported = given.is_some().then_some(true);
+                Ok(Command::RotateKey(RotateKey { key, version, material, imported }))
+            })
+            .await?;
+        self.key_answer(call, done, None).await
+    }
+
+    /// Builds the response to a key mutation. `made` is the key id that this call generated: if the effect has that id,
+    /// the response is not marked as replayed, even if the proposal was sent twice.
+    pub(super) async fn key_answer(
+        &self,
+        call: &CallContext,
+        done: AppliedMutation,
+        made: Option<KeyId>,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let snapshot = self.ctx.state_at(done.index, &call.deadline).await?;
+        let view = self.ctx.view.load();
+        let (id, key) = render::key_after(&State(&*snapshot), &view, &done.effect)
+            .ok_or_else(unexpected_effect)?;
+        Ok(v1::KeyAnswer {
+            key,
+            log_index: done.index,
+            replayed: done.replayed && made != Some(id),
+            key_id: id.to_string(),
+        })
+    }
+}
+
+/// Adds the conflicting alias to an `ALREADY_EXISTS` error from key creation.
+pub(super) fn taken(error: ApiError, alias: Option<&str>) -> ApiError {
+    match (alias, error.reason()) {
+        (Some(alias), Some(Reason::AlreadyExists)) => error.naming(alias),
+        _ => error,
+    }
+}

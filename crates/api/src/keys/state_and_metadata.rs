@@ -1,0 +1,289 @@
+//! RPCs that change a key's state or metadata and need no new key material.
+
+use super::{KeysService, parse_deletion_policy};
+use conclave_core::access::roles::Action;
+use conclave_core::ids::KeyId;
+use conclave_core::machine::command::{
+    CancelDeletion, Command, DeleteKey, DeleteNow, DisableKey, EnableKey, PurgeKey,
+    RegisterResource, RestoreKey, RotationChange, SetAlias, SetKeyPolicy, SetVersionEnabled,
+    UnregisterResource, UpdateKey, UsageLimitChange,
+};
+use conclave_formats::Reason;
+use conclave_proto::rpc::{self, Rpc};
+use conclave_proto::v1;
+use conclave_service::error::ApiError;
+use conclave_service::request::call_context::{CallContext, IdempotencyKey};
+use conclave_service::request::mutation::{Mutation, PrepareContext};
+use conclave_service::request::read_point::AccessTarget;
+use conclave_service::request::selector;
+use conclave_service::request::validate::{self, KeySelector};
+
+/// A request to change one key: its idempotency data, the target key and the action to authorize.
+struct KeyChangeRequest<'a> {
+    asked: IdempotencyKey,
+    key: &'a KeySelector,
+    action: Action,
+}
+
+impl KeysService {
+    pub(super) async fn enable_key(
+        &self,
+        call: &CallContext,
+        request: v1::KeyRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let command = |key| Command::EnableKey(EnableKey { key });
+        self.transition_key::<rpc::EnableKey>(call, request, Action::EnableKey, command).await
+    }
+
+    pub(super) async fn disable_key(
+        &self,
+        call: &CallContext,
+        request: v1::KeyRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let command = |key| Command::DisableKey(DisableKey { key });
+        self.transition_key::<rpc::DisableKey>(call, request, Action::DisableKey, command).await
+    }
+
+    pub(super) async fn cancel_deletion(
+        &self,
+        call: &CallContext,
+        request: v1::KeyRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let command = |key| Command::CancelDeletion(CancelDeletion { key });
+        self.transition_key::<rpc::CancelDeletion>(call, request, Action::CancelDeletion, command)
+            .await
+    }
+
+    pub(super) async fn delete_now(
+        &self,
+        call: &CallContext,
+        request: v1::KeyRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let command = |key| Command::DeleteNow(DeleteNow { key });
+        self.transition_key::<rpc::DeleteNow>(call, request, Action::DeleteKey, command).await
+    }
+
+    pub(super) async fn restore_key(
+        &self,
+        call: &CallContext,
+        request: v1::KeyRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let command = |key| Command::RestoreKey(RestoreKey { key });
+        self.transition_key::<rpc::RestoreKey>(call, request, Action::RestoreKey, command).await
+    }
+
+    pub(super) async fn purge_key(
+        &self,
+        call: &CallContext,
+        request: v1::KeyRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let command = |key| Command::PurgeKey(PurgeKey { key });
+        self.transition_key::<rpc::PurgeKey>(call, request, Action::PurgeKey, command).await
+    }
+
+    /// Runs a lifecycle command whose request has no parameter other than the key.
+    async fn transition_key<R: Rpc<Request = v1::KeyRequest>>(
+        &self,
+        call: &CallContext,
+        request: v1::KeyRequest,
+        action: Action,
+        command: impl Fn(KeyId) -> Command + Send + Sync,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let asked = call.asked::<R>(&request)?;
+        let key = &validate::key(&request.key)?;
+        self.change_key(call, KeyChangeRequest { asked, key, action }, &|_, key| Ok(command(key)))
+            .await
+    }
+
+    async fn change_key(
+        &self,
+        call: &CallContext,
+        change: KeyChangeRequest<'_>,
+        command: &(dyn Fn(&PrepareContext<'_>, KeyId) -> Result<Command, ApiError> + Send + Sync),
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let KeyChangeRequest { asked, key, action } = change;
+        let mutation = Mutation { call, asked, action, on: AccessTarget::Key(key) };
+        let done = self
+            .mutations
+            .run(mutation, &mut |basis| {
+                let key = basis.key(key)?.id;
+                command(basis, key)
+            })
+            .await?;
+        self.key_answer(call, done, None).await
+    }
+
+    pub(super) async fn delete_key(
+        &self,
+        call: &CallContext,
+        request: v1::DeleteKeyRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let asked = call.asked::<rpc::DeleteKey>(&request)?;
+        let key = validate::key(&request.key)?;
+        let force = request.force;
+        let action = Action::DeleteKey;
+        let change = KeyChangeRequest { asked, key: &key, action };
+        self.change_key(call, change, &|_, key| Ok(Command::DeleteKey(DeleteKey { key, force })))
+            .await
+    }
+
+    pub(super) async fn set_version_enabled(
+        &self,
+        call: &CallContext,
+        request: v1::SetVersionEnabledRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let asked = call.asked::<rpc::SetVersionEnabled>(&request)?;
+        let key = validate::key(&request.key)?;
+        let (version, enabled) = (request.version, request.enabled);
+        let action = if enabled { Action::EnableKey } else { Action::DisableKey };
+        let change = KeyChangeRequest { asked, key: &key, action };
+        self.change_key(call, change, &|_, key| {
+            Ok(Command::SetVersionEnabled(SetVersionEnabled { key, version, enabled }))
+        })
+        .await
+    }
+
+    pub(super) async fn update_key(
+        &self,
+        call: &CallContext,
+        request: v1::UpdateKeyRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let asked = call.asked::<rpc::UpdateKey>(&request)?;
+        let key = validate::key(&request.key)?;
+        let description = request.description;
+        validate::description(description.as_deref().unwrap_or_default())?;
+        let set_labels = validate::labels("set_labels", request.set_labels)?;
+        let remove_labels = validate::label_names("remove_labels", request.remove_labels)?;
+        let ring = match request.ring.as_str() {
+            "" => None,
+            ring => Some(selector::ring(ring)?),
+        };
+        let action = Action::UpdateKey;
+        let change = KeyChangeRequest { asked, key: &key, action };
+        let done = self
+            .change_key(call, change, &|basis, key| {
+                // The ring is resolved in the call's instance. A ring outside the key's instance counts as not found.
+                let ring = ring.as_ref().map(|ring| basis.ring(ring)).transpose()?;
+                Ok(Command::UpdateKey(UpdateKey {
+                    key,
+                    description: description.clone(),
+                    set_labels: set_labels.clone(),
+                    remove_labels: remove_labels.clone(),
+                    ring: ring.map(|(_, ring)| ring),
+                }))
+            })
+            .await;
+        // Only the state machine rejects a ring that the caller may not see, and its error lacks the name. Add it.
+        done.map_err(|error| match (&ring, error.reason()) {
+            (Some(ring), Some(Reason::NotFound)) if error.metadata().is_empty() => {
+                error.naming(ring)
+            }
+            _ => error,
+        })
+    }
+
+    pub(super) async fn add_alias(
+        &self,
+        call: &CallContext,
+        request: v1::AliasRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let asked = call.asked::<rpc::AddAlias>(&request)?;
+        self.set_alias(call, asked, request, true).await
+    }
+
+    pub(super) async fn remove_alias(
+        &self,
+        call: &CallContext,
+        request: v1::AliasRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let asked = call.asked::<rpc::RemoveAlias>(&request)?;
+        self.set_alias(call, asked, request, false).await
+    }
+
+    async fn set_alias(
+        &self,
+        call: &CallContext,
+        asked: IdempotencyKey,
+        request: v1::AliasRequest,
+        present: bool,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let key = validate::key(&request.key)?;
+        let alias = validate::some_alias(&request.alias)?;
+        let action = Action::ManageAliases;
+        let change = KeyChangeRequest { asked, key: &key, action };
+        let done = self
+            .change_key(call, change, &|_, key| {
+                Ok(Command::SetAlias(SetAlias { key, alias: alias.clone(), present }))
+            })
+            .await;
+        done.map_err(|error| match error.reason() {
+            Some(Reason::AlreadyExists) => error.naming(&alias),
+            _ => error,
+        })
+    }
+
+    pub(super) async fn set_key_policy(
+        &self,
+        call: &CallContext,
+        request: v1::SetKeyPolicyRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let asked = call.asked::<rpc::SetKeyPolicy>(&request)?;
+        let key = validate::key(&request.key)?;
+        let windows = parse_deletion_policy::policy_change(request.windows.as_ref())?;
+        let every_s = request.rotate_every_s;
+        let every_ms =
+            every_s.map(|s| parse_deletion_policy::millis("rotate_every_s", s)).transpose()?;
+        let rotation = every_ms.map(|every_ms| match every_ms {
+            0 => RotationChange::Off,
+            _ => RotationChange::Every(every_ms),
+        });
+        let usage_limit =
+            request.usage_limit.map(|it| UsageLimitChange { uses: it.uses, rotates: !it.refuses });
+        let action = Action::SetKeyPolicy;
+        let change = KeyChangeRequest { asked, key: &key, action };
+        self.change_key(call, change, &|_, key| {
+            let windows = windows.clone();
+            Ok(Command::SetKeyPolicy(SetKeyPolicy { key, rotation, windows, usage_limit }))
+        })
+        .await
+    }
+
+    pub(super) async fn register_resource(
+        &self,
+        call: &CallContext,
+        request: v1::RegisterResourceRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let asked = call.asked::<rpc::RegisterResource>(&request)?;
+        let key = validate::key(&request.key)?;
+        let resource = validate::resource(&request.resource)?;
+        validate::description(&request.description)?;
+        let prevent_deletion = request.prevent_deletion;
+        let action = Action::RegisterResource;
+        let change = KeyChangeRequest { asked, key: &key, action };
+        self.change_key(call, change, &|_, key| {
+            Ok(Command::RegisterResource(RegisterResource {
+                key,
+                resource: resource.clone(),
+                description: request.description.clone(),
+                prevent_deletion,
+            }))
+        })
+        .await
+    }
+
+    pub(super) async fn unregister_resource(
+        &self,
+        call: &CallContext,
+        request: v1::UnregisterResourceRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let asked = call.asked::<rpc::UnregisterResource>(&request)?;
+        let key = validate::key(&request.key)?;
+        let resource = validate::registered_resource(&request.resource)?;
+        let action = Action::RegisterResource;
+        let change = KeyChangeRequest { asked, key: &key, action };
+        self.change_key(call, change, &|_, key| {
+            Ok(Command::UnregisterResource(UnregisterResource { key, resource: resource.clone() }))
+        })
+        .await
+    }
+}

@@ -1,0 +1,185 @@
+//! `conclave key import-params`, `import` and `export`.
+//!
+//! An import parameters file is a PEM public key preceded by one header line, which other tools ignore.
+
+use super::create::KeyAttributeArgs;
+use crate::error::CliError;
+use crate::globals::GlobalArgs;
+use crate::io::output::{CliResult, CommandOutput};
+use crate::io::output_file::{self, AtomicOutputFile, OverwritePolicy};
+use crate::io::table;
+use crate::io::value_formats::{time_json, time_or_empty};
+use conclave_client::v1::import_key_request::Material;
+use conclave_client::{Client, Error, Reason, v1};
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+use data_encoding::BASE64;
+use serde_json::json;
+use zeroize::Zeroizing;
+
+/// The first word of an import parameters file, which identifies the format.
+const MAGIC: &str = "conclave-import-params-v1";
+/// Number of characters per line in PEM.
+const PEM_LINE: usize = 64;
+
+/// Arguments of `key import-params`.
+#[derive(Debug, Args)]
+pub struct ImportParamsArgs {
+    /// How the key will be wrapped: `aes-kwp` takes secrets of more than 446 bytes, too
+    #[arg(long, value_enum, default_value_t = ImportWrapSchemeArg::RsaOaepSha256)]
+    scheme: ImportWrapSchemeArg,
+    /// Write the public key to this file, as PEM
+    #[arg(long, value_name = "FILE")]
+    out: PathBuf,
+}
+
+/// How a key is wrapped for the way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum ImportWrapSchemeArg {
+    /// RSA-OAEP with SHA-256
+    RsaOaepSha256,
+    /// An AES-256 key with RSA-OAEP and SHA-256, then the key under it with AES-KWP (RFC 5649)
+    AesKwp,
+}
+
+/// Arguments of `key import`.
+#[derive(Debug, Args)]
+pub struct ImportArgs {
+    #[command(flatten)]
+    new: KeyAttributeArgs,
+    /// The wrapped key
+    #[arg(long, value_name = "FILE")]
+    wrapped_file: PathBuf,
+    /// What `conclave key import-params` has written
+    #[arg(long, value_name = "FILE")]
+    params: PathBuf,
+    /// Make it the new primary version of this imported key, instead of a new key
+    #[arg(long, value_name = "KEY")]
+    into: Option<String>,
+}
+
+/// Arguments of `key export`.
+#[derive(Debug, Args)]
+pub struct ExportArgs {
+    /// Key id (UUID) or alias
+    key: String,
+    /// Write the key to this file (raw bytes, mode 0600)
+    #[arg(long, value_name = "FILE")]
+    out: PathBuf,
+}
+
+pub(super) async fn params(
+    args: ImportParamsArgs,
+    globals: &GlobalArgs,
+    client: &Client,
+) -> CliResult {
+    let mut file = AtomicOutputFile::create(&args.out, OverwritePolicy::Replace)?;
+    let request = v1::CreateImportParamsRequest {
+        request_id: globals.request_id(),
+        valid_s: 0,
+        retrievals: 0,
+    };
+    let params = client.create_import_params(request).await?;
+    let until = time_or_empty(params.expires_at);
+    let scheme = scheme_name(args.scheme);
+    let mut text = format!("{MAGIC} {} {scheme} until {until}\n", params.id);
+    text.push_str("-----BEGIN PUBLIC KEY-----\n");
+    for line in BASE64.encode(&params.public_key).as_bytes().chunks(PEM_LINE) {
+        text.push_str(&String::from_utf8_lossy(line));
+        text.push('\n');
+    }
+    text.push_str("-----END PUBLIC KEY-----\n");
+    file.write(text.as_bytes())?;
+    file.finish(OverwritePolicy::Replace)?;
+    let json = json!({"params": {
+        "id": params.id,
+        "scheme": scheme,
+        "expires_at": time_json(params.expires_at),
+        "file": args.out,
+    }});
+    let shown = table::fields(&[
+        ("params", args.out.display().to_string()),
+        ("scheme", scheme),
+        ("good until", until),
+    ]);
+    Ok(CommandOutput::new(json, shown))
+}
+
+pub(super) async fn import(
+    args: ImportArgs,
+    globals: &GlobalArgs,
+    client: &Client,
+) -> Result<v1::KeyAnswer, CliError> {
+    let (params, scheme) = read_params(&args.params)?;
+    let material = output_file::read(&args.wrapped_file)?;
+    let wrapped = v1::WrappedMaterial {
+        params,
+        scheme: scheme.into(),
+        material,
+        ..v1::WrappedMaterial::default()
+    };
+    let new = args.new;
+    let request = v1::ImportKeyRequest {
+        request_id: globals.request_id(),
+        alias: new.alias.unwrap_or_default(),
+        algorithm: new.algorithm,
+        description: new.description,
+        labels: new.labels.into_iter().collect(),
+        ring: new.ring,
+        expires_at: new.expires,
+        exportable: new.exportable,
+        into: args.into.unwrap_or_default(),
+        material: Some(Material::Wrapped(wrapped)),
+    };
+    Ok(client.import_key(request).await?)
+}
+
+pub(super) async fn export(args: ExportArgs, client: &Client) -> CliResult {
+    let mut file = AtomicOutputFile::create(&args.out, OverwritePolicy::Replace)?;
+    let answer = client.export_key(&args.key).await?;
+    let material = Zeroizing::new(answer.material);
+    file.write(&material)?;
+    file.finish(OverwritePolicy::Replace)?;
+    let json = json!({
+        "key_id": answer.key_id,
+        "version": answer.version,
+        "algorithm": answer.algorithm,
+        "bytes": material.len(),
+        "file": args.out,
+    });
+    let shown = table::fields(&[
+        ("key", answer.key_id),
+        ("version", answer.version.to_string()),
+        ("algorithm", answer.algorithm),
+        ("file", args.out.display().to_string()),
+    ]);
+    Ok(CommandOutput::new(json, shown))
+}
+
+/// Reads the parameter id and the wrapping scheme from an import parameters file.
+fn read_params(path: &std::path::Path) -> Result<(String, v1::ImportScheme), CliError> {
+    let bytes = output_file::read(path)?;
+    let text = String::from_utf8_lossy(&bytes);
+    let mut words = text.split_whitespace();
+    let (magic, id, scheme) = (words.next(), words.next(), words.next());
+    let known = [
+        (ImportWrapSchemeArg::RsaOaepSha256, v1::ImportScheme::RsaOaepSha256),
+        (ImportWrapSchemeArg::AesKwp, v1::ImportScheme::AesKwp),
+    ];
+    let scheme = known.into_iter().find(|(name, _)| scheme == Some(&scheme_name(*name)));
+    match (magic, id, scheme) {
+        (Some(MAGIC), Some(id), Some((_, scheme))) => Ok((id.to_owned(), scheme)),
+        _ => {
+            let text = format!("{} holds no parameters for imports", path.display());
+            let next =
+                "give the file that `conclave key import-params --out FILE` has written, unchanged";
+            Err(Error::new(Reason::LocalFile, text, next).into())
+        }
+    }
+}
+
+/// Returns the command-line name of the wrapping scheme.
+fn scheme_name(scheme: ImportWrapSchemeArg) -> String {
+    scheme.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+}

@@ -1,0 +1,45 @@
+//! `conclave operator accept-time`.
+
+use crate::globals::GlobalArgs;
+use crate::io::confirm::ConfirmationPrompt;
+use crate::io::output::{CliResult, CommandOutput, change_json};
+use crate::io::value_formats::{time_json, time_or_empty};
+use conclave_client::{Error, Reason, v1};
+use serde_json::json;
+
+pub(super) async fn accept(yes: bool, globals: &GlobalArgs) -> CliResult {
+    let question = ConfirmationPrompt::new(yes, "operator accept-time")?;
+    let client = globals.client()?;
+    let status = client.status(None).await?;
+    if status.short_form {
+        let message = "only an Administrator can say that the clocks are right";
+        return Err(Error::new(
+            Reason::PermissionDenied,
+            message,
+            "use their credential: `token_file`",
+        )
+        .into());
+    }
+    let cluster = status.cluster.unwrap_or_default();
+    let now = cluster.cluster_time;
+    let Some(v1::TimeJump { held_s: ahead_s, .. }) = cluster.time_jump else {
+        let json = json!({"cluster_time": time_json(now), "log_index": null, "replayed": false});
+        return Ok(CommandOutput::new(
+            json,
+            "cluster time follows the clocks: there is nothing to accept",
+        ));
+    };
+    let ahead = i64::try_from(ahead_s).unwrap_or(i64::MAX);
+    let then = now
+        .map(|at| prost_types::Timestamp { seconds: at.seconds.saturating_add(ahead), nanos: 0 });
+    let (now, then) = (time_or_empty(now), time_or_empty(then));
+    let impact = format!(
+        "When a Manager has agreed, cluster time goes from {now} to {then}. Keys that are due by then are destroyed at once."
+    );
+    question.ask(&impact).await?;
+    let request = v1::AcceptTimeRequest { request_id: globals.request_id(), ahead_s };
+    let answer = client.accept_time(request).await?;
+    let json = change_json!(answer, "cluster_time": time_json(answer.cluster_time));
+    let at = time_or_empty(answer.cluster_time);
+    Ok(CommandOutput::new(json, format!("cluster time goes on from {at}")))
+}

@@ -1,0 +1,188 @@
+//! `conclave operator recover …`.
+
+use std::path::PathBuf;
+
+use super::custodian::{self, CustodianClient};
+use super::share_input::ShareInputArgs;
+use crate::error::CliError;
+use crate::globals::GlobalArgs;
+use crate::io::output::{self, CliResult};
+use crate::io::output_file::{AtomicOutputFile, OverwritePolicy};
+use crate::offline::OfflineRunner;
+use crate::status::seal;
+use aws_lc_rs::digest::{SHA256, digest};
+use clap::{Args, Subcommand};
+use conclave_client::{Error, Reason, v1};
+use conclave_core::ids::{ApprovalId, TokenId};
+use conclave_core::machine::command::CustodianIntent;
+use conclave_core::seal::recovery_model::RecoveryGoal;
+use conclave_formats::token::{SECRET_LEN, Token};
+use serde_json::json;
+use uuid::Uuid;
+use zeroize::Zeroizing;
+
+/// Verbs of `operator recover`.
+#[derive(Debug, Subcommand)]
+pub enum RecoverSubcommand {
+    /// A custodian starts a recovery. The share signs this, and is not sent
+    Start(StartArgs),
+    /// Another custodian signs for it; with the last one needed the public delay of 24 hours begins
+    Prove(ProveShareArgs),
+    /// Show the recoveries that are under way
+    Status,
+    /// Stop it: as a Manager, or with as many shares as it takes to unseal
+    Stop(StopArgs),
+}
+
+/// Arguments of `recover start`.
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("goal").required(true).args(["admin", "approval"]))]
+pub struct StartArgs {
+    /// After the delay, the token in --token-out is that of an Administrator, for one hour
+    #[arg(long)]
+    admin: bool,
+    /// File for that token (0600); it is written now
+    #[arg(
+        long,
+        value_name = "FILE",
+        default_value = "recovery.token",
+        conflicts_with = "approval"
+    )]
+    token_out: PathBuf,
+    /// After the delay, this request is carried out without its missing approvals
+    #[arg(long, value_name = "ID")]
+    approval: Option<Uuid>,
+    #[command(flatten)]
+    given: ShareInputArgs,
+}
+
+/// Arguments of `recover prove`.
+#[derive(Debug, Args)]
+pub struct ProveShareArgs {
+    /// Id of the recovery, as whoever has started it has told you [default: the only one]
+    #[arg(long, value_name = "ID")]
+    id: Option<Uuid>,
+    #[command(flatten)]
+    given: ShareInputArgs,
+}
+
+/// Arguments of `recover stop`.
+#[derive(Debug, Args)]
+pub struct StopArgs {
+    #[command(flatten)]
+    sign: ProveShareArgs,
+    /// Act as a custodian, not as a Manager; --share-file implies this
+    #[arg(long)]
+    with_share: bool,
+}
+
+pub(super) async fn run(
+    verb: RecoverSubcommand,
+    globals: &GlobalArgs,
+    offline: OfflineRunner,
+) -> CliResult {
+    let custodian = CustodianClient::new(globals, offline)?;
+    let (json, mut text) = match verb {
+        RecoverSubcommand::Start(args) => start(&custodian, &args).await?,
+        RecoverSubcommand::Prove(args) => {
+            (json!({"id": sign(&custodian, &args, true).await?}), String::new())
+        }
+        RecoverSubcommand::Stop(args)
+            if args.with_share || !args.sign.given.share_files.is_empty() =>
+        {
+            (json!({"id": sign(&custodian, &args.sign, false).await?}), String::new())
+        }
+        RecoverSubcommand::Stop(args) => {
+            let id = chosen(custodian.seal().await?, args.sign.id)?.id;
+            let request = v1::StopRecoveryRequest { request_id: globals.request_id(), id };
+            (
+                json!({"id": globals.client()?.stop_recovery(request).await?.id}),
+                "stopped\n".to_owned(),
+            )
+        }
+        RecoverSubcommand::Status => (json!({}), String::new()),
+    };
+    let now = match custodian.seal().await {
+        // The action itself succeeded, so a failure to read the seal status afterwards is not an error.
+        Err(_) if json.get("id").is_some() => None,
+        now => Some(now?),
+    };
+    if now.as_ref().is_some_and(|now| now.recoveries.is_empty()) {
+        text.push_str("no recovery is under way\n");
+    }
+    Ok(seal::answer(now.as_ref(), json, &text))
+}
+
+async fn start(
+    custodian: &CustodianClient,
+    args: &StartArgs,
+) -> Result<(serde_json::Value, String), CliError> {
+    let (goal, token) = match args.approval {
+        Some(id) => (RecoveryGoal::Approval(ApprovalId(id)), None),
+        None => {
+            let (goal, token) = new_token()?;
+            (goal, Some((AtomicOutputFile::create(&args.token_out, OverwritePolicy::Keep)?, token)))
+        }
+    };
+    custodian
+        .sign(args.given.read_one().await?, Some(CustodianIntent::StartRecovery(goal)))
+        .await?;
+    let path =
+        token.map(|(file, token)| file.finish_with_line(&token.encode(), OverwritePolicy::Keep));
+    let path = path.transpose()?;
+    // Compute the id locally, so that a malicious node cannot get the other custodians to sign for its own token.
+    let id = goal.id().to_string();
+    let mut text = format!("read this id to the other custodians: {id}\n");
+    if let Some(path) = &path {
+        text.push_str(&format!(
+            "keep {} safe: it becomes valid 24 hours after enough custodians have signed, and works for one hour\n",
+            path.display()
+        ));
+    }
+    Ok((json!({"id": id, "token_file": path.map(|path| path.display().to_string())}), text))
+}
+
+/// Generates an Administrator recovery token locally; the cluster receives only the hash of its secret.
+fn new_token() -> Result<(RecoveryGoal, Token), CliError> {
+    let mut secret = Box::new(Zeroizing::new([0; SECRET_LEN]));
+    aws_lc_rs::rand::fill(&mut secret[..]).map_err(|_| {
+        Error::new(Reason::LocalFile, "this machine gives no random numbers", "use another machine")
+    })?;
+    let mut hash = [0; 32];
+    hash.copy_from_slice(digest(&SHA256, &secret[..]).as_ref());
+    let id = Uuid::new_v4();
+    Ok((RecoveryGoal::Admin { token: TokenId(id), hash }, Token::new(id, secret)))
+}
+
+/// Signs for or against a recovery with the given shares, stopping at the threshold. Returns the recovery's id.
+async fn sign(
+    custodian: &CustodianClient,
+    args: &ProveShareArgs,
+    is_for: bool,
+) -> Result<String, CliError> {
+    args.given.check()?;
+    let now = custodian.seal().await?;
+    let (needed, recovery) = (now.threshold as usize, chosen(now, args.id)?);
+    let id = custodian::id(&recovery.id)?;
+    let (intent, word, have) = match is_for {
+        true => (CustodianIntent::Recover(id), "for", recovery.signed.len()),
+        false => (CustodianIntent::StopRecovery(id), "against", recovery.against.len()),
+    };
+    output::note(&format!("You sign {word} the {}", seal::goal(&recovery)));
+    for share in args.given.read().await?.into_iter().take(needed.saturating_sub(have).max(1)) {
+        let index = custodian.sign(share, Some(intent)).await?.index;
+        output::note(&format!("share {index} has signed; the share itself stayed on this machine"));
+    }
+    Ok(recovery.id)
+}
+
+fn chosen(now: v1::SealStatus, id: Option<Uuid>) -> Result<v1::Recovery, CliError> {
+    let mut named =
+        now.recoveries.into_iter().filter(|it| id.is_none_or(|id| id.to_string() == it.id));
+    let see = "see which there are: conclave operator recover status";
+    match (named.next(), named.next()) {
+        (Some(only), None) => Ok(only),
+        (None, _) => Err(Error::new(Reason::NotFound, "no such recovery is under way", see).into()),
+        _ => Err(CliError::usage("several recoveries are under way", format!("give --id; {see}"))),
+    }
+}

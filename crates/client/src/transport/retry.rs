@@ -1,0 +1,351 @@
+//! Retries and failover for one call: node order, the overall deadline, and the error reported at the end.
+
+use std::pin::Pin;
+use std::time::Duration;
+
+use conclave_proto::rpc::{Change, Effect, Rpc};
+use tokio::time::{Instant, sleep};
+
+use super::attempt::{AttemptOutcome, AttemptTimeouts};
+use super::encoded_call::{AnyResponse, EncodedCall};
+use super::node::NodeEndpoint;
+use crate::client::Client;
+use crate::error::Error;
+use crate::error_reason::Reason;
+use crate::request_id::RequestId;
+
+/// Backoff between rounds over all nodes: starts at `INITIAL_BACKOFF` and doubles up to `MAX_BACKOFF`.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_millis(500);
+/// After an unsatisfactory response, how long the other nodes are given to return a better one.
+const BETTER_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// An attempt is not started if less than this remains until the deadline.
+const SHORTEST_ATTEMPT: Duration = Duration::from_millis(5);
+
+/// The retry semantics of a call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RetryKind {
+    /// Has no side effects, so it may be retried any number of times.
+    Read,
+    /// A read that may wait at the node until the deadline, so one attempt gets all of the remaining time.
+    LongRead,
+    /// Runs at most once under this request id, however often it is sent.
+    Mutation {
+        id: RequestId,
+        /// Whether this call generated the id, in which case the id cannot have been sent before.
+        is_new: bool,
+    },
+    /// Must not be sent twice.
+    Once,
+}
+
+impl RetryKind {
+    fn request_id(self) -> Option<RequestId> {
+        match self {
+            RetryKind::Mutation { id, .. } => Some(id),
+            RetryKind::Read | RetryKind::LongRead | RetryKind::Once => None,
+        }
+    }
+
+    /// Records `index` as the log index seen before the mutation was sent, unless one is already recorded.
+    fn saw(&mut self, index: u64) {
+        if let RetryKind::Mutation { id: RequestId { seen_index: seen @ None, .. }, .. } = self {
+            *seen = Some(index).filter(|index| *index > 0);
+        }
+    }
+
+    /// Returns the log index seen before the mutation was first sent, or 0 if unknown.
+    fn since(self) -> u64 {
+        self.request_id().and_then(|id| id.seen_index).unwrap_or(0)
+    }
+}
+
+/// Prepares a mutation: keeps the caller's request id (idempotency key), or generates one if it is empty.
+pub(crate) fn mutation<M: Change>(mut request: M) -> Result<(RetryKind, M), Error> {
+    let text = request.request_id();
+    let is_new = text.is_empty();
+    let id = if is_new { RequestId::fresh() } else { text.parse()? };
+    *text = id.id.to_string();
+    Ok((RetryKind::Mutation { id, is_new }, request))
+}
+
+impl Client {
+    /// Runs a call that has no request id.
+    pub(crate) async fn call<R: Rpc>(&self, request: R::Request) -> Result<R::Answer, Error> {
+        const { assert!(!matches!(R::EFFECT, Effect::Change), "a change goes through `change`") };
+        let kind = if R::EFFECT == Effect::None { RetryKind::Read } else { RetryKind::Once };
+        self.call_as::<R>(kind, request).await
+    }
+
+    /// Runs a mutation under the caller's request id, or under a newly generated one.
+    pub(crate) async fn change<R>(&self, request: R::Request) -> Result<R::Answer, Error>
+    where
+        R: Rpc<Request: Change>,
+    {
+        let (kind, request) = mutation(request)?;
+        self.call_as::<R>(kind, request).await
+    }
+
+    pub(crate) async fn call_as<R: Rpc>(
+        &self,
+        kind: RetryKind,
+        request: R::Request,
+    ) -> Result<R::Answer, Error> {
+        self.call_until::<R>(kind, request, |_| true).await
+    }
+
+    /// Like [`Client::call_as`], but after a response that fails `is_good`, briefly tries other nodes for a better one.
+    pub(crate) async fn call_until<R: Rpc>(
+        &self,
+        kind: RetryKind,
+        request: R::Request,
+        is_good: fn(&R::Answer) -> bool,
+    ) -> Result<R::Answer, Error> {
+        let mut call = EncodedCall::new::<_, R::Answer>(R::PATH, &request);
+        call.reason = self.approval_reason.clone();
+        let is_good = move |answer: &AnyResponse| answer.downcast_ref().is_some_and(is_good);
+        let answer = self.run(kind, &call, &is_good).await?;
+        Ok(*answer.downcast().expect("the call decodes its answer as this type"))
+    }
+
+    /// Runs a call until it succeeds, is rejected or times out. Boxed, so that it is compiled in this crate only.
+    fn run<'a>(
+        &'a self,
+        kind: RetryKind,
+        call: &'a EncodedCall,
+        is_good: &'a (dyn Fn(&AnyResponse) -> bool + Sync),
+    ) -> Pin<Box<dyn Future<Output = Result<AnyResponse, Error>> + Send + 'a>> {
+        Box::pin(self.try_nodes(kind, call, is_good))
+    }
+
+    async fn try_nodes(
+        &self,
+        kind: RetryKind,
+        call: &EncodedCall,
+        is_good: &(dyn Fn(&AnyResponse) -> bool + Sync),
+    ) -> Result<AnyResponse, Error> {
+        let mut end = Instant::now() + self.inner.timeout;
+        let mut poor = None;
+        let is_repeat = kind.request_id().is_some_and(|id| id.seen_index.is_some());
+        let mut kind = kind;
+        kind.saw(self.inner.caller.index());
+        let mut seen = FailedAttempts::default();
+        let mut pause = INITIAL_BACKOFF;
+        loop {
+            let mut waiting = self.inner.nodes.len();
+            for place in self.order() {
+                let left = end.saturating_duration_since(Instant::now());
+                if left < SHORTEST_ATTEMPT {
+                    return poor.ok_or_else(|| seen.verdict(kind));
+                }
+                let node = &self.inner.nodes[place];
+                let is_first = !is_repeat && !seen.may_have_run;
+                let time = CallDeadline { end, waiting };
+                waiting -= 1;
+                match self.ask(node, &mut kind, is_first, call, time).await {
+                    AttemptOutcome::Answered(answer) if is_good(&answer) => {
+                        self.prefer(place);
+                        return Ok(answer);
+                    }
+                    AttemptOutcome::Answered(answer) => {
+                        poor.get_or_insert(answer);
+                        end = end.min(Instant::now() + BETTER_RESPONSE_TIMEOUT);
+                    }
+                    AttemptOutcome::Refused(_) if poor.is_some() => {}
+                    AttemptOutcome::Refused(error) if !is_node_specific(&error.reason) => {
+                        return Err(error.with_request_id(kind.request_id()));
+                    }
+                    AttemptOutcome::Refused(error) => seen.note(error),
+                    AttemptOutcome::NotSent(error) => seen.note(error),
+                    AttemptOutcome::Lost(error) => {
+                        seen.may_have_run = true;
+                        seen.note(error);
+                        if kind == RetryKind::Once {
+                            return Err(seen.verdict(kind));
+                        }
+                    }
+                }
+            }
+            if let Some(answer) = poor {
+                return Ok(answer);
+            }
+            let left = end.saturating_duration_since(Instant::now());
+            let wait = seen.retry_after.take().unwrap_or(pause).max(pause);
+            if !seen.should_retry_round(self.inner.nodes.len()) || left < wait + SHORTEST_ATTEMPT {
+                return Err(seen.verdict(kind));
+            }
+            sleep(wait).await;
+            pause = (pause * 2).min(MAX_BACKOFF);
+        }
+    }
+
+    /// Makes one attempt at one node. A mutation carries the log index seen before it was first sent; a client that has
+    /// seen no index yet first fetches one with a health check.
+    async fn ask(
+        &self,
+        node: &NodeEndpoint,
+        kind: &mut RetryKind,
+        is_first: bool,
+        call: &EncodedCall,
+        time: CallDeadline,
+    ) -> AttemptOutcome {
+        let caller = &self.inner.caller;
+        let RetryKind::Mutation { id: RequestId { id, seen_index }, is_new } = *kind else {
+            return caller.attempt(node, call, caller.index(), time.budget(*kind)).await;
+        };
+        if is_first && seen_index.is_none() {
+            if let Err(error) = caller.look(node, time.budget(*kind)).await {
+                return AttemptOutcome::NotSent(error);
+            }
+            kind.saw(caller.index());
+        }
+        caller.begins(kind.since());
+        match caller.attempt(node, call, kind.since(), time.budget(*kind)).await {
+            // The client's index is stale: other clients of this principal have sent many mutations since its last
+            // response. This request id is new and cannot be a duplicate, so retry with the current index.
+            AttemptOutcome::Refused(error)
+                if is_new && is_first && error.reason == Reason::RequestTooOld =>
+            {
+                *kind = RetryKind::Mutation { id: RequestId { id, seen_index: None }, is_new };
+                kind.saw(caller.index());
+                caller.attempt(node, call, kind.since(), time.budget(*kind)).await
+            }
+            attempt => attempt,
+        }
+    }
+}
+
+/// The deadline of a call, to be divided among the nodes not yet tried.
+#[derive(Clone, Copy)]
+struct CallDeadline {
+    end: Instant,
+    /// Number of nodes still to be tried in this round, including the next one.
+    waiting: usize,
+}
+
+impl CallDeadline {
+    /// Returns the next attempt's share of the remaining time, so that an unresponsive node leaves time for the others.
+    /// A call that cannot be retried elsewhere, or is meant to wait at the node, gets all of the remaining time once it
+    /// is sent.
+    fn budget(self, kind: RetryKind) -> AttemptTimeouts {
+        let left = self.end.saturating_duration_since(Instant::now());
+        let share = left / u32::try_from(self.waiting).unwrap_or(1).max(1);
+        match kind {
+            RetryKind::Read | RetryKind::Mutation { .. } => {
+                AttemptTimeouts { connection: share, answer: share }
+            }
+            RetryKind::LongRead | RetryKind::Once => {
+                AttemptTimeouts { connection: share, answer: left }
+            }
+        }
+    }
+}
+
+/// Whether the error is specific to the responding node, so that another node might succeed.
+fn is_node_specific(reason: &Reason) -> bool {
+    matches!(
+        reason,
+        Reason::Sealed
+            | Reason::NoQuorum
+            | Reason::AuditBlocked
+            | Reason::OutcomeUnknown
+            // The node is new or has lost its data; other nodes may be initialized.
+            | Reason::NotInitialized
+    )
+}
+
+/// A summary of the failed attempts of a call so far.
+#[derive(Default)]
+struct FailedAttempts {
+    /// The most informative error so far, as ranked by `weight`.
+    best: Option<Error>,
+    /// Some attempt may have taken effect.
+    may_have_run: bool,
+    /// Some node reported that it had no quorum, which is usually transient.
+    no_quorum: bool,
+    /// The longest retry delay that a node requested.
+    retry_after: Option<Duration>,
+}
+
+impl FailedAttempts {
+    fn note(&mut self, error: Error) {
+        self.may_have_run |= error.reason == Reason::OutcomeUnknown;
+        self.no_quorum |= error.reason == Reason::NoQuorum;
+        let asked = error.retry_after_ms.map(|ms| Duration::from_millis(ms.into()));
+        self.retry_after = self.retry_after.max(asked);
+        if self.best.as_ref().is_none_or(|best| weight(&error.reason) >= weight(&best.reason)) {
+            self.best = Some(error);
+        }
+    }
+
+    /// Whether another round over all nodes might succeed. A rejection by the only configured node is final, and so is
+    /// a round in which all nodes were unreachable or sealed.
+    fn should_retry_round(&self, nodes: usize) -> bool {
+        self.may_have_run || (self.no_quorum && nodes > 1)
+    }
+
+    fn verdict(self, kind: RetryKind) -> Error {
+        let last = self.best.unwrap_or_else(|| {
+            Error::new(
+                Reason::DeadlineExceeded,
+                "the deadline passed before anything was sent",
+                "allow more time: `timeout`",
+            )
+        });
+        let error = match kind {
+            RetryKind::Mutation { id, .. } if self.may_have_run => outcome_unknown(
+                &last,
+                format!("repeat with the same request id: `request_id` {id}; it runs at most once"),
+            ),
+            RetryKind::Once if self.may_have_run => {
+                outcome_unknown(&last, "see what is in force: `Status`".to_owned())
+            }
+            _ => last,
+        };
+        error.with_request_id(kind.request_id())
+    }
+}
+
+fn outcome_unknown(last: &Error, next: String) -> Error {
+    let message = format!("it is not known whether the call took effect: {}", last.message);
+    Error::new(Reason::OutcomeUnknown, message, next)
+}
+
+/// Ranks errors by how much they reveal about the cluster's state; the highest is reported to the caller.
+fn weight(reason: &Reason) -> u8 {
+    match reason {
+        Reason::NoQuorum => 5,
+        Reason::Sealed => 4,
+        Reason::AuditBlocked => 3,
+        Reason::DeadlineExceeded => 2,
+        Reason::OutcomeUnknown | Reason::NotInitialized => 1,
+        _ => 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use conclave_proto::v1;
+    use uuid::Uuid;
+
+    #[test]
+    fn an_id_is_made_kept_or_refused() {
+        let (kind, made) = mutation(v1::SealRequest::default()).unwrap();
+        let id = made.request_id.parse().unwrap();
+        assert_eq!(kind, RetryKind::Mutation { id, is_new: true });
+        let id = Uuid::now_v7();
+        for (text, seen_index) in [(format!("{id}"), None), (format!("{id}@48213"), Some(48_213))] {
+            let (kind, kept) = mutation(v1::SealRequest { request_id: text.clone() }).unwrap();
+            let request_id = RequestId { id, seen_index };
+            assert_eq!(kind, RetryKind::Mutation { id: request_id, is_new: false });
+            assert_eq!(kept.request_id, id.to_string());
+            assert_eq!(request_id.to_string(), text);
+        }
+        let nil = Uuid::nil();
+        for wrong in ["7", "@7", &format!("{nil}"), &format!("{nil}@7"), &format!("{id}@"), "a@b"] {
+            let error = mutation(v1::SealRequest { request_id: wrong.to_owned() }).unwrap_err();
+            assert_eq!(error.reason, Reason::InvalidArgument, "{wrong}");
+        }
+    }
+}

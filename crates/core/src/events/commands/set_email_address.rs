@@ -1,0 +1,51 @@
+//! Setting a principal's mail address.
+
+use super::SetMail;
+use crate::access::model::PrincipalRecord;
+use crate::access::principal_helpers;
+use crate::events::model::DeliveryRecord;
+use crate::ids::RecipientId;
+use crate::machine::prelude::*;
+use crate::{limits, seal};
+
+impl CommandRules for SetMail {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_place("SetMail", Action::ManagePrincipals, Scope::Cluster)
+    }
+
+    fn facts(&self) -> AuditFacts {
+        let facts = AuditFacts::one("principal", self.principal);
+        match &self.mail {
+            Some(mail) => facts.and("email", mail),
+            None => facts,
+        }
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        seal::confirmed(step.state)?;
+        let mut record = principal_helpers::find(step.state, self.principal)?;
+        set_mail(step, &mut record, self.mail.clone())?;
+        step.state.put_principal(&record);
+        Ok(Effect::Principal(self.principal))
+    }
+}
+
+/// Sets the address in `record`, which the caller must store. A new recipient is notified of future events only.
+pub(crate) fn set_mail(
+    step: &mut ApplyContext,
+    record: &mut PrincipalRecord,
+    mail: Option<String>,
+) -> Result<(), Refusal> {
+    LimitKind::MailBytes.check(mail.as_ref().map_or(0, String::len), limits::MAIL_BYTES)?;
+    let id = RecipientId(record.id.0);
+    match (&record.mail, &mail) {
+        (None, Some(_)) => {
+            let next = DeliveryRecord::from(step.machine.next_event);
+            step.state.put_delivery(id, &next);
+        }
+        (Some(_), None) => step.state.delete_delivery(id),
+        _ => {}
+    }
+    record.mail = mail;
+    Ok(())
+}

@@ -1,0 +1,180 @@
+//! Reapplies access changes from a ledger (revocation log): roles, principals, credentials and cluster settings.
+
+use super::command_rules::ReappliedChange;
+use super::context::{RestoreContext, earlier};
+use super::ledger_fact::{self, LedgerFact};
+use crate::access::credentials::Credential;
+use crate::access::grant::Scope;
+use crate::access::issuers::IssuerRecord;
+use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use crate::access::roles::Action;
+use crate::access::{HeldRoles, Resource, principal_helpers};
+use crate::events::model::SubscriptionRecord;
+use crate::ids::RecipientId;
+use crate::machine::context::ApplyContext;
+use crate::state::records::Table;
+use crate::state::{MACHINE, MEMBERS, SEAL, decode_record};
+
+pub(super) fn cluster(step: &mut ApplyContext, merge: &mut RestoreContext) {
+    if let Some(LedgerFact::Cluster { deletion_floor_ms, approvals }) =
+        merge.fact(Table::Meta, MACHINE)
+    {
+        let floor_ms = step.machine.deletion_floor_ms.max(deletion_floor_ms);
+        merge.set(ReappliedChange::DeletionFloor, &mut step.machine.deletion_floor_ms, floor_ms);
+        let mut policy = step.machine.approvals.clone();
+        merge.tighten(step, &mut policy, approvals);
+        step.machine.approvals = policy;
+    }
+    if let Some(LedgerFact::Members { removed, revoked }) = merge.fact(Table::Meta, MEMBERS) {
+        let mut members = step.read().members();
+        for node in removed {
+            if members.removed.insert(node) {
+                merge.count(ReappliedChange::RemovedNodes);
+            }
+        }
+        for certificate in revoked {
+            match members.revoked.iter_mut().find(|it| it.sha256 == certificate.sha256) {
+                Some(known) => known.over_ms = known.over_ms.max(certificate.over_ms),
+                None => {
+                    members.revoked.push(certificate);
+                    merge.count(ReappliedChange::RevokedCertificates);
+                }
+            }
+        }
+        step.state.put_members(&members);
+    }
+    if let Some(LedgerFact::Seal { epoch, dealt_epoch, wrapping_generation }) =
+        merge.fact(Table::Meta, SEAL)
+        && let Some(mut seal) = step.read().seal()
+    {
+        merge.report.was_rekeyed =
+            epoch > seal.epoch || wrapping_generation > seal.wrapping_generation();
+        // Shares of the lost epochs still exist, so new shares must not reuse those epoch numbers.
+        let dealt_epoch = seal.dealt_epoch.max(dealt_epoch);
+        merge.set(ReappliedChange::SkippedEpochs, &mut seal.dealt_epoch, dealt_epoch);
+        step.state.put_seal(&seal);
+    }
+}
+
+pub(super) fn binding(
+    step: &mut ApplyContext,
+    merge: &mut RestoreContext,
+    key: &[u8],
+    value: &[u8],
+) {
+    let mut binding: BindingRecord = decode_record(value);
+    if merge.is_removed(Table::Bindings, key) {
+        step.state.delete_binding(&binding.grant);
+        return merge.count(ReappliedChange::Roles);
+    }
+    if let Some(LedgerFact::Binding { until_ms }) = merge.fact(Table::Bindings, key) {
+        let until_ms = earlier(binding.until_ms, until_ms);
+        merge.set(ReappliedChange::Roles, &mut binding.until_ms, until_ms);
+        step.state.put_binding(&binding);
+    }
+    if let Scope::Ring(_, ring) = binding.grant.scope {
+        merge.bound_rings.insert(ring);
+    }
+}
+
+/// Removes an issuer that was later removed or replaced: its old keys may be compromised, and ledgers are unsigned.
+pub(super) fn issuer(
+    step: &mut ApplyContext,
+    merge: &mut RestoreContext,
+    key: &[u8],
+    value: &[u8],
+) {
+    let issuer: IssuerRecord = decode_record(value);
+    let is_same = merge.fact(Table::Issuers, key) == Some(ledger_fact::issuer(&issuer));
+    if merge.ledger.is_some() && !is_same && !issuer.removed {
+        step.state.put_issuer(&IssuerRecord { keys: None, removed: true, ..issuer });
+        merge.count(ReappliedChange::Issuers);
+    }
+}
+
+pub(super) fn principal(
+    step: &mut ApplyContext,
+    merge: &mut RestoreContext,
+    key: &[u8],
+    value: &[u8],
+) {
+    let mut principal: PrincipalRecord = decode_record(value);
+    if let Some(LedgerFact::Principal { disabled, groups, credentials, mail }) =
+        merge.fact(Table::Principals, key)
+    {
+        let (disabled, groups) = (principal.disabled || disabled, &principal.groups & &groups);
+        merge.set(ReappliedChange::DisabledPrincipals, &mut principal.disabled, disabled);
+        merge.set(ReappliedChange::Groups, &mut principal.groups, groups);
+        if let Some(joined) = &mut principal.joined {
+            joined.retain(|group, _| principal.groups.contains(group));
+        }
+        let ids = principal.credentials().map(|credential| credential.id());
+        for id in ids.filter(|id| !credentials.contains(id)).collect::<Vec<_>>() {
+            principal_helpers::remove_credential(step.state, &mut principal, &id);
+            merge.count(ReappliedChange::Credentials);
+        }
+        if principal.mail.take_if(|address| Some(&*address) != mail.as_ref()).is_some() {
+            step.state.delete_delivery(RecipientId(principal.id.0));
+            merge.count(ReappliedChange::Recipients);
+        }
+        step.state.put_principal(&principal);
+    }
+    note_administrator(step, merge, &principal);
+}
+
+/// Records whether this principal is an Administrator that can still log in after the restore.
+fn note_administrator(
+    step: &ApplyContext,
+    merge: &mut RestoreContext,
+    principal: &PrincipalRecord,
+) {
+    let state = step.read();
+    let roles = HeldRoles::by(&state, principal.id, &principal.groups, step.time.rights_ms());
+    if principal.disabled || roles.permit(Action::ManagePrincipals, Resource::Cluster).is_err() {
+        return;
+    }
+    merge.administrators.insert(principal.id);
+    let signs_in = |credential: Credential| match credential {
+        Credential::Certificate(_) => true,
+        Credential::Subject { issuer, .. } => state.issuer(&issuer).is_some(),
+        Credential::SigningKey(_) => false,
+    };
+    if principal.until_ms.is_none() && principal.credentials().any(signs_in) {
+        merge.report.administrator_until_ms = u64::MAX;
+    }
+}
+
+/// Revokes a token that was later revoked or renewed: the restored state has the secret from before the renewal.
+pub(super) fn token(step: &mut ApplyContext, merge: &mut RestoreContext, key: &[u8], value: &[u8]) {
+    let token: TokenRecord = decode_record(value);
+    if token.revoked {
+        return;
+    }
+    if merge.ledger.is_some() && merge.fact(Table::Tokens, key) != Some(ledger_fact::token(&token))
+    {
+        principal_helpers::end(
+            step.state,
+            TokenRecord { revoked: true, ..token },
+            step.time.unscaled_ms,
+        );
+        merge.count(ReappliedChange::Tokens);
+    } else if token.session.is_none() && merge.administrators.contains(&token.principal) {
+        let until_ms = &mut merge.report.administrator_until_ms;
+        *until_ms = token.expires_at_ms.unwrap_or(u64::MAX).max(*until_ms);
+    }
+}
+
+pub(super) fn subscription(
+    step: &mut ApplyContext,
+    merge: &mut RestoreContext,
+    key: &[u8],
+    value: &[u8],
+) {
+    let subscription: SubscriptionRecord = decode_record(value);
+    let is_same =
+        merge.fact(Table::Subscriptions, key) == Some(LedgerFact::Subscription(subscription.id));
+    if merge.ledger.is_some() && !is_same {
+        step.state.delete_subscription(&subscription);
+        merge.count(ReappliedChange::Recipients);
+    }
+}

@@ -1,0 +1,63 @@
+//! Finds the caller that a call's credential stands for in a view of the state.
+
+use super::call_context::CallContext;
+use crate::access::credential::{PresentedCredential, missing, unauthenticated};
+use crate::error::ApiError;
+use conclave_core::access::AccessLookup;
+use conclave_core::ids::TokenId;
+use conclave_core::machine::entry::{Caller, CredentialRef};
+use conclave_core::machine::outcome::Refusal;
+use conclave_core::state::view::StateView;
+use conclave_crypto::identity::token::PresentedTokenHash;
+
+impl CallContext {
+    /// Resolves the credential to a caller, using `view` at time `now_ms`. Whether the credential is still valid is
+    /// checked by [`conclave_core::access::authenticate`].
+    pub(crate) fn identify(&self, view: &StateView, now_ms: u64) -> Result<Caller, ApiError> {
+        let credential = self.credential()?;
+        let shown = self.peer.certificate.as_ref().map(|certificate| certificate.key_sha256);
+        if shown.is_some_and(|key| view.is_revoked(&key)) {
+            return Err(unauthenticated("the client certificate was revoked"));
+        }
+        match credential {
+            PresentedCredential::Nothing => Err(missing()),
+            PresentedCredential::Operator(name) => Ok(Caller::Operator { name: name.clone() }),
+            PresentedCredential::Principal(uri) => {
+                let principal = view.owner_of(uri).ok_or_else(|| {
+                    unauthenticated(format!("no principal has the certificate name {uri}"))
+                })?;
+                let credential = CredentialRef::Certificate(uri.clone(), shown);
+                Ok(Caller::Principal { principal, credential })
+            }
+            PresentedCredential::Token(shown) => holder(shown, view, self, now_ms),
+            PresentedCredential::Jwt(jwt) => self.issuers.caller(view, jwt, now_ms),
+        }
+    }
+}
+
+/// Resolves a token to its principal. An unknown id takes as long as a wrong secret, to avoid a timing leak.
+fn holder(
+    shown: &PresentedTokenHash,
+    view: &StateView,
+    call: &CallContext,
+    now_ms: u64,
+) -> Result<Caller, ApiError> {
+    let id = TokenId(shown.token_id);
+    let record = view.token(id);
+    // A renewed token has two valid secrets for a while.
+    let matches = match &record {
+        Some(record) => record.hashes(now_ms).fold(false, |any, hash| any | shown.matches(&hash)),
+        None => shown.matches(&[0; 32]),
+    };
+    let record = record.filter(|_| matches).ok_or(Refusal::CredentialInvalid)?;
+    if let Some(bound) = record.bound_certificate
+        && call.peer.certificate.as_ref().map(|certificate| certificate.sha256) != Some(bound)
+    {
+        return Err(unauthenticated("the token works only beside the certificate it is bound to"));
+    }
+    let begun_in = record.session.as_ref().and_then(|session| session.network.as_deref());
+    if begun_in.is_some_and(|network| !call.may_use_session_from(network)) {
+        return Err(unauthenticated("the session was begun in another network: sign in again"));
+    }
+    Ok(Caller::Principal { principal: record.principal, credential: CredentialRef::Token(id) })
+}

@@ -1,0 +1,228 @@
+//! Per-call metadata apart from the request message: credential, deadline, minimum log index and connection.
+
+use super::barrier_batcher::ReadBarrierBatcher;
+use super::call_rate_limits::CallRateLimits;
+use super::deadline::Deadline;
+use super::selector::{self, InstanceSelector};
+use super::validate;
+use crate::access::client_identity::PeerIdentity;
+use crate::access::credential::{self, PresentedCredential};
+use crate::access::jwt_verifier::JwtVerifier;
+use crate::config::ApiConfig;
+use crate::error::ApiError;
+use conclave_core::codec::canonical_hash::CanonicalHasher;
+use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RequestId};
+use conclave_core::ports::platform::Clock;
+use conclave_formats::approval_reason;
+use conclave_proto::rpc::{Change, Rpc};
+use http::{Extensions, HeaderMap};
+use std::num::NonZeroU32;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+/// Request header with the highest applied index that the client has seen. The response must reflect that index.
+pub(crate) const MIN_INDEX: &str = "x-conclave-min-index";
+/// Response header with the node's applied log index.
+pub const INDEX: &str = "x-conclave-index";
+
+/// Request header that selects, by id or name, the instance in which names are resolved and keys are created.
+pub(crate) const INSTANCE: &str = "x-conclave-instance";
+
+/// The request id and digest by which a retry of a mutation is recognized.
+#[derive(Clone, Copy, Debug)]
+pub struct IdempotencyKey {
+    /// The caller's request id.
+    pub(crate) id: RequestId,
+    /// Digest of the request. A retry with the same id must have the same digest.
+    pub digest: [u8; 32],
+}
+
+/// The key or instance that a call targets, for the audit record of a refusal.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum RefusalAuditTarget {
+    Key(KeyId),
+    Instance(InstanceId),
+}
+
+/// The parsed metadata of one RPC, and the state that is collected while it is authenticated and authorized.
+pub struct CallContext {
+    claim: Result<PresentedCredential, ApiError>,
+    /// The client's connection: certificate and source address.
+    pub peer: PeerIdentity,
+    /// The time by which the call must complete.
+    pub deadline: Deadline,
+    /// The highest applied index that the client has seen; see [`MIN_INDEX`].
+    pub(crate) min_index: Option<u64>,
+    /// The instance that the client selected; see [`INSTANCE`].
+    pub(crate) instance: Option<InstanceSelector>,
+    /// The caller's justification for the request, shown to approvers.
+    pub(crate) reason: Option<String>,
+    /// The read barrier batcher of the runtime that serves this call.
+    pub(crate) rounds: Arc<ReadBarrierBatcher>,
+    /// Verifies JWTs against the keys of the trusted issuers.
+    pub(crate) issuers: Arc<JwtVerifier>,
+    quota: Arc<CallRateLimits>,
+    principal: OnceLock<PrincipalId>,
+    /// The key or instance that the call targets, once resolved.
+    object: OnceLock<RefusalAuditTarget>,
+    /// Whether the control-plane audit log already records the outcome of this call.
+    is_in_chain: AtomicBool,
+    /// Whether the call only revokes access, which exempts it from the instance's quota.
+    revokes: AtomicBool,
+    /// Cached result of the per-principal rate limit, so that repeated authorization counts the call only once.
+    counted: OnceLock<Result<(), ApiError>>,
+    /// Cached result of the rate limit of the first instance that the call targets.
+    counted_in: OnceLock<Result<(), ApiError>>,
+    /// Set if the call is a sign-out, which is allowed from any network.
+    leaves: OnceLock<()>,
+}
+
+impl CallContext {
+    /// Returns the request id of a mutation and a digest of the rest of the request. The digest covers the whole
+    /// message, so that no field can be forgotten, plus the RPC name and the selected instance.
+    pub fn asked<R: Rpc<Request: Change>>(
+        &self,
+        request: &R::Request,
+    ) -> Result<IdempotencyKey, ApiError> {
+        // Reject a caller without a credential before processing a possibly large message.
+        self.credential()?;
+        let (id, rest) = request.take_apart();
+        let id = validate::request_id(&id)?;
+        let instance = self.instance.as_ref().map(ToString::to_string);
+        let mut form = CanonicalHasher::new("conclave request v2");
+        form.text(R::PATH).optional(instance.as_deref().map(str::as_bytes));
+        Ok(IdempotencyKey { id, digest: form.bytes(&rest).finish() })
+    }
+
+    /// Parses the request's headers and connection data, and applies the per-source rate limit.
+    pub(crate) fn of(
+        headers: &HeaderMap,
+        extensions: &Extensions,
+        config: &ApiConfig,
+        clock: &Arc<dyn Clock>,
+        issuers: Arc<JwtVerifier>,
+        quota: Arc<CallRateLimits>,
+    ) -> Result<CallContext, ApiError> {
+        let peer: PeerIdentity = extensions.get().cloned().unwrap_or_default();
+        quota.count_source(peer.source, clock.elapsed_ms())?;
+        Ok(CallContext {
+            claim: PresentedCredential::of(headers, &peer, config, &**clock),
+            peer,
+            deadline: Deadline::of(headers, clock)?,
+            min_index: min_index(headers)?,
+            instance: instance(headers)?,
+            reason: reason(headers)?,
+            rounds: extensions.get().cloned().unwrap_or_default(),
+            issuers,
+            quota,
+            principal: OnceLock::new(),
+            object: OnceLock::new(),
+            is_in_chain: AtomicBool::new(false),
+            revokes: AtomicBool::new(false),
+            counted: OnceLock::new(),
+            counted_in: OnceLock::new(),
+            leaves: OnceLock::new(),
+        })
+    }
+
+    /// Returns the principal whose credential was presented, if it has been identified.
+    pub fn principal(&self) -> Option<PrincipalId> {
+        self.principal.get().copied()
+    }
+
+    /// Returns the key or instance that the call targets, if it has been resolved.
+    pub(crate) fn object(&self) -> Option<RefusalAuditTarget> {
+        self.object.get().copied()
+    }
+
+    /// Records the key or instance that the call targets. Only the first value is kept.
+    pub(crate) fn is_about(&self, object: RefusalAuditTarget) {
+        self.object.get_or_init(|| object);
+    }
+
+    /// Whether the state machine has recorded the outcome, so that the node need not record a refusal.
+    pub(crate) fn is_in_chain(&self) -> bool {
+        self.is_in_chain.load(Ordering::Relaxed)
+    }
+
+    /// Sets whether the state machine has recorded the outcome; see [`CallContext::is_in_chain`].
+    pub(crate) fn set_in_chain(&self, is_in_chain: bool) {
+        self.is_in_chain.store(is_in_chain, Ordering::Relaxed);
+    }
+
+    /// Exempts the call from the quota of its instance, so that a client that exhausts the quota cannot block a revocation.
+    pub fn revokes(&self) {
+        self.revokes.store(true, Ordering::Relaxed);
+    }
+
+    /// Records the principal whose credential was presented, whether or not the credential is still valid.
+    pub(crate) fn shows(&self, principal: PrincipalId) {
+        self.principal.get_or_init(|| principal);
+    }
+
+    /// Marks the call as a sign-out, which exempts it from the session's network restriction.
+    pub fn leaves(&self) {
+        self.leaves.get_or_init(|| ());
+    }
+
+    /// Returns whether the call may use a session that was started in `network`. A sign-out always may.
+    pub(crate) fn may_use_session_from(&self, network: &str) -> bool {
+        self.leaves.get().is_some() || credential::network(&self.peer).as_deref() == Some(network)
+    }
+
+    /// Counts the call, at most once, against the principal's rate limit.
+    pub(crate) fn count(&self, principal: PrincipalId) -> Result<(), ApiError> {
+        let now_ms = || self.deadline.elapsed_ms();
+        self.counted.get_or_init(|| self.quota.count_principal(principal, now_ms())).clone()
+    }
+
+    /// Counts the call, at most once, against an instance's quota of `per_second` calls. Revocations are exempt.
+    pub(crate) fn count_for_instance(
+        &self,
+        instance: InstanceId,
+        per_second: NonZeroU32,
+    ) -> Result<(), ApiError> {
+        if self.revokes.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let now_ms = || self.deadline.elapsed_ms();
+        let count = || self.quota.count_instance(instance, per_second, now_ms());
+        self.counted_in.get_or_init(count).clone()
+    }
+
+    /// Returns the presented credential, or the error from parsing it.
+    pub(crate) fn claim(&self) -> Result<&PresentedCredential, ApiError> {
+        self.claim.as_ref().map_err(Clone::clone)
+    }
+
+    /// Returns the presented credential, or an error if there is none. This rejects anonymous callers before any other
+    /// node is contacted.
+    pub fn credential(&self) -> Result<&PresentedCredential, ApiError> {
+        match self.claim()? {
+            PresentedCredential::Nothing => Err(credential::missing()),
+            claim => Ok(claim),
+        }
+    }
+}
+
+fn instance(headers: &HeaderMap) -> Result<Option<InstanceSelector>, ApiError> {
+    let Some(value) = headers.get(INSTANCE) else { return Ok(None) };
+    selector::instance(INSTANCE, value.to_str().unwrap_or_default()).map(Some)
+}
+
+fn reason(headers: &HeaderMap) -> Result<Option<String>, ApiError> {
+    let Some(value) = headers.get(approval_reason::HEADER) else { return Ok(None) };
+    approval_reason::decode(value.as_bytes())
+        .map_err(|error| ApiError::field(approval_reason::HEADER, error))
+}
+
+fn min_index(headers: &HeaderMap) -> Result<Option<u64>, ApiError> {
+    let Some(value) = headers.get(MIN_INDEX) else { return Ok(None) };
+    let index = value.to_str().ok().and_then(|text| text.parse().ok());
+    index.map(Some).ok_or_else(|| {
+        ApiError::field(
+            MIN_INDEX,
+            "a log index in decimal is needed, as an answer's x-conclave-index has it",
+        )
+    })
+}

@@ -1,0 +1,94 @@
+//! Rate limits that a node applies per source address, per principal and per instance.
+
+use super::token_bucket::RateLimiter;
+use crate::access::client_identity::network_of;
+use crate::config::ApiConfig;
+use crate::error::ApiError;
+use conclave_core::ids::{InstanceId, PrincipalId};
+use conclave_core::limits::INSTANCES;
+use conclave_formats::Reason;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::num::NonZeroU32;
+use std::time::Duration;
+
+/// This node's rate limiters for incoming calls. A limiter that is `None` imposes no limit.
+pub struct CallRateLimits {
+    of_sources: Option<RateLimiter<Option<IpAddr>>>,
+    of_principals: Option<RateLimiter<PrincipalId>>,
+    /// Limiters only for the instances that have a quota in the replicated state.
+    of_instances: Mutex<BTreeMap<InstanceId, RateLimiter<()>>>,
+}
+
+impl CallRateLimits {
+    /// Creates the rate limiters that `config` asks for.
+    pub fn of(config: &ApiConfig) -> CallRateLimits {
+        CallRateLimits {
+            of_sources: config.calls_per_source.map(limiter),
+            of_principals: config.calls_per_principal.map(limiter),
+            of_instances: Mutex::default(),
+        }
+    }
+
+    /// Counts a call against the rate limit of its source address.
+    pub fn count_source(&self, source: Option<SocketAddr>, now_ms: u64) -> Result<(), ApiError> {
+        let Some(limiter) = &self.of_sources else { return Ok(()) };
+        let source = source.map(|source| network_of(source.ip()));
+        let counted = limiter.count(source, now_ms);
+        counted.map_err(|pause| {
+            too_many("this address sends", limiter.per_second(), pause, BY_CONFIGURATION)
+        })
+    }
+
+    /// Counts a call against the rate limit of its principal.
+    pub(crate) fn count_principal(&self, who: PrincipalId, now_ms: u64) -> Result<(), ApiError> {
+        let Some(limiter) = &self.of_principals else { return Ok(()) };
+        let counted = limiter.count(who, now_ms);
+        counted.map_err(|pause| {
+            too_many("this principal sends", limiter.per_second(), pause, BY_CONFIGURATION)
+        })
+    }
+
+    /// Counts a call against an instance's quota of `per_second` calls.
+    pub(crate) fn count_instance(
+        &self,
+        instance: InstanceId,
+        per_second: NonZeroU32,
+        now_ms: u64,
+    ) -> Result<(), ApiError> {
+        let mut limiters = self.of_instances.lock();
+        if limiters.len() > INSTANCES as usize {
+            // There are more limiters than possible instances, so some belong to deleted ones. Start over.
+            limiters.clear();
+        }
+        let new = || limiter(per_second);
+        let present = limiters.entry(instance).or_insert_with(new);
+        if present.per_second() != u64::from(per_second.get()) {
+            *present = new();
+        }
+        present.count((), now_ms).map_err(|pause| {
+            let per_second = per_second.get().into();
+            too_many(
+                "this instance gets",
+                per_second,
+                pause,
+                "an Administrator can raise its quota: `SetQuota`",
+            )
+        })
+    }
+}
+
+/// Creates a rate limiter whose burst size is one second's worth of calls.
+fn limiter<K: Ord>(per_second: NonZeroU32) -> RateLimiter<K> {
+    let calls = per_second.get().into();
+    RateLimiter::new(calls, calls)
+}
+
+const BY_CONFIGURATION: &str = "the limit is set in the configuration of the node";
+
+fn too_many(who: &str, per_second: u64, pause: Duration, set_by: &str) -> ApiError {
+    let message = format!("{who} too many calls: this node answers {per_second} of them a second");
+    let next = format!("wait, then send the call again; {set_by}");
+    ApiError::new(Reason::RateLimited, message, next).with_retry_after(pause)
+}
