@@ -16,7 +16,7 @@ pub(crate) struct PageRequest {
 
 impl PageRequest {
     /// Validates the pagination fields of a request. A limit of 0 selects the whole list.
-    pub(crate) fn new(limit: u32, cursor: Option<u64>) -> Result<PageRequest, ApiError> {
+    pub(crate) fn new(limit: u32, cursor: Option<u64>) -> Result<Self, ApiError> {
         let limit = match limit {
             0 => usize::MAX,
             1..=LIST_MAX => limit as usize,
@@ -25,7 +25,7 @@ impl PageRequest {
                 return Err(ApiError::field("limit", allowed));
             }
         };
-        Ok(PageRequest { limit, after: cursor })
+        Ok(Self { limit, after: cursor })
     }
 
     /// Returns the items on this page in their original order, and the cursor of the next page.

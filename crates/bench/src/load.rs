@@ -198,10 +198,10 @@ struct LatencyRecorder {
 }
 
 impl LatencyRecorder {
-    fn new(begun: Instant) -> LatencyRecorder {
+    fn new(begun: Instant) -> Self {
         let latencies = Histogram::new_with_bounds(1, MAX_LATENCY_NS, DIGITS);
         let latencies = RefCell::new(latencies.expect("the bounds are constants that fit"));
-        LatencyRecorder { begun, latencies }
+        Self { begun, latencies }
     }
 
     fn note(&self, begun: Instant) {

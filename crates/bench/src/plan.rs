@@ -107,8 +107,8 @@ impl PerformanceTarget {
     /// Returns whether `figure` meets the target.
     pub fn is_met(self, figure: f64) -> bool {
         match self {
-            PerformanceTarget::AtMost(most) => figure <= most,
-            PerformanceTarget::AtLeast(least) => figure >= least,
+            Self::AtMost(most) => figure <= most,
+            Self::AtLeast(least) => figure >= least,
         }
     }
 }
@@ -199,16 +199,16 @@ const fn row(name: &'static str, of: &'static str, figure: RowMetric) -> ReportR
 }
 
 impl ReportRowSpec {
-    const fn beside(self, baseline: &'static str) -> ReportRowSpec {
-        ReportRowSpec { baseline: Some(baseline), ..self }
+    const fn beside(self, baseline: &'static str) -> Self {
+        Self { baseline: Some(baseline), ..self }
     }
 
-    const fn most(self, most: f64) -> ReportRowSpec {
-        ReportRowSpec { aim: Some(PerformanceTarget::AtMost(most)), ..self }
+    const fn most(self, most: f64) -> Self {
+        Self { aim: Some(PerformanceTarget::AtMost(most)), ..self }
     }
 
-    const fn least(self, least: f64) -> ReportRowSpec {
-        ReportRowSpec { aim: Some(PerformanceTarget::AtLeast(least)), ..self }
+    const fn least(self, least: f64) -> Self {
+        Self { aim: Some(PerformanceTarget::AtLeast(least)), ..self }
     }
 
     /// Returns the names of the row's own measurement and of its baseline.

@@ -57,17 +57,13 @@ impl<'a> ResourceMeter<'a> {
 
 impl CpuCounters {
     /// Reads the current CPU counters. Returns `None` if the kernel statistics are unavailable.
-    fn now(pids: &[i32]) -> Option<CpuCounters> {
+    fn now(pids: &[i32]) -> Option<Self> {
         let machine = KernelStats::current().ok()?.total;
         let idle = machine.idle + machine.iowait.unwrap_or(0);
         let busy = machine.user + machine.nice + machine.system;
         let rest = [machine.irq, machine.softirq, machine.steal].into_iter().flatten().sum::<u64>();
         let used = pids.iter().map(|pid| used(*pid)).collect::<Option<Vec<_>>>();
-        Some(CpuCounters {
-            used: used.filter(|used| !used.is_empty()),
-            idle,
-            all: idle + busy + rest,
-        })
+        Some(Self { used: used.filter(|used| !used.is_empty()), idle, all: idle + busy + rest })
     }
 }
 

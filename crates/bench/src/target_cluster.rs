@@ -42,19 +42,19 @@ impl TargetCluster {
     ///
     /// # Errors
     /// A required file is missing, or the cluster is unreachable or has no leader.
-    pub async fn find(options: &BenchOptions) -> Result<TargetCluster, Error> {
+    pub async fn find(options: &BenchOptions) -> Result<Self, Error> {
         match &options.dev {
             Some(folder) => {
                 let DevClusterFile { nodes, token_file, ca_cert } = dev(folder)?;
                 let addrs: Vec<_> = nodes.iter().map(|node| node.api.clone()).collect();
                 let pids = nodes.iter().map(|node| node.pid).collect();
-                TargetCluster::at(&addrs, ca_cert, token_file, pids, Some(folder.clone())).await
+                Self::at(&addrs, ca_cert, token_file, pids, Some(folder.clone())).await
             }
             None => {
                 let (ca, token) = (&options.ca_cert, &options.token_file);
                 let ca = needed(ca, "--ca-cert (or --dir of a development cluster)")?;
                 let token = needed(token, "--token-file (or --dir of a development cluster)")?;
-                TargetCluster::at(&options.addrs, ca, token, Vec::new(), None).await
+                Self::at(&options.addrs, ca, token, Vec::new(), None).await
             }
         }
     }
@@ -65,7 +65,7 @@ impl TargetCluster {
         token_file: PathBuf,
         pids: Vec<i32>,
         disk: Option<PathBuf>,
-    ) -> Result<TargetCluster, Error> {
+    ) -> Result<Self, Error> {
         let builder = Client::builder().addrs(addrs.iter().map(|addr| addr.trim()));
         let client = builder.ca_cert(&ca_cert).token_file(&token_file).build()?;
         let nodes = client.status(None).await?.nodes;
@@ -78,7 +78,7 @@ impl TargetCluster {
             let text = "the cluster has no leader that can be reached";
             Error::new(Reason::NoQuorum, text, "see `conclave status`")
         })?;
-        Ok(TargetCluster { leader, followers, ca_cert, token_file, pids, disk, client })
+        Ok(Self { leader, followers, ca_cert, token_file, pids, disk, client })
     }
 }
 

@@ -51,7 +51,7 @@ impl ClusterConnections {
     ///
     /// # Errors
     /// A node is unreachable, or the CA certificate or token file cannot be read.
-    pub async fn open(target: &TargetCluster) -> Result<ClusterConnections, Error> {
+    pub async fn open(target: &TargetCluster) -> Result<Self, Error> {
         let ca = Certificate::from_pem(read(&target.ca_cert)?);
         let bearer = format!("Bearer {}", read(&target.token_file)?.trim());
         let bearer = bearer.parse().map_err(|_| {
@@ -66,7 +66,7 @@ impl ClusterConnections {
             all.push(channels[0].clone());
             follower = channels;
         }
-        Ok(ClusterConnections { leader, follower, all, bearer })
+        Ok(Self { leader, follower, all, bearer })
     }
 
     fn of(&self, place: NodeSelector) -> &[Channel] {

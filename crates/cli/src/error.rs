@@ -18,7 +18,7 @@ pub(crate) enum CliError {
 impl CliError {
     /// Creates a usage error: `message` says what is wrong, `next` how to correct it.
     pub(crate) fn usage(message: impl Into<String>, next: impl Into<Box<str>>) -> Self {
-        CliError::Usage(Box::new(Error::new(Reason::InvalidArgument, message, next)))
+        Self::Usage(Box::new(Error::new(Reason::InvalidArgument, message, next)))
     }
 
     /// Creates the error for a failed local file operation; `what` is a participle such as "read" or "written".
@@ -34,27 +34,27 @@ impl CliError {
     /// Classifies the error of a command that checks its arguments itself: an invalid argument is wrong usage.
     pub(crate) fn of_local_work(error: Error) -> Self {
         match error.reason {
-            Reason::InvalidArgument => CliError::Usage(Box::new(error)),
+            Reason::InvalidArgument => Self::Usage(Box::new(error)),
             _ => error.into(),
         }
     }
 
     pub(crate) fn error(&self) -> &Error {
         match self {
-            CliError::Usage(error) | CliError::Call(error) => error,
+            Self::Usage(error) | Self::Call(error) => error,
         }
     }
 
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
-            CliError::Usage(_) => exit::USAGE,
-            CliError::Call(error) => exit::of(error),
+            Self::Usage(_) => exit::USAGE,
+            Self::Call(error) => exit::of(error),
         }
     }
 }
 
 impl From<Error> for CliError {
     fn from(error: Error) -> Self {
-        CliError::Call(Box::new(error))
+        Self::Call(Box::new(error))
     }
 }

@@ -102,7 +102,7 @@ impl GlobalArgs {
 
     /// Returns a client that lists keys and resolves names in `instance`.
     pub(crate) fn client_in(&self, instance: &str) -> Result<Client, CliError> {
-        GlobalArgs { instance: Some(instance.to_owned()), ..self.clone() }.client_to(self.addrs())
+        Self { instance: Some(instance.to_owned()), ..self.clone() }.client_to(self.addrs())
     }
 
     /// Returns a separate client for each configured node address.

@@ -9,12 +9,12 @@ pub(crate) struct CanonicalEncoder(Vec<u8>);
 
 impl CanonicalEncoder {
     /// Starts an encoding with a domain separation label.
-    pub(crate) fn new(label: &str) -> CanonicalEncoder {
-        CanonicalEncoder(Vec::new()).bytes(label.as_bytes())
+    pub(crate) fn new(label: &str) -> Self {
+        Self(Vec::new()).bytes(label.as_bytes())
     }
 
     /// Adds a variable-length field. Callers must limit external input to far below 4 GiB.
-    pub(crate) fn bytes(mut self, field: &[u8]) -> CanonicalEncoder {
+    pub(crate) fn bytes(mut self, field: &[u8]) -> Self {
         let len =
             u32::try_from(field.len()).expect("authenticated fields are bounded by limits.rs");
         self.0.reserve(4 + field.len());
@@ -24,22 +24,22 @@ impl CanonicalEncoder {
     }
 
     /// Adds an id.
-    pub(crate) fn uuid(self, field: Uuid) -> CanonicalEncoder {
+    pub(crate) fn uuid(self, field: Uuid) -> Self {
         self.bytes(field.as_bytes())
     }
 
     /// Adds a one-byte integer field.
-    pub(crate) fn u8(self, field: u8) -> CanonicalEncoder {
+    pub(crate) fn u8(self, field: u8) -> Self {
         self.bytes(&[field])
     }
 
     /// Adds a number, big endian.
-    pub(crate) fn u32(self, field: u32) -> CanonicalEncoder {
+    pub(crate) fn u32(self, field: u32) -> Self {
         self.bytes(&field.to_be_bytes())
     }
 
     /// Adds a number, big endian.
-    pub(crate) fn u64(self, field: u64) -> CanonicalEncoder {
+    pub(crate) fn u64(self, field: u64) -> Self {
         self.bytes(&field.to_be_bytes())
     }
 

@@ -21,15 +21,15 @@ pub struct SecretBytes(Zeroizing<Box<[u8]>>);
 
 impl SecretBytes {
     /// Generates `len` random bytes.
-    pub fn generate(entropy: &dyn Entropy, len: usize) -> SecretBytes {
-        let mut secret = SecretBytes::zeroed(len);
+    pub fn generate(entropy: &dyn Entropy, len: usize) -> Self {
+        let mut secret = Self::zeroed(len);
         entropy.fill(secret.expose_mut());
         secret
     }
 
     /// Copies `bytes`. The caller is responsible for zeroizing the original.
-    pub fn copy_from(bytes: &[u8]) -> SecretBytes {
-        SecretBytes(Zeroizing::new(Box::from(bytes)))
+    pub fn copy_from(bytes: &[u8]) -> Self {
+        Self(Zeroizing::new(Box::from(bytes)))
     }
 
     /// Returns the secret bytes. The name makes every access to a secret easy to search for.
@@ -47,8 +47,8 @@ impl SecretBytes {
         self.0.is_empty()
     }
 
-    pub(crate) fn zeroed(len: usize) -> SecretBytes {
-        SecretBytes(Zeroizing::new(vec![0; len].into_boxed_slice()))
+    pub(crate) fn zeroed(len: usize) -> Self {
+        Self(Zeroizing::new(vec![0; len].into_boxed_slice()))
     }
 
     pub(crate) fn expose_mut(&mut self) -> &mut [u8] {

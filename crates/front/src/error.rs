@@ -17,10 +17,10 @@ pub struct CallError {
 }
 
 impl From<Status> for CallError {
-    fn from(status: Status) -> CallError {
+    fn from(status: Status) -> Self {
         let info = status.get_details_error_info();
         let reason = info.as_ref().and_then(|info| parse_reason(&info.reason));
-        CallError { status, reason, facts: info.map(|info| info.metadata).unwrap_or_default() }
+        Self { status, reason, facts: info.map(|info| info.metadata).unwrap_or_default() }
     }
 }
 

@@ -24,19 +24,19 @@ pub struct InProcessClient {
 
 impl InProcessClient {
     pub(crate) fn new(routes: Routes, connection: Extensions, new_id: fn() -> Uuid) -> Self {
-        InProcessClient { routes, headers: HeaderMap::new(), connection, new_id }
+        Self { routes, headers: HeaderMap::new(), connection, new_id }
     }
 
     /// Returns this client with the header `name` set to `value`.
     #[must_use]
-    pub fn with(mut self, name: &'static str, value: HeaderValue) -> InProcessClient {
+    pub fn with(mut self, name: &'static str, value: HeaderValue) -> Self {
         self.headers.insert(name, value);
         self
     }
 
     /// Returns this client with `token` as its credential. A token that is no valid header value fails to authenticate.
     #[must_use]
-    pub fn with_token(mut self, token: &str) -> InProcessClient {
+    pub fn with_token(mut self, token: &str) -> Self {
         let value = HeaderValue::try_from(format!("Bearer {token}"));
         let mut value = value.unwrap_or(HeaderValue::from_static("Bearer"));
         value.set_sensitive(true);
@@ -46,7 +46,7 @@ impl InProcessClient {
 
     /// Returns this client with its calls scoped to an instance, given by name or id.
     #[must_use]
-    pub fn in_instance(self, instance: HeaderValue) -> InProcessClient {
+    pub fn in_instance(self, instance: HeaderValue) -> Self {
         self.with("x-conclave-instance", instance)
     }
 
@@ -71,7 +71,7 @@ impl InProcessClient {
 
     /// Returns a boxed future, so that its code is compiled in this crate and not in each front end.
     fn call_encoded(&self, path: &'static str, message: Vec<u8>) -> BoxFuture<Bytes, CallError> {
-        let InProcessClient { routes, headers, connection, .. } = self.clone();
+        let Self { routes, headers, connection, .. } = self.clone();
         let metadata = MetadataMap::from_headers(headers);
         let request = tonic::Request::from_parts(metadata, connection, message.into());
         let answer =

@@ -56,8 +56,8 @@ pub struct Router {
 
 impl Router {
     /// Creates a router that tries `front_ends` in order. `new_id` generates their random request ids.
-    pub fn new(routes: Routes, front_ends: Vec<Box<dyn FrontEnd>>, new_id: fn() -> Uuid) -> Router {
-        Router { routes, front_ends: front_ends.into(), new_id }
+    pub fn new(routes: Routes, front_ends: Vec<Box<dyn FrontEnd>>, new_id: fn() -> Uuid) -> Self {
+        Self { routes, front_ends: front_ends.into(), new_id }
     }
 
     /// Serves a request that is not gRPC. Not generic, so that it is compiled in this crate.

@@ -31,64 +31,60 @@ pub(crate) struct RestError {
 }
 
 impl RestError {
-    pub(crate) fn new(
-        status: StatusCode,
-        code: &'static str,
-        message: impl Into<String>,
-    ) -> RestError {
-        RestError { status, code, message: message.into(), next: String::new(), target: None }
+    pub(crate) fn new(status: StatusCode, code: &'static str, message: impl Into<String>) -> Self {
+        Self { status, code, message: message.into(), next: String::new(), target: None }
     }
 
-    pub(crate) fn bad(code: &'static str, message: &str) -> RestError {
-        RestError::new(StatusCode::BAD_REQUEST, code, message)
+    pub(crate) fn bad(code: &'static str, message: &str) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, code, message)
     }
 
-    pub(crate) fn conflict(code: &'static str, message: &str) -> RestError {
-        RestError::new(StatusCode::CONFLICT, code, message)
+    pub(crate) fn conflict(code: &'static str, message: &str) -> Self {
+        Self::new(StatusCode::CONFLICT, code, message)
     }
 
-    pub(crate) fn field(name: &str, sentence: &str) -> RestError {
+    pub(crate) fn field(name: &str, sentence: &str) -> Self {
         let message = format!("The field `{name}` is invalid: {sentence}");
         let target = Some(("field", name.to_owned()));
-        RestError { target, ..RestError::bad("INVALID_FIELD_ERR", &message) }
+        Self { target, ..Self::bad("INVALID_FIELD_ERR", &message) }
     }
 
-    pub(crate) fn query(name: &str, sentence: &str) -> RestError {
+    pub(crate) fn query(name: &str, sentence: &str) -> Self {
         let message = format!("The query_param '{name}' is invalid: {sentence}");
         let target = Some(("query_param", name.to_owned()));
-        RestError { target, ..RestError::bad("INVALID_QUERY_PARAM_ERR", &message) }
+        Self { target, ..Self::bad("INVALID_QUERY_PARAM_ERR", &message) }
     }
 
-    pub(crate) fn header(name: &str, sentence: &str) -> RestError {
+    pub(crate) fn header(name: &str, sentence: &str) -> Self {
         let target = Some(("header", name.to_owned()));
         let message = format!("The header `{name}` is missing or invalid: {sentence}");
-        RestError { target, ..RestError::bad("INVALID_HEADER_ERR", &message) }
+        Self { target, ..Self::bad("INVALID_HEADER_ERR", &message) }
     }
 
-    pub(crate) fn no_key() -> RestError {
-        RestError::new(StatusCode::NOT_FOUND, "KEY_NOT_FOUND_ERR", "key does not exist")
+    pub(crate) fn no_key() -> Self {
+        Self::new(StatusCode::NOT_FOUND, "KEY_NOT_FOUND_ERR", "key does not exist")
     }
 
-    pub(crate) fn gone() -> RestError {
-        RestError::new(StatusCode::GONE, "KEY_DELETED_ERR", "key is deleted")
+    pub(crate) fn gone() -> Self {
+        Self::new(StatusCode::GONE, "KEY_DELETED_ERR", "key is deleted")
     }
 
     /// Creates the error for the Conclave reason with this name, such as `KEY_STATE`.
-    pub(crate) fn because(name: &str) -> RestError {
+    pub(crate) fn because(name: &str) -> Self {
         let known = parse_reason(name).map(of_reason);
         let (status, code) = known.unwrap_or((StatusCode::CONFLICT, "REQUEST_ERR"));
-        RestError::new(status, code, format!("Conclave has refused it: {name}"))
+        Self::new(status, code, format!("Conclave has refused it: {name}"))
     }
 
     /// Creates the error for a Key Protect feature that Conclave does not implement.
-    pub(crate) fn absent(what: &str) -> RestError {
+    pub(crate) fn absent(what: &str) -> Self {
         let message = format!("Conclave does not have {what}; see docs/key-protect.md");
-        RestError::new(StatusCode::NOT_IMPLEMENTED, "NOT_IMPLEMENTED_ERR", message)
+        Self::new(StatusCode::NOT_IMPLEMENTED, "NOT_IMPLEMENTED_ERR", message)
     }
 
-    pub(crate) fn no_such_path(method: &str) -> RestError {
+    pub(crate) fn no_such_path(method: &str) -> Self {
         let message = format!("there is nothing at this path for {method}");
-        RestError::new(StatusCode::NOT_FOUND, "PATH_NOT_FOUND_ERR", message)
+        Self::new(StatusCode::NOT_FOUND, "PATH_NOT_FOUND_ERR", message)
     }
 
     /// Builds the HTTP error response. `about` summarizes the operation that failed.
@@ -117,7 +113,7 @@ impl RestError {
 
 /// Converts a failure to read the request body.
 impl From<StdError> for RestError {
-    fn from(error: StdError) -> RestError {
+    fn from(error: StdError) -> Self {
         if error.is::<LengthLimitError>() {
             return too_long();
         }
@@ -127,7 +123,7 @@ impl From<StdError> for RestError {
 
 /// Converts an error from Conclave's gRPC services.
 impl From<CallError> for RestError {
-    fn from(error: CallError) -> RestError {
+    fn from(error: CallError) -> Self {
         let Some(reason) = error.reason() else {
             let code = match error.code() {
                 Code::Unauthenticated | Code::PermissionDenied => return denied(),
@@ -137,25 +133,25 @@ impl From<CallError> for RestError {
                 Code::OutOfRange => return too_long(),
                 _ => StatusCode::INTERNAL_SERVER_ERROR,
             };
-            return RestError::new(code, "REQUEST_ERR", error.message());
+            return Self::new(code, "REQUEST_ERR", error.message());
         };
         let message = error.message();
         let refused = match (of_reason(reason), error.key_origin()) {
             ((_, ""), _) => return denied(),
-            (_, Some(KeyOrigin::Imported)) => RestError::bad("KEY_PAYLOAD_REQ_ERR", message),
-            (_, Some(_)) => RestError::bad("INVALID_QUERY_PARAM_ERR", message),
-            _ if reason == Reason::NotFound => RestError::no_key(),
+            (_, Some(KeyOrigin::Imported)) => Self::bad("KEY_PAYLOAD_REQ_ERR", message),
+            (_, Some(_)) => Self::bad("INVALID_QUERY_PARAM_ERR", message),
+            _ if reason == Reason::NotFound => Self::no_key(),
             _ if error.key_state() == Some(KeyState::Destroyed) => {
-                RestError::new(StatusCode::GONE, "KEY_DELETED_ERR", message)
+                Self::new(StatusCode::GONE, "KEY_DELETED_ERR", message)
             }
-            _ if error.is_rotation_too_early() => RestError::conflict(
+            _ if error.is_rotation_too_early() => Self::conflict(
                 "KEY_ROTATION_NOT_PERMITTED",
                 "This root key has been rotated within the last hour: Only one 'rotate' action per hour is permitted",
             ),
-            ((status, code), None) => RestError::new(status, code, message),
+            ((status, code), None) => Self::new(status, code, message),
         };
         let target = error.field().map(|name| ("field", name.to_owned()));
-        RestError { next: error.next().to_owned(), target, ..refused }
+        Self { next: error.next().to_owned(), target, ..refused }
     }
 }
 

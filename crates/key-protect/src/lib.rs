@@ -30,8 +30,8 @@ pub struct KeyProtect {
 
 impl KeyProtect {
     /// Creates the front end.
-    pub fn new(clock: Arc<dyn Clock>) -> KeyProtect {
-        KeyProtect { clock }
+    pub fn new(clock: Arc<dyn Clock>) -> Self {
+        Self { clock }
     }
 
     async fn answer(&self, mut parts: Parts, body: Body, client: InProcessClient) -> RestResult {

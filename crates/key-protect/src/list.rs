@@ -49,36 +49,36 @@ struct KeySearch {
 }
 
 impl KeyProperty {
-    fn named(name: &str) -> Option<KeyProperty> {
+    fn named(name: &str) -> Option<Self> {
         Some(match name {
-            "id" => KeyProperty::Id,
-            "state" => KeyProperty::State,
-            "extractable" => KeyProperty::Extractable,
-            "imported" => KeyProperty::Imported,
-            "creationDate" => KeyProperty::Date(|key| key.created_at.as_ref()),
-            "lastUpdateDate" => KeyProperty::Date(key_json::updated_at),
-            "lastRotateDate" => KeyProperty::Date(key_json::rotated_at),
-            "expirationDate" => KeyProperty::Date(|key| key.expires_at.as_ref()),
-            "deletionDate" => KeyProperty::Date(|key| key.deletion.as_ref()?.destroyed_at.as_ref()),
+            "id" => Self::Id,
+            "state" => Self::State,
+            "extractable" => Self::Extractable,
+            "imported" => Self::Imported,
+            "creationDate" => Self::Date(|key| key.created_at.as_ref()),
+            "lastUpdateDate" => Self::Date(key_json::updated_at),
+            "lastRotateDate" => Self::Date(key_json::rotated_at),
+            "expirationDate" => Self::Date(|key| key.expires_at.as_ref()),
+            "deletionDate" => Self::Date(|key| key.deletion.as_ref()?.destroyed_at.as_ref()),
             _ => return None,
         })
     }
 
     fn compare(self, a: &v1::Key, b: &v1::Key) -> Ordering {
         match self {
-            KeyProperty::Id => a.id.cmp(&b.id),
-            KeyProperty::State => state(a).cmp(&state(b)),
-            KeyProperty::Extractable => a.exportable.cmp(&b.exportable),
-            KeyProperty::Imported => a.origin.cmp(&b.origin),
-            KeyProperty::Date(of) => of(a).map(millis).cmp(&of(b).map(millis)),
+            Self::Id => a.id.cmp(&b.id),
+            Self::State => state(a).cmp(&state(b)),
+            Self::Extractable => a.exportable.cmp(&b.exportable),
+            Self::Imported => a.origin.cmp(&b.origin),
+            Self::Date(of) => of(a).map(millis).cmp(&of(b).map(millis)),
         }
     }
 }
 
 impl KeyListQuery {
-    pub(crate) fn read(asked: &RestRequest) -> Result<KeyListQuery, RestError> {
+    pub(crate) fn read(asked: &RestRequest) -> Result<Self, RestError> {
         let of = |name| asked.query(name);
-        KeyListQuery::parse(of("state"), of("extractable"), of("filter"), of("search"), of("sort"))
+        Self::parse(of("state"), of("extractable"), of("filter"), of("search"), of("sort"))
     }
 
     fn parse(
@@ -87,8 +87,8 @@ impl KeyListQuery {
         filter: Option<&str>,
         search: Option<&str>,
         sort: Option<&str>,
-    ) -> Result<KeyListQuery, RestError> {
-        let mut wanted = KeyListQuery::default();
+    ) -> Result<Self, RestError> {
+        let mut wanted = Self::default();
         let clauses = filter.unwrap_or_default().split_whitespace().map(|clause| {
             let wrong = || RestError::query("filter", "name=value is needed, separated by blanks");
             clause.split_once('=').ok_or_else(wrong)
@@ -182,9 +182,9 @@ impl KeyListQuery {
 impl KeyPropertyFilter {
     fn passes(&self, key: &v1::Key) -> bool {
         match self {
-            KeyPropertyFilter::Extractable(wanted) => key.exportable == *wanted,
-            KeyPropertyFilter::Date(of, None) => of(key).is_none(),
-            KeyPropertyFilter::Date(of, Some((compare, than))) => {
+            Self::Extractable(wanted) => key.exportable == *wanted,
+            Self::Date(of, None) => of(key).is_none(),
+            Self::Date(of, Some((compare, than))) => {
                 of(key).map(millis).is_some_and(|date| compare(&date, than))
             }
         }
@@ -193,8 +193,8 @@ impl KeyPropertyFilter {
 
 impl KeySearch {
     /// Parses a search: prefixes in any order, then the search string. Ignores the trailing comma one client adds.
-    fn parse(given: &str) -> KeySearch {
-        let (mut search, mut rest) = (KeySearch::default(), given.trim_end_matches(','));
+    fn parse(given: &str) -> Self {
+        let (mut search, mut rest) = (Self::default(), given.trim_end_matches(','));
         while let Some((prefix, after)) = rest.split_once(':') {
             match prefix {
                 "not" => search.not = true,

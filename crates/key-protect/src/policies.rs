@@ -24,8 +24,8 @@ pub(crate) struct KeyPolicies {
 }
 
 impl KeyPolicies {
-    pub(crate) fn read(given: &JsonObject) -> Result<KeyPolicies, RestError> {
-        let mut read = KeyPolicies::default();
+    pub(crate) fn read(given: &JsonObject) -> Result<Self, RestError> {
+        let mut read = Self::default();
         if let Some(rotation) = given.object("rotation")? {
             let months = rotation.number("interval_month")?;
             let sentence = "must be: an integer between 1 and 12 (inclusive)";

@@ -76,7 +76,7 @@ impl RestRequest {
         body: Body,
         mut caller: InProcessClient,
         clock: Arc<dyn Clock>,
-    ) -> Result<RestRequest, RestError> {
+    ) -> Result<Self, RestError> {
         let body = Limited::new(body, MAX_MESSAGE).collect().await?.to_bytes();
         let Parts { method, uri, headers, .. } = parts;
         let path = path_segments(uri.path().strip_prefix("/api/v2").unwrap_or(uri.path()));
@@ -89,7 +89,7 @@ impl RestRequest {
         if let Some(instance) = headers.get(INSTANCE) {
             caller = caller.in_instance(instance.clone());
         }
-        Ok(RestRequest { method, path, query, headers, body, caller, clock })
+        Ok(Self { method, path, query, headers, body, caller, clock })
     }
 
     /// Fetches a key by id or alias, with the request's credentials.
@@ -232,8 +232,8 @@ impl JsonObject {
         Ok(self.typed(name, "a list of texts", texts)?.unwrap_or_default())
     }
 
-    pub(crate) fn object(&self, name: &str) -> Result<Option<JsonObject>, RestError> {
-        self.typed(name, "an object", |value| value.as_object().cloned().map(JsonObject))
+    pub(crate) fn object(&self, name: &str) -> Result<Option<Self>, RestError> {
+        self.typed(name, "an object", |value| value.as_object().cloned().map(Self))
     }
 
     /// Decodes a Base64 field. The error does not echo the field's content.

@@ -67,8 +67,8 @@ pub enum ClockRate {
 impl ClockRate {
     pub(crate) fn number(self) -> u32 {
         match self {
-            ClockRate::Real => 1,
-            ClockRate::Development(rate) => rate.max(1),
+            Self::Real => 1,
+            Self::Development(rate) => rate.max(1),
         }
     }
 }

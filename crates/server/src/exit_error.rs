@@ -20,41 +20,41 @@ pub struct ExitError {
 
 impl ExitError {
     /// Creates a general failure. `message` states the problem and `next` the suggested fix.
-    pub fn refused(message: impl fmt::Display, next: impl fmt::Display) -> ExitError {
+    pub fn refused(message: impl fmt::Display, next: impl fmt::Display) -> Self {
         let text = format!("error: {message}\nnext: {next}");
-        ExitError { text, code: exit::FAILED, lost: None }
+        Self { text, code: exit::FAILED, lost: None }
     }
 
     /// Like [`ExitError::refused`], but with the exit code for invalid usage.
-    pub fn usage(message: impl fmt::Display, next: impl fmt::Display) -> ExitError {
-        ExitError { code: exit::USAGE, ..ExitError::refused(message, next) }
+    pub fn usage(message: impl fmt::Display, next: impl fmt::Display) -> Self {
+        Self { code: exit::USAGE, ..Self::refused(message, next) }
     }
 
     /// Creates a failure that no configuration change can fix.
-    pub fn fatal(message: impl fmt::Display, next: impl fmt::Display) -> ExitError {
-        ExitError { code: exit::FATAL, ..ExitError::refused(message, next) }
+    pub fn fatal(message: impl fmt::Display, next: impl fmt::Display) -> Self {
+        Self { code: exit::FATAL, ..Self::refused(message, next) }
     }
 
     /// Marks the failure as caused by corrupt data. `what` describes the corruption.
-    pub fn with_lost(self, lost: DataLossKind, what: String) -> ExitError {
-        ExitError { lost: Some((lost, what)), ..self }
+    pub fn with_lost(self, lost: DataLossKind, what: String) -> Self {
+        Self { lost: Some((lost, what)), ..self }
     }
 
     /// Creates the failure for a data directory that cannot be opened.
-    pub fn data_dir(error: &OpenError) -> ExitError {
+    pub fn data_dir(error: &OpenError) -> Self {
         let lost = error.lost().map(|lost| (lost, error.to_string()));
-        ExitError { lost, ..ExitError::refused(error, error.next()) }
+        Self { lost, ..Self::refused(error, error.next()) }
     }
 }
 
 impl From<conclave_client::Error> for ExitError {
-    fn from(error: conclave_client::Error) -> ExitError {
+    fn from(error: conclave_client::Error) -> Self {
         let next = if error.next.is_empty() {
             String::new()
         } else {
             format!("\nnext: {}", with_cli_names(&error.next))
         };
-        ExitError {
+        Self {
             text: format!("error[{}]: {}{next}", error.reason, error.message),
             code: conclave_cli::exit::of(&error),
             lost: None,
@@ -63,8 +63,8 @@ impl From<conclave_client::Error> for ExitError {
 }
 
 impl From<ConfigErrors> for ExitError {
-    fn from(errors: ConfigErrors) -> ExitError {
-        ExitError { text: errors.to_string(), code: exit::USAGE, lost: None }
+    fn from(errors: ConfigErrors) -> Self {
+        Self { text: errors.to_string(), code: exit::USAGE, lost: None }
     }
 }
 

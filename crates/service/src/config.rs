@@ -58,8 +58,8 @@ impl std::fmt::Debug for TlsReloadHook {
 
 impl ApiConfig {
     /// Returns a minimal configuration: no rate limits, and no connections to external services.
-    pub fn new(cluster_name: impl Into<String>, node_id: u32) -> ApiConfig {
-        ApiConfig {
+    pub fn new(cluster_name: impl Into<String>, node_id: u32) -> Self {
+        Self {
             cluster_name: cluster_name.into(),
             node_id,
             development: false,

@@ -51,10 +51,10 @@ pub struct Metrics {
 }
 
 impl Default for Metrics {
-    fn default() -> Metrics {
+    fn default() -> Self {
         let mut counted = Registry::with_prefix(PREFIX);
         let operations = Family::<OutcomeLabels, Histogram, _>::new_with_constructor(times);
-        let metrics = Metrics {
+        let metrics = Self {
             operations: Operation::ALL.map(|operation| {
                 let labels = |verdict| labels("operation", operation.as_str(), verdict);
                 let histogram = |verdict| operations.get_or_create_owned(&labels(verdict));
@@ -92,7 +92,7 @@ impl Default for Metrics {
         counted.register("uses_uncounted", help, metrics.uses_uncounted.clone());
         let help = "Attempts of this node to tell somebody of events that failed";
         counted.register("notices_failed", help, metrics.notices_failed.clone());
-        Metrics { counted, ..metrics }
+        Self { counted, ..metrics }
     }
 }
 

@@ -98,10 +98,8 @@ impl OpenError {
     /// Returns the kind of data lost, or `None` if the error is not caused by corruption.
     pub fn lost(&self) -> Option<DataLossKind> {
         match self {
-            OpenError::Damaged { lost, .. } => Some(*lost),
-            OpenError::Database { source: redb::Error::Corrupted(_), .. } => {
-                Some(DataLossKind::State)
-            }
+            Self::Damaged { lost, .. } => Some(*lost),
+            Self::Database { source: redb::Error::Corrupted(_), .. } => Some(DataLossKind::State),
             _ => None,
         }
     }
@@ -109,21 +107,19 @@ impl OpenError {
     /// Returns the suggested next step for the operator.
     pub fn next(&self) -> String {
         match self {
-            OpenError::Io { kind, .. } => format!(
+            Self::Io { kind, .. } => format!(
                 "check that the path exists, is a {kind} and belongs to the user that runs the node"
             ),
-            OpenError::Database { .. } => format!(
+            Self::Database { .. } => format!(
                 "if it is open already, stop the other process; otherwise the file is damaged: check the disk; if it stays so, {LOST_NODE}"
             ),
-            OpenError::Damaged { .. } => format!("check the disk; if it stays so, {LOST_NODE}"),
-            OpenError::NewerFormat { .. } => "start the release that wrote it".to_owned(),
-            OpenError::OlderFormat { .. } => {
+            Self::Damaged { .. } => format!("check the disk; if it stays so, {LOST_NODE}"),
+            Self::NewerFormat { .. } => "start the release that wrote it".to_owned(),
+            Self::OlderFormat { .. } => {
                 "start the version that wrote it, or begin with an empty `data_dir`".to_owned()
             }
-            OpenError::Locked { .. } => {
-                "stop that process or configure another `data_dir`".to_owned()
-            }
-            OpenError::Permissions { path, allowed, .. } => {
+            Self::Locked { .. } => "stop that process or configure another `data_dir`".to_owned(),
+            Self::Permissions { path, allowed, .. } => {
                 format!("run: chmod {allowed:o} '{path}'")
             }
         }
@@ -133,21 +129,18 @@ impl OpenError {
     pub(crate) fn file<E: Into<io::Error>>(
         file: &str,
         action: &'static str,
-    ) -> impl FnOnce(E) -> OpenError {
+    ) -> impl FnOnce(E) -> Self {
         let kind = "regular file";
-        move |error| OpenError::Io { file: file.to_owned(), action, kind, source: error.into() }
+        move |error| Self::Io { file: file.to_owned(), action, kind, source: error.into() }
     }
 
     /// Returns a closure for `map_err` that wraps an I/O error on a directory.
-    pub(crate) fn directory(
-        name: &str,
-        action: &'static str,
-    ) -> impl FnOnce(io::Error) -> OpenError {
-        move |source| OpenError::Io { file: name.to_owned(), action, kind: "directory", source }
+    pub(crate) fn directory(name: &str, action: &'static str) -> impl FnOnce(io::Error) -> Self {
+        move |source| Self::Io { file: name.to_owned(), action, kind: "directory", source }
     }
 
     /// Returns a closure for `map_err` that wraps a redb error on a file.
-    pub(crate) fn database<E: Into<redb::Error>>(file: &str) -> impl FnOnce(E) -> OpenError {
-        move |source| OpenError::Database { file: file.to_owned(), source: source.into() }
+    pub(crate) fn database<E: Into<redb::Error>>(file: &str) -> impl FnOnce(E) -> Self {
+        move |source| Self::Database { file: file.to_owned(), source: source.into() }
     }
 }

@@ -34,13 +34,13 @@ pub struct FatalPanicPayload(
 
 impl FatalHook {
     /// Wraps `hook`, which receives the reason and, if data is corrupt, the kind of loss.
-    pub fn new(hook: impl Fn(&str, Option<DataLossKind>) + Send + Sync + 'static) -> FatalHook {
+    pub fn new(hook: impl Fn(&str, Option<DataLossKind>) + Send + Sync + 'static) -> Self {
         let inner = FatalHookState {
             turn: Mutex::new(()),
             raised: AtomicBool::new(false),
             hook: Box::new(hook),
         };
-        FatalHook { inner: Arc::new(inner) }
+        Self { inner: Arc::new(inner) }
     }
 
     /// Invokes the hook with `reason` on the first call only; later errors are consequences of the first. Concurrent

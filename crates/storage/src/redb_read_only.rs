@@ -136,11 +136,11 @@ struct InMemoryWrites {
 }
 
 impl CopyOnWriteFile {
-    fn open(path: &Path) -> io::Result<CopyOnWriteFile> {
+    fn open(path: &Path) -> io::Result<Self> {
         let file = File::open(path)?;
         let len = file.metadata()?.len();
         let changes = Mutex::new(InMemoryWrites { len, kept_len: len, writes: Vec::new() });
-        Ok(CopyOnWriteFile { file, changes })
+        Ok(Self { file, changes })
     }
 }
 

@@ -61,8 +61,8 @@ impl EventsService {
         mutations: Arc<MutationPipeline>,
         key_use: Arc<KeyUseAuthorizer>,
         tests: Arc<SubscriptionTestLimiter>,
-    ) -> EventsService {
-        EventsService { ctx, entropy, mutations, key_use, tests }
+    ) -> Self {
+        Self { ctx, entropy, mutations, key_use, tests }
     }
 
     async fn add_subscription(

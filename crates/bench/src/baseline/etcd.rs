@@ -92,14 +92,14 @@ impl EtcdBaseline {
     ///
     /// # Errors
     /// etcd cannot be started, or elects no leader in time.
-    pub async fn start(program: &Path, disk: &Path) -> Result<EtcdBaseline, Error> {
+    pub async fn start(program: &Path, disk: &Path) -> Result<Self, Error> {
         let folder = tempfile::Builder::new().prefix("bench-etcd-").tempdir_in(disk);
         let folder = folder.map_err(not_started)?;
         let mut clients = free_addresses(2 * NODES).map_err(not_started)?;
         let peers = clients.split_off(NODES);
         let plan = EtcdLaunchConfig { program: program.to_owned(), clients, peers, folder };
         let nodes = (0..NODES).map(|number| plan.spawn(number)).collect::<Result<_, _>>()?;
-        let mut etcd = EtcdBaseline { leader: Vec::new(), nodes, plan };
+        let mut etcd = Self { leader: Vec::new(), nodes, plan };
         let address = etcd.plan.clients[etcd.leader().await?];
         for _ in 0..CONNECTIONS {
             etcd.leader.push(connect(address).await?);

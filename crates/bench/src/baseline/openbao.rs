@@ -55,7 +55,7 @@ pub(crate) fn program() -> Option<PathBuf> {
 
 impl OpenBaoBaseline {
     /// Starts a single in-memory OpenBao development server with a `transit` key for encryption.
-    pub(crate) async fn in_memory(program: &Path) -> Result<OpenBaoBaseline, Error> {
+    pub(crate) async fn in_memory(program: &Path) -> Result<Self, Error> {
         let folder = tempfile::tempdir().map_err(|error| failed(&error))?;
         let address = free_addresses(1).map_err(|error| failed(&error))?[0];
         let options = [
@@ -74,12 +74,12 @@ impl OpenBaoBaseline {
         until_done(&channels[0], "/v1/sys/mounts/transit", &token, mount).await?;
         until_done(&channels[0], "/v1/transit/keys/bench", &token, "{}").await?;
         let does = OpenBaoOperation::Encrypt;
-        Ok(OpenBaoBaseline { channels, token, does, servers, _folder: folder })
+        Ok(Self { channels, token, does, servers, _folder: folder })
     }
 
     /// Starts a three-node OpenBao cluster with Raft storage under `disk`, the directory of a Conclave development
     /// cluster, and reuses that cluster's certificates.
-    pub(crate) async fn replicated(program: &Path, disk: &Path) -> Result<OpenBaoBaseline, Error> {
+    pub(crate) async fn replicated(program: &Path, disk: &Path) -> Result<Self, Error> {
         let folder = tempfile::Builder::new().prefix("bench-bao-").tempdir_in(disk);
         let folder = folder.map_err(|error| failed(&error))?;
         let mut clients = free_addresses(2 * NODES).map_err(|error| failed(&error))?;
@@ -123,7 +123,7 @@ impl OpenBaoBaseline {
         }
         until_done(&channels[0], "/v1/sys/mounts/kv", &token, r#"{"type":"kv"}"#).await?;
         let does = OpenBaoOperation::Put;
-        Ok(OpenBaoBaseline { channels, token, does, servers, _folder: folder })
+        Ok(Self { channels, token, does, servers, _folder: folder })
     }
 
     pub(crate) fn pids(&self) -> Vec<i32> {

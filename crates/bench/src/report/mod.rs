@@ -57,8 +57,8 @@ pub struct ReportRow {
 }
 
 impl BenchReport {
-    pub(crate) fn new(machine: MachineInfo, commit: &str, rounds: &[RoundSamples]) -> BenchReport {
-        BenchReport {
+    pub(crate) fn new(machine: MachineInfo, commit: &str, rounds: &[RoundSamples]) -> Self {
+        Self {
             machine,
             commit: commit.to_owned(),
             rounds: rounds.iter().map(all_of).collect(),
@@ -121,25 +121,25 @@ impl RowMetric {
     fn of(self, sample: &MeasurementSample) -> Option<f64> {
         let calls = Some(sample.calls as f64).filter(|calls| *calls > 0.0);
         match self {
-            RowMetric::Rate => Some(sample.rate()),
-            RowMetric::Median => Some(sample.median_us),
-            RowMetric::P99 => Some(sample.p99_us),
-            RowMetric::Cpu => Some(1e6 * sample.cost.cpu_s? / calls?),
-            RowMetric::PerCpuSecond => Some(calls? / sample.cost.cpu_s.filter(|cpu| *cpu > 0.0)?),
-            RowMetric::CpuPercent => Some(100.0 * sample.cost.most_cpu_s? / sample.seconds),
-            RowMetric::Memory => Some(sample.cost.most_memory? as f64 / f64::from(1 << 20)),
-            RowMetric::Syncs => Some(sample.syncs? as f64 / calls?),
+            Self::Rate => Some(sample.rate()),
+            Self::Median => Some(sample.median_us),
+            Self::P99 => Some(sample.p99_us),
+            Self::Cpu => Some(1e6 * sample.cost.cpu_s? / calls?),
+            Self::PerCpuSecond => Some(calls? / sample.cost.cpu_s.filter(|cpu| *cpu > 0.0)?),
+            Self::CpuPercent => Some(100.0 * sample.cost.most_cpu_s? / sample.seconds),
+            Self::Memory => Some(sample.cost.most_memory? as f64 / f64::from(1 << 20)),
+            Self::Syncs => Some(sample.syncs? as f64 / calls?),
         }
     }
 
     fn unit(self) -> &'static str {
         match self {
-            RowMetric::Rate => "1/s",
-            RowMetric::Median | RowMetric::P99 | RowMetric::Cpu => "us",
-            RowMetric::PerCpuSecond => "1/cpu-s",
-            RowMetric::CpuPercent => "%",
-            RowMetric::Memory => "MiB",
-            RowMetric::Syncs => "syncs",
+            Self::Rate => "1/s",
+            Self::Median | Self::P99 | Self::Cpu => "us",
+            Self::PerCpuSecond => "1/cpu-s",
+            Self::CpuPercent => "%",
+            Self::Memory => "MiB",
+            Self::Syncs => "syncs",
         }
     }
 }

@@ -121,10 +121,10 @@ struct AuditExportFile {
 }
 
 impl AuditExportFile {
-    fn create(folder: &Path, node: u32, thread: u32) -> std::io::Result<AuditExportFile> {
+    fn create(folder: &Path, node: u32, thread: u32) -> std::io::Result<Self> {
         let name = file_name(node, thread);
         let file = BufWriter::new(File::create_new(folder.join(&name))?);
-        Ok(AuditExportFile { name, file, count: 0 })
+        Ok(Self { name, file, count: 0 })
     }
 }
 

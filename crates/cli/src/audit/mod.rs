@@ -68,7 +68,7 @@ struct AuditFilterArgs {
 impl AuditSubcommand {
     /// Whether the command runs until it is interrupted (`audit tail --follow`).
     pub(crate) fn runs_until_interrupted(&self) -> bool {
-        matches!(self, AuditSubcommand::Tail(args) if args.follow)
+        matches!(self, Self::Tail(args) if args.follow)
     }
 }
 
@@ -116,8 +116,8 @@ fn parse_since(text: &str) -> Result<SinceArg, String> {
 impl SinceArg {
     fn time(self) -> Timestamp {
         match self {
-            SinceArg::At(time) => time,
-            SinceArg::Ago(seconds) => {
+            Self::At(time) => time,
+            Self::Ago(seconds) => {
                 let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
                 let then = now.as_secs().saturating_sub(seconds);
                 Timestamp { seconds: i64::try_from(then).unwrap_or_default(), nanos: 0 }

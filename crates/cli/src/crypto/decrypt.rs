@@ -75,7 +75,7 @@ pub(super) enum CiphertextInput {
 }
 
 impl CiphertextInput {
-    pub(super) async fn read(input: Input) -> Result<CiphertextInput, CliError> {
+    pub(super) async fn read(input: Input) -> Result<Self, CliError> {
         let (start, rest) = match input.start(MAX_TEXT).await? {
             InputPrefix::Whole(bytes) => (bytes, Input::empty()),
             InputPrefix::Partial(bytes, rest) if Form::of(&bytes) == Some(Form::Stream) => {
@@ -90,13 +90,13 @@ impl CiphertextInput {
             }
         };
         let (envelope, form) = match Form::of(&start) {
-            Some(Form::Stream) => return Ok(CiphertextInput::Stream(start, rest)),
+            Some(Form::Stream) => return Ok(Self::Stream(start, rest)),
             Some(Form::Binary) => (start.to_vec(), Form::Binary),
             Some(Form::Text) => (envelope_of_text(&start)?, Form::Text),
             None => return Err(invalid(UNKNOWN_FORM)),
         };
         Envelope::decode(&envelope).map_err(|error| invalid(&error.to_string()))?;
-        Ok(CiphertextInput::Envelope(envelope, form))
+        Ok(Self::Envelope(envelope, form))
     }
 }
 
@@ -189,7 +189,7 @@ enum PlaintextBufferState {
 impl PlaintextBuffer {
     fn new() -> Self {
         let room = Zeroizing::new(Vec::with_capacity(MAX_PLAINTEXT));
-        PlaintextBuffer(Arc::new(Mutex::new(PlaintextBufferState::Fits(room))))
+        Self(Arc::new(Mutex::new(PlaintextBufferState::Fits(room))))
     }
 
     /// Takes the buffered plaintext; `None` if it exceeded the limit.

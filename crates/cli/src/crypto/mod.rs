@@ -54,26 +54,24 @@ impl OutputTarget {
     /// Opens the output file, if any. Call before the request, so that a bad path fails before there is a result.
     fn open(path: Option<&std::path::Path>) -> Result<Self, CliError> {
         Ok(match path {
-            Some(path) => {
-                OutputTarget::File(AtomicOutputFile::create(path, OverwritePolicy::Replace)?)
-            }
-            None => OutputTarget::Stdout,
+            Some(path) => Self::File(AtomicOutputFile::create(path, OverwritePolicy::Replace)?),
+            None => Self::Stdout,
         })
     }
 
     /// Returns a writer to the destination that can be moved to another thread.
     fn writer(&self) -> Result<Box<dyn Write + Send>, CliError> {
         Ok(match self {
-            OutputTarget::File(file) => Box::new(file.handle()?),
-            OutputTarget::Stdout => Box::new(std::io::stdout()),
+            Self::File(file) => Box::new(file.handle()?),
+            Self::Stdout => Box::new(std::io::stdout()),
         })
     }
 
     /// Writes all of `bytes` and finishes.
     fn put(mut self, bytes: &[u8]) -> Result<(), CliError> {
         match &mut self {
-            OutputTarget::File(file) => file.write(bytes)?,
-            OutputTarget::Stdout => output::to_stdout(bytes).map_err(|error| {
+            Self::File(file) => file.write(bytes)?,
+            Self::Stdout => output::to_stdout(bytes).map_err(|error| {
                 let text = format!("cannot write to stdout: {error}");
                 Error::new(Reason::LocalFile, text, "give a file with --out")
             })?,
@@ -83,7 +81,7 @@ impl OutputTarget {
 
     /// Syncs the temporary file and renames it to its final path. Does nothing for stdout.
     fn finish(self) -> Result<(), CliError> {
-        if let OutputTarget::File(file) = self {
+        if let Self::File(file) = self {
             file.finish(OverwritePolicy::Replace)?;
         }
         Ok(())

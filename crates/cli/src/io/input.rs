@@ -34,7 +34,7 @@ impl Input {
     /// Opens `path`; stdin if there is none or it is `-`.
     pub(crate) fn open(path: Option<&Path>) -> Result<Self, CliError> {
         let Some(path) = path.filter(|path| *path != Path::new("-")) else {
-            return Ok(Input {
+            return Ok(Self {
                 source: Box::new(io::stdin()),
                 name: "stdin".to_owned(),
                 length: None,
@@ -47,12 +47,12 @@ impl Input {
             return Err(CliError::file(path, "read", &"it is a directory"));
         }
         let length = found.is_file().then_some(found.len());
-        Ok(Input { source: Box::new(file), name: path.display().to_string(), length })
+        Ok(Self { source: Box::new(file), name: path.display().to_string(), length })
     }
 
     /// Returns an empty input.
     pub(crate) fn empty() -> Self {
-        Input { source: Box::new(io::empty()), name: "nothing".to_owned(), length: None }
+        Self { source: Box::new(io::empty()), name: "nothing".to_owned(), length: None }
     }
 
     /// Reads the whole input if it has at most `limit` bytes; otherwise returns its first bytes and the remainder.

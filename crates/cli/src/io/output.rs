@@ -32,17 +32,17 @@ impl CommandOutput {
         if !text.is_empty() && !text.ends_with('\n') {
             text.push('\n');
         }
-        CommandOutput { json: Some(json), text, code: exit::DONE }
+        Self { json: Some(json), text, code: exit::DONE }
     }
 
     /// Creates an empty result for a command that has already written its own output.
     pub(crate) fn written() -> Self {
-        CommandOutput { json: None, text: String::new(), code: exit::DONE }
+        Self { json: None, text: String::new(), code: exit::DONE }
     }
 
     /// Returns the same result with exit code `code` instead of [`exit::DONE`].
     pub(crate) fn with_code(self, code: u8) -> Self {
-        CommandOutput { code, ..self }
+        Self { code, ..self }
     }
 
     /// The exit code.

@@ -42,7 +42,7 @@ impl AtomicOutputFile {
             .suffix(".tmp")
             .tempfile_in(directory(target))
             .map_err(|error| CliError::file(target, "written", &error))?;
-        Ok(AtomicOutputFile { temporary, target: target.to_owned() })
+        Ok(Self { temporary, target: target.to_owned() })
     }
 
     /// Returns the path of the temporary file.
@@ -78,7 +78,7 @@ impl AtomicOutputFile {
     /// Syncs the file and renames it to its final path. With [`OverwritePolicy::Keep`], fails if that path has been created in
     /// the meantime.
     pub(crate) fn finish(self, existing: OverwritePolicy) -> Result<PathBuf, CliError> {
-        let AtomicOutputFile { temporary, target } = self;
+        let Self { temporary, target } = self;
         let failed = |error: &dyn std::fmt::Display| CliError::file(&target, "written", error);
         temporary.as_file().sync_all().map_err(|error| failed(&error))?;
         match existing {

@@ -46,7 +46,7 @@ impl NoEchoGuard {
         hidden.local_modes.remove(LocalModes::ECHO);
         hidden.local_modes.insert(LocalModes::ECHONL);
         tcsetattr(io::stdin(), OptionalActions::Flush, &hidden).map_err(failed)?;
-        Ok(NoEchoGuard { before })
+        Ok(Self { before })
     }
 }
 

@@ -44,7 +44,7 @@ pub(super) struct KeyAttributeArgs {
 
 impl CreateArgs {
     pub(super) fn request(self, globals: &GlobalArgs) -> v1::CreateKeyRequest {
-        let CreateArgs { new, rotate_every } = self;
+        let Self { new, rotate_every } = self;
         v1::CreateKeyRequest {
             request_id: globals.request_id(),
             alias: new.alias.unwrap_or_default(),

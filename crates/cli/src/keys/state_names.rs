@@ -38,11 +38,11 @@ pub(super) enum KeyStateArg {
 impl From<KeyStateArg> for KeyState {
     fn from(state: KeyStateArg) -> Self {
         match state {
-            KeyStateArg::Enabled => KeyState::Enabled,
-            KeyStateArg::Disabled => KeyState::Disabled,
-            KeyStateArg::Deactivated => KeyState::Deactivated,
-            KeyStateArg::PendingDeletion => KeyState::PendingDeletion,
-            KeyStateArg::Destroyed => KeyState::Destroyed,
+            KeyStateArg::Enabled => Self::Enabled,
+            KeyStateArg::Disabled => Self::Disabled,
+            KeyStateArg::Deactivated => Self::Deactivated,
+            KeyStateArg::PendingDeletion => Self::PendingDeletion,
+            KeyStateArg::Destroyed => Self::Destroyed,
         }
     }
 }

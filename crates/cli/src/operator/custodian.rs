@@ -27,11 +27,8 @@ pub(super) struct CustodianClient {
 }
 
 impl CustodianClient {
-    pub(super) fn new(
-        globals: &GlobalArgs,
-        offline: OfflineRunner,
-    ) -> Result<CustodianClient, CliError> {
-        Ok(CustodianClient { client: globals.client_without_login()?, offline })
+    pub(super) fn new(globals: &GlobalArgs, offline: OfflineRunner) -> Result<Self, CliError> {
+        Ok(Self { client: globals.client_without_login()?, offline })
     }
 
     pub(super) async fn seal(&self) -> Result<v1::SealStatus, CliError> {

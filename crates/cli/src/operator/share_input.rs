@@ -122,10 +122,7 @@ struct TypedShareLines {
 
 impl TypedShareLines {
     fn new() -> Self {
-        TypedShareLines {
-            lines: std::array::from_fn(|_| Zeroizing::new(String::new())),
-            wrong: None,
-        }
+        Self { lines: std::array::from_fn(|_| Zeroizing::new(String::new())), wrong: None }
     }
 
     /// Returns the index of the line to type next.
@@ -180,7 +177,7 @@ impl TypedShareLines {
             }
             E::Header | E::Version | E::HeaderNumbers => self.clear(0),
             E::TooLong | E::LineCount { .. } | E::HeaderCheck | E::Whole | E::Index => {
-                *self = TypedShareLines::new();
+                *self = Self::new();
             }
         }
         format!("{error}.")

@@ -26,7 +26,7 @@ impl ShareFiles {
                 OverwritePolicy::Keep,
             )
         };
-        Ok(ShareFiles { files: (1..=count).map(open).collect::<Result<_, _>>()? })
+        Ok(Self { files: (1..=count).map(open).collect::<Result<_, _>>()? })
     }
 
     /// Writes each share to its file. If one write fails, the files already written are removed.

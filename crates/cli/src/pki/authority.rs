@@ -74,7 +74,7 @@ impl ClusterCa {
         }
         let der = section.contents.clone().into();
         let issuer = Issuer::from_ca_cert_der(&der, key).map_err(|error| internal(&error))?;
-        Ok(ClusterCa { cluster, issuer, ends_s })
+        Ok(Self { cluster, issuer, ends_s })
     }
 }
 

@@ -58,18 +58,18 @@ impl CertificateSubject {
     fn names(&self, cluster: &str) -> Result<(String, CertName), Error> {
         let cluster = cluster.to_owned();
         match self {
-            CertificateSubject::Node { id: 0, .. } => Err(wrong("node ids start from 1")),
-            CertificateSubject::Node { hosts, .. } if hosts.is_empty() => {
+            Self::Node { id: 0, .. } => Err(wrong("node ids start from 1")),
+            Self::Node { hosts, .. } if hosts.is_empty() => {
                 Err(wrong("a node needs at least one host"))
             }
-            CertificateSubject::Node { id, .. } => {
+            Self::Node { id, .. } => {
                 Ok((format!("node-{id}"), CertName::Node { cluster, id: *id }))
             }
-            CertificateSubject::Operator(name) => {
+            Self::Operator(name) => {
                 checked_name(name)?;
                 Ok((name.clone(), CertName::Operator { cluster, name: name.clone() }))
             }
-            CertificateSubject::Principal(name) => {
+            Self::Principal(name) => {
                 checked_name(name)?;
                 Ok((name.clone(), CertName::Principal { cluster, name: name.clone() }))
             }

@@ -39,8 +39,8 @@ impl Caller {
     /// The principal id used in the idempotency table and the audit log.
     pub fn principal(&self) -> PrincipalId {
         match self {
-            Caller::Principal { principal, .. } => *principal,
-            Caller::Operator { .. } | Caller::Custodian | Caller::Cluster => PrincipalId::NOBODY,
+            Self::Principal { principal, .. } => *principal,
+            Self::Operator { .. } | Self::Custodian | Self::Cluster => PrincipalId::NOBODY,
         }
     }
 }
@@ -80,7 +80,7 @@ impl CredentialRef {
     /// The groups that a JWT asserts; empty for other credentials.
     pub(crate) fn asserted(&self) -> BTreeSet<String> {
         match self {
-            CredentialRef::Subject { groups, .. } => groups.clone(),
+            Self::Subject { groups, .. } => groups.clone(),
             _ => BTreeSet::new(),
         }
     }

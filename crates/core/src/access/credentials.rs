@@ -29,9 +29,9 @@ impl Credential {
     /// The credential's id, which belongs to at most one principal.
     pub fn id(&self) -> String {
         match self {
-            Credential::Certificate(uri) => uri.clone(),
-            Credential::Subject { issuer, subject } => format!("jwt:{issuer}:{subject}"),
-            Credential::SigningKey(key) => {
+            Self::Certificate(uri) => uri.clone(),
+            Self::Subject { issuer, subject } => format!("jwt:{issuer}:{subject}"),
+            Self::SigningKey(key) => {
                 key.iter().fold("ed25519:".to_owned(), |id, byte| format!("{id}{byte:02x}"))
             }
         }

@@ -61,16 +61,16 @@ pub enum JwtAlgorithm {
 
 impl JwtAlgorithm {
     /// All supported algorithms.
-    pub const ALL: [JwtAlgorithm; 9] = [
-        JwtAlgorithm::EdDSA,
-        JwtAlgorithm::ES256,
-        JwtAlgorithm::ES384,
-        JwtAlgorithm::RS256,
-        JwtAlgorithm::RS384,
-        JwtAlgorithm::RS512,
-        JwtAlgorithm::PS256,
-        JwtAlgorithm::PS384,
-        JwtAlgorithm::PS512,
+    pub const ALL: [Self; 9] = [
+        Self::EdDSA,
+        Self::ES256,
+        Self::ES384,
+        Self::RS256,
+        Self::RS384,
+        Self::RS512,
+        Self::PS256,
+        Self::PS384,
+        Self::PS512,
     ];
 }
 
@@ -84,9 +84,9 @@ impl FromStr for JwtAlgorithm {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        let found = JwtAlgorithm::ALL.into_iter().find(|known| known.to_string() == name);
+        let found = Self::ALL.into_iter().find(|known| known.to_string() == name);
         found.ok_or_else(|| {
-            let all = JwtAlgorithm::ALL.map(|known| known.to_string()).join(", ");
+            let all = Self::ALL.map(|known| known.to_string()).join(", ");
             format!("{name:?} does not sign JWTs here; allowed are {all}")
         })
     }

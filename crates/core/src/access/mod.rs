@@ -124,43 +124,43 @@ pub enum Resource {
 
 impl Resource {
     /// Returns the resource for a key, including its instance and key ring.
-    pub fn of_key(key: &KeyRecord) -> Resource {
-        Resource::Key(key.instance, key.ring, key.id)
+    pub fn of_key(key: &KeyRecord) -> Self {
+        Self::Key(key.instance, key.ring, key.id)
     }
 
     /// The instance that contains this resource, if any.
     pub fn instance(self) -> Option<InstanceId> {
         match self {
-            Resource::Cluster | Resource::UnknownKey => None,
-            Resource::Instance(instance)
-            | Resource::Ring(instance, _)
-            | Resource::Key(instance, ..) => Some(instance),
+            Self::Cluster | Self::UnknownKey => None,
+            Self::Instance(instance) | Self::Ring(instance, _) | Self::Key(instance, ..) => {
+                Some(instance)
+            }
         }
     }
 
     /// Returns the resource that a scope names.
-    pub fn of_scope(state: &State<'_>, scope: Scope) -> Resource {
+    pub fn of_scope(state: &State<'_>, scope: Scope) -> Self {
         let key = if let Scope::Key(key) = scope { state.key(key) } else { None };
-        Resource::in_scope(scope, key.as_ref())
+        Self::in_scope(scope, key.as_ref())
     }
 
     /// Like `of_scope`, but takes the key record of a key scope instead of reading it from the state.
-    pub(crate) fn in_scope(scope: Scope, key: Option<&KeyRecord>) -> Resource {
+    pub(crate) fn in_scope(scope: Scope, key: Option<&KeyRecord>) -> Self {
         match scope {
-            Scope::Cluster => Resource::Cluster,
-            Scope::Instance(instance) => Resource::Instance(instance),
-            Scope::Ring(instance, ring) => Resource::Ring(instance, ring),
-            Scope::Key(_) => key.map_or(Resource::UnknownKey, Resource::of_key),
+            Scope::Cluster => Self::Cluster,
+            Scope::Instance(instance) => Self::Instance(instance),
+            Scope::Ring(instance, ring) => Self::Ring(instance, ring),
+            Scope::Key(_) => key.map_or(Self::UnknownKey, Self::of_key),
         }
     }
 
     /// Whether this resource lies within `scope`, so that roles bound in `scope` apply to it.
     pub fn is_in(self, scope: Scope) -> bool {
         let (instance, ring, key) = match self {
-            Resource::Cluster | Resource::UnknownKey => (None, None, None),
-            Resource::Instance(instance) => (Some(instance), None, None),
-            Resource::Ring(instance, ring) => (Some(instance), Some(ring), None),
-            Resource::Key(instance, ring, key) => (Some(instance), Some(ring), Some(key)),
+            Self::Cluster | Self::UnknownKey => (None, None, None),
+            Self::Instance(instance) => (Some(instance), None, None),
+            Self::Ring(instance, ring) => (Some(instance), Some(ring), None),
+            Self::Key(instance, ring, key) => (Some(instance), Some(ring), Some(key)),
         };
         match scope {
             Scope::Cluster => true,
@@ -173,9 +173,9 @@ impl Resource {
     /// The object kind to report as not found to callers who may not see this resource.
     fn thing(self) -> ObjectKind {
         match self {
-            Resource::Cluster | Resource::Instance(_) => ObjectKind::Instance,
-            Resource::Ring(..) => ObjectKind::Ring,
-            Resource::Key(..) | Resource::UnknownKey => ObjectKind::Key,
+            Self::Cluster | Self::Instance(_) => ObjectKind::Instance,
+            Self::Ring(..) => ObjectKind::Ring,
+            Self::Key(..) | Self::UnknownKey => ObjectKind::Key,
         }
     }
 }
@@ -351,8 +351,8 @@ struct PermissionCheck {
 }
 
 impl PermissionCheck {
-    fn of(action: Action, on: Resource) -> PermissionCheck {
-        PermissionCheck { action, on, by: None, holds_any: false, holds_here: false }
+    fn of(action: Action, on: Resource) -> Self {
+        Self { action, on, by: None, holds_any: false, holds_here: false }
     }
 
     fn see(&mut self, role: Role, scope: Scope) {
@@ -366,7 +366,7 @@ impl PermissionCheck {
     }
 
     fn verdict(self) -> Result<Authorized, Refusal> {
-        let PermissionCheck { action, on, by, holds_any, holds_here } = self;
+        let Self { action, on, by, holds_any, holds_here } = self;
         match by {
             Some(role) => Ok(Authorized { action, on, by: Some(role) }),
             None if holds_here || !holds_any || on == Resource::Cluster => {
@@ -407,17 +407,17 @@ impl HeldRoles {
         principal: PrincipalId,
         groups: &BTreeSet<String>,
         now_ms: u64,
-    ) -> HeldRoles {
+    ) -> Self {
         let mut held = BTreeSet::new();
         each_role(facts, principal, groups, now_ms, &mut |role, scope| {
             held.insert((role, scope));
         });
-        HeldRoles(held)
+        Self(held)
     }
 
     /// The roles that a caller holds at `now_ms`.
-    pub fn of(facts: &dyn AccessLookup, who: &Authenticated, now_ms: u64) -> HeldRoles {
-        HeldRoles::by(facts, who.caller.principal(), &who.groups, now_ms)
+    pub fn of(facts: &dyn AccessLookup, who: &Authenticated, now_ms: u64) -> Self {
+        Self::by(facts, who.caller.principal(), &who.groups, now_ms)
     }
 
     /// Checks that one of the roles permits `action` on a resource, see [`authorize`].

@@ -37,15 +37,15 @@ pub enum Role {
 
 impl Role {
     /// All roles.
-    pub const ALL: [Role; 8] = [
-        Role::Reader,
-        Role::ReaderPlus,
-        Role::Writer,
-        Role::Manager,
-        Role::KeyPurge,
-        Role::Auditor,
-        Role::Operator,
-        Role::Administrator,
+    pub const ALL: [Self; 8] = [
+        Self::Reader,
+        Self::ReaderPlus,
+        Self::Writer,
+        Self::Manager,
+        Self::KeyPurge,
+        Self::Auditor,
+        Self::Operator,
+        Self::Administrator,
     ];
 
     /// Whether this role permits `action`.
@@ -55,13 +55,13 @@ impl Role {
 
     /// Whether the role is meaningful only at cluster scope, and not on an instance, key ring or key.
     pub fn is_cluster_only(self) -> bool {
-        matches!(self, Role::Operator | Role::Administrator)
+        matches!(self, Self::Operator | Self::Administrator)
     }
 
     /// Whether this role has all the permissions of `other`.
-    pub fn includes(self, other: Role) -> bool {
+    pub fn includes(self, other: Self) -> bool {
         // The roles from Reader to Manager are declared in ascending order of their permissions.
-        self == other || (other < self && self <= Role::Manager)
+        self == other || (other < self && self <= Self::Manager)
     }
 
     /// Whether the role permits any mutation. If so, its holder can submit a command that waits for approvals, and
@@ -72,20 +72,20 @@ impl Role {
 
     /// Whether a holder of this role may bind `granted` to others. Principals can grant only roles that they hold,
     /// except for the Administrator, who manages principals and makes the first grants.
-    pub fn may_grant(self, granted: Role) -> bool {
+    pub fn may_grant(self, granted: Self) -> bool {
         match self {
-            Role::Administrator => true,
-            Role::Manager => {
-                matches!(granted, Role::Reader | Role::ReaderPlus | Role::Writer | Role::Manager)
+            Self::Administrator => true,
+            Self::Manager => {
+                matches!(granted, Self::Reader | Self::ReaderPlus | Self::Writer | Self::Manager)
             }
             _ => false,
         }
     }
 
     /// The roles whose holders may bind this one to others.
-    pub fn granted_by(self) -> impl Iterator<Item = Role> {
-        let binds = move |role: &Role| role.permits(Action::BindRole) && role.may_grant(self);
-        Role::ALL.into_iter().filter(binds)
+    pub fn granted_by(self) -> impl Iterator<Item = Self> {
+        let binds = move |role: &Self| role.permits(Action::BindRole) && role.may_grant(self);
+        Self::ALL.into_iter().filter(binds)
     }
 }
 
@@ -106,7 +106,7 @@ impl FromStr for Role {
     type Err = UnknownRole;
 
     fn from_str(name: &str) -> Result<Self, Self::Err> {
-        Role::ALL
+        Self::ALL
             .into_iter()
             .find(|role| role.to_string() == name)
             .ok_or_else(|| UnknownRole(name.to_owned()))

@@ -38,11 +38,7 @@ pub(super) struct AcceptedEntitlements {
 }
 
 impl AcceptedEntitlements {
-    pub(super) fn by(
-        state: &State<'_>,
-        need: &PolicyInForce,
-        who: PrincipalId,
-    ) -> AcceptedEntitlements {
+    pub(super) fn by(state: &State<'_>, need: &PolicyInForce, who: PrincipalId) -> Self {
         let upgraded_at = state.machine().acceptances_since;
         let from = match (need.source, upgraded_at) {
             (ApprovalPolicySource::BuiltIn, _) | (_, None) => u64::MAX,
@@ -52,7 +48,7 @@ impl AcceptedEntitlements {
         let instance = Resource::of_scope(state, need.place).instance().map(|id| id.0);
         let key = if let Scope::Key(id) = need.place { Some(id.0) } else { None };
         let indexes = instance.into_iter().chain(key).flat_map(|id| state.accepted(id, who).0);
-        AcceptedEntitlements { source: need.source, from, indexes: indexes.collect() }
+        Self { source: need.source, from, indexes: indexes.collect() }
     }
 
     /// Returns the unaccepted entitlements behind a vote cast through `binding` with `credentials`.

@@ -45,11 +45,11 @@ pub enum EntitlementKind {
 impl fmt::Display for EntitlementKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            EntitlementKind::Role(role) => write!(f, "the cluster-wide role {role}"),
-            EntitlementKind::Group(group) => write!(f, "the membership in the group {group}"),
-            EntitlementKind::Token(id) => write!(f, "the token {id}"),
-            EntitlementKind::Credential(id) => write!(f, "the credential {id}"),
-            EntitlementKind::Issuer(name) => write!(f, "the settings of the issuer {name}"),
+            Self::Role(role) => write!(f, "the cluster-wide role {role}"),
+            Self::Group(group) => write!(f, "the membership in the group {group}"),
+            Self::Token(id) => write!(f, "the token {id}"),
+            Self::Credential(id) => write!(f, "the credential {id}"),
+            Self::Issuer(name) => write!(f, "the settings of the issuer {name}"),
         }
     }
 }

@@ -14,15 +14,13 @@ pub struct ApprovalQuorum(u8);
 
 impl ApprovalQuorum {
     /// The smallest quorum.
-    pub const TWO: ApprovalQuorum = ApprovalQuorum(2);
+    pub const TWO: Self = Self(2);
     /// The largest quorum: more approvers are rarely available within one week.
     pub const MOST: u8 = 8;
 
     /// Returns `None` unless `principals` is between 2 and 8.
-    pub fn new(principals: u8) -> Option<ApprovalQuorum> {
-        (ApprovalQuorum::TWO.0..=ApprovalQuorum::MOST)
-            .contains(&principals)
-            .then_some(ApprovalQuorum(principals))
+    pub fn new(principals: u8) -> Option<Self> {
+        (Self::TWO.0..=Self::MOST).contains(&principals).then_some(Self(principals))
     }
 
     /// The number of principals.
@@ -42,12 +40,9 @@ impl<C> Encode<C> for ApprovalQuorum {
 }
 
 impl<'b, C> Decode<'b, C> for ApprovalQuorum {
-    fn decode(
-        from: &mut Decoder<'b>,
-        _: &mut C,
-    ) -> Result<ApprovalQuorum, minicbor::decode::Error> {
+    fn decode(from: &mut Decoder<'b>, _: &mut C) -> Result<Self, minicbor::decode::Error> {
         let principals = from.u8()?;
-        ApprovalQuorum::new(principals)
+        Self::new(principals)
             .ok_or_else(|| minicbor::decode::Error::message("2 to 8 principals can be asked for"))
     }
 }
@@ -66,13 +61,12 @@ pub enum ApprovalPreset {
 
 impl ApprovalPreset {
     /// All presets.
-    pub const ALL: [ApprovalPreset; 2] =
-        [ApprovalPreset::DualDelete, ApprovalPreset::DualDestructive];
+    pub const ALL: [Self; 2] = [Self::DualDelete, Self::DualDestructive];
 
     fn covers(self, action: Action) -> bool {
         match self {
-            ApprovalPreset::DualDelete => action == Action::DeleteKey,
-            ApprovalPreset::DualDestructive => action.is_destructive(),
+            Self::DualDelete => action == Action::DeleteKey,
+            Self::DualDestructive => action.is_destructive(),
         }
     }
 }
@@ -80,8 +74,8 @@ impl ApprovalPreset {
 impl fmt::Display for ApprovalPreset {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
-            ApprovalPreset::DualDelete => "dual-delete",
-            ApprovalPreset::DualDestructive => "dual-destructive",
+            Self::DualDelete => "dual-delete",
+            Self::DualDestructive => "dual-destructive",
         })
     }
 }
@@ -90,7 +84,7 @@ impl FromStr for ApprovalPreset {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        let found = ApprovalPreset::ALL.into_iter().find(|preset| preset.to_string() == name);
+        let found = Self::ALL.into_iter().find(|preset| preset.to_string() == name);
         found.ok_or_else(|| {
             format!("there is no preset {name:?}; there are dual-delete and dual-destructive")
         })
@@ -139,9 +133,9 @@ impl ApprovalPolicy {
     pub const LIFE_MS: u64 = 7 * 24 * 3_600 * 1_000;
 
     /// A dual-control policy: the requester and one Manager must approve within seven days.
-    pub fn dual(covered: CoveredActions) -> ApprovalPolicy {
-        let (quorum, role, life_ms) = (ApprovalQuorum::TWO, Role::Manager, ApprovalPolicy::LIFE_MS);
-        ApprovalPolicy { covered, quorum, role, life_ms, signed: false, set_at: None }
+    pub fn dual(covered: CoveredActions) -> Self {
+        let (quorum, role, life_ms) = (ApprovalQuorum::TWO, Role::Manager, Self::LIFE_MS);
+        Self { covered, quorum, role, life_ms, signed: false, set_at: None }
     }
 
     /// Whether the policy requires approval for `action`. A policy that exported material could bypass also covers
@@ -163,12 +157,12 @@ impl ApprovalPolicy {
     }
 
     /// Whether this policy covers every action that `other` covers.
-    pub fn covers_all_of(&self, other: &ApprovalPolicy) -> bool {
+    pub fn covers_all_of(&self, other: &Self) -> bool {
         Action::ALL.into_iter().all(|action| self.covers(action) || !other.covers(action))
     }
 
     /// Whether this policy is at least as strict as `other`, for the actions known at feature level `level`.
-    pub fn includes(&self, other: &ApprovalPolicy, level: u32) -> bool {
+    pub fn includes(&self, other: &Self, level: u32) -> bool {
         Action::known_at(level).all(|action| self.covers(action) || !other.covers(action))
             && self.quorum >= other.quorum
             && self.role.includes(other.role)
@@ -177,9 +171,9 @@ impl ApprovalPolicy {
 
     /// Merges two policies, taking the stricter settings. Uses only actions known at `level`, so all members agree.
     #[must_use]
-    pub fn with(&self, other: &ApprovalPolicy, level: u32) -> ApprovalPolicy {
+    pub fn with(&self, other: &Self, level: u32) -> Self {
         let covered = Action::known_at(level).filter(|it| self.covers(*it) || other.covers(*it));
-        ApprovalPolicy {
+        Self {
             covered: CoveredActions::Actions(covered.collect()),
             quorum: self.quorum.max(other.quorum),
             signed: self.signed | other.signed,

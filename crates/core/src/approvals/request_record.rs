@@ -186,20 +186,20 @@ impl ApprovalState {
 
     /// Whether this state is final.
     pub fn is_over(&self) -> bool {
-        !matches!(self, ApprovalState::Open | ApprovalState::Granted)
+        !matches!(self, Self::Open | Self::Granted)
     }
 
     /// The name of this state.
     pub fn name(&self) -> &'static str {
         match self {
-            ApprovalState::Open => "open",
-            ApprovalState::Executed { .. } => "executed",
-            ApprovalState::Failed { .. } => "failed",
-            ApprovalState::Rejected { .. } => "rejected",
-            ApprovalState::Withdrawn { .. } => "withdrawn",
-            ApprovalState::Expired => "expired",
-            ApprovalState::Void => "void",
-            ApprovalState::Granted => "granted",
+            Self::Open => "open",
+            Self::Executed { .. } => "executed",
+            Self::Failed { .. } => "failed",
+            Self::Rejected { .. } => "rejected",
+            Self::Withdrawn { .. } => "withdrawn",
+            Self::Expired => "expired",
+            Self::Void => "void",
+            Self::Granted => "granted",
         }
     }
 }

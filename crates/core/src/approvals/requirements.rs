@@ -34,13 +34,13 @@ pub enum ApprovalPolicySource {
 
 impl PolicyInForce {
     /// Creates the requirement for the policy that is stored in the scope `place`.
-    pub fn of(place: Scope, policy: ApprovalPolicy) -> PolicyInForce {
+    pub fn of(place: Scope, policy: ApprovalPolicy) -> Self {
         let source = if place == Scope::Cluster {
             ApprovalPolicySource::Cluster
         } else {
             ApprovalPolicySource::Tenant
         };
-        PolicyInForce { policy, place, source }
+        Self { policy, place, source }
     }
 }
 

@@ -20,31 +20,31 @@ impl AuditFacts {
 
     /// The principals that approved the command; [`PrincipalId::NOBODY`] represents the custodians.
     pub fn approvers(&self) -> impl Iterator<Item = PrincipalId> {
-        let ids = self.0.get(AuditFacts::APPROVED_BY).into_iter().flat_map(|ids| ids.split(','));
+        let ids = self.0.get(Self::APPROVED_BY).into_iter().flat_map(|ids| ids.split(','));
         ids.filter_map(|id| id.parse().ok().map(PrincipalId))
     }
 
-    pub(crate) fn with_approvers(self, approvers: &[PrincipalId]) -> AuditFacts {
+    pub(crate) fn with_approvers(self, approvers: &[PrincipalId]) -> Self {
         let ids: Vec<_> = approvers.iter().map(ToString::to_string).collect();
-        self.and_some(AuditFacts::APPROVED_BY, (!ids.is_empty()).then(|| ids.join(",")))
+        self.and_some(Self::APPROVED_BY, (!ids.is_empty()).then(|| ids.join(",")))
     }
 
-    pub(crate) fn with_source(self, source: Option<IpAddr>) -> AuditFacts {
-        self.and_some(AuditFacts::SOURCE, source)
+    pub(crate) fn with_source(self, source: Option<IpAddr>) -> Self {
+        self.and_some(Self::SOURCE, source)
     }
 
-    pub(crate) fn and_some(self, name: &str, value: Option<impl ToString>) -> AuditFacts {
+    pub(crate) fn and_some(self, name: &str, value: Option<impl ToString>) -> Self {
         match value {
             Some(value) => self.and(name, value),
             None => self,
         }
     }
 
-    pub(crate) fn one(name: &str, value: impl ToString) -> AuditFacts {
-        AuditFacts::default().and(name, value)
+    pub(crate) fn one(name: &str, value: impl ToString) -> Self {
+        Self::default().and(name, value)
     }
 
-    pub(crate) fn and(mut self, name: &str, value: impl ToString) -> AuditFacts {
+    pub(crate) fn and(mut self, name: &str, value: impl ToString) -> Self {
         self.0.insert(name.to_owned(), value.to_string());
         self
     }
@@ -64,10 +64,10 @@ impl fmt::Display for Scope {
     /// Formats the scope with ids, which are stable when names change.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Scope::Cluster => f.write_str("cluster"),
-            Scope::Instance(instance) => write!(f, "instance:{instance}"),
-            Scope::Ring(_, ring) => write!(f, "ring:{ring}"),
-            Scope::Key(key) => write!(f, "key:{key}"),
+            Self::Cluster => f.write_str("cluster"),
+            Self::Instance(instance) => write!(f, "instance:{instance}"),
+            Self::Ring(_, ring) => write!(f, "ring:{ring}"),
+            Self::Key(key) => write!(f, "key:{key}"),
         }
     }
 }

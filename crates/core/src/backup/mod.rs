@@ -99,7 +99,7 @@ impl BackupHeader {
     /// A [`BackupFormatError`], or an error from `take`.
     pub fn read<E: From<BackupFormatError>>(
         mut take: impl FnMut(usize) -> Result<Vec<u8>, E>,
-    ) -> Result<(BackupHeader, BackupSignature), E> {
+    ) -> Result<(Self, BackupSignature), E> {
         let head = take(MAGIC.len() + 4)?;
         let (magic, length) = head.split_at(MAGIC.len());
         let length = length.try_into().map_or(u32::MAX, u32::from_le_bytes) as usize;
@@ -110,7 +110,7 @@ impl BackupHeader {
             return Err(BackupFormatError::Damaged.into());
         }
         let (bytes, signature) = (take(length)?, take(SIGNATURE)?);
-        let header: BackupHeader = codec::decode(&bytes).map_err(BackupFormatError::from)?;
+        let header: Self = codec::decode(&bytes).map_err(BackupFormatError::from)?;
         match signed(&header.command_key, &[], &bytes, &signature) {
             Some(signature) => Ok((header, signature)),
             None => Err(BackupFormatError::Damaged.into()),
@@ -172,7 +172,7 @@ impl BackupIncrement {
         before: &BackupSignature,
         left: u64,
         mut take: impl FnMut(usize) -> Result<Vec<u8>, E>,
-    ) -> Result<Option<(BackupIncrement, BackupSignature)>, E> {
+    ) -> Result<Option<(Self, BackupSignature)>, E> {
         if left < POINT_HEAD as u64 {
             return Ok(None);
         }

@@ -15,15 +15,15 @@ pub struct BufferedHasher {
 }
 
 impl Default for BufferedHasher {
-    fn default() -> BufferedHasher {
-        BufferedHasher { gathered: [0; HASH_BUFFER_BYTES], len: 0, before: None }
+    fn default() -> Self {
+        Self { gathered: [0; HASH_BUFFER_BYTES], len: 0, before: None }
     }
 }
 
 impl BufferedHasher {
     /// Adds a part.
     #[inline(always)]
-    pub fn add(&mut self, bytes: &[u8]) -> &mut BufferedHasher {
+    pub fn add(&mut self, bytes: &[u8]) -> &mut Self {
         if let Some(room) = self.gathered[self.len..].get_mut(..bytes.len()) {
             room.copy_from_slice(bytes);
             self.len += bytes.len();
@@ -34,7 +34,7 @@ impl BufferedHasher {
 
     #[cold]
     #[inline(never)]
-    fn overflow(&mut self, bytes: &[u8]) -> &mut BufferedHasher {
+    fn overflow(&mut self, bytes: &[u8]) -> &mut Self {
         let hasher = self.before.get_or_insert_default();
         hasher.update(&self.gathered[..self.len]).update(bytes);
         self.len = 0;
@@ -59,7 +59,7 @@ impl CanonicalHasher {
     /// Starts a hash. `domain` separates hashes that serve different purposes.
     #[inline]
     pub fn new(domain: &str) -> Self {
-        let mut form = CanonicalHasher(BufferedHasher::default());
+        let mut form = Self(BufferedHasher::default());
         form.bytes(domain.as_bytes());
         form
     }

@@ -68,9 +68,6 @@ impl minicbor::encode::Write for InlineVecWriter {
 }
 
 /// Decodes what [`encode`] wrote; every byte must be used.
-///
-/// # Errors
-/// See [`DecodeError`].
 pub fn decode<T: Encodable>(bytes: &[u8]) -> Result<T, DecodeError> {
     let body = body::<T>(bytes)?;
     let damaged = |error: minicbor::decode::Error| DecodeError::Damaged(error.to_string());

@@ -25,21 +25,21 @@ impl EventKind {
     /// The subscription topic of this event.
     pub fn topic(&self) -> Topic {
         match self {
-            EventKind::StateChanged { .. } => Topic::StateChanged,
-            EventKind::VersionDisabled { .. } => Topic::VersionDisabled,
-            EventKind::MaterialErased => Topic::MaterialErased,
-            EventKind::DeletionHeld => Topic::DeletionHeld,
-            EventKind::VersionsNearLimit { .. } => Topic::VersionsNearLimit,
-            EventKind::RotationStopped => Topic::RotationStopped,
-            EventKind::ExpiresSoon { .. } => Topic::ExpiresSoon,
-            EventKind::ApprovalWaits { .. } => Topic::ApprovalWaits,
-            EventKind::Sealed => Topic::Sealed,
-            EventKind::Unsealed => Topic::Unsealed,
-            EventKind::AlarmRaised { .. } => Topic::AlarmRaised,
-            EventKind::AlarmOver { .. } => Topic::AlarmOver,
-            EventKind::UsageLimit { .. } => Topic::UsageLimit,
-            EventKind::Recovery { .. } => Topic::Recovery,
-            EventKind::Rekey { .. } => Topic::Rekey,
+            Self::StateChanged { .. } => Topic::StateChanged,
+            Self::VersionDisabled { .. } => Topic::VersionDisabled,
+            Self::MaterialErased => Topic::MaterialErased,
+            Self::DeletionHeld => Topic::DeletionHeld,
+            Self::VersionsNearLimit { .. } => Topic::VersionsNearLimit,
+            Self::RotationStopped => Topic::RotationStopped,
+            Self::ExpiresSoon { .. } => Topic::ExpiresSoon,
+            Self::ApprovalWaits { .. } => Topic::ApprovalWaits,
+            Self::Sealed => Topic::Sealed,
+            Self::Unsealed => Topic::Unsealed,
+            Self::AlarmRaised { .. } => Topic::AlarmRaised,
+            Self::AlarmOver { .. } => Topic::AlarmOver,
+            Self::UsageLimit { .. } => Topic::UsageLimit,
+            Self::Recovery { .. } => Topic::Recovery,
+            Self::Rekey { .. } => Topic::Rekey,
         }
     }
 }
@@ -75,28 +75,23 @@ pub fn may_know_of(state: &State<'_>, owner: PrincipalId, topic: Topic, now: Ent
 
 impl NotificationRecipient {
     /// Returns all recipients, with their owners' roles as of `now`.
-    pub fn all(state: &State<'_>, now: EntryTime) -> Vec<NotificationRecipient> {
+    pub fn all(state: &State<'_>, now: EntryTime) -> Vec<Self> {
         let subscriptions = state.subscriptions();
-        let subscribed =
-            subscriptions.into_iter().filter_map(|it| NotificationRecipient::of(state, it, now));
+        let subscribed = subscriptions.into_iter().filter_map(|it| Self::of(state, it, now));
         let principals = state.principals(None, usize::MAX);
         let addressed = principals.into_iter().filter_map(|owner| {
             let to = NotificationDestination::Mail(owner.mail.clone()?);
             let (id, name) = (RecipientId(owner.id.0), owner.name.clone());
-            Some(NotificationRecipient::new(state, (id, name), to, BTreeSet::new(), owner, now))
+            Some(Self::new(state, (id, name), to, BTreeSet::new(), owner, now))
         });
         subscribed.chain(addressed).collect()
     }
 
     /// Returns the recipient for a subscription; `None` if its owner no longer exists.
-    pub fn of(
-        state: &State<'_>,
-        record: SubscriptionRecord,
-        now: EntryTime,
-    ) -> Option<NotificationRecipient> {
+    pub fn of(state: &State<'_>, record: SubscriptionRecord, now: EntryTime) -> Option<Self> {
         let owner = state.principal(record.owner)?;
         let SubscriptionRecord { id, name, to, topics, .. } = record;
-        Some(NotificationRecipient::new(state, (id, name), to, topics, owner, now))
+        Some(Self::new(state, (id, name), to, topics, owner, now))
     }
 
     fn new(
@@ -106,9 +101,9 @@ impl NotificationRecipient {
         topics: BTreeSet<Topic>,
         owner: PrincipalRecord,
         now: EntryTime,
-    ) -> NotificationRecipient {
+    ) -> Self {
         let held = HeldRoles::by(state, owner.id, &owner.groups, now.rights_ms());
-        NotificationRecipient { id, name, to, topics, owner, held }
+        Self { id, name, to, topics, owner, held }
     }
 
     /// Whether the recipient is a mail address rather than a webhook.

@@ -71,8 +71,8 @@ impl Encodable for DeliveryRecord {}
 
 impl DeliveryRecord {
     /// Creates the record for a recipient whose deliveries start at event number `next`.
-    pub fn from(next: u64) -> DeliveryRecord {
-        DeliveryRecord { next, missed_ms: None, failing: None, owes_gap: false }
+    pub fn from(next: u64) -> Self {
+        Self { next, missed_ms: None, failing: None, owes_gap: false }
     }
 }
 

@@ -57,42 +57,42 @@ pub enum Topic {
 
 impl Topic {
     /// All topics.
-    pub const ALL: [Topic; 15] = [
-        Topic::StateChanged,
-        Topic::VersionDisabled,
-        Topic::MaterialErased,
-        Topic::DeletionHeld,
-        Topic::VersionsNearLimit,
-        Topic::RotationStopped,
-        Topic::ExpiresSoon,
-        Topic::ApprovalWaits,
-        Topic::Sealed,
-        Topic::Unsealed,
-        Topic::AlarmRaised,
-        Topic::AlarmOver,
-        Topic::UsageLimit,
-        Topic::Recovery,
-        Topic::Rekey,
+    pub const ALL: [Self; 15] = [
+        Self::StateChanged,
+        Self::VersionDisabled,
+        Self::MaterialErased,
+        Self::DeletionHeld,
+        Self::VersionsNearLimit,
+        Self::RotationStopped,
+        Self::ExpiresSoon,
+        Self::ApprovalWaits,
+        Self::Sealed,
+        Self::Unsealed,
+        Self::AlarmRaised,
+        Self::AlarmOver,
+        Self::UsageLimit,
+        Self::Recovery,
+        Self::Rekey,
     ];
 
     /// Returns the topic's public name, such as `key.state_changed`.
     pub const fn name(self) -> &'static str {
         match self {
-            Topic::StateChanged => "key.state_changed",
-            Topic::VersionDisabled => "key.version_disabled",
-            Topic::MaterialErased => "key.material_erased",
-            Topic::DeletionHeld => "key.deletion_held",
-            Topic::VersionsNearLimit => "key.versions_near_limit",
-            Topic::RotationStopped => "key.rotation_stopped",
-            Topic::ExpiresSoon => "key.expires_soon",
-            Topic::ApprovalWaits => "approval.waits",
-            Topic::Sealed => "cluster.sealed",
-            Topic::Unsealed => "cluster.unsealed",
-            Topic::AlarmRaised => "alarm.raised",
-            Topic::AlarmOver => "alarm.over",
-            Topic::UsageLimit => "key.usage_limit",
-            Topic::Recovery => "cluster.recovery",
-            Topic::Rekey => "cluster.rekey",
+            Self::StateChanged => "key.state_changed",
+            Self::VersionDisabled => "key.version_disabled",
+            Self::MaterialErased => "key.material_erased",
+            Self::DeletionHeld => "key.deletion_held",
+            Self::VersionsNearLimit => "key.versions_near_limit",
+            Self::RotationStopped => "key.rotation_stopped",
+            Self::ExpiresSoon => "key.expires_soon",
+            Self::ApprovalWaits => "approval.waits",
+            Self::Sealed => "cluster.sealed",
+            Self::Unsealed => "cluster.unsealed",
+            Self::AlarmRaised => "alarm.raised",
+            Self::AlarmOver => "alarm.over",
+            Self::UsageLimit => "key.usage_limit",
+            Self::Recovery => "cluster.recovery",
+            Self::Rekey => "cluster.rekey",
         }
     }
 
@@ -104,37 +104,35 @@ impl Topic {
     /// Returns the feature level that introduced this topic.
     pub(crate) fn since(self) -> u32 {
         match self {
-            Topic::UsageLimit | Topic::Recovery | Topic::Rekey => feature_levels::CEREMONIES,
+            Self::UsageLimit | Self::Recovery | Self::Rekey => feature_levels::CEREMONIES,
             _ => feature_levels::NOTICES,
         }
     }
 
     /// The topic with this name.
-    pub fn named(name: &str) -> Option<Topic> {
-        Topic::ALL.into_iter().find(|topic| topic.name() == name)
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|topic| topic.name() == name)
     }
 
     /// Returns the actions of which a principal must be permitted at least one to be notified about this topic.
     pub(crate) fn required_actions(self) -> &'static [Action] {
         match self {
-            Topic::StateChanged | Topic::VersionDisabled | Topic::MaterialErased => {
+            Self::StateChanged | Self::VersionDisabled | Self::MaterialErased => {
                 &[Action::GetKey, Action::GetHistory, Action::PurgeKey]
             }
             // A principal that can only use the key cannot act on these events.
-            Topic::DeletionHeld
-            | Topic::VersionsNearLimit
-            | Topic::RotationStopped
-            | Topic::UsageLimit
-            | Topic::ExpiresSoon => &[Action::RotateKey],
+            Self::DeletionHeld
+            | Self::VersionsNearLimit
+            | Self::RotationStopped
+            | Self::UsageLimit
+            | Self::ExpiresSoon => &[Action::RotateKey],
             // Every role permits `Status`, in any scope.
-            Topic::Recovery => &[Action::Status],
+            Self::Recovery => &[Action::Status],
             // The recipients depend on the approval request; see `approvals::awaits`.
-            Topic::ApprovalWaits => &[],
-            Topic::Rekey
-            | Topic::Sealed
-            | Topic::Unsealed
-            | Topic::AlarmRaised
-            | Topic::AlarmOver => &[Action::ManageMembers, Action::Seal],
+            Self::ApprovalWaits => &[],
+            Self::Rekey | Self::Sealed | Self::Unsealed | Self::AlarmRaised | Self::AlarmOver => {
+                &[Action::ManageMembers, Action::Seal]
+            }
         }
     }
 }

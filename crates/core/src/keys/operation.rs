@@ -186,23 +186,23 @@ pub enum KeyUsePurpose {
 
 impl KeyUsePurpose {
     /// Describes the decryption of `ciphertext`.
-    pub fn decrypt(ciphertext: &[u8]) -> KeyUsePurpose {
-        KeyUsePurpose::Decrypt { ciphertext: sha256(ciphertext) }
+    pub fn decrypt(ciphertext: &[u8]) -> Self {
+        Self::Decrypt { ciphertext: sha256(ciphertext) }
     }
 
     /// Describes the re-encryption of `ciphertext`.
-    pub fn rewrap(ciphertext: &[u8]) -> KeyUsePurpose {
-        KeyUsePurpose::Rewrap { ciphertext: sha256(ciphertext) }
+    pub fn rewrap(ciphertext: &[u8]) -> Self {
+        Self::Rewrap { ciphertext: sha256(ciphertext) }
     }
 
     /// The operation that this use performs.
     pub fn operation(&self) -> Operation {
         match self {
-            KeyUsePurpose::Encrypt { .. } => Operation::Encrypt,
-            KeyUsePurpose::DataKey { .. } => Operation::GenerateDataKey,
-            KeyUsePurpose::Decrypt { .. } => Operation::Decrypt,
-            KeyUsePurpose::Rewrap { .. } => Operation::Rewrap,
-            KeyUsePurpose::Export { .. } => Operation::ExportKey,
+            Self::Encrypt { .. } => Operation::Encrypt,
+            Self::DataKey { .. } => Operation::GenerateDataKey,
+            Self::Decrypt { .. } => Operation::Decrypt,
+            Self::Rewrap { .. } => Operation::Rewrap,
+            Self::Export { .. } => Operation::ExportKey,
         }
     }
 
@@ -214,17 +214,17 @@ impl KeyUsePurpose {
     /// Describes the use of `key` in words, for approvers.
     pub(crate) fn describe(&self, key: &str) -> String {
         match self {
-            KeyUsePurpose::Encrypt { bytes } => format!("encrypt {bytes} bytes, once, with {key}"),
-            KeyUsePurpose::DataKey { bytes } => {
+            Self::Encrypt { bytes } => format!("encrypt {bytes} bytes, once, with {key}"),
+            Self::DataKey { bytes } => {
                 format!("generate one data key of {bytes} bytes with {key}")
             }
-            KeyUsePurpose::Decrypt { ciphertext } => {
+            Self::Decrypt { ciphertext } => {
                 format!("decrypt, once, the ciphertext with SHA-256 {} with {key}", hex(ciphertext))
             }
-            KeyUsePurpose::Rewrap { ciphertext } => {
+            Self::Rewrap { ciphertext } => {
                 format!("rewrap, once, the ciphertext with SHA-256 {} with {key}", hex(ciphertext))
             }
-            KeyUsePurpose::Export { version } => {
+            Self::Export { version } => {
                 format!("export, once, the material of version {version} of {key}")
             }
         }

@@ -161,11 +161,11 @@ pub struct DeletionTimes {
 
 impl DeletionTimes {
     /// Computes the deadlines of `deletion` from the key's deletion policy.
-    pub fn of(key: &KeyRecord, deletion: &Deletion) -> DeletionTimes {
+    pub fn of(key: &KeyRecord, deletion: &Deletion) -> Self {
         let policy = &key.policy;
         let pending = key.state == KeyState::PendingDeletion;
         let after = |ms: u64| deletion.windows_from_ms().map(|at| at.saturating_add(ms));
-        DeletionTimes {
+        Self {
             destroys_at_ms: pending
                 .then(|| deletion.requested_at_ms.saturating_add(policy.grace_ms)),
             restore_until_ms: after(policy.restore_window_ms),

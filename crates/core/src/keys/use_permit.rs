@@ -52,17 +52,17 @@ impl ApprovalClearance {
         of_cluster: Option<&ApprovalPolicy>,
         key: &KeyRecord,
         operation: Operation,
-    ) -> Option<ApprovalClearance> {
+    ) -> Option<Self> {
         let action = operation.key_use()?.action;
         let is_guarded = of_cluster.into_iter().chain(&key.approvals).any(|it| it.covers(action));
         let is_free = !is_guarded || Mutant::NobodyIsAsked.active();
-        is_free.then_some(ApprovalClearance { key: key.id, operation })
+        is_free.then_some(Self { key: key.id, operation })
     }
 
     /// Returns the proof if `effect` grants an approved use for `operation`. The state machine grants each use only once.
-    pub fn given(effect: &Effect, operation: Operation) -> Option<ApprovalClearance> {
+    pub fn given(effect: &Effect, operation: Operation) -> Option<Self> {
         let Effect::MayUse { key, action } = *effect else { return None };
-        (operation.key_use()?.action == action).then_some(ApprovalClearance { key, operation })
+        (operation.key_use()?.action == action).then_some(Self { key, operation })
     }
 }
 

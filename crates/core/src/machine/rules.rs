@@ -60,17 +60,13 @@ pub(crate) struct CommandSpec {
 
 impl CommandSpec {
     /// Describes a command that a principal submits on a key.
-    pub(crate) fn of_key(name: &'static str, action: Action, key: KeyId) -> CommandSpec {
-        CommandSpec {
-            name,
-            given_by: RequiredCaller::Principal(action),
-            acts_on: CommandTarget::Key(key),
-        }
+    pub(crate) fn of_key(name: &'static str, action: Action, key: KeyId) -> Self {
+        Self { name, given_by: RequiredCaller::Principal(action), acts_on: CommandTarget::Key(key) }
     }
 
     /// Describes a command that custodians authorize with their shares.
-    pub(crate) fn of_custodian(name: &'static str) -> CommandSpec {
-        CommandSpec {
+    pub(crate) fn of_custodian(name: &'static str) -> Self {
+        Self {
             name,
             given_by: RequiredCaller::Custodian,
             acts_on: CommandTarget::Place(Scope::Cluster),
@@ -78,8 +74,8 @@ impl CommandSpec {
     }
 
     /// Describes a command that the cluster proposes itself and that targets no key.
-    pub(crate) fn of_cluster(name: &'static str) -> CommandSpec {
-        CommandSpec {
+    pub(crate) fn of_cluster(name: &'static str) -> Self {
+        Self {
             name,
             given_by: RequiredCaller::Cluster,
             acts_on: CommandTarget::Place(Scope::Cluster),
@@ -87,8 +83,8 @@ impl CommandSpec {
     }
 
     /// Describes a command that a principal submits on the scope `place`.
-    pub(crate) fn of_place(name: &'static str, action: Action, place: Scope) -> CommandSpec {
-        CommandSpec {
+    pub(crate) fn of_place(name: &'static str, action: Action, place: Scope) -> Self {
+        Self {
             name,
             given_by: RequiredCaller::Principal(action),
             acts_on: CommandTarget::Place(place),
@@ -126,19 +122,17 @@ impl CommandTarget {
     /// Returns the existing key whose due timers must run before the command, if there is one.
     pub(crate) fn existing_key(self) -> Option<KeyId> {
         match self {
-            CommandTarget::Key(key) | CommandTarget::Place(Scope::Key(key)) => Some(key),
-            CommandTarget::NewKey(..) | CommandTarget::Place(_) | CommandTarget::Approval(_) => {
-                None
-            }
+            Self::Key(key) | Self::Place(Scope::Key(key)) => Some(key),
+            Self::NewKey(..) | Self::Place(_) | Self::Approval(_) => None,
         }
     }
 
     /// Returns the scope in which the command acts.
     pub(crate) fn scope(self) -> Scope {
         match self {
-            CommandTarget::Key(id) => Scope::Key(id),
-            CommandTarget::NewKey(_, place) | CommandTarget::Place(place) => place,
-            CommandTarget::Approval(_) => Scope::Cluster,
+            Self::Key(id) => Scope::Key(id),
+            Self::NewKey(_, place) | Self::Place(place) => place,
+            Self::Approval(_) => Scope::Cluster,
         }
     }
 }

@@ -27,81 +27,75 @@ impl Command {
         use RestoreRule::{AsRequested, Holds, Lost, Reported, Voided};
         match self {
             // Keys. A deletion that is pending in the restored state is always cancelled.
-            Command::CreateKey(_) | Command::SetAlias(_) | Command::UnregisterResource(_) => Lost,
-            Command::EnableKey(_) | Command::CancelDeletion(_) => Holds(&[R::EnabledKeys]),
-            Command::DisableKey(_) | Command::UpdateKey(_) => Holds(&[R::DisabledKeys]),
-            Command::DeleteKey(_) => Holds(&[R::DisabledKeys, R::PurgedKeys]),
-            Command::DeleteNow(_) | Command::PurgeKey(_) => Holds(&[R::PurgedKeys]),
-            Command::RestoreKey(_) => Holds(&[R::CancelledDeletions, R::EnabledKeys]),
-            Command::RotateKey(_) | Command::ScheduledRotation(_) | Command::RotateAtLimit(_) => {
+            Self::CreateKey(_) | Self::SetAlias(_) | Self::UnregisterResource(_) => Lost,
+            Self::EnableKey(_) | Self::CancelDeletion(_) => Holds(&[R::EnabledKeys]),
+            Self::DisableKey(_) | Self::UpdateKey(_) => Holds(&[R::DisabledKeys]),
+            Self::DeleteKey(_) => Holds(&[R::DisabledKeys, R::PurgedKeys]),
+            Self::DeleteNow(_) | Self::PurgeKey(_) => Holds(&[R::PurgedKeys]),
+            Self::RestoreKey(_) => Holds(&[R::CancelledDeletions, R::EnabledKeys]),
+            Self::RotateKey(_) | Self::ScheduledRotation(_) | Self::RotateAtLimit(_) => {
                 Holds(&[R::SkippedVersions])
             }
-            Command::SetVersionEnabled(_) => Holds(&[R::DisabledVersions]),
-            Command::SetKeyPolicy(_) => Holds(&[R::KeyPolicies]),
-            Command::ReserveUses(_) => Holds(&[R::UseCounts]),
-            Command::RegisterResource(_) => Holds(&[R::Registrations]),
+            Self::SetVersionEnabled(_) => Holds(&[R::DisabledVersions]),
+            Self::SetKeyPolicy(_) => Holds(&[R::KeyPolicies]),
+            Self::ReserveUses(_) => Holds(&[R::UseCounts]),
+            Self::RegisterResource(_) => Holds(&[R::Registrations]),
 
             // Instances.
-            Command::CreateInstance(_) | Command::CreateRing(_) => Lost,
-            Command::SetInstancePolicy(_) | Command::SetQuota(_) => Holds(&[R::InstancePolicies]),
-            Command::SetDeletionFloor(_) => Holds(&[R::DeletionFloor]),
-            Command::CloseInstance(_) => Holds(&[R::ClosedInstances]),
-            Command::ReopenInstance(_) => Holds(&[R::CancelledDeletions]),
-            Command::DeleteInstance(_) => {
+            Self::CreateInstance(_) | Self::CreateRing(_) => Lost,
+            Self::SetInstancePolicy(_) | Self::SetQuota(_) => Holds(&[R::InstancePolicies]),
+            Self::SetDeletionFloor(_) => Holds(&[R::DeletionFloor]),
+            Self::CloseInstance(_) => Holds(&[R::ClosedInstances]),
+            Self::ReopenInstance(_) => Holds(&[R::CancelledDeletions]),
+            Self::DeleteInstance(_) => {
                 Holds(&[R::DeletedInstances, R::PurgedKeys, R::DeletedRings, R::ImportParams])
             }
-            Command::DeleteRing(_) => Holds(&[R::DeletedRings]),
-            Command::CreateImportParams(_) | Command::TakeImportParams(_) => {
-                Holds(&[R::ImportParams])
-            }
+            Self::DeleteRing(_) => Holds(&[R::DeletedRings]),
+            Self::CreateImportParams(_) | Self::TakeImportParams(_) => Holds(&[R::ImportParams]),
 
             // Access. Binding a role again can shorten it, and adding an issuer again replaces its keys.
-            Command::CreatePrincipal(_)
-            | Command::CreateToken(_)
-            | Command::AddCredential(_)
-            | Command::SignIn(_)
-            | Command::AddSubscription(_) => Lost,
-            Command::DisablePrincipal(_) => Holds(&[R::DisabledPrincipals]),
-            Command::SetGroupMember(_) => Holds(&[R::Groups]),
-            Command::RevokeToken(_) | Command::RenewToken(_) | Command::SignOut(_) => {
-                Holds(&[R::Tokens])
-            }
-            Command::RevokeCredential(_) => Holds(&[R::Credentials]),
-            Command::BindRole(_) | Command::UnbindRole(_) => Holds(&[R::Roles]),
-            Command::AddIssuer(_) | Command::RemoveIssuer(_) => Holds(&[R::Issuers]),
-            Command::SetMail(_) | Command::RemoveSubscription(_) => Holds(&[R::Recipients]),
+            Self::CreatePrincipal(_)
+            | Self::CreateToken(_)
+            | Self::AddCredential(_)
+            | Self::SignIn(_)
+            | Self::AddSubscription(_) => Lost,
+            Self::DisablePrincipal(_) => Holds(&[R::DisabledPrincipals]),
+            Self::SetGroupMember(_) => Holds(&[R::Groups]),
+            Self::RevokeToken(_) | Self::RenewToken(_) | Self::SignOut(_) => Holds(&[R::Tokens]),
+            Self::RevokeCredential(_) => Holds(&[R::Credentials]),
+            Self::BindRole(_) | Self::UnbindRole(_) => Holds(&[R::Roles]),
+            Self::AddIssuer(_) | Self::RemoveIssuer(_) => Holds(&[R::Issuers]),
+            Self::SetMail(_) | Self::RemoveSubscription(_) => Holds(&[R::Recipients]),
 
             // Approvals.
-            Command::AcceptApprovers(_) => Lost,
-            Command::SetApprovalPolicy(_) => Holds(&[R::ApprovalPolicies]),
-            Command::Approve(_) | Command::CompleteRecovery(_) => AsRequested,
-            Command::RejectApproval(_) | Command::WithdrawApproval(_) | Command::UseKey(_) => {
-                Voided
-            }
+            Self::AcceptApprovers(_) => Lost,
+            Self::SetApprovalPolicy(_) => Holds(&[R::ApprovalPolicies]),
+            Self::Approve(_) | Self::CompleteRecovery(_) => AsRequested,
+            Self::RejectApproval(_) | Self::WithdrawApproval(_) | Self::UseKey(_) => Voided,
 
             // Members. The restored cluster starts without any.
-            Command::AddMember(_)
-            | Command::InviteMember(_)
-            | Command::AdmitMember(_)
-            | Command::ChangeMember(_)
-            | Command::ReadmitMember(_) => Lost,
-            Command::SettleMember(_) => Holds(&[R::RemovedNodes]),
-            Command::RevokeCertificate(_) => Holds(&[R::RevokedCertificates]),
+            Self::AddMember(_)
+            | Self::InviteMember(_)
+            | Self::AdmitMember(_)
+            | Self::ChangeMember(_)
+            | Self::ReadmitMember(_) => Lost,
+            Self::SettleMember(_) => Holds(&[R::RemovedNodes]),
+            Self::RevokeCertificate(_) => Holds(&[R::RevokedCertificates]),
 
             // The seal. The restored cluster starts sealed, and no backup is older than the first unseal.
-            Command::InitializeSeal(_) => Lost,
-            Command::RecordShare(_)
-            | Command::CompleteUnseal(_)
-            | Command::Seal(_)
-            | Command::StartRenewal(_)
-            | Command::StopRecovery(_) => Voided,
-            Command::StageRenewal(_)
-            | Command::ProveShare(_)
-            | Command::EndRenewal(_)
-            | Command::AdvanceRenewal(_) => Reported,
+            Self::InitializeSeal(_) => Lost,
+            Self::RecordShare(_)
+            | Self::CompleteUnseal(_)
+            | Self::Seal(_)
+            | Self::StartRenewal(_)
+            | Self::StopRecovery(_) => Voided,
+            Self::StageRenewal(_)
+            | Self::ProveShare(_)
+            | Self::EndRenewal(_)
+            | Self::AdvanceRenewal(_) => Reported,
 
             // Time and housekeeping. A restore holds timers again, even if an earlier one was confirmed.
-            Command::Tick(_) => Holds(&[
+            Self::Tick(_) => Holds(&[
                 R::ExpiredKeys,
                 R::PurgedKeys,
                 R::DeletedInstances,
@@ -111,16 +105,16 @@ impl Command {
                 R::Roles,
                 R::ApprovalPolicies,
             ]),
-            Command::AcceptTime(_)
-            | Command::SettleTime(_)
-            | Command::ConfirmRestore(_)
-            | Command::RaiseFeatureLevel(_)
-            | Command::ScheduleBackups(_)
-            | Command::AnchorAudit(_)
-            | Command::CountUses(_)
-            | Command::NoteBackup(_)
-            | Command::NoteDeliveries(_)
-            | Command::TellAlarms(_) => Lost,
+            Self::AcceptTime(_)
+            | Self::SettleTime(_)
+            | Self::ConfirmRestore(_)
+            | Self::RaiseFeatureLevel(_)
+            | Self::ScheduleBackups(_)
+            | Self::AnchorAudit(_)
+            | Self::CountUses(_)
+            | Self::NoteBackup(_)
+            | Self::NoteDeliveries(_)
+            | Self::TellAlarms(_) => Lost,
         }
     }
 }

@@ -21,14 +21,14 @@ pub struct HeldDeletionCounts {
 
 impl HeldDeletionCounts {
     /// Counts the held keys and instances; `None` if there are none.
-    pub fn of(state: &State<'_>, key_limit: usize) -> Option<HeldDeletionCounts> {
+    pub fn of(state: &State<'_>, key_limit: usize) -> Option<Self> {
         let machine = state.machine();
         if machine.releases_holds.is_some() {
             return None;
         }
         let keys = state.held_keys(key_limit).len();
         let instances = if machine.closing > Some(0) { held_instances(state).len() } else { 0 };
-        (keys + instances > 0).then_some(HeldDeletionCounts { keys, instances })
+        (keys + instances > 0).then_some(Self { keys, instances })
     }
 }
 

@@ -159,7 +159,7 @@ pub(super) struct DeletionWindows {
 }
 
 impl DeletionWindows {
-    fn of(policy: &DeletionPolicy) -> DeletionWindows {
+    fn of(policy: &DeletionPolicy) -> Self {
         let DeletionPolicy {
             grace_ms,
             restore_window_ms,
@@ -168,7 +168,7 @@ impl DeletionWindows {
             delete_now,
             ..
         } = *policy;
-        DeletionWindows { grace_ms, restore_window_ms, purge_floor_ms, auto_purge_ms, delete_now }
+        Self { grace_ms, restore_window_ms, purge_floor_ms, auto_purge_ms, delete_now }
     }
 
     /// Returns `policy` with each window lengthened to at least the value in `self`.

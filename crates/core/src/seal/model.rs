@@ -143,8 +143,8 @@ pub struct ShareDrillRecord {
 
 impl ShareDrillRecord {
     /// Creates an empty record in which unproven shares start to age at `from_ms`.
-    pub(crate) fn since(from_ms: u64) -> ShareDrillRecord {
-        ShareDrillRecord { from_ms, last_ms: BTreeMap::new(), cancels: None }
+    pub(crate) fn since(from_ms: u64) -> Self {
+        Self { from_ms, last_ms: BTreeMap::new(), cancels: None }
     }
 }
 

@@ -51,10 +51,8 @@ impl RecoveryGoal {
     pub fn id(&self) -> CeremonyId {
         let mut form = CanonicalHasher::new("conclave recovery id v1");
         match self {
-            RecoveryGoal::Admin { token, hash } => {
-                form.text("admin").bytes(token.bytes()).bytes(hash)
-            }
-            RecoveryGoal::Approval(id) => form.text("approval").bytes(id.bytes()),
+            Self::Admin { token, hash } => form.text("admin").bytes(token.bytes()).bytes(hash),
+            Self::Approval(id) => form.text("approval").bytes(id.bytes()),
         };
         CeremonyId(form.id())
     }

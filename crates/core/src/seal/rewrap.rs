@@ -183,8 +183,8 @@ fn version(state: &State<'_>, key: KeyId, version: u32) -> Option<WrappedSecretO
 impl NotificationDestination {
     fn wrapped_mut(&mut self) -> Option<&mut WrappedMaterial> {
         match self {
-            NotificationDestination::Webhook { wrapped, .. } => Some(wrapped),
-            NotificationDestination::Mail(_) => None,
+            Self::Webhook { wrapped, .. } => Some(wrapped),
+            Self::Mail(_) => None,
         }
     }
 }

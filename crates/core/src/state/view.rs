@@ -53,10 +53,10 @@ struct AccessIndex {
 
 impl StateView {
     /// Builds the view from all records, as of log index `index`.
-    pub fn load(records: &dyn RecordsRead, index: u64) -> StateView {
+    pub fn load(records: &dyn RecordsRead, index: u64) -> Self {
         let state = State(records);
         let machine = state.machine();
-        StateView {
+        Self {
             index,
             time: machine.time(),
             feature_level: machine.feature_level(),
@@ -75,7 +75,7 @@ impl StateView {
         records: &dyn RecordsRead,
         index: u64,
         touched: &[TouchedRecordKey],
-    ) -> StateView {
+    ) -> Self {
         let state = State(records);
         let mut next = self.clone();
         next.index = index;
@@ -200,8 +200,8 @@ impl AccessLookup for StateView {
 }
 
 impl AccessIndex {
-    fn load(state: &State<'_>) -> AccessIndex {
-        let mut access = AccessIndex::default();
+    fn load(state: &State<'_>) -> Self {
+        let mut access = Self::default();
         for record in state.principals(None, usize::MAX) {
             access.names.insert_mut(record.name.clone(), record.id);
             for credential in record.credentials() {
@@ -256,8 +256,8 @@ impl AccessIndex {
 }
 
 impl InstanceIndex {
-    fn load(state: &State<'_>) -> InstanceIndex {
-        let mut instances = InstanceIndex::default();
+    fn load(state: &State<'_>) -> Self {
+        let mut instances = Self::default();
         for record in state.instances() {
             instances.names.insert_mut(record.name.clone(), record.id);
             instances.by_id.insert_mut(record.id, Arc::new(record));

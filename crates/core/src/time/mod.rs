@@ -27,14 +27,14 @@ pub struct EntryTime {
 
 impl EntryTime {
     /// Returns a timestamp whose cluster time and unscaled time are both `at_ms`.
-    pub const fn at(at_ms: u64) -> EntryTime {
-        EntryTime { at_ms, unscaled_ms: at_ms, rate: 1, ahead_ms: None }
+    pub const fn at(at_ms: u64) -> Self {
+        Self { at_ms, unscaled_ms: at_ms, rate: 1, ahead_ms: None }
     }
 
     /// Returns the later value of each of the two times, keeping the rate and the wall clock reading of `self`.
     #[must_use]
-    pub fn max(self, other: EntryTime) -> EntryTime {
-        let later = EntryTime {
+    pub fn max(self, other: Self) -> Self {
+        let later = Self {
             at_ms: self.at_ms.max(other.at_ms),
             unscaled_ms: self.unscaled_ms.max(other.unscaled_ms),
             rate: self.rate,
@@ -45,9 +45,9 @@ impl EntryTime {
 
     /// Returns this timestamp with `ahead_ms` set for a majority wall clock reading of `wall_ms`.
     #[must_use]
-    pub fn seen_at(self, wall_ms: u64) -> EntryTime {
+    pub fn seen_at(self, wall_ms: u64) -> Self {
         let ahead_ms = wall_ms.checked_sub(self.unscaled_ms).filter(|ahead_ms| *ahead_ms > 0);
-        EntryTime { ahead_ms, ..self }
+        Self { ahead_ms, ..self }
     }
 
     /// Returns the time for expiring credentials and roles: the later of unscaled time and the majority's wall clock.
@@ -69,20 +69,20 @@ impl EntryTime {
 
     /// Returns this timestamp moved forward by `ms` of unscaled time, with the same wall clock reading.
     #[must_use]
-    pub fn skip(self, ms: u64) -> EntryTime {
+    pub fn skip(self, ms: u64) -> Self {
         let wall_ms = self.rights_ms();
         self.later(self.unscaled_ms.saturating_add(ms), self.rate).seen_at(wall_ms)
     }
 
     /// Advances unscaled time to `unscaled_ms`, and cluster time by the same amount multiplied by `rate`.
     #[must_use]
-    pub fn later(self, unscaled_ms: u64, rate: u32) -> EntryTime {
+    pub fn later(self, unscaled_ms: u64, rate: u32) -> Self {
         if self.unscaled_ms == 0 {
             // This is the first timestamp, so both clocks start at the same value.
-            return EntryTime { rate, ..EntryTime::at(unscaled_ms) };
+            return Self { rate, ..Self::at(unscaled_ms) };
         }
         let passed = unscaled_ms.saturating_sub(self.unscaled_ms);
-        EntryTime {
+        Self {
             at_ms: self.at_ms.saturating_add(passed.saturating_mul(u64::from(rate))),
             unscaled_ms: self.unscaled_ms.max(unscaled_ms),
             rate,
@@ -103,7 +103,7 @@ pub fn reached_by_majority<T: Ord + Copy>(
 
 impl Default for EntryTime {
     fn default() -> Self {
-        EntryTime::at(0)
+        Self::at(0)
     }
 }
 

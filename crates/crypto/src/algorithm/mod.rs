@@ -17,9 +17,9 @@ pub enum LoadedKey {
 
 impl LoadedKey {
     /// Prepares key material for use. Returns `None` for a secret, which supports only export.
-    pub fn new(material: &KeyMaterial) -> Option<LoadedKey> {
+    pub fn new(material: &KeyMaterial) -> Option<Self> {
         Some(match material.algorithm() {
-            Algorithm::Aes256GcmSiv => LoadedKey::Aead(aes_gcm_siv::load(material.expose())),
+            Algorithm::Aes256GcmSiv => Self::Aead(aes_gcm_siv::load(material.expose())),
             Algorithm::Secret => return None,
         })
     }
@@ -32,7 +32,7 @@ pub trait LoadedKeyVariant {
 }
 
 impl LoadedKeyVariant for AeadKey {
-    fn of(key: &LoadedKey) -> Option<&AeadKey> {
+    fn of(key: &LoadedKey) -> Option<&Self> {
         let LoadedKey::Aead(key) = key;
         Some(key)
     }

@@ -60,21 +60,21 @@ pub struct ImportKeyPair {
 
 impl ImportKeyPair {
     /// Generates a key pair, which takes about a second.
-    pub fn generate() -> Result<ImportKeyPair, Unspecified> {
+    pub fn generate() -> Result<Self, Unspecified> {
         wiping_stack(|| {
             let pair = PrivateDecryptingKey::generate(KeySize::Rsa4096)?;
             let public = pair.public_key().as_der()?.as_ref().to_vec();
-            Ok(ImportKeyPair { public, private: SecretBytes::copy_from(pair.as_der()?.as_ref()) })
+            Ok(Self { public, private: SecretBytes::copy_from(pair.as_der()?.as_ref()) })
         })
     }
 }
 
 impl ImportUnwrapper {
     /// Loads a private key in PKCS #8 format.
-    pub fn new(private: &SecretBytes) -> Result<ImportUnwrapper, WrapError> {
+    pub fn new(private: &SecretBytes) -> Result<Self, WrapError> {
         let key = wiping_stack(|| PrivateDecryptingKey::from_pkcs8(private.expose()));
         let key = key.map_err(|_| WrapError::NotAuthentic)?;
-        OaepPrivateDecryptingKey::new(key).map(ImportUnwrapper).map_err(|_| WrapError::NotAuthentic)
+        OaepPrivateDecryptingKey::new(key).map(Self).map_err(|_| WrapError::NotAuthentic)
     }
 
     /// Unwraps key material that a client wrapped with `scheme`.

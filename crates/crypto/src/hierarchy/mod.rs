@@ -49,13 +49,13 @@ pub struct KeyLengthError {
 
 impl RootKey {
     /// Generates a random root key.
-    pub fn generate(entropy: &dyn Entropy) -> RootKey {
-        RootKey(SecretBytes::generate(entropy, ROOT_KEY_LEN))
+    pub fn generate(entropy: &dyn Entropy) -> Self {
+        Self(SecretBytes::generate(entropy, ROOT_KEY_LEN))
     }
 
     /// Creates the root key from bytes that were reconstructed from shares.
-    pub fn from_secret(bytes: SecretBytes) -> Result<RootKey, KeyLengthError> {
-        check_len(&bytes, ROOT_KEY_LEN).map(|()| RootKey(bytes))
+    pub fn from_secret(bytes: SecretBytes) -> Result<Self, KeyLengthError> {
+        check_len(&bytes, ROOT_KEY_LEN).map(|()| Self(bytes))
     }
 
     /// Returns the key check value, which verifies a reconstructed root key and reveals nothing else about it.
@@ -81,13 +81,13 @@ impl RootKey {
 
 impl WrappingKey {
     /// Generates a random wrapping key. Generations start at 1.
-    pub fn generate(entropy: &dyn Entropy, generation: u32) -> WrappingKey {
-        WrappingKey { generation, bytes: SecretBytes::generate(entropy, WRAPPING_KEY_LEN) }
+    pub fn generate(entropy: &dyn Entropy, generation: u32) -> Self {
+        Self { generation, bytes: SecretBytes::generate(entropy, WRAPPING_KEY_LEN) }
     }
 
     /// Creates a wrapping key from bytes that were unwrapped or received from another node.
-    pub fn from_secret(generation: u32, bytes: SecretBytes) -> Result<WrappingKey, KeyLengthError> {
-        check_len(&bytes, WRAPPING_KEY_LEN).map(|()| WrappingKey { generation, bytes })
+    pub fn from_secret(generation: u32, bytes: SecretBytes) -> Result<Self, KeyLengthError> {
+        check_len(&bytes, WRAPPING_KEY_LEN).map(|()| Self { generation, bytes })
     }
 
     /// Returns the wrapping key's generation.
@@ -102,18 +102,15 @@ impl WrappingKey {
 
 impl KeyMaterial {
     /// Generates random key material for `algorithm`.
-    pub fn generate(entropy: &dyn Entropy, algorithm: Algorithm) -> KeyMaterial {
-        KeyMaterial { algorithm, bytes: SecretBytes::generate(entropy, algorithm.key_len()) }
+    pub fn generate(entropy: &dyn Entropy, algorithm: Algorithm) -> Self {
+        Self { algorithm, bytes: SecretBytes::generate(entropy, algorithm.key_len()) }
     }
 
     /// Creates key material from unwrapped or imported bytes.
-    pub fn from_secret(
-        algorithm: Algorithm,
-        bytes: SecretBytes,
-    ) -> Result<KeyMaterial, KeyLengthError> {
+    pub fn from_secret(algorithm: Algorithm, bytes: SecretBytes) -> Result<Self, KeyLengthError> {
         let (expected, found) = (algorithm.key_len(), bytes.len());
         match algorithm.takes(found) {
-            true => Ok(KeyMaterial { algorithm, bytes }),
+            true => Ok(Self { algorithm, bytes }),
             false => Err(KeyLengthError { expected, found }),
         }
     }

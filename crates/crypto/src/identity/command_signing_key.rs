@@ -23,14 +23,14 @@ impl CommandSigner {
         key: &CommandKey,
         keyspace_id: Uuid,
         wrapping: &WrappingKey,
-    ) -> Result<CommandSigner, WrapError> {
+    ) -> Result<Self, WrapError> {
         let generation = wrapping.generation();
         let wrapped = key.wrapped.iter().find(|wrapped| wrapped.generation == generation);
         let wrapped = wrapped.ok_or(WrapError::NotAuthentic)?;
         let context = command_key_context(keyspace_id, generation);
         let seed = wrapping.cipher().open(&context, &wrapped.wrapped)?;
         wiping_stack(|| Ed25519KeyPair::from_seed_and_public_key(seed.expose(), &key.public))
-            .map(CommandSigner)
+            .map(Self)
             .map_err(|_| WrapError::NotAuthentic)
     }
 

@@ -42,17 +42,17 @@ pub enum NodeKeyError {
 
 impl NodeKey {
     /// Generates a random node key.
-    pub fn generate(entropy: &dyn Entropy) -> NodeKey {
-        NodeKey::from_secret(SecretBytes::generate(entropy, SEED_LEN))
+    pub fn generate(entropy: &dyn Entropy) -> Self {
+        Self::from_secret(SecretBytes::generate(entropy, SEED_LEN))
     }
 
     /// Loads a node key from the bytes stored in the data directory.
-    pub fn from_stored(stored: &[u8]) -> Result<NodeKey, NodeKeyError> {
+    pub fn from_stored(stored: &[u8]) -> Result<Self, NodeKeyError> {
         if stored.len() != STORED_LEN {
             return Err(NodeKeyError::Length { found: stored.len() });
         }
         let (seed, public_key) = stored.split_at(SEED_LEN);
-        let key = NodeKey::from_secret(SecretBytes::copy_from(seed));
+        let key = Self::from_secret(SecretBytes::copy_from(seed));
         if key.public_key() == public_key { Ok(key) } else { Err(NodeKeyError::Damaged) }
     }
 
@@ -73,9 +73,9 @@ impl NodeKey {
     }
 
     /// Creates the key from `seed`, which must have `SEED_LEN` bytes.
-    fn from_secret(seed: SecretBytes) -> NodeKey {
+    fn from_secret(seed: SecretBytes) -> Self {
         let pair = wiping_stack(|| Ed25519KeyPair::from_seed_unchecked(seed.expose()));
-        NodeKey { seed, pair: pair.expect("any 32 bytes are a seed") }
+        Self { seed, pair: pair.expect("any 32 bytes are a seed") }
     }
 }
 

@@ -39,8 +39,8 @@ pub struct PresentedTokenHash {
 
 impl PresentedTokenHash {
     /// Extracts the id and secret hash that are needed to authenticate `token`.
-    pub fn of(token: &Token) -> PresentedTokenHash {
-        PresentedTokenHash { token_id: token.token_id(), hash: hash(token) }
+    pub fn of(token: &Token) -> Self {
+        Self { token_id: token.token_id(), hash: hash(token) }
     }
 
     /// Compares the token's hash with `stored_hash` in constant time.

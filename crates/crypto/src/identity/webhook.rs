@@ -38,8 +38,8 @@ pub struct Webhook {
 
 impl Webhook {
     /// Creates a webhook from its URL and signing secret.
-    pub fn new(url: &str, secret: SecretBytes) -> Webhook {
-        Webhook { secret, url: SecretBytes::copy_from(url.as_bytes()) }
+    pub fn new(url: &str, secret: SecretBytes) -> Self {
+        Self { secret, url: SecretBytes::copy_from(url.as_bytes()) }
     }
 
     /// Serializes the webhook for wrapping: one length byte, the signing secret, then the URL.
@@ -54,12 +54,12 @@ impl Webhook {
     }
 
     /// Parses the output of `join`. Returns `None` if it is malformed.
-    pub fn split(joined: &SecretBytes) -> Option<Webhook> {
+    pub fn split(joined: &SecretBytes) -> Option<Self> {
         let (length, rest) = joined.expose().split_first()?;
         let (secret, url) = rest.split_at_checked((*length).into())?;
         std::str::from_utf8(url).ok()?;
         let [secret, url] = [secret, url].map(SecretBytes::copy_from);
-        Some(Webhook { secret, url })
+        Some(Self { secret, url })
     }
 
     /// Returns the webhook's URL.

@@ -29,16 +29,16 @@ pub enum ShareParseError {
 
 impl Share {
     /// Parses a share from its bytes: the index x, followed by the y values.
-    pub fn from_bytes(bytes: &[u8]) -> Result<Share, ShareParseError> {
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, ShareParseError> {
         if bytes.first() == Some(&0) {
             return Err(ShareParseError::IndexZero);
         }
-        sharks::Share::try_from(bytes).map(Share).map_err(|_| ShareParseError::TooShort)
+        sharks::Share::try_from(bytes).map(Self).map_err(|_| ShareParseError::TooShort)
     }
 
     /// Extracts the share from its parsed text format.
-    pub fn from_text(text: &ShareText) -> Result<Share, ShareParseError> {
-        Share::from_bytes(text.bytes())
+    pub fn from_text(text: &ShareText) -> Result<Self, ShareParseError> {
+        Self::from_bytes(text.bytes())
     }
 
     /// Converts a share of the root key to its text format. Returns `None` if `header` does not match the share.

@@ -24,12 +24,12 @@ pub(super) enum BodyEncoding {
 }
 
 impl BodyEncoding {
-    pub(super) const ALL: [BodyEncoding; 2] = [BodyEncoding::Json, BodyEncoding::Binary];
+    pub(super) const ALL: [Self; 2] = [Self::Json, Self::Binary];
 
     pub(super) fn content_type(self) -> &'static str {
         match self {
-            BodyEncoding::Json => "application/json",
-            BodyEncoding::Binary => "application/proto",
+            Self::Json => "application/json",
+            Self::Binary => "application/proto",
         }
     }
 }
@@ -41,8 +41,8 @@ pub(super) struct RpcMessageTypes {
 }
 
 impl RpcMessageTypes {
-    pub(super) fn of(method: &MethodDescriptor) -> RpcMessageTypes {
-        RpcMessageTypes { request: method.input(), answer: method.output() }
+    pub(super) fn of(method: &MethodDescriptor) -> Self {
+        Self { request: method.input(), answer: method.output() }
     }
 
     /// Converts an HTTP request body to a gRPC frame.

@@ -28,7 +28,7 @@ pub(super) struct ConnectError {
 
 impl ConnectError {
     /// Creates an error of the same form as those of the services. `facts` include the next step.
-    fn new(reason: Reason, message: &str, facts: &[(&str, &str)]) -> ConnectError {
+    fn new(reason: Reason, message: &str, facts: &[(&str, &str)]) -> Self {
         let code = if reason == Reason::NotFound { Code::NotFound } else { Code::InvalidArgument };
         let facts = facts.iter().map(|&(name, value)| (name.to_owned(), value.to_owned()));
         let details =
@@ -36,60 +36,60 @@ impl ConnectError {
         Status::with_error_details(code, message, details).into()
     }
 
-    fn invalid(http: StatusCode, message: &str, next: &str) -> ConnectError {
-        let error = ConnectError::new(Reason::InvalidArgument, message, &[("next", next)]);
-        ConnectError { http, ..error }
+    fn invalid(http: StatusCode, message: &str, next: &str) -> Self {
+        let error = Self::new(Reason::InvalidArgument, message, &[("next", next)]);
+        Self { http, ..error }
     }
 
     /// Returns the error for an invalid field or header. The default for `next` is to correct it.
-    pub(super) fn field(name: &str, sentence: &str, next: Option<&str>) -> ConnectError {
+    pub(super) fn field(name: &str, sentence: &str, next: Option<&str>) -> Self {
         let correct = format!("correct the field {name} and send the request again");
         let facts = [("field", name), ("next", next.unwrap_or(&correct))];
-        ConnectError::new(Reason::InvalidArgument, &format!("{name}: {sentence}"), &facts)
+        Self::new(Reason::InvalidArgument, &format!("{name}: {sentence}"), &facts)
     }
 
     /// Returns a 404 error for an unknown path, suggesting the closest RPC path if there is one.
-    pub(super) fn unknown<'a>(path: &str, calls: impl Iterator<Item = &'a String>) -> ConnectError {
+    pub(super) fn unknown<'a>(path: &str, calls: impl Iterator<Item = &'a String>) -> Self {
         let calls: Vec<&str> = calls.map(String::as_str).collect();
         let next = match nearest(path, &calls) {
             Some(call) => format!("did you mean {call}? All calls are in /openapi.json"),
             None => "all calls are in /openapi.json".to_owned(),
         };
-        ConnectError::new(Reason::NotFound, "there is no such path here", &[("next", &next)])
+        Self::new(Reason::NotFound, "there is no such path here", &[("next", &next)])
     }
 
-    pub(super) fn method(given: &Method, allowed: &'static str) -> ConnectError {
+    pub(super) fn method(given: &Method, allowed: &'static str) -> Self {
         let message = format!("this path takes {allowed}, not {given}");
         let next = match allowed {
             "POST" => "send a POST with a JSON object as the body",
             _ => "send a GET without a body",
         };
-        let error = ConnectError::invalid(StatusCode::METHOD_NOT_ALLOWED, &message, next);
-        ConnectError { allowed: Some(allowed), ..error }
+        let error = Self::invalid(StatusCode::METHOD_NOT_ALLOWED, &message, next);
+        Self { allowed: Some(allowed), ..error }
     }
 
-    pub(super) fn content_type() -> ConnectError {
+    pub(super) fn content_type() -> Self {
         let next = "set the header `content-type: application/json`";
-        ConnectError::invalid(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the body must be JSON", next)
+        Self::invalid(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the body must be JSON", next)
     }
 
-    pub(super) fn encoding() -> ConnectError {
+    pub(super) fn encoding() -> Self {
         let message = "the body must not be compressed";
         let next = "leave the header `content-encoding` out, and send the JSON as it is";
-        ConnectError::invalid(StatusCode::UNSUPPORTED_MEDIA_TYPE, message, next)
+        Self::invalid(StatusCode::UNSUPPORTED_MEDIA_TYPE, message, next)
     }
 
-    pub(super) fn too_large(bytes: usize) -> ConnectError {
+    pub(super) fn too_large(bytes: usize) -> Self {
         let (given, limit) = (bytes.to_string(), MAX_MESSAGE.to_string());
         let message = format!("the body has {given} bytes, allowed are {limit}");
         let next = "encrypt larger data as a stream under a data key, or send less at once";
         let facts = [("field", "the body"), ("given", &given), ("limit", &limit), ("next", next)];
-        ConnectError::new(Reason::TooLarge, &message, &facts)
+        Self::new(Reason::TooLarge, &message, &facts)
     }
 
-    pub(super) fn timeout() -> ConnectError {
+    pub(super) fn timeout() -> Self {
         let sentence = "a whole number of milliseconds is needed, with at most 8 digits";
-        ConnectError::field("connect-timeout-ms", sentence, None)
+        Self::field("connect-timeout-ms", sentence, None)
     }
 
     /// Builds the HTTP response, with the error as its JSON body.
@@ -108,8 +108,8 @@ impl ConnectError {
 }
 
 impl From<Status> for ConnectError {
-    fn from(status: Status) -> ConnectError {
-        ConnectError { http: connect_code(status.code()).1, error: status.into(), allowed: None }
+    fn from(status: Status) -> Self {
+        Self { http: connect_code(status.code()).1, error: status.into(), allowed: None }
     }
 }
 

@@ -41,7 +41,7 @@ pub struct Connect {
 }
 
 impl Default for Connect {
-    fn default() -> Connect {
+    fn default() -> Self {
         let pool = DescriptorPool::decode(PUBLIC_DESCRIPTORS);
         let pool = pool.expect("the descriptors were made by this build");
         let services: Vec<_> = pool.services().collect();
@@ -50,7 +50,7 @@ impl Default for Connect {
             let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
             (path, RpcMessageTypes::of(&method))
         });
-        Connect { calls: calls.collect() }
+        Self { calls: calls.collect() }
     }
 }
 

@@ -120,9 +120,9 @@ impl OpenraftCodec for Vote {
         VoteForm { term, voted_for, committed: self.committed }
     }
 
-    fn from_form(form: VoteForm) -> DecodeResult<Vote> {
+    fn from_form(form: VoteForm) -> DecodeResult<Self> {
         let leader_id = LeaderId { term: form.term, voted_for: form.voted_for };
-        Ok(Vote { leader_id, committed: form.committed })
+        Ok(Self { leader_id, committed: form.committed })
     }
 }
 
@@ -144,8 +144,8 @@ impl OpenraftCodec for LogId {
         LogIdForm { term: self.leader_id.term, index: self.index }
     }
 
-    fn from_form(form: LogIdForm) -> DecodeResult<LogId> {
-        Ok(LogId { leader_id: form.term.into(), index: form.index })
+    fn from_form(form: LogIdForm) -> DecodeResult<Self> {
+        Ok(Self { leader_id: form.term.into(), index: form.index })
     }
 }
 
@@ -170,8 +170,8 @@ impl OpenraftCodec for MembershipConfig {
         }
     }
 
-    fn from_form(form: MembershipConfigForm) -> DecodeResult<MembershipConfig> {
-        MembershipConfig::new(form.voters, form.members).map_err(minicbor::decode::Error::custom)
+    fn from_form(form: MembershipConfigForm) -> DecodeResult<Self> {
+        Self::new(form.voters, form.members).map_err(minicbor::decode::Error::custom)
     }
 }
 
@@ -191,9 +191,9 @@ impl OpenraftCodec for Membership {
         MembershipForm { set_by: self.log_id().form(), membership: self.membership().form() }
     }
 
-    fn from_form(form: MembershipForm) -> DecodeResult<Membership> {
+    fn from_form(form: MembershipForm) -> DecodeResult<Self> {
         let membership = OpenraftCodec::from_form(form.membership)?;
-        Ok(Membership::new(Option::from_form(form.set_by)?, membership))
+        Ok(Self::new(Option::from_form(form.set_by)?, membership))
     }
 }
 
@@ -213,8 +213,8 @@ impl OpenraftCodec for SnapshotMeta {
         SnapshotMetaForm { last: self.last_log_id.form(), membership: self.last_membership.form() }
     }
 
-    fn from_form(form: SnapshotMetaForm) -> DecodeResult<SnapshotMeta> {
-        Ok(SnapshotMeta {
+    fn from_form(form: SnapshotMetaForm) -> DecodeResult<Self> {
+        Ok(Self {
             last_log_id: Option::from_form(form.last)?,
             last_membership: OpenraftCodec::from_form(form.membership)?,
         })
@@ -255,7 +255,7 @@ impl OpenraftCodec for LogEntry {
         EntryForm { id: self.log_id.form(), payload }
     }
 
-    fn from_form(form: EntryForm) -> DecodeResult<LogEntry> {
+    fn from_form(form: EntryForm) -> DecodeResult<Self> {
         let payload = match form.payload {
             PayloadForm::Blank => EntryPayload::Blank,
             PayloadForm::Normal(payload) => EntryPayload::Normal(payload),
@@ -263,7 +263,7 @@ impl OpenraftCodec for LogEntry {
                 EntryPayload::Membership(OpenraftCodec::from_form(form)?)
             }
         };
-        Ok(LogEntry { log_id: OpenraftCodec::from_form(form.id)?, payload })
+        Ok(Self { log_id: OpenraftCodec::from_form(form.id)?, payload })
     }
 }
 
@@ -294,8 +294,8 @@ impl OpenraftCodec for AppendRequest {
         }
     }
 
-    fn from_form(form: AppendRequestForm) -> DecodeResult<AppendRequest> {
-        Ok(AppendRequest {
+    fn from_form(form: AppendRequestForm) -> DecodeResult<Self> {
+        Ok(Self {
             vote: OpenraftCodec::from_form(form.vote)?,
             prev_log_id: Option::from_form(form.follows)?,
             entries: form
@@ -328,22 +328,20 @@ impl OpenraftCodec for AppendResponse {
 
     fn form(&self) -> AppendResponseForm {
         match self {
-            AppendResponse::Success => AppendResponseForm::All,
-            AppendResponse::PartialSuccess(last) => AppendResponseForm::UpTo(last.form()),
-            AppendResponse::Conflict => AppendResponseForm::Conflict(None),
-            AppendResponse::HigherVote(vote) => AppendResponseForm::HigherVote(vote.form()),
+            Self::Success => AppendResponseForm::All,
+            Self::PartialSuccess(last) => AppendResponseForm::UpTo(last.form()),
+            Self::Conflict => AppendResponseForm::Conflict(None),
+            Self::HigherVote(vote) => AppendResponseForm::HigherVote(vote.form()),
         }
     }
 
-    fn from_form(form: AppendResponseForm) -> DecodeResult<AppendResponse> {
+    fn from_form(form: AppendResponseForm) -> DecodeResult<Self> {
         Ok(match form {
-            AppendResponseForm::All => AppendResponse::Success,
-            AppendResponseForm::UpTo(last) => {
-                AppendResponse::PartialSuccess(Option::from_form(last)?)
-            }
-            AppendResponseForm::Conflict(_) => AppendResponse::Conflict,
+            AppendResponseForm::All => Self::Success,
+            AppendResponseForm::UpTo(last) => Self::PartialSuccess(Option::from_form(last)?),
+            AppendResponseForm::Conflict(_) => Self::Conflict,
             AppendResponseForm::HigherVote(vote) => {
-                AppendResponse::HigherVote(OpenraftCodec::from_form(vote)?)
+                Self::HigherVote(OpenraftCodec::from_form(vote)?)
             }
         })
     }
@@ -360,7 +358,7 @@ impl OpenraftCodec for AppendStreamResult {
         }
     }
 
-    fn from_form(form: AppendResponseForm) -> DecodeResult<AppendStreamResult> {
+    fn from_form(form: AppendResponseForm) -> DecodeResult<Self> {
         Ok(match form {
             AppendResponseForm::UpTo(last) => Ok(Option::from_form(last)?),
             AppendResponseForm::Conflict(Some(at)) => {

@@ -22,9 +22,9 @@ struct EntryWithBytes {
 
 impl EncodedEntry {
     /// Encodes the entry once and caches the bytes.
-    pub fn new(entry: Entry) -> EncodedEntry {
+    pub fn new(entry: Entry) -> Self {
         let bytes = codec::append(&entry, Vec::with_capacity(USUAL_BYTES));
-        EncodedEntry(Arc::new(EntryWithBytes { entry, bytes }))
+        Self(Arc::new(EntryWithBytes { entry, bytes }))
     }
 
     /// Returns the encoded size in bytes.
@@ -42,7 +42,7 @@ impl Deref for EncodedEntry {
 }
 
 impl PartialEq for EncodedEntry {
-    fn eq(&self, other: &EncodedEntry) -> bool {
+    fn eq(&self, other: &Self) -> bool {
         self.0.bytes == other.0.bytes
     }
 }
@@ -62,13 +62,10 @@ impl<C> Encode<C> for EncodedEntry {
 impl<'b, C> Decode<'b, C> for EncodedEntry {
     /// Rejects entries with fields or variants from a later release. Skipping them would make this member diverge from
     /// the others, so it makes no progress until it is upgraded.
-    fn decode(
-        from: &mut Decoder<'b>,
-        ctx: &mut C,
-    ) -> Result<EncodedEntry, minicbor::decode::Error> {
+    fn decode(from: &mut Decoder<'b>, ctx: &mut C) -> Result<Self, minicbor::decode::Error> {
         let begins = from.position();
         let entry = Entry::decode(from, ctx)?;
-        let written = EncodedEntry::new(entry);
+        let written = Self::new(entry);
         if from.input()[begins..from.position()] != written.0.bytes {
             let why = "an entry has something that this release does not know: upgrade this node";
             return Err(minicbor::decode::Error::message(why));

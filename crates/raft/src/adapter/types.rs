@@ -70,15 +70,15 @@ pub enum LogPayload {
 
 impl LogPayload {
     /// Wraps a command, encoding it once so that storage and replication can reuse the bytes.
-    pub fn command(entry: Entry) -> LogPayload {
-        LogPayload::Command(EncodedEntry::new(entry))
+    pub fn command(entry: Entry) -> Self {
+        Self::Command(EncodedEntry::new(entry))
     }
 
     /// Returns the approximate size of the payload in bytes.
     pub(crate) fn size(&self) -> usize {
         match self {
-            LogPayload::Command(command) => command.size(),
-            LogPayload::DigestCheck { .. } => size_of::<LogPayload>(),
+            Self::Command(command) => command.size(),
+            Self::DigestCheck { .. } => size_of::<Self>(),
         }
     }
 }
@@ -86,8 +86,8 @@ impl LogPayload {
 impl fmt::Display for LogPayload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            LogPayload::Command(entry) => entry.proposal.command.fmt(f),
-            LogPayload::DigestCheck { index, .. } => write!(f, "DigestCheck({index})"),
+            Self::Command(entry) => entry.proposal.command.fmt(f),
+            Self::DigestCheck { index, .. } => write!(f, "DigestCheck({index})"),
         }
     }
 }

@@ -36,9 +36,9 @@ impl StateMachineAdapter {
         snapshots: SnapshotTempDir,
         spawner: Arc<dyn Spawner>,
         log: LogFile,
-    ) -> StateMachineAdapter {
+    ) -> Self {
         let snapshots = SnapshotTransfers::new(state.clone(), snapshots, spawner);
-        StateMachineAdapter { state, applier, snapshots, log, marked: None }
+        Self { state, applier, snapshots, log, marked: None }
     }
 
     /// Returns whether log purging should be postponed because a snapshot is being sent to a peer.

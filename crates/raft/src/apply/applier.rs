@@ -109,7 +109,7 @@ impl Applier {
     ///
     /// # Errors
     /// The applied metadata cannot be read.
-    pub fn open(parts: ApplierDependencies) -> io::Result<(Applier, ApplierHandle)> {
+    pub fn open(parts: ApplierDependencies) -> io::Result<(Self, ApplierHandle)> {
         let read = parts.state.read();
         let meta = read_applied(&read)?;
         let (published, applied) = watch::channel(meta.index());
@@ -124,7 +124,7 @@ impl Applier {
         let (durable, changes) = (syncs.durable(), Arc::<ScrubChangeTracker>::default());
         let wanted = HighestAwaitedIndex::default();
         let pace = ApplyPacer::new(&wanted, meta.index());
-        let applier = Applier {
+        let applier = Self {
             state: parts.state,
             observer: parts.observer,
             fatal: parts.fatal,

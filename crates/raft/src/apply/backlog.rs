@@ -30,8 +30,8 @@ impl ApplyBacklogCheck {
         log: LogFile,
         applied: watch::Receiver<Option<u64>>,
         heard: Arc<AtomicU64>,
-    ) -> ApplyBacklogCheck {
-        ApplyBacklogCheck { log, applied, heard, waits_until: Instant::now() + MAX_CHECK_DELAY }
+    ) -> Self {
+        Self { log, applied, heard, waits_until: Instant::now() + MAX_CHECK_DELAY }
     }
 
     /// Whether the check should wait, because the member is catching up.

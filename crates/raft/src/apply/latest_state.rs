@@ -17,8 +17,8 @@ use std::sync::{Arc, OnceLock};
 pub(crate) struct LatestAppliedState(Arc<ArcSwap<AppliedState>>);
 
 impl LatestAppliedState {
-    pub(super) fn new(read: ReadTxn, meta: &AppliedMeta) -> LatestAppliedState {
-        LatestAppliedState(Arc::new(ArcSwap::from_pointee(AppliedState::new(read, meta))))
+    pub(super) fn new(read: ReadTxn, meta: &AppliedMeta) -> Self {
+        Self(Arc::new(ArcSwap::from_pointee(AppliedState::new(read, meta))))
     }
 
     /// Publishes a new applied state and returns it. Later readers no longer get the previous one.
@@ -48,10 +48,10 @@ pub(crate) struct AppliedState {
 }
 
 impl AppliedState {
-    fn new(read: ReadTxn, meta: &AppliedMeta) -> AppliedState {
+    fn new(read: ReadTxn, meta: &AppliedMeta) -> Self {
         let machine = State(&read).machine();
         let (time, feature_level) = (machine.time(), machine.feature_level());
-        AppliedState {
+        Self {
             read,
             index: meta.index(),
             time,

@@ -40,8 +40,8 @@ pub(super) struct ApplyPacer {
 }
 
 impl ApplyPacer {
-    pub(super) fn new(wanted: &HighestAwaitedIndex, applied: Option<u64>) -> ApplyPacer {
-        ApplyPacer { wanted: wanted.0.subscribe(), last: (Instant::now(), applied) }
+    pub(super) fn new(wanted: &HighestAwaitedIndex, applied: Option<u64>) -> Self {
+        Self { wanted: wanted.0.subscribe(), last: (Instant::now(), applied) }
     }
 
     /// Waits until the next batch is due, or until a caller is waiting for an index above `applied`.

@@ -55,14 +55,14 @@ impl ScrubChangeTracker {
 
 impl ChangedRecords {
     pub(super) fn changed(&mut self, touched: &[TouchedRecordKey]) {
-        if let ChangedRecords::Records(records) = self {
+        if let Self::Records(records) = self {
             records.extend(touched.iter().map(|touched| (touched.table, touched.key.clone())));
         }
     }
 
     pub(super) fn replaced(&mut self) {
-        if !matches!(self, ChangedRecords::Nothing) {
-            *self = ChangedRecords::Everything;
+        if !matches!(self, Self::Nothing) {
+            *self = Self::Everything;
         }
     }
 }
@@ -80,9 +80,9 @@ pub(crate) struct StateScrub {
 }
 
 impl StateScrub {
-    pub(crate) fn begin(state: StateFile, changes: Arc<ScrubChangeTracker>) -> StateScrub {
+    pub(crate) fn begin(state: StateFile, changes: Arc<ScrubChangeTracker>) -> Self {
         let (view, _) = changes.take(&state);
-        StateScrub { state, changes, view, sum: StateDigest::default(), tables: 0, last: None }
+        Self { state, changes, view, sum: StateDigest::default(), tables: 0, last: None }
     }
 
     /// Adds the next batch of records to the digest. Returns true once all tables have been scanned.

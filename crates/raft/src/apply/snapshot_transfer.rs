@@ -122,12 +122,8 @@ const MAX_DOUBLINGS: u32 = 6;
 const SNAPSHOT_FILE_TTL: Duration = Duration::from_secs(600);
 
 impl SnapshotTransfers {
-    pub(crate) fn new(
-        state: StateFile,
-        store: SnapshotTempDir,
-        spawner: Arc<dyn Spawner>,
-    ) -> SnapshotTransfers {
-        SnapshotTransfers { state, store, spawner, sending: Arc::default() }
+    pub(crate) fn new(state: StateFile, store: SnapshotTempDir, spawner: Arc<dyn Spawner>) -> Self {
+        Self { state, store, spawner, sending: Arc::default() }
     }
 
     /// The last entry that this member has applied.
@@ -262,9 +258,9 @@ impl OutgoingSnapshot {
 struct SnapshotSendGuard(Arc<SnapshotSendState>);
 
 impl SnapshotSendGuard {
-    fn begin(sending: &Arc<SnapshotSendState>) -> SnapshotSendGuard {
+    fn begin(sending: &Arc<SnapshotSendState>) -> Self {
         sending.under_way.fetch_add(1, Ordering::AcqRel);
-        SnapshotSendGuard(sending.clone())
+        Self(sending.clone())
     }
 }
 

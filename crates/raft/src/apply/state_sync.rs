@@ -44,8 +44,8 @@ impl StateSyncer {
         log: LogFile,
         spawner: Arc<dyn Spawner>,
         durable: Option<u64>,
-    ) -> StateSyncer {
-        StateSyncer { state, log, spawner, durable: watch::Sender::new(durable), running: None }
+    ) -> Self {
+        Self { state, log, spawner, durable: watch::Sender::new(durable), running: None }
     }
 
     /// Subscribes to the log index up to which the state is durable.

@@ -35,13 +35,7 @@ use tokio::sync::Notify;
 impl RaftNode {
     /// Opens the data directory. Must be called on the runtime that will run the member. The member does not contact
     /// its peers until [`RaftNode::run`].
-    ///
-    /// # Errors
-    /// See [`MemberOpenError`].
-    pub async fn open(
-        config: RaftConfig,
-        deps: RaftDependencies,
-    ) -> Result<RaftNode, MemberOpenError> {
+    pub async fn open(config: RaftConfig, deps: RaftDependencies) -> Result<Self, MemberOpenError> {
         let (disk, fatal) = (deps.disk.clone(), deps.fatal.clone());
         let options = LogOptions { salt: config.seed, ..config.log };
         let log = LogFile::open(disk, &*deps.spawner, fatal, options)?;
@@ -89,7 +83,7 @@ impl RaftNode {
             stopping: AtomicBool::new(false),
             stopped: Notify::new(),
         });
-        Ok(RaftNode { inner: Arc::new(assemble(local, time)?) })
+        Ok(Self { inner: Arc::new(assemble(local, time)?) })
     }
 
     /// Starts the member in the background: it introduces itself to its peers and starts Raft once enough of them have

@@ -29,7 +29,7 @@ impl RunningNode {
         deps: RaftDependencies,
         tls: PeerTls,
         listener: std::net::TcpListener,
-    ) -> Result<RunningNode, MemberOpenError> {
+    ) -> Result<Self, MemberOpenError> {
         let (opened, opening) = std::sync::mpsc::channel();
         let (stop, stopping) = oneshot::channel();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -37,7 +37,7 @@ impl RunningNode {
             runtime.block_on(live(config, deps, tls, listener, opened, stopping));
         })?;
         let node = opening.recv().map_err(|_| io::Error::other("the raft thread ended"))??;
-        Ok(RunningNode { node, stop, thread })
+        Ok(Self { node, stop, thread })
     }
 
     /// Returns the handle to the running member.

@@ -11,8 +11,8 @@ pub struct LastVote(Arc<Mutex<Option<LeaderTerm>>>);
 
 impl LastVote {
     /// Initializes the latest vote from the one stored in the log.
-    pub fn of(stored: Option<&Vote>) -> LastVote {
-        LastVote(Arc::new(Mutex::new(stored.map(LeaderTerm::of))))
+    pub fn of(stored: Option<&Vote>) -> Self {
+        Self(Arc::new(Mutex::new(stored.map(LeaderTerm::of))))
     }
 
     /// Records a new vote. Must be called before the vote is persisted, and so before it is granted.

@@ -52,7 +52,7 @@ impl RecentEntryCache {
             self.truncate(index);
         }
         if self.entries.back().is_some_and(|last| last.log_id.index + 1 != index) {
-            *self = RecentEntryCache::default();
+            *self = Self::default();
         }
         self.bytes += size_of_entry(entry);
         self.entries.push_back(entry.clone());
@@ -196,7 +196,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
 }
 
 impl RaftLogStorage<TypeConfig> for LogStore {
-    type LogReader = LogStore;
+    type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, io::Error> {
         Ok(LogState {
@@ -205,7 +205,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         })
     }
 
-    async fn get_log_reader(&mut self) -> LogStore {
+    async fn get_log_reader(&mut self) -> Self {
         self.clone()
     }
 

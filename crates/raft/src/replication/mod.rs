@@ -33,8 +33,8 @@ pub(crate) struct SharedReplicationState {
 }
 
 impl SharedReplicationState {
-    pub(crate) fn open(log: &LogFile) -> io::Result<SharedReplicationState> {
-        Ok(SharedReplicationState {
+    pub(crate) fn open(log: &LogFile) -> io::Result<Self> {
+        Ok(Self {
             rollback_detector: RollbackDetector::open(log.clone())?,
             last_vote: LastVote::of(log_store::stored_vote(log)?.as_ref()),
             leader_cache: LeaderStateCache::default(),

@@ -280,8 +280,8 @@ struct ReplicationWindow {
 }
 
 impl Default for ReplicationWindow {
-    fn default() -> ReplicationWindow {
-        ReplicationWindow { room: Semaphore::new(MAX_ENTRIES_IN_FLIGHT), sent: Mutex::default() }
+    fn default() -> Self {
+        Self { room: Semaphore::new(MAX_ENTRIES_IN_FLIGHT), sent: Mutex::default() }
     }
 }
 

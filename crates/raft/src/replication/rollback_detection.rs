@@ -41,13 +41,13 @@ impl RollbackDetector {
     ///
     /// # Errors
     /// The record cannot be decoded.
-    pub fn open(log: LogFile) -> io::Result<RollbackDetector> {
+    pub fn open(log: LogFile) -> io::Result<Self> {
         let mut seen = stored(&log, SEEN)?;
         for (member, noted) in stored(&log, NOTED)?.0 {
             let entry: &mut ObservedPeerProgress = seen.0.entry(member).or_default();
             entry.knowledge = entry.knowledge.max(noted.knowledge);
         }
-        Ok(RollbackDetector { log, seen: Mutex::new(seen) })
+        Ok(Self { log, seen: Mutex::new(seen) })
     }
 
     /// Returns the highest progress observed from `member`.

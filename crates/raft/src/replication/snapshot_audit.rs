@@ -15,9 +15,9 @@ pub(crate) struct SnapshotSendAuditor {
 }
 
 impl SnapshotSendAuditor {
-    pub(crate) fn new(deps: &RaftDependencies) -> SnapshotSendAuditor {
+    pub(crate) fn new(deps: &RaftDependencies) -> Self {
         let journal = deps.audit.uses.copies().map(|it| it.clone() as Arc<dyn DataPlaneLog>);
-        SnapshotSendAuditor { journal, clock: deps.clock.clone() }
+        Self { journal, clock: deps.clock.clone() }
     }
 
     /// Records a snapshot before its first byte is sent. If the journal cannot be written, the snapshot is logged and

@@ -17,8 +17,8 @@ pub struct BulkRecordWriter {
 }
 
 impl BulkRecordWriter {
-    pub(crate) fn new(state: StateFile) -> BulkRecordWriter {
-        BulkRecordWriter { open: Some(state.begin()), state, changes: 0 }
+    pub(crate) fn new(state: StateFile) -> Self {
+        Self { open: Some(state.begin()), state, changes: 0 }
     }
 
     /// Commits the last batch.

@@ -69,12 +69,12 @@ impl OfflineNodeFiles {
         clock: Arc<dyn conclave_core::ports::platform::Clock>,
         spawner: Arc<dyn Spawner>,
         fatal: FatalHook,
-    ) -> Result<OfflineNodeFiles, MemberOpenError> {
+    ) -> Result<Self, MemberOpenError> {
         let log = LogFile::open(disk.clone(), &*spawner, fatal.clone(), LogOptions::default())?;
         let state = StateFile::open(disk, clock, fatal.clone())?;
         let needed = State(&state.read()).machine().feature_level();
         check_feature_level(needed, feature_levels::SUPPORTED)?;
-        Ok(OfflineNodeFiles { state, log, spawner, fatal })
+        Ok(Self { state, log, spawner, fatal })
     }
 
     /// Begins a read transaction on the state file.

@@ -87,7 +87,7 @@ impl ClusterTimeEstimator {
         clock: &dyn Clock,
         newest_ms: u64,
         machine: &MachineRecord,
-    ) -> io::Result<ClusterTimeEstimator> {
+    ) -> io::Result<Self> {
         if clock.boot().is_none() {
             tracing::warn!(
                 "the system does not say when it was started: after each restart of this node, cluster time may stay behind"
@@ -119,7 +119,7 @@ impl ClusterTimeEstimator {
                 known.started_after_ms = newest_ms.max(known.latest.unscaled_ms);
             }
         }
-        Ok(ClusterTimeEstimator(Mutex::new(known)))
+        Ok(Self(Mutex::new(known)))
     }
 
     /// Saves the current cluster time in the log metadata for the next process.

@@ -74,13 +74,13 @@ pub struct LeaderTerm {
 }
 
 impl LeaderTerm {
-    pub(crate) fn of(vote: &Vote) -> LeaderTerm {
-        LeaderTerm { term: vote.leader_id.term, leader: vote.leader_id.voted_for }
+    pub(crate) fn of(vote: &Vote) -> Self {
+        Self { term: vote.leader_id.term, leader: vote.leader_id.voted_for }
     }
 
     /// Returns whether the vote `newest` may have helped elect another leader: it is for a later term, or for another
     /// candidate in the same term.
-    pub fn is_surpassed(self, newest: Option<LeaderTerm>) -> bool {
+    pub fn is_surpassed(self, newest: Option<Self>) -> bool {
         newest.is_some_and(|newest| newest.term >= self.term && newest != self)
     }
 }
@@ -295,20 +295,18 @@ pub struct RaftProgress {
 
 impl RaftProgress {
     /// Builds the progress from a member's stored vote and last log id.
-    pub fn new(vote: Option<Vote>, last: Option<LogId>) -> RaftProgress {
+    pub fn new(vote: Option<Vote>, last: Option<LogId>) -> Self {
         let last_log = last.map(|id| (id.committed_leader_id().term, id.index));
         match vote {
-            Some(vote) => {
-                RaftProgress { term: vote.leader_id.term, committed: vote.committed, last_log }
-            }
-            None => RaftProgress { term: 0, committed: false, last_log },
+            Some(vote) => Self { term: vote.leader_id.term, committed: vote.committed, last_log },
+            None => Self { term: 0, committed: false, last_log },
         }
     }
 
     /// Drops the log position and keeps the vote. A starting member may hold entries that a leader will truncate; only
     /// entries that it has acknowledged under a vote are sure to stay.
-    pub fn vote_only(self) -> RaftProgress {
-        RaftProgress { last_log: None, ..self }
+    pub fn vote_only(self) -> Self {
+        Self { last_log: None, ..self }
     }
 }
 

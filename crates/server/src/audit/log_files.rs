@@ -41,7 +41,7 @@ impl NodeAuditLogs {
         identity: &DataDirIdentity,
         disk: Arc<dyn Disk>,
         fatal: FatalHook,
-    ) -> Result<NodeAuditLogs, ExitError> {
+    ) -> Result<Self, ExitError> {
         let settings = JournalConfig {
             cluster: identity.cluster_name.clone(),
             node: identity.node_id,
@@ -59,7 +59,7 @@ impl NodeAuditLogs {
             let problem = format!("cannot start the thread of the journal of uses: {error}");
             ExitError::refused(problem, "free memory, threads or file descriptors")
         })?;
-        Ok(NodeAuditLogs { files, journals, running, syncing })
+        Ok(Self { files, journals, running, syncing })
     }
 
     /// The journals, one for each worker.

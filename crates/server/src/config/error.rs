@@ -22,8 +22,8 @@ pub struct ConfigErrors {
 
 impl ConfigError {
     /// Creates the error for a field with an invalid value.
-    pub fn value(field: &str, value: &str, problem: &str, allowed: &str) -> ConfigError {
-        ConfigError {
+    pub fn value(field: &str, value: &str, problem: &str, allowed: &str) -> Self {
+        Self {
             message: format!("{field} = {value}: {problem}; allowed: {allowed}"),
             next: format!("correct {field}, or {} in the environment", variable(field)),
         }
@@ -31,12 +31,7 @@ impl ConfigError {
 
     /// Creates the error for an unknown field. The message suggests `nearest` if there is a likely match, and lists the
     /// `known` names otherwise.
-    pub fn unknown(
-        field: &str,
-        origin: &str,
-        nearest: Option<&str>,
-        known: &[&str],
-    ) -> ConfigError {
+    pub fn unknown(field: &str, origin: &str, nearest: Option<&str>, known: &[&str]) -> Self {
         let quoted: Vec<String> = known.iter().map(|name| format!("\"{name}\"")).collect();
         let (hint, next) = match nearest {
             Some(name) => (
@@ -48,12 +43,12 @@ impl ConfigError {
                 "remove it or use a known name".to_owned(),
             ),
         };
-        ConfigError { message: format!("unknown field \"{field}\"{origin}; {hint}"), next }
+        Self { message: format!("unknown field \"{field}\"{origin}; {hint}"), next }
     }
 
     /// Creates the error for a missing required field.
-    pub fn missing(field: &str, allowed: &str) -> ConfigError {
-        ConfigError {
+    pub fn missing(field: &str, allowed: &str) -> Self {
+        Self {
             message: format!("missing field \"{field}\"; allowed: {allowed}"),
             next: format!("set {field}, or {} in the environment", variable(field)),
         }
@@ -62,23 +57,23 @@ impl ConfigError {
 
 impl ConfigErrors {
     /// Creates a list with a single error, for a file that cannot be used at all.
-    pub fn one(message: impl Into<String>, next: impl Into<String>) -> ConfigErrors {
+    pub fn one(message: impl Into<String>, next: impl Into<String>) -> Self {
         let error = ConfigError { message: message.into(), next: next.into() };
-        ConfigErrors { file: None, errors: vec![error] }
+        Self { file: None, errors: vec![error] }
     }
 
     /// `Ok` if there are no errors.
-    pub fn unless_empty(errors: Vec<ConfigError>) -> Result<(), ConfigErrors> {
-        if errors.is_empty() { Ok(()) } else { Err(ConfigErrors { file: None, errors }) }
+    pub fn unless_empty(errors: Vec<ConfigError>) -> Result<(), Self> {
+        if errors.is_empty() { Ok(()) } else { Err(Self { file: None, errors }) }
     }
 
     /// Creates the error for a TOML table that passed field validation but failed to deserialize.
-    pub fn not_a_configuration(error: toml::de::Error) -> ConfigErrors {
-        ConfigErrors::one(error.message().to_owned(), "compare with deploy/conclave.example.toml")
+    pub fn not_a_configuration(error: toml::de::Error) -> Self {
+        Self::one(error.message().to_owned(), "compare with deploy/conclave.example.toml")
     }
 
     /// Attaches the path of the configuration file to the errors.
-    pub fn in_file(mut self, file: &Path) -> ConfigErrors {
+    pub fn in_file(mut self, file: &Path) -> Self {
         self.file = Some(file.display().to_string());
         self
     }

@@ -300,26 +300,26 @@ pub enum AuditSinkAddress {
 impl TryFrom<String> for AuditSinkAddress {
     type Error = &'static str;
 
-    fn try_from(text: String) -> Result<AuditSinkAddress, &'static str> {
+    fn try_from(text: String) -> Result<Self, &'static str> {
         let path = |path: &str| PathBuf::from(format!("/{path}"));
         let server = |address: &str| match schema::host_port_problem(address) {
             Some(problem) => Err(problem),
             None => Ok(address.to_owned()),
         };
         if let Some(rest) = text.strip_prefix("file:///") {
-            return Ok(AuditSinkAddress::File(path(rest)));
+            return Ok(Self::File(path(rest)));
         }
         if let Some(rest) = text.strip_prefix("syslog+unix:///") {
-            return Ok(AuditSinkAddress::Unix(path(rest)));
+            return Ok(Self::Unix(path(rest)));
         }
         if let Some(rest) = text.strip_prefix("syslog+tcp://") {
-            return server(rest).map(AuditSinkAddress::Tcp);
+            return server(rest).map(Self::Tcp);
         }
         if let Some(rest) = text.strip_prefix("syslog+tls://") {
-            return server(rest).map(AuditSinkAddress::Tls);
+            return server(rest).map(Self::Tls);
         }
         match conclave_service::request::validate::is_safe_url(&text) {
-            true => Ok(AuditSinkAddress::Web(text)),
+            true => Ok(Self::Web(text)),
             false => Err("no place that records can be sent to"),
         }
     }
@@ -355,9 +355,9 @@ pub struct IpNetwork(pub IpNet);
 impl TryFrom<String> for IpNetwork {
     type Error = &'static str;
 
-    fn try_from(text: String) -> Result<IpNetwork, &'static str> {
+    fn try_from(text: String) -> Result<Self, &'static str> {
         let address = || text.parse::<IpAddr>().ok().map(IpNet::from);
-        text.parse().ok().or_else(address).map(IpNetwork).ok_or("neither a network nor an address")
+        text.parse().ok().or_else(address).map(Self).ok_or("neither a network nor an address")
     }
 }
 
@@ -374,13 +374,13 @@ pub enum AllowedDestination {
 impl TryFrom<String> for AllowedDestination {
     type Error = &'static str;
 
-    fn try_from(text: String) -> Result<AllowedDestination, &'static str> {
+    fn try_from(text: String) -> Result<Self, &'static str> {
         if let Ok(IpNetwork(network)) = IpNetwork::try_from(text.clone()) {
-            return Ok(AllowedDestination::Network(network));
+            return Ok(Self::Network(network));
         }
         match schema::host_port_problem(&format!("{text}:1")) {
             Some(_) => Err("neither a network nor a host"),
-            None => Ok(AllowedDestination::Host(text.to_ascii_lowercase())),
+            None => Ok(Self::Host(text.to_ascii_lowercase())),
         }
     }
 }

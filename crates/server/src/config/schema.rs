@@ -76,9 +76,8 @@ pub static FIELDS: LazyLock<Vec<ConfigField>> = LazyLock::new(Config::fields);
 
 impl ConfigField {
     /// Prefixes the names of `fields` with the name of their section.
-    pub fn in_section(section: &str, fields: Vec<ConfigField>) -> Vec<ConfigField> {
-        let prefixed =
-            |it: ConfigField| ConfigField { name: format!("{section}.{}", it.name), ..it };
+    pub fn in_section(section: &str, fields: Vec<Self>) -> Vec<Self> {
+        let prefixed = |it: Self| Self { name: format!("{section}.{}", it.name), ..it };
         fields.into_iter().map(prefixed).collect()
     }
 }
@@ -100,49 +99,47 @@ pub fn unknown(name: &str, origin: &str) -> ConfigError {
 
 impl ValueKind {
     /// The id of a node.
-    pub const NODE_ID: ValueKind = ValueKind::Number(1, u32::MAX as i64);
+    pub const NODE_ID: Self = Self::Number(1, u32::MAX as i64);
     /// A rate limit, in requests per second.
-    pub const CALLS: ValueKind = ValueKind::Number(0, 1_000_000);
+    pub const CALLS: Self = Self::Number(0, 1_000_000);
 
     /// Describes the allowed values, for error messages.
     pub fn allowed(self) -> String {
         match self {
-            ValueKind::ClusterName => "1 to 63 characters of a-z 0-9 -, the first not -".to_owned(),
-            ValueKind::Path => "a path, not empty".to_owned(),
-            ValueKind::Listen => "\"IP:PORT\", such as \"0.0.0.0:7400\"".to_owned(),
-            ValueKind::Loopback => {
+            Self::ClusterName => "1 to 63 characters of a-z 0-9 -, the first not -".to_owned(),
+            Self::Path => "a path, not empty".to_owned(),
+            Self::Listen => "\"IP:PORT\", such as \"0.0.0.0:7400\"".to_owned(),
+            Self::Loopback => {
                 "a loopback address \"IP:PORT\", such as \"127.0.0.1:7402\"".to_owned()
             }
-            ValueKind::HostPort => {
+            Self::HostPort => {
                 "\"HOST:PORT\" that others can reach, such as \"kms-1.example.org:7400\"".to_owned()
             }
-            ValueKind::Number(least, most) => format!("an integer from {least} to {most}"),
-            ValueKind::Flag => "true or false".to_owned(),
-            ValueKind::OneOf(words) => format!("\"{}\"", words.join("\", \"")),
-            ValueKind::Members => {
+            Self::Number(least, most) => format!("an integer from {least} to {most}"),
+            Self::Flag => "true or false".to_owned(),
+            Self::OneOf(words) => format!("\"{}\"", words.join("\", \"")),
+            Self::Members => {
                 format!("a list of 1 to {MAX_INITIAL_MEMBERS} members: [{MEMBER_FORM}, …]")
             }
-            ValueKind::Sinks => format!("a list of places: [{SINK_FORM}, …]"),
-            ValueKind::SinkAddress => "file:///PATH, syslog+unix:///PATH, syslog+tcp://HOST:PORT, \
+            Self::Sinks => format!("a list of places: [{SINK_FORM}, …]"),
+            Self::SinkAddress => "file:///PATH, syslog+unix:///PATH, syslog+tcp://HOST:PORT, \
                  syslog+tls://HOST:PORT or https://…"
                 .to_owned(),
-            ValueKind::OperatorNames => {
+            Self::OperatorNames => {
                 "a list of operator names, as in their certificates: [\"alice\", \"bob\"]"
                     .to_owned()
             }
-            ValueKind::NodeIds => "a list of node ids: [1, 2]".to_owned(),
-            ValueKind::Places => {
+            Self::NodeIds => "a list of node ids: [1, 2]".to_owned(),
+            Self::Places => {
                 "a list of networks and names of hosts: [\"10.0.0.0/8\", \"hooks.example.org\"]"
                     .to_owned()
             }
-            ValueKind::Networks => {
+            Self::Networks => {
                 "a list of networks and addresses: [\"10.0.0.0/8\", \"192.0.2.7\"]".to_owned()
             }
-            ValueKind::Host => {
-                "the name or address of a host, such as \"mail.example.org\"".to_owned()
-            }
-            ValueKind::Mail => "a mail address, such as \"conclave@example.org\"".to_owned(),
-            ValueKind::Text => "a text, not empty".to_owned(),
+            Self::Host => "the name or address of a host, such as \"mail.example.org\"".to_owned(),
+            Self::Mail => "a mail address, such as \"conclave@example.org\"".to_owned(),
+            Self::Text => "a text, not empty".to_owned(),
         }
     }
 
@@ -151,15 +148,15 @@ impl ValueKind {
     pub fn value_of(self, text: &str) -> Value {
         let is_text = matches!(
             self,
-            ValueKind::ClusterName
-                | ValueKind::Path
-                | ValueKind::Listen
-                | ValueKind::Loopback
-                | ValueKind::HostPort
-                | ValueKind::OneOf(_)
-                | ValueKind::Host
-                | ValueKind::Mail
-                | ValueKind::Text
+            Self::ClusterName
+                | Self::Path
+                | Self::Listen
+                | Self::Loopback
+                | Self::HostPort
+                | Self::OneOf(_)
+                | Self::Host
+                | Self::Mail
+                | Self::Text
         );
         let as_toml = || {
             let mut table: Table = format!("value = {text}").parse().ok()?;
@@ -177,30 +174,30 @@ impl ValueKind {
                 .collect()
         };
         let problem = match (self, value) {
-            (ValueKind::Members, Value::Array(list)) if list.len() <= MAX_INITIAL_MEMBERS => {
+            (Self::Members, Value::Array(list)) if list.len() <= MAX_INITIAL_MEMBERS => {
                 return tables(list, &InitialMember::fields(), MEMBER_FORM);
             }
-            (ValueKind::Sinks, Value::Array(list)) => {
+            (Self::Sinks, Value::Array(list)) => {
                 return tables(list, &AuditSinkConfig::fields(), SINK_FORM);
             }
-            (ValueKind::Number(least, most), Value::Integer(number)) => {
+            (Self::Number(least, most), Value::Integer(number)) => {
                 (!(least..=most).contains(number)).then_some("out of range")
             }
-            (ValueKind::Flag, Value::Boolean(_)) => None,
-            (ValueKind::OperatorNames, Value::Array(list)) => {
+            (Self::Flag, Value::Boolean(_)) => None,
+            (Self::OperatorNames, Value::Array(list)) => {
                 (!all_texts(list, |name| names::principal_name(name).is_ok()))
                     .then_some("not a list of operator names")
             }
-            (ValueKind::Members, Value::Array(_)) => Some("too many members"),
-            (ValueKind::NodeIds, Value::Array(list)) => {
-                let is_id = |id| ValueKind::NODE_ID.check(name, id).is_empty();
+            (Self::Members, Value::Array(_)) => Some("too many members"),
+            (Self::NodeIds, Value::Array(list)) => {
+                let is_id = |id| Self::NODE_ID.check(name, id).is_empty();
                 (!list.iter().all(is_id)).then_some("not a list of node ids")
             }
-            (ValueKind::Places, Value::Array(list)) => {
+            (Self::Places, Value::Array(list)) => {
                 (!all_texts(list, |text| AllowedDestination::try_from(text.to_owned()).is_ok()))
                     .then_some("not a list of networks and hosts")
             }
-            (ValueKind::Networks, Value::Array(list)) => {
+            (Self::Networks, Value::Array(list)) => {
                 (!all_texts(list, |text| IpNetwork::try_from(text.to_owned()).is_ok()))
                     .then_some("not a list of networks and addresses")
             }
@@ -214,23 +211,21 @@ impl ValueKind {
 
     fn text_problem(self, text: &str) -> Option<&'static str> {
         match self {
-            ValueKind::ClusterName => {
+            Self::ClusterName => {
                 names::cluster_name(text).is_err().then_some("not a valid cluster name")
             }
-            ValueKind::Path | ValueKind::Text => text.is_empty().then_some("empty"),
-            ValueKind::Host => host_port_problem(&format!("{text}:1")).map(|_| "not a host"),
-            ValueKind::Mail => names::mail(text).is_err().then_some("not a mail address"),
-            ValueKind::Listen => {
-                listen_address(text).is_none().then_some("not an address to listen on")
-            }
-            ValueKind::Loopback => {
+            Self::Path | Self::Text => text.is_empty().then_some("empty"),
+            Self::Host => host_port_problem(&format!("{text}:1")).map(|_| "not a host"),
+            Self::Mail => names::mail(text).is_err().then_some("not a mail address"),
+            Self::Listen => listen_address(text).is_none().then_some("not an address to listen on"),
+            Self::Loopback => {
                 let loopback =
                     listen_address(text).is_some_and(|address| address.ip().is_loopback());
                 (!loopback).then_some("not a loopback address")
             }
-            ValueKind::HostPort => host_port_problem(text),
-            ValueKind::OneOf(words) => (!words.contains(&text)).then_some("not a known value"),
-            ValueKind::SinkAddress => AuditSinkAddress::try_from(text.to_owned()).err(),
+            Self::HostPort => host_port_problem(text),
+            Self::OneOf(words) => (!words.contains(&text)).then_some("not a known value"),
+            Self::SinkAddress => AuditSinkAddress::try_from(text.to_owned()).err(),
             _ => Some("not of the right type"),
         }
     }

@@ -24,7 +24,7 @@ impl DevClusterFolder {
     ///
     /// # Errors
     /// Fails if another `conclave dev` holds the lock, or the folder contains unrelated files.
-    pub fn open(path: &Path) -> Result<DevClusterFolder, ExitError> {
+    pub fn open(path: &Path) -> Result<Self, ExitError> {
         let failed = |error: io::Error| cannot_be_used(path, &error);
         if let Some(parent) = path.parent().filter(|parent| !parent.as_os_str().is_empty()) {
             fs::create_dir_all(parent).map_err(failed)?;
@@ -49,7 +49,7 @@ impl DevClusterFolder {
             ),
             other => ExitError::data_dir(&other),
         })?;
-        Ok(DevClusterFolder { root, _lock: lock })
+        Ok(Self { root, _lock: lock })
     }
 
     /// Returns the absolute path of the folder.

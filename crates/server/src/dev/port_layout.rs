@@ -76,8 +76,8 @@ impl DevPortLayout {
         folder: &DevClusterFolder,
         nodes: Option<u32>,
         base_port: Option<u16>,
-    ) -> Result<DevPortLayout, ExitError> {
-        match DevPortLayout::recorded(folder)? {
+    ) -> Result<Self, ExitError> {
+        match Self::recorded(folder)? {
             Some(layout) => {
                 layout.agrees(folder, nodes, base_port)?;
                 layout.wait_until_free().await;
@@ -86,10 +86,9 @@ impl DevPortLayout {
                 )?;
                 Ok(layout)
             }
-            None => DevPortLayout::fresh(
-                nodes.unwrap_or(DEFAULT_NODES),
-                base_port.unwrap_or(DEFAULT_BASE_PORT),
-            ),
+            None => {
+                Self::fresh(nodes.unwrap_or(DEFAULT_NODES), base_port.unwrap_or(DEFAULT_BASE_PORT))
+            }
         }
     }
 
@@ -115,11 +114,11 @@ impl DevPortLayout {
             .build()
     }
 
-    fn fresh(nodes: u32, base_port: u16) -> Result<DevPortLayout, ExitError> {
+    fn fresh(nodes: u32, base_port: u16) -> Result<Self, ExitError> {
         if base_port == 0 {
-            return DevPortLayout::pick(nodes);
+            return Self::pick(nodes);
         }
-        let layout = DevPortLayout::at(nodes, base_port).ok_or_else(|| {
+        let layout = Self::at(nodes, base_port).ok_or_else(|| {
             ExitError::usage(
                 format!(
                     "--base-port {base_port}: {nodes} nodes need ports up to {}",
@@ -134,12 +133,12 @@ impl DevPortLayout {
         Ok(layout)
     }
 
-    fn pick(nodes: u32) -> Result<DevPortLayout, ExitError> {
+    fn pick(nodes: u32) -> Result<Self, ExitError> {
         for _ in 0..MAX_PORT_ATTEMPTS {
             let mut random = [0u8; 2];
             SystemEntropy.fill(&mut random);
             let base = PICK_FROM + u16::from_be_bytes(random) % (PICK_SPAN / STEP) * STEP;
-            if let Some(layout) = DevPortLayout::at(nodes, base)
+            if let Some(layout) = Self::at(nodes, base)
                 && layout.first_taken().is_none()
             {
                 return Ok(layout);
@@ -151,14 +150,14 @@ impl DevPortLayout {
         ))
     }
 
-    fn at(nodes: u32, base: u16) -> Option<DevPortLayout> {
+    fn at(nodes: u32, base: u16) -> Option<Self> {
         u16::try_from(last_port(nodes, base)).ok()?;
         let place = |id| DevNodePorts { id, port: base + STEP * (id as u16 - 1) };
-        Some(DevPortLayout { nodes: (1..=nodes).map(place).collect() })
+        Some(Self { nodes: (1..=nodes).map(place).collect() })
     }
 
     /// Reads the layout from node 1's configuration file, if that file exists.
-    fn recorded(folder: &DevClusterFolder) -> Result<Option<DevPortLayout>, ExitError> {
+    fn recorded(folder: &DevClusterFolder) -> Result<Option<Self>, ExitError> {
         let path = folder.config(1);
         let Some(text) = folder.read(&path)? else { return Ok(None) };
         let unusable = || {
@@ -177,7 +176,7 @@ impl DevPortLayout {
             Some(DevNodePorts { id: member.id, port })
         };
         let nodes: Option<Vec<DevNodePorts>> = members.iter().map(place).collect();
-        let layout = DevPortLayout { nodes: nodes.ok_or_else(unusable)? };
+        let layout = Self { nodes: nodes.ok_or_else(unusable)? };
         if layout.nodes.is_empty() || layout.members() != members {
             Err(unusable())
         } else {

@@ -15,7 +15,7 @@ pub struct StartupProgress {
 
 impl StartupProgress {
     /// Creates the progress display, with a spinner if stderr is a terminal.
-    pub fn new() -> StartupProgress {
+    pub fn new() -> Self {
         let spinner = std::io::stderr().is_terminal().then(|| {
             let bar = ProgressBar::new_spinner();
             let style = ProgressStyle::with_template("{spinner} {msg} ({elapsed})");
@@ -23,7 +23,7 @@ impl StartupProgress {
             bar.enable_steady_tick(SPINNER_TICK_INTERVAL);
             bar
         });
-        StartupProgress { spinner }
+        Self { spinner }
     }
 
     /// Shows the description of the step that is starting.

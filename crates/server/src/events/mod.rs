@@ -60,7 +60,7 @@ impl NotifierThread {
     ///
     /// # Errors
     /// Fails if the thread or its runtime cannot be started.
-    pub fn start(services: Services) -> io::Result<NotifierThread> {
+    pub fn start(services: Services) -> io::Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let (running, stopped) = oneshot::channel();
         let work = async move {
@@ -70,7 +70,7 @@ impl NotifierThread {
             }
         };
         thread::Builder::new().name("notices".to_owned()).spawn(move || runtime.block_on(work))?;
-        Ok(NotifierThread { _running: running })
+        Ok(Self { _running: running })
     }
 }
 

@@ -55,8 +55,8 @@ pub struct ConnectionHandler {
 
 impl ConnectionHandler {
     /// Serves `router` over TLS, HTTP/2 or HTTP/1.1 as the client chooses.
-    pub fn new(tls: Arc<ServerConfig>, router: Router) -> ConnectionHandler {
-        ConnectionHandler { acceptor: TlsAcceptor::from(tls), router, http: http() }
+    pub fn new(tls: Arc<ServerConfig>, router: Router) -> Self {
+        Self { acceptor: TlsAcceptor::from(tls), router, http: http() }
     }
 
     /// Serves one connection until it closes or is evicted to make room for another.

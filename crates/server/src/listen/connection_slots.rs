@@ -35,10 +35,10 @@ pub struct ConnectionLimits {
 
 impl ConnectionLimits {
     /// Returns the node's limits, allowing fewer connections if the open file limit is low.
-    pub fn of_node() -> ConnectionLimits {
+    pub fn of_node() -> Self {
         let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         let files = usize::try_from(files).unwrap_or(usize::MAX);
-        ConnectionLimits {
+        Self {
             connections: files.saturating_sub(RESERVED_FILE_DESCRIPTORS).clamp(1, MAX_CONNECTIONS),
             bytes_of_connection: CONNECTION_BYTES,
             bytes_of_source: SOURCE_BYTES,
@@ -94,8 +94,8 @@ pub struct UnauthenticatedMemGuard {
 
 impl ConnectionSlots {
     /// Creates a pool in which all slots are free.
-    pub fn new(bounds: ConnectionLimits) -> Arc<ConnectionSlots> {
-        Arc::new(ConnectionSlots { bounds, taken: Mutex::default(), left: Notify::new() })
+    pub fn new(bounds: ConnectionLimits) -> Arc<Self> {
+        Arc::new(Self { bounds, taken: Mutex::default(), left: Notify::new() })
     }
 
     /// Acquires a slot for a connection from `source`. If the pool is full, evicts the longest idle unauthenticated

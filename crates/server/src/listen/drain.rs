@@ -25,8 +25,8 @@ struct DrainState {
 
 impl DrainSignal {
     /// Creates the sender, with no drain signalled yet.
-    pub fn new() -> DrainSignal {
-        DrainSignal { state: watch::Sender::new(DrainState::default()) }
+    pub fn new() -> Self {
+        Self { state: watch::Sender::new(DrainState::default()) }
     }
 
     /// Signals the currently open connections to close, because the node was sealed.

@@ -34,9 +34,9 @@ impl ApiWorkerPool {
         tls: Arc<ServerConfig>,
         routers: Vec<Router>,
         drain_signal: Arc<DrainSignal>,
-    ) -> io::Result<ApiWorkerPool> {
+    ) -> io::Result<Self> {
         let next = AtomicUsize::new(0);
-        let mut workers = ApiWorkerPool {
+        let mut workers = Self {
             queues: Vec::new(),
             threads: Vec::new(),
             runtimes: Vec::new(),

@@ -97,8 +97,8 @@ struct ListenerSockets {
 }
 
 impl ListenerSockets {
-    fn bind(config: &Config) -> Result<ListenerSockets, ExitError> {
-        Ok(ListenerSockets {
+    fn bind(config: &Config) -> Result<Self, ExitError> {
+        Ok(Self {
             api: listen::bind("api.listen", &config.api.listen)?,
             peer: listen::bind("peer.listen", &config.peer.listen)?,
             local: listen::bind("local.listen", &config.local.listen)?,

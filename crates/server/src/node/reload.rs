@@ -22,9 +22,9 @@ pub struct ReloadableConfig {
 
 impl ReloadableConfig {
     /// Creates the reloadable state from the configuration and TLS files loaded at startup.
-    pub fn new(config: Arc<Config>, tls: Arc<NodeTls>) -> ReloadableConfig {
+    pub fn new(config: Arc<Config>, tls: Arc<NodeTls>) -> Self {
         let refused = BlockedNodeIds::new(ArcSwap::from_pointee(config.peer.refuse.clone()));
-        ReloadableConfig { config, tls, refused }
+        Self { config, tls, refused }
     }
 
     /// Reloads the TLS files and `peer.refuse`.

@@ -90,9 +90,6 @@ fn read_mark(data_dir: &Path) -> io::Result<Option<DataLossKind>> {
 
 /// Quarantines the files that the repair marker calls for; must run before any of them is opened. Returns the member id
 /// that the node should use, if known. [`finish`] completes the repair.
-///
-/// # Errors
-/// Returns any I/O error.
 pub fn quarantine_damaged_files(data_dir: &Path) -> io::Result<Option<u64>> {
     let Some(lost) = read_mark(data_dir)? else { return Ok(None) };
     let aside = data_dir.join(QUARANTINE_DIRECTORY);
@@ -120,9 +117,6 @@ pub fn quarantine_damaged_files(data_dir: &Path) -> io::Result<Option<u64>> {
 }
 
 /// Removes the repair marker. Call this once the directory has an identity again.
-///
-/// # Errors
-/// Returns any I/O error.
 pub fn finish(data_dir: &Path) -> io::Result<()> {
     match fs::remove_file(data_dir.join(REPAIR_MARKER_FILE)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),

@@ -31,8 +31,8 @@ impl SealChangeObserver {
         identity: Arc<IdentityFile>,
         drain_signal: Arc<DrainSignal>,
         fatal: FatalHook,
-    ) -> SealChangeObserver {
-        SealChangeObserver { inner, identity, drain_signal, fatal, seen: Mutex::new(None) }
+    ) -> Self {
+        Self { inner, identity, drain_signal, fatal, seen: Mutex::new(None) }
     }
 
     fn look(&self, records: &dyn RecordsRead) {

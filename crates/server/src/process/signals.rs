@@ -15,9 +15,9 @@ impl StopSignals {
     ///
     /// # Errors
     /// Fails if the OS refuses to install a handler.
-    pub fn new() -> Result<StopSignals, ExitError> {
+    pub fn new() -> Result<Self, ExitError> {
         let (interrupt, terminate) = (SignalKind::interrupt(), SignalKind::terminate());
-        Ok(StopSignals { interrupt: watch(interrupt)?, terminate: watch(terminate)? })
+        Ok(Self { interrupt: watch(interrupt)?, terminate: watch(terminate)? })
     }
 
     /// Waits for the next stop signal. Returns immediately if one arrived before the call.

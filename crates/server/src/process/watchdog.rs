@@ -29,21 +29,21 @@ pub struct Watchdog {
 
 impl WatchdogProbe {
     /// Creates a probe that runs an empty task on a tokio runtime.
-    pub fn runtime(name: impl Into<String>, handle: Handle) -> WatchdogProbe {
+    pub fn runtime(name: impl Into<String>, handle: Handle) -> Self {
         let turn = move || -> BoxFuture<'static, bool> {
             let turn = handle.spawn(async {});
             Box::pin(async move { turn.await.is_ok() })
         };
-        WatchdogProbe { name: name.into(), turn: Box::new(turn) }
+        Self { name: name.into(), turn: Box::new(turn) }
     }
 
     /// Creates a probe that checks that the Raft node is responsive.
-    pub fn member(member: RaftNode) -> WatchdogProbe {
+    pub fn member(member: RaftNode) -> Self {
         let turn = move || -> BoxFuture<'static, bool> {
             let member = member.clone();
             Box::pin(async move { member.turns().await })
         };
-        WatchdogProbe { name: "raft".to_owned(), turn: Box::new(turn) }
+        Self { name: "raft".to_owned(), turn: Box::new(turn) }
     }
 
     /// Waits until the component responds, forever if it never does. Logs an error after `patience`.
@@ -77,7 +77,7 @@ impl Watchdog {
         every: Option<Duration>,
         sign: impl Fn() + Send + 'static,
         beside: impl Future<Output = ()> + Send + 'static,
-    ) -> io::Result<Watchdog> {
+    ) -> io::Result<Self> {
         // Enable network I/O: `beside` takes read barriers, and each thread sends its own barrier requests.
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let (running, stopped) = oneshot::channel();
@@ -95,7 +95,7 @@ impl Watchdog {
             }
         };
         thread::Builder::new().name("watchdog".to_owned()).spawn(move || runtime.block_on(work))?;
-        Ok(Watchdog { _running: running })
+        Ok(Self { _running: running })
     }
 }
 

@@ -107,14 +107,14 @@ enum BackupReadError {
 impl BackupReadError {
     fn of(self, name: &str) -> Error {
         match self {
-            BackupReadError::Header(error) => damaged(&name, &error),
-            BackupReadError::Io(error) => unusable(&name, &error),
+            Self::Header(error) => damaged(&name, &error),
+            Self::Io(error) => unusable(&name, &error),
         }
     }
 }
 
 impl OpenedBackup {
-    fn open(path: &Path) -> Result<OpenedBackup, Error> {
+    fn open(path: &Path) -> Result<Self, Error> {
         let name = path.display().to_string();
         let mut file = File::open(path).map_err(|error| unusable(&name, &error))?;
         let take = |count: usize| {
@@ -143,7 +143,7 @@ impl OpenedBackup {
             entries += point.entries.len() as u64;
         }
         let dropped_bytes = all.left().map_err(|error| unusable(&name, &error))?;
-        Ok(OpenedBackup { header, snapshot, points, entries, dropped_bytes })
+        Ok(Self { header, snapshot, points, entries, dropped_bytes })
     }
 
     /// Returns a note for the operator if an incomplete write was dropped from the end of the file.

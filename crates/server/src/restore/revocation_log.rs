@@ -65,7 +65,7 @@ impl RevocationLogObserver {
         inner: Arc<dyn ApplyObserver>,
         disk: Arc<dyn Disk>,
         identity: Arc<IdentityFile>,
-    ) -> io::Result<RevocationLogObserver> {
+    ) -> io::Result<Self> {
         let (written, files) = mpsc::channel::<RevocationLogSyncJob>();
         let sync = move || {
             let mut next = files.recv().ok();
@@ -81,7 +81,7 @@ impl RevocationLogObserver {
         };
         let thread = std::thread::Builder::new().name("ledger-sync".to_owned()).spawn(sync)?;
         let syncs = Some((written, thread));
-        Ok(RevocationLogObserver { inner, disk, identity, ledger: Mutex::new(None), syncs })
+        Ok(Self { inner, disk, identity, ledger: Mutex::new(None), syncs })
     }
 
     /// Periodically records that the revocation log is current, whenever a read barrier confirms that this node is.
@@ -152,7 +152,7 @@ impl RevocationLogFile {
         cluster: Uuid,
         records: &dyn RecordsRead,
         index: u64,
-    ) -> io::Result<Option<RevocationLogFile>> {
+    ) -> io::Result<Option<Self>> {
         if let Some(file) = AppendOnlyFile::open(disk, LEDGER_FILE)? {
             let (first, tail) = file.ends(TAIL_BYTES)?;
             match ExistingLedgerAction::of(&first, &tail, cluster, &State(records), index) {
@@ -163,13 +163,13 @@ impl RevocationLogFile {
                     let (writer, most_bytes) =
                         (LedgerWriter::resume(end), 2 * REWRITE_GROWTH_BYTES);
                     let is_unsynced = Arc::default();
-                    return Ok(Some(RevocationLogFile { file, writer, most_bytes, is_unsynced }));
+                    return Ok(Some(Self { file, writer, most_bytes, is_unsynced }));
                 }
                 ExistingLedgerAction::Keep => return Ok(None),
                 ExistingLedgerAction::Resume(_) | ExistingLedgerAction::Replace => {}
             }
         }
-        RevocationLogFile::rewrite(disk, cluster, records, index).map(Some)
+        Self::rewrite(disk, cluster, records, index).map(Some)
     }
 
     fn rewrite(
@@ -177,12 +177,12 @@ impl RevocationLogFile {
         cluster: Uuid,
         records: &dyn RecordsRead,
         index: u64,
-    ) -> io::Result<RevocationLogFile> {
+    ) -> io::Result<Self> {
         let mut file = AppendOnlyFile::replace(disk, LEDGER_FILE, "")?;
         let writer = LedgerWriter::start(records, index, cluster, |text| file.append(text))?;
         file.put_in_place(disk)?;
         let most_bytes = file.length() + file.length().max(REWRITE_GROWTH_BYTES);
-        Ok(RevocationLogFile { file, writer, most_bytes, is_unsynced: Arc::default() })
+        Ok(Self { file, writer, most_bytes, is_unsynced: Arc::default() })
     }
 }
 

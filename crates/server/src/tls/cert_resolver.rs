@@ -14,8 +14,8 @@ pub struct NodeCertResolver(ArcSwap<CertifiedKey>);
 
 impl NodeCertResolver {
     /// Creates a resolver that presents `certified`.
-    pub fn new(certified: CertifiedKey) -> NodeCertResolver {
-        NodeCertResolver(ArcSwap::from_pointee(certified))
+    pub fn new(certified: CertifiedKey) -> Self {
+        Self(ArcSwap::from_pointee(certified))
     }
 
     /// Replaces the certificate for future handshakes. Open connections are unaffected.

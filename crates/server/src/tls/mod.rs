@@ -45,13 +45,13 @@ impl NodeTls {
     ///
     /// # Errors
     /// Returns an error that names the file and its problem.
-    pub fn load(config: &Config, clock: &dyn Clock) -> Result<NodeTls, ConfigErrors> {
+    pub fn load(config: &Config, clock: &dyn Clock) -> Result<Self, ConfigErrors> {
         let provider = Arc::new(default_provider());
         let (certified, authorities) = read(config, &provider, clock)?;
         let (shown, trusted) =
             (NodeCertResolver::new(certified), ReloadableTrustStore::new(authorities));
         let (shown, trusted) = (Arc::new(shown), Arc::new(trusted));
-        let tls = NodeTls { provider, shown, trusted, over_ms: Arc::default() };
+        let tls = Self { provider, shown, trusted, over_ms: Arc::default() };
         tls.note_expiry();
         Ok(tls)
     }

@@ -30,9 +30,9 @@ impl CaVerifiers {
     pub(super) fn new(
         roots: &Arc<RootCertStore>,
         provider: &Arc<CryptoProvider>,
-    ) -> Result<CaVerifiers, VerifierBuilderError> {
+    ) -> Result<Self, VerifierBuilderError> {
         let (roots, provider) = (|| roots.clone(), || provider.clone());
-        Ok(CaVerifiers {
+        Ok(Self {
             clients: WebPkiClientVerifier::builder_with_provider(roots(), provider()).build()?,
             servers: WebPkiServerVerifier::builder_with_provider(roots(), provider()).build()?,
         })
@@ -40,8 +40,8 @@ impl CaVerifiers {
 }
 
 impl ReloadableTrustStore {
-    pub(super) fn new(authorities: CaVerifiers) -> ReloadableTrustStore {
-        ReloadableTrustStore(ArcSwap::from_pointee(authorities))
+    pub(super) fn new(authorities: CaVerifiers) -> Self {
+        Self(ArcSwap::from_pointee(authorities))
     }
 
     pub(super) fn set(&self, authorities: CaVerifiers) {

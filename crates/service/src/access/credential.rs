@@ -35,19 +35,17 @@ impl PresentedCredential {
         peer: &PeerIdentity,
         config: &ApiConfig,
         clock: &dyn Clock,
-    ) -> Result<PresentedCredential, ApiError> {
+    ) -> Result<Self, ApiError> {
         check_certificate_expiry(peer, clock)?;
         if let Some(value) = headers.get(AUTHORIZATION) {
             let text = value.to_str().ok().and_then(|text| text.strip_prefix("Bearer "));
             let text =
                 text.ok_or_else(|| unauthenticated("the authorization is not `Bearer TOKEN`"))?;
             return match text.split('.').count() {
-                3 => Jwt::parse(text).map(PresentedCredential::Jwt),
+                3 => Jwt::parse(text).map(Self::Jwt),
                 _ => {
                     let shown = peer.standing.last_token.read(text);
-                    shown
-                        .map(PresentedCredential::Token)
-                        .map_err(|error| unauthenticated(error.to_string()))
+                    shown.map(Self::Token).map_err(|error| unauthenticated(error.to_string()))
                 }
             };
         }
@@ -56,7 +54,7 @@ impl PresentedCredential {
 
     /// Returns whether the caller presented no credential.
     pub(crate) fn is_nothing(&self) -> bool {
-        matches!(self, PresentedCredential::Nothing)
+        matches!(self, Self::Nothing)
     }
 }
 

@@ -73,16 +73,16 @@ enum StringOrList {
 }
 
 impl Default for StringOrList {
-    fn default() -> StringOrList {
-        StringOrList::More(Vec::new())
+    fn default() -> Self {
+        Self::More(Vec::new())
     }
 }
 
 impl StringOrList {
     fn all(&self) -> &[String] {
         match self {
-            StringOrList::One(one) => std::slice::from_ref(one),
-            StringOrList::More(more) => more,
+            Self::One(one) => std::slice::from_ref(one),
+            Self::More(more) => more,
         }
     }
 }
@@ -129,8 +129,8 @@ pub struct JwtVerifier {
 
 impl JwtVerifier {
     /// Creates a verifier that gets issuers' keys through `fetch`.
-    pub fn new(fetch: FetchIssuerKeys, clock: Arc<dyn Clock>) -> JwtVerifier {
-        JwtVerifier {
+    pub fn new(fetch: FetchIssuerKeys, clock: Arc<dyn Clock>) -> Self {
+        Self {
             fetch,
             clock,
             known: Mutex::default(),

@@ -67,7 +67,7 @@ pub struct AuditDraft {
 
 impl AuditDraft {
     /// Starts a record that holds only the operation and its size in bytes.
-    pub fn new(operation: Operation, bytes: usize) -> AuditDraft {
+    pub fn new(operation: Operation, bytes: usize) -> Self {
         let recorded = DataPlaneRecord {
             at_ms: 0,
             index: 0,
@@ -81,7 +81,7 @@ impl AuditDraft {
             bytes: bytes as u64,
             details: OptionalAuditFields::default(),
         };
-        AuditDraft { recorded, begun: Instant::now() }
+        Self { recorded, begun: Instant::now() }
     }
 
     /// Records the caller's address, and the request id if the metadata has one.
@@ -157,8 +157,8 @@ impl DataPlaneLogWriter {
         refusals: Option<Arc<dyn DataPlaneLog>>,
         tally: Arc<UsageCounters>,
         metrics: Arc<Metrics>,
-    ) -> DataPlaneLogWriter {
-        DataPlaneLogWriter { file, refusals, gathering: Mutex::default(), tally, metrics }
+    ) -> Self {
+        Self { file, refusals, gathering: Mutex::default(), tally, metrics }
     }
 
     /// Writes the audit record and then returns the response. If the write fails, the outcome is discarded and the call

@@ -79,9 +79,9 @@ impl BackupManager {
         ctx: Arc<NodeContext>,
         entropy: Arc<dyn Entropy>,
         key_use: Arc<KeyUseAuthorizer>,
-    ) -> BackupManager {
+    ) -> Self {
         let (newest, written) = (Mutex::default(), ArcSwapOption::empty());
-        BackupManager { ctx, entropy, key_use, newest, written, preview: OnceLock::new() }
+        Self { ctx, entropy, key_use, newest, written, preview: OnceLock::new() }
     }
 
     /// Returns one chunk of a backup. A request without an id starts a new backup, which replaces the previous one.
@@ -248,8 +248,8 @@ impl BackupManager {
 struct ShareEpochAndSignerKey(u32, Option<[u8; 32]>);
 
 impl ShareEpochAndSignerKey {
-    fn of(seal: &SealRecord) -> ShareEpochAndSignerKey {
-        ShareEpochAndSignerKey(seal.epoch, seal.command_key.as_ref().map(|key| key.public))
+    fn of(seal: &SealRecord) -> Self {
+        Self(seal.epoch, seal.command_key.as_ref().map(|key| key.public))
     }
 }
 

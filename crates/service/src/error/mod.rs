@@ -42,10 +42,10 @@ impl ApiError {
         reason: Reason,
         message: impl Into<Cow<'static, str>>,
         next: impl Into<Cow<'static, str>>,
-    ) -> ApiError {
+    ) -> Self {
         let retry_after =
             matches!(reason, Reason::NoQuorum | Reason::OutcomeUnknown).then_some(RETRY_AFTER);
-        ApiError {
+        Self {
             reason: Some(reason),
             message: message.into(),
             next: next.into(),
@@ -55,26 +55,26 @@ impl ApiError {
     }
 
     /// Creates an `INVALID_ARGUMENT` error for the request field `name`. `sentence` states the allowed values.
-    pub fn field(name: &str, sentence: impl std::fmt::Display) -> ApiError {
+    pub fn field(name: &str, sentence: impl std::fmt::Display) -> Self {
         let message = format!("{name}: {sentence}");
         let next = format!("correct the field {name} and send the request again");
-        ApiError::new(Reason::InvalidArgument, message, next).with("field", name)
+        Self::new(Reason::InvalidArgument, message, next).with("field", name)
     }
 
     /// Creates a `TOO_LARGE` error for a field of `given` bytes that exceeds `limit`.
-    pub fn too_large(name: &str, given: usize, limit: usize) -> ApiError {
+    pub fn too_large(name: &str, given: usize, limit: usize) -> Self {
         let message = format!("{name} has {given} bytes, allowed are {limit}");
         let next = "encrypt larger data as a stream under a data key, or send less at once";
-        ApiError::new(Reason::TooLarge, message, next)
+        Self::new(Reason::TooLarge, message, next)
             .with("field", name)
             .with("given", given.to_string())
             .with("limit", limit.to_string())
     }
 
     /// Logs a broken invariant on this node and returns an `INTERNAL` error that reveals only `message`.
-    pub fn alarm(message: &'static str) -> ApiError {
+    pub fn alarm(message: &'static str) -> Self {
         tracing::error!(message, "alarm");
-        ApiError {
+        Self {
             reason: None,
             message: Cow::Borrowed(message),
             next: Cow::Borrowed("look into this node's log; use another node meanwhile"),
@@ -84,8 +84,8 @@ impl ApiError {
     }
 
     /// Returns the error for a node that cannot write its audit log.
-    pub(crate) fn audit_blocked() -> ApiError {
-        ApiError::new(
+    pub(crate) fn audit_blocked() -> Self {
+        Self::new(
             Reason::AuditBlocked,
             "this node cannot write its audit records, so it serves nobody",
             "use another node; see this node's log for why, and make room on its disk",
@@ -93,8 +93,8 @@ impl ApiError {
     }
 
     /// Returns the error for a node that is sealed and therefore cannot use keys.
-    pub(crate) fn sealed() -> ApiError {
-        ApiError::new(
+    pub(crate) fn sealed() -> Self {
+        Self::new(
             Reason::Sealed,
             "this node is sealed: it replicates, but cannot use keys",
             "custodians unseal it: `SubmitShare`; or use another node",
@@ -102,46 +102,45 @@ impl ApiError {
     }
 
     /// Returns the error for a cluster that is not initialized and so has no root key yet.
-    pub(crate) fn not_initialized() -> ApiError {
+    pub(crate) fn not_initialized() -> Self {
         Refusal::NotInitialized.into()
     }
 
     /// Returns the error for an operation that was not run because it awaits the given approval request.
-    pub(crate) fn waits(approval: ApprovalId) -> ApiError {
+    pub(crate) fn waits(approval: ApprovalId) -> Self {
         let message = "others must agree to this first; it was not done yet";
         let next = format!("others run: `Approve` {approval}");
-        ApiError::new(Reason::ApprovalRequired, message, next)
-            .with("approval", approval.to_string())
+        Self::new(Reason::ApprovalRequired, message, next).with("approval", approval.to_string())
     }
 
     /// Creates a `NO_QUORUM` error: the request could not be served in time and had no effect.
-    pub fn no_quorum(message: impl Into<Cow<'static, str>>) -> ApiError {
+    pub fn no_quorum(message: impl Into<Cow<'static, str>>) -> Self {
         let next = "try again; if it stays so, see `Status` for which nodes answer";
-        ApiError::new(Reason::NoQuorum, message, next)
+        Self::new(Reason::NoQuorum, message, next)
     }
 
     /// Creates an `OUTCOME_UNKNOWN` error: the request may or may not have taken effect.
-    pub(crate) fn outcome_unknown(message: impl Into<Cow<'static, str>>) -> ApiError {
+    pub(crate) fn outcome_unknown(message: impl Into<Cow<'static, str>>) -> Self {
         let next = "send the request again with the same request id; it runs at most once";
-        ApiError::new(Reason::OutcomeUnknown, message, next)
+        Self::new(Reason::OutcomeUnknown, message, next)
     }
 
     /// Adds a metadata entry to the error.
-    pub fn with(mut self, name: &str, value: impl Into<String>) -> ApiError {
+    pub fn with(mut self, name: &str, value: impl Into<String>) -> Self {
         self.metadata.insert(name.to_owned(), value.into());
         self
     }
 
     /// Adds the name or id that the caller supplied to the error's message and metadata.
-    pub fn naming(mut self, given: impl std::fmt::Display) -> ApiError {
+    pub fn naming(mut self, given: impl std::fmt::Display) -> Self {
         self.message = Cow::Owned(format!("{}: {given}", self.message));
         self.with("name", given.to_string())
     }
 
     /// Creates a `NOT_FOUND` error for the name or id that the caller supplied.
-    pub fn not_found(what: ObjectKind, given: impl std::fmt::Display) -> ApiError {
+    pub fn not_found(what: ObjectKind, given: impl std::fmt::Display) -> Self {
         let given = given.to_string();
-        let error = ApiError::from(Refusal::NotFound { what }).naming(&given);
+        let error = Self::from(Refusal::NotFound { what }).naming(&given);
         // Use the same advice for every key id, so that the error does not reveal whether the key exists.
         match what {
             ObjectKind::Key if Uuid::try_parse(&given).is_ok() => error.with_next(
@@ -152,13 +151,13 @@ impl ApiError {
     }
 
     /// Replaces the suggested next step.
-    pub fn with_next(mut self, next: impl Into<Cow<'static, str>>) -> ApiError {
+    pub fn with_next(mut self, next: impl Into<Cow<'static, str>>) -> Self {
         self.next = next.into();
         self
     }
 
     /// Sets the delay after which the client should retry.
-    pub fn with_retry_after(mut self, pause: Duration) -> ApiError {
+    pub fn with_retry_after(mut self, pause: Duration) -> Self {
         self.retry_after = Some(pause);
         self
     }
@@ -260,9 +259,8 @@ impl From<ApiError> for Status {
 }
 
 impl From<Refusal> for ApiError {
-    fn from(refusal: Refusal) -> ApiError {
-        let mut error =
-            ApiError::new(refusal.reason(), refusal.to_string(), advice::after(&refusal));
+    fn from(refusal: Refusal) -> Self {
+        let mut error = Self::new(refusal.reason(), refusal.to_string(), advice::after(&refusal));
         for (name, value) in refusal.metadata() {
             // The core crate reports times in Unix milliseconds; convert them to RFC 3339 and drop the `_ms` suffix.
             match (name.strip_suffix("_ms"), value.parse().ok().and_then(time::rfc3339)) {
@@ -278,25 +276,25 @@ impl From<Refusal> for ApiError {
 }
 
 impl From<CeremonyProblem> for ApiError {
-    fn from(problem: CeremonyProblem) -> ApiError {
+    fn from(problem: CeremonyProblem) -> Self {
         Refusal::from(problem).into()
     }
 }
 
 impl From<Unavailable> for ApiError {
-    fn from(unavailable: Unavailable) -> ApiError {
+    fn from(unavailable: Unavailable) -> Self {
         match unavailable {
-            Unavailable::Sealed => ApiError::sealed(),
-            _ => ApiError::no_quorum(unavailable.to_string()),
+            Unavailable::Sealed => Self::sealed(),
+            _ => Self::no_quorum(unavailable.to_string()),
         }
     }
 }
 
 impl From<ProposeError> for ApiError {
-    fn from(error: ProposeError) -> ApiError {
+    fn from(error: ProposeError) -> Self {
         match error {
             ProposeError::Unavailable(unavailable) => unavailable.into(),
-            ProposeError::Unknown => ApiError::outcome_unknown(ProposeError::Unknown.to_string()),
+            ProposeError::Unknown => Self::outcome_unknown(ProposeError::Unknown.to_string()),
         }
     }
 }

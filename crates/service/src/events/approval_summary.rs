@@ -21,12 +21,8 @@ pub(super) struct ApprovalRequestSummary {
 }
 
 impl ApprovalRequestSummary {
-    pub(super) fn of(
-        state: &State<'_>,
-        point: &ReadPoint,
-        record: &ApprovalRecord,
-    ) -> ApprovalRequestSummary {
-        ApprovalRequestSummary {
+    pub(super) fn of(state: &State<'_>, point: &ReadPoint, record: &ApprovalRecord) -> Self {
+        Self {
             request: render::approval(state, point, record, PrincipalId::NOBODY),
             impact: render::key_details(state, point, record).and_then(|key| key.impact),
         }

@@ -43,9 +43,9 @@ pub(super) struct EventDescription {
 }
 
 impl EventDescription {
-    fn new(topic: &'static str, at_ms: u64, headline: impl Into<String>) -> EventDescription {
+    fn new(topic: &'static str, at_ms: u64, headline: impl Into<String>) -> Self {
         let (meaning, commands, facts) = (String::new(), Vec::new(), Map::new());
-        EventDescription {
+        Self {
             topic,
             at_ms,
             headline: headline.into(),
@@ -56,17 +56,17 @@ impl EventDescription {
         }
     }
 
-    fn meaning(mut self, meaning: impl Into<String>) -> EventDescription {
+    fn meaning(mut self, meaning: impl Into<String>) -> Self {
         self.meaning = meaning.into();
         self
     }
 
-    fn command(mut self, command: impl Into<String>) -> EventDescription {
+    fn command(mut self, command: impl Into<String>) -> Self {
         self.commands.push(command.into());
         self
     }
 
-    fn fact(mut self, name: &str, value: impl Into<Value>) -> EventDescription {
+    fn fact(mut self, name: &str, value: impl Into<Value>) -> Self {
         self.facts.insert(name.to_owned(), value.into());
         self
     }
@@ -191,7 +191,7 @@ struct KeyDisplayNames {
 }
 
 impl KeyDisplayNames {
-    fn of(state: &State<'_>, event: &EventRecord, id: KeyId) -> KeyDisplayNames {
+    fn of(state: &State<'_>, event: &EventRecord, id: KeyId) -> Self {
         let present = state.key(id);
         let alias = present.as_ref().and_then(|key| key.aliases.first().cloned());
         let instance = event.instance.and_then(|id| state.instance(id)).map(|found| found.name);
@@ -204,7 +204,7 @@ impl KeyDisplayNames {
             }
             None => (format!("the key {id}"), id.to_string()),
         };
-        KeyDisplayNames { present, alias, instance, full, short }
+        Self { present, alias, instance, full, short }
     }
 }
 

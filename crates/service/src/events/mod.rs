@@ -294,8 +294,8 @@ fn shortened(text: &str) -> String {
 }
 
 impl NotifierState {
-    fn new() -> NotifierState {
-        NotifierState {
+    fn new() -> Self {
+        Self {
             since: Instant::now(),
             recipients: BTreeMap::new(),
             events: VecDeque::new(),
@@ -379,8 +379,8 @@ struct DeliverySlots {
 }
 
 impl DeliverySlots {
-    fn of(book: &NotifierState) -> DeliverySlots {
-        let mut places = DeliverySlots::default();
+    fn of(book: &NotifierState) -> Self {
+        let mut places = Self::default();
         book.recipients.values().filter(|told| told.is_at_work).for_each(|told| places.take(told));
         places
     }
@@ -402,8 +402,8 @@ impl DeliverySlots {
 }
 
 impl RecipientProgress {
-    fn new(recipient: &NotificationRecipient, place: DeliveryRecord) -> RecipientProgress {
-        RecipientProgress {
+    fn new(recipient: &NotificationRecipient, place: DeliveryRecord) -> Self {
+        Self {
             owner: recipient.owner(),
             name: recipient.name.clone(),
             by_mail: recipient.is_mail_recipient(),

@@ -10,10 +10,7 @@ const TEST_NOTIFICATION_LIMIT: (u64, u64) = (1, 5);
 pub struct SubscriptionTestLimiter(pub RateLimiter<PrincipalId>);
 
 impl Default for SubscriptionTestLimiter {
-    fn default() -> SubscriptionTestLimiter {
-        SubscriptionTestLimiter(RateLimiter::new(
-            TEST_NOTIFICATION_LIMIT.0,
-            TEST_NOTIFICATION_LIMIT.1,
-        ))
+    fn default() -> Self {
+        Self(RateLimiter::new(TEST_NOTIFICATION_LIMIT.0, TEST_NOTIFICATION_LIMIT.1))
     }
 }

@@ -51,8 +51,8 @@ pub struct ClusterHealth {
 }
 
 impl ClusterHealth {
-    pub(crate) fn new(ctx: Arc<NodeContext>, key_use: Arc<KeyUseAuthorizer>) -> ClusterHealth {
-        ClusterHealth {
+    pub(crate) fn new(ctx: Arc<NodeContext>, key_use: Arc<KeyUseAuthorizer>) -> Self {
+        Self {
             ctx,
             key_use,
             alarm_monitor: AlarmMonitor::default(),

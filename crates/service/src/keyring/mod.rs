@@ -76,10 +76,10 @@ pub trait LazyKeyUsePurpose: Sync {
 
 impl LazyKeyUsePurpose for KeyUsePurpose {
     fn operation(&self) -> Operation {
-        KeyUsePurpose::operation(self)
+        Self::operation(self)
     }
 
-    fn full_purpose(&self) -> KeyUsePurpose {
+    fn full_purpose(&self) -> Self {
         self.clone()
     }
 }
@@ -148,9 +148,9 @@ impl KeyUseAuthorization {
     }
 
     /// Returns the authorization for the primary version if this is a rewrap, which uses two versions.
-    pub fn for_newest(&self) -> Option<KeyUseAuthorization> {
+    pub fn for_newest(&self) -> Option<Self> {
         let (permit, version) = self.newest.clone()?;
-        Some(KeyUseAuthorization { permit, version, newest: None, ..self.clone() })
+        Some(Self { permit, version, newest: None, ..self.clone() })
     }
 }
 
@@ -167,8 +167,8 @@ pub enum KeyUseBlocker {
 }
 
 impl<E: Into<ApiError>> From<E> for KeyUseBlocker {
-    fn from(error: E) -> KeyUseBlocker {
-        KeyUseBlocker::Refused(error.into())
+    fn from(error: E) -> Self {
+        Self::Refused(error.into())
     }
 }
 
@@ -225,9 +225,9 @@ impl KeyUseAuthorizer {
         entropy: Arc<dyn Entropy>,
         mutations: Arc<MutationPipeline>,
         seal: Arc<SealState>,
-    ) -> KeyUseAuthorizer {
+    ) -> Self {
         let unwrapped = UnwrappedKeys::new(seal.generation());
-        KeyUseAuthorizer {
+        Self {
             ctx,
             entropy,
             mutations,

@@ -31,8 +31,8 @@ struct ReservationShard {
 }
 
 impl Default for UsageReservations {
-    fn default() -> UsageReservations {
-        UsageReservations((0..SHARDS).map(|_| ReservationShard::default()).collect())
+    fn default() -> Self {
+        Self((0..SHARDS).map(|_| ReservationShard::default()).collect())
     }
 }
 

@@ -43,8 +43,8 @@ impl UsageReporter {
         ctx: Arc<NodeContext>,
         entropy: Arc<dyn Entropy>,
         mutations: Arc<MutationPipeline>,
-    ) -> UsageReporter {
-        UsageReporter { ctx, entropy, mutations, work: tokio::sync::Mutex::default() }
+    ) -> Self {
+        Self { ctx, entropy, mutations, work: tokio::sync::Mutex::default() }
     }
 
     /// Runs the periodic reporting loop. Never returns.

@@ -57,7 +57,7 @@ impl NodeComponents {
         clock: Arc<dyn Clock>,
         entropy: Arc<dyn Entropy>,
         node_key: NodeKey,
-    ) -> NodeComponents {
+    ) -> Self {
         let ctx = Arc::new(NodeContext::new(config, clock));
         let seal = Arc::<SealState>::default();
         let prover = ProposalSigner::new(ctx.clone(), seal.clone());
@@ -73,7 +73,7 @@ impl NodeComponents {
         let ceremonies = Arc::new(ceremonies);
         let (of, random, changes) = (ctx.clone(), entropy.clone(), mutations.clone());
         let reporter = Arc::new(UsageReporter::new(of, random, changes));
-        NodeComponents {
+        Self {
             ctx,
             entropy,
             mutations,
@@ -88,7 +88,7 @@ impl NodeComponents {
 
     /// Returns the observer that replication must notify of every applied entry.
     pub fn observer(&self) -> Arc<dyn ApplyObserver> {
-        let NodeComponents { ctx, key_use, ceremonies, .. } = self.clone();
+        let Self { ctx, key_use, ceremonies, .. } = self.clone();
         Arc::new(NodeApplyObserver { ctx, key_use, ceremonies })
     }
 
@@ -99,13 +99,13 @@ impl NodeComponents {
 
     /// Returns the job that sends notifications.
     pub fn notifier(&self) -> Notifier {
-        let NodeComponents { ctx, mutations, key_use, watch, .. } = self.clone();
+        let Self { ctx, mutations, key_use, watch, .. } = self.clone();
         Notifier { ctx, key_use, mutations, watch }
     }
 
     /// Returns the job that rotates keys on schedule.
     pub fn rotations(&self) -> KeyRotationScheduler {
-        let NodeComponents { ctx, mutations, key_use, .. } = self.clone();
+        let Self { ctx, mutations, key_use, .. } = self.clone();
         KeyRotationScheduler { ctx, mutations, key_use }
     }
 }
@@ -118,9 +118,9 @@ pub struct Services(pub NodeComponents);
 
 impl Services {
     /// Creates the services. `replica` must have been started with the observer and seal handler of `shared`.
-    pub fn new(shared: NodeComponents, replica: Arc<dyn Replica>) -> Services {
+    pub fn new(shared: NodeComponents, replica: Arc<dyn Replica>) -> Self {
         shared.ctx.attach(replica);
-        Services(shared)
+        Self(shared)
     }
 
     /// Renders an audit record for an audit sink, with principal ids resolved to names.
@@ -186,9 +186,6 @@ impl Services {
     }
 
     /// Checks whether this node is ready to serve requests.
-    ///
-    /// # Errors
-    /// See [`NotReady`].
     pub fn readiness(&self) -> BoxFuture<'_, Result<(), NotReady>> {
         Box::pin(async { self.0.watch.readiness().await })
     }

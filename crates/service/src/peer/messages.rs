@@ -166,7 +166,7 @@ impl SealPeerRequest {
     }
 
     /// Decodes a request. Returns `None` if the bytes are corrupt or from an incompatible release.
-    pub fn decode(bytes: &[u8]) -> Option<SealPeerRequest> {
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
         codec::decode(bytes).ok()
     }
 }
@@ -177,26 +177,26 @@ impl SealPeerReply {
     }
 
     /// Decodes a response. Returns `None` if the bytes are corrupt or from an incompatible release.
-    pub fn decode(bytes: &[u8]) -> Option<SealPeerReply> {
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
         codec::decode(bytes).ok()
     }
 
-    pub(crate) fn refused(error: &ApiError) -> SealPeerReply {
-        SealPeerReply::Refused(error.into())
+    pub(crate) fn refused(error: &ApiError) -> Self {
+        Self::Refused(error.into())
     }
 
-    pub(crate) fn key(offer: &SignedHandoverPublicKey) -> SealPeerReply {
-        SealPeerReply::Key { public_key: offer.public_key, signature: offer.signature.to_vec() }
+    pub(crate) fn key(offer: &SignedHandoverPublicKey) -> Self {
+        Self::Key { public_key: offer.public_key, signature: offer.signature.to_vec() }
     }
 
     /// Extracts the key offer from a [`SealPeerReply::Key`]. Any other response becomes an error.
     pub fn into_offer(self) -> Result<SignedHandoverPublicKey, ApiError> {
         match self {
-            SealPeerReply::Key { public_key, signature } => {
+            Self::Key { public_key, signature } => {
                 let signature = signature.try_into().map_err(|_| unexpected())?;
                 Ok(SignedHandoverPublicKey { public_key, signature })
             }
-            SealPeerReply::Refused(error) => Err(error.into()),
+            Self::Refused(error) => Err(error.into()),
             _ => Err(unexpected()),
         }
     }
@@ -209,8 +209,8 @@ pub fn unexpected() -> ApiError {
 }
 
 impl From<&ApiError> for SerializedApiError {
-    fn from(error: &ApiError) -> SerializedApiError {
-        SerializedApiError {
+    fn from(error: &ApiError) -> Self {
+        Self {
             reason: error.reason().map(|reason| reason.as_str().to_owned()),
             message: error.message().to_owned(),
             next: error.next().to_owned(),
@@ -220,14 +220,14 @@ impl From<&ApiError> for SerializedApiError {
 }
 
 impl From<SerializedApiError> for ApiError {
-    fn from(wire: SerializedApiError) -> ApiError {
+    fn from(wire: SerializedApiError) -> Self {
         let reason = wire
             .reason
             .and_then(|text| Reason::ALL.iter().copied().find(|reason| reason.as_str() == text));
         let Some(reason) = reason else {
-            return ApiError::alarm("the collector of the ceremony has found a broken invariant");
+            return Self::alarm("the collector of the ceremony has found a broken invariant");
         };
-        let error = ApiError::new(reason, wire.message, wire.next);
+        let error = Self::new(reason, wire.message, wire.next);
         wire.metadata.into_iter().fold(error, |error, (name, value)| error.with(&name, value))
     }
 }

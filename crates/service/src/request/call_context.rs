@@ -102,10 +102,10 @@ impl CallContext {
         clock: &Arc<dyn Clock>,
         issuers: Arc<JwtVerifier>,
         quota: Arc<CallRateLimits>,
-    ) -> Result<CallContext, ApiError> {
+    ) -> Result<Self, ApiError> {
         let peer: PeerIdentity = extensions.get().cloned().unwrap_or_default();
         quota.count_source(peer.source, clock.elapsed_ms())?;
-        Ok(CallContext {
+        Ok(Self {
             claim: PresentedCredential::of(headers, &peer, config, &**clock),
             peer,
             deadline: Deadline::of(headers, clock)?,

@@ -23,8 +23,8 @@ pub struct CallRateLimits {
 
 impl CallRateLimits {
     /// Creates the rate limiters that `config` asks for.
-    pub fn of(config: &ApiConfig) -> CallRateLimits {
-        CallRateLimits {
+    pub fn of(config: &ApiConfig) -> Self {
+        Self {
             of_sources: config.calls_per_source.map(limiter),
             of_principals: config.calls_per_principal.map(limiter),
             of_instances: Mutex::default(),

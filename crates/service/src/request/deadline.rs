@@ -18,7 +18,7 @@ pub struct Deadline {
 
 impl Deadline {
     /// Returns the deadline that the caller requested, capped at the maximum and less a margin for the response.
-    pub(crate) fn of(headers: &HeaderMap, clock: &Arc<dyn Clock>) -> Result<Deadline, ApiError> {
+    pub(crate) fn of(headers: &HeaderMap, clock: &Arc<dyn Clock>) -> Result<Self, ApiError> {
         let asked = match headers.get(HEADER) {
             None => DEFAULT_DEADLINE,
             Some(value) => value.to_str().ok().and_then(parse).ok_or_else(|| {
@@ -29,13 +29,13 @@ impl Deadline {
             })?,
         };
         let time = asked.min(MAX_DEADLINE);
-        Ok(Deadline::after(clock, time - DEADLINE_MARGIN.min(time / 10)))
+        Ok(Self::after(clock, time - DEADLINE_MARGIN.min(time / 10)))
     }
 
     /// Returns a deadline that expires `time` from now.
-    pub(crate) fn after(clock: &Arc<dyn Clock>, time: Duration) -> Deadline {
+    pub(crate) fn after(clock: &Arc<dyn Clock>, time: Duration) -> Self {
         let time_ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        Deadline { clock: clock.clone(), end_ms: clock.elapsed_ms().saturating_add(time_ms) }
+        Self { clock: clock.clone(), end_ms: clock.elapsed_ms().saturating_add(time_ms) }
     }
 
     /// Returns the remaining time, or zero once the deadline has passed.

@@ -100,8 +100,8 @@ impl MutationPipeline {
         ctx: Arc<NodeContext>,
         entropy: Arc<dyn Entropy>,
         prover: ProposalSigner,
-    ) -> MutationPipeline {
-        MutationPipeline { ctx, entropy, prover }
+    ) -> Self {
+        Self { ctx, entropy, prover }
     }
 
     /// Runs a mutation like [`MutationPipeline::run_or_wait`], but returns an error if it needs approval first.

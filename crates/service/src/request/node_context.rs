@@ -47,12 +47,12 @@ pub(crate) struct BarrierReadPoint {
 }
 
 impl NodeContext {
-    pub(crate) fn new(config: ApiConfig, clock: Arc<dyn Clock>) -> NodeContext {
+    pub(crate) fn new(config: ApiConfig, clock: Arc<dyn Clock>) -> Self {
         let issuers = Arc::new(JwtVerifier::new(config.fetch_keys, clock.clone()));
         let quota = Arc::new(CallRateLimits::of(&config));
         let (view, metrics) = (ArcSwap::default(), Arc::default());
         let (searches, tally, replica) = (Arc::default(), Arc::default(), OnceLock::new());
-        NodeContext { config, clock, view, metrics, tally, issuers, quota, searches, replica }
+        Self { config, clock, view, metrics, tally, issuers, quota, searches, replica }
     }
 
     /// Sets the replica. Replication needs this node's apply observer to start, so the replica is attached after

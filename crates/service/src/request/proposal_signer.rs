@@ -27,8 +27,8 @@ struct PendingSignature {
 }
 
 impl ProposalSigner {
-    pub(crate) fn new(ctx: Arc<NodeContext>, seal: Arc<SealState>) -> ProposalSigner {
-        ProposalSigner { ctx, seal, waiting: Arc::default() }
+    pub(crate) fn new(ctx: Arc<NodeContext>, seal: Arc<SealState>) -> Self {
+        Self { ctx, seal, waiting: Arc::default() }
     }
 
     /// Returns the proposal, signed if the cluster requires it, or `None` if this node is sealed and cannot sign.

@@ -19,8 +19,8 @@ pub enum InstanceSelector {
 impl fmt::Display for InstanceSelector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            InstanceSelector::Id(id) => id.fmt(f),
-            InstanceSelector::Name(name) => f.write_str(name),
+            Self::Id(id) => id.fmt(f),
+            Self::Name(name) => f.write_str(name),
         }
     }
 }
@@ -36,8 +36,8 @@ pub enum RingSelector {
 impl fmt::Display for RingSelector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            RingSelector::Id(id) => id.fmt(f),
-            RingSelector::Name(name) => f.write_str(name),
+            Self::Id(id) => id.fmt(f),
+            Self::Name(name) => f.write_str(name),
         }
     }
 }
@@ -56,10 +56,10 @@ impl fmt::Display for ScopeSelector {
     /// Writes the canonical form, such as `cluster` or `instance:NAME`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ScopeSelector::Cluster => f.write_str("cluster"),
-            ScopeSelector::Instance(instance) => write!(f, "instance:{instance}"),
-            ScopeSelector::Ring(ring) => write!(f, "ring:{ring}"),
-            ScopeSelector::Key(key) => write!(f, "key:{key}"),
+            Self::Cluster => f.write_str("cluster"),
+            Self::Instance(instance) => write!(f, "instance:{instance}"),
+            Self::Ring(ring) => write!(f, "ring:{ring}"),
+            Self::Key(key) => write!(f, "key:{key}"),
         }
     }
 }

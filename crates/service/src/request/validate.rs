@@ -28,8 +28,8 @@ impl fmt::Display for KeySelector {
     /// Writes the canonical form: the key id or the alias.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            KeySelector::Id(id) => id.fmt(f),
-            KeySelector::Alias(alias) => f.write_str(alias),
+            Self::Id(id) => id.fmt(f),
+            Self::Alias(alias) => f.write_str(alias),
         }
     }
 }
@@ -45,8 +45,8 @@ pub enum PrincipalSelector {
 impl fmt::Display for PrincipalSelector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            PrincipalSelector::Id(id) => id.fmt(f),
-            PrincipalSelector::Name(name) => f.write_str(name),
+            Self::Id(id) => id.fmt(f),
+            Self::Name(name) => f.write_str(name),
         }
     }
 }
@@ -55,8 +55,8 @@ impl PrincipalSelector {
     /// Returns the principal's id, looking a name up in `state`.
     pub fn resolve(&self, state: &State<'_>) -> Result<PrincipalId, ApiError> {
         let found = match self {
-            PrincipalSelector::Id(id) => Some(*id),
-            PrincipalSelector::Name(name) => state.principal_named(name),
+            Self::Id(id) => Some(*id),
+            Self::Name(name) => state.principal_named(name),
         };
         found.ok_or_else(|| ApiError::not_found(ObjectKind::Principal, self))
     }
@@ -243,8 +243,8 @@ impl SubjectSelector {
     /// Resolves the subject against `state`.
     pub fn resolve(&self, state: &State<'_>) -> Result<Subject, ApiError> {
         match self {
-            SubjectSelector::Principal(selector) => selector.resolve(state).map(Subject::Principal),
-            SubjectSelector::Group(group) => Ok(Subject::Group(group.clone())),
+            Self::Principal(selector) => selector.resolve(state).map(Subject::Principal),
+            Self::Group(group) => Ok(Subject::Group(group.clone())),
         }
     }
 }
@@ -252,8 +252,8 @@ impl SubjectSelector {
 impl fmt::Display for SubjectSelector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            SubjectSelector::Principal(selector) => write!(f, "principal:{selector}"),
-            SubjectSelector::Group(group) => write!(f, "group:{group}"),
+            Self::Principal(selector) => write!(f, "principal:{selector}"),
+            Self::Group(group) => write!(f, "group:{group}"),
         }
     }
 }

@@ -20,8 +20,8 @@ pub struct Visibility {
 
 impl Visibility {
     /// Computes the visibility for `action` from the caller's roles.
-    pub fn of(held: &HeldRoles, action: Action, state: &State<'_>) -> Visibility {
-        let mut sight = Visibility::default();
+    pub fn of(held: &HeldRoles, action: Action, state: &State<'_>) -> Self {
+        let mut sight = Self::default();
         for scope in held.scopes(action) {
             match scope {
                 Scope::Cluster => sight.everywhere = true,

@@ -101,10 +101,10 @@ impl CeremonyCoordinator {
         mutations: Arc<MutationPipeline>,
         key_use: Arc<KeyUseAuthorizer>,
         node_key: NodeKey,
-    ) -> CeremonyCoordinator {
+    ) -> Self {
         let mut challenges = [0; 32];
         entropy.fill(&mut challenges);
-        CeremonyCoordinator {
+        Self {
             challenges,
             ctx,
             entropy,

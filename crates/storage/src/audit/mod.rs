@@ -45,11 +45,11 @@ impl AuditLogFiles {
         clock: Arc<dyn Clock>,
         config: JournalConfig,
         fatal: FatalHook,
-    ) -> Result<AuditLogFiles, OpenError> {
+    ) -> Result<Self, OpenError> {
         let uses = AuditJournals::open(disk.clone(), clock, config, fatal.clone())?;
         let changes = ControlAuditFiles::open(disk.clone(), fatal)
             .map_err(OpenError::directory(AUDIT_DIRECTORY, "use it"))?;
-        Ok(AuditLogFiles { disk, changes: Arc::new(changes), uses: Arc::new(uses) })
+        Ok(Self { disk, changes: Arc::new(changes), uses: Arc::new(uses) })
     }
 
     /// Returns the position up to which each audit log is durable.
@@ -97,9 +97,6 @@ impl AuditLogFiles {
 
     /// Returns the names of audit files that were deleted or modified. Each call checks the length of every file and
     /// the contents of the next few in rotation. An active data-plane segment is restored if possible.
-    ///
-    /// # Errors
-    /// Any I/O error.
     pub fn look(&self, seen: &mut AuditScrubState) -> io::Result<Vec<String>> {
         let (all, mut wrong) = (self.lengths(), Vec::new());
         seen.hashes.retain(|name, _| all.contains_key(name));

@@ -20,17 +20,14 @@ pub struct AppendOnlyFile {
 
 impl AppendOnlyFile {
     /// Opens a line-oriented file, or returns `None` if it does not exist. An incomplete last line is truncated.
-    ///
-    /// # Errors
-    /// Any I/O error.
-    pub fn open(disk: &dyn Disk, name: &str) -> io::Result<Option<AppendOnlyFile>> {
+    pub fn open(disk: &dyn Disk, name: &str) -> io::Result<Option<Self>> {
         let file: Arc<dyn StorageBackend> = match disk.open(name, OpenMode::Existing) {
             Ok(file) => Arc::from(file),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error),
         };
         let length = file.len()?;
-        let mut file = AppendOnlyFile { name: name.to_owned(), file, length };
+        let mut file = Self { name: name.to_owned(), file, length };
         let mut end = vec![0; usize::try_from(length.min(MAX_LINE_BYTES)).unwrap_or_default()];
         file.file.read(length - end.len() as u64, &mut end)?;
         file.length -= end.iter().rev().take_while(|byte| **byte != b'\n').count() as u64;
@@ -39,29 +36,19 @@ impl AppendOnlyFile {
     }
 
     /// Creates a temporary file, holding `start`, that will replace `name`; see [`AppendOnlyFile::put_in_place`].
-    ///
-    /// # Errors
-    /// Any I/O error.
-    pub fn replace(
-        disk: &dyn Disk,
-        name: &str,
-        start: impl AsRef<[u8]>,
-    ) -> io::Result<AppendOnlyFile> {
+    pub fn replace(disk: &dyn Disk, name: &str, start: impl AsRef<[u8]>) -> io::Result<Self> {
         let new = unfinished(name);
         match disk.remove(&new) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
         let file = Arc::from(disk.open(&new, OpenMode::New)?);
-        let mut file = AppendOnlyFile { name: name.to_owned(), file, length: 0 };
+        let mut file = Self { name: name.to_owned(), file, length: 0 };
         file.append(start)?;
         Ok(file)
     }
 
     /// Syncs the temporary file and renames it to its final name. The rename is durable on return.
-    ///
-    /// # Errors
-    /// Any I/O error.
     pub fn put_in_place(&self, disk: &dyn Disk) -> io::Result<()> {
         self.sync()?;
         disk.rename(&unfinished(&self.name), &self.name)?;
@@ -69,9 +56,6 @@ impl AppendOnlyFile {
     }
 
     /// Appends bytes without syncing. Other processes can read them immediately.
-    ///
-    /// # Errors
-    /// Any I/O error.
     pub fn append(&mut self, more: impl AsRef<[u8]>) -> io::Result<()> {
         let more = more.as_ref();
         if !more.is_empty() {
@@ -82,9 +66,6 @@ impl AppendOnlyFile {
     }
 
     /// Makes all appended bytes durable.
-    ///
-    /// # Errors
-    /// Any I/O error.
     pub fn sync(&self) -> io::Result<()> {
         Ok(self.file.sync_data()?)
     }
@@ -95,9 +76,6 @@ impl AppendOnlyFile {
     }
 
     /// Returns the file's first line and its last `tail_bytes` bytes, as strings.
-    ///
-    /// # Errors
-    /// Any I/O error.
     pub fn ends(&self, tail_bytes: u64) -> io::Result<(String, String)> {
         let start = self.read(0, self.length.min(MAX_LINE_BYTES))?;
         Ok((start.lines().next().unwrap_or_default().to_owned(), self.tail(tail_bytes)?))

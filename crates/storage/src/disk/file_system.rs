@@ -37,7 +37,7 @@ impl FsDisk {
     /// # Errors
     /// [`OpenError::Permissions`] if other users can access the directory or anything in it, with the `chmod` command
     /// to run; [`OpenError::Io`] otherwise.
-    pub fn open(root: impl Into<PathBuf>) -> Result<FsDisk, OpenError> {
+    pub fn open(root: impl Into<PathBuf>) -> Result<Self, OpenError> {
         let root = root.into();
         let name = root.display().to_string();
         match DirBuilder::new().mode(DIRECTORY_MODE).create(&root) {
@@ -46,7 +46,7 @@ impl FsDisk {
             Err(error) => return Err(OpenError::directory(&name, "create it")(error)),
         }
         refuse_open_to_others(&root)?;
-        Ok(FsDisk { root })
+        Ok(Self { root })
     }
 
     /// Returns the path of the data directory.

@@ -24,7 +24,7 @@ impl DirectoryLock {
     ///
     /// # Errors
     /// [`OpenError::Locked`] with the holder's process id if another process has it.
-    pub fn acquire(directory: &Path) -> Result<DirectoryLock, OpenError> {
+    pub fn acquire(directory: &Path) -> Result<Self, OpenError> {
         let path = directory.join(LOCK_FILE);
         let name = path.display().to_string();
         let mut file = OpenOptions::new()
@@ -47,7 +47,7 @@ impl DirectoryLock {
             Err(error) => return Err(OpenError::file(&name, "lock it")(error)),
         }
         write_pid(&mut file).map_err(OpenError::file(&name, "write it"))?;
-        Ok(DirectoryLock { _file: file })
+        Ok(Self { _file: file })
     }
 }
 

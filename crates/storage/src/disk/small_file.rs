@@ -28,9 +28,6 @@ pub fn write_small_file_atomically(disk: &dyn Disk, name: &str, bytes: &[u8]) ->
 }
 
 /// Reads a small file, or returns `None` if it does not exist.
-///
-/// # Errors
-/// Any I/O error.
 pub fn read_small_file(disk: &dyn Disk, name: &str) -> io::Result<Option<Vec<u8>>> {
     let file = match disk.open(name, OpenMode::Existing) {
         Ok(file) => file,
@@ -46,9 +43,6 @@ pub fn read_small_file(disk: &dyn Disk, name: &str) -> io::Result<Option<Vec<u8>
 
 /// Durably appends to a file outside the data directory, undoing a partial write on failure. The file is created if it
 /// is missing, for example after log rotation has moved it away.
-///
-/// # Errors
-/// Any I/O error.
 pub fn append_durably(path: &Path, more: &[u8]) -> io::Result<()> {
     let mut file = File::options().append(true).create(true).mode(0o640).open(path)?;
     let before = file.metadata()?.len();
@@ -66,9 +60,6 @@ fn directory_of(name: &str) -> &str {
 
 /// Writes and syncs one block `times` times, so that the caller can measure sync latency. Uses a temporary file called
 /// `name`.
-///
-/// # Errors
-/// Any I/O error.
 pub fn sync_repeatedly(disk: &dyn Disk, name: &str, times: u32) -> io::Result<()> {
     if disk.exists(name)? {
         disk.remove(name)?;

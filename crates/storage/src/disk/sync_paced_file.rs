@@ -70,17 +70,13 @@ pub(crate) struct SyncPacedFile {
 
 impl SyncPacedFile {
     /// Wraps `file` so that it is synced as soon as `at_most` bytes are unsynced.
-    pub(crate) fn new(file: Box<dyn StorageBackend>, at_most: u64) -> SyncPacedFile {
-        SyncPacedFile { on_full_disk: None, file, unsynced: AtomicU64::new(0), at_most }
+    pub(crate) fn new(file: Box<dyn StorageBackend>, at_most: u64) -> Self {
+        Self { on_full_disk: None, file, unsynced: AtomicU64::new(0), at_most }
     }
 
     /// Makes writes wait for free space on a full disk once the `may_wait` flag is set.
-    pub(crate) fn waiting_for_space(
-        self,
-        disk: Arc<dyn Disk>,
-        may_wait: WaitForSpaceFlag,
-    ) -> SyncPacedFile {
-        SyncPacedFile { on_full_disk: Some((disk, may_wait)), ..self }
+    pub(crate) fn waiting_for_space(self, disk: Arc<dyn Disk>, may_wait: WaitForSpaceFlag) -> Self {
+        Self { on_full_disk: Some((disk, may_wait)), ..self }
     }
 }
 

@@ -22,8 +22,8 @@ pub(super) struct DiskEntryReader {
 }
 
 impl DiskEntryReader {
-    pub(super) fn new(disk: Arc<dyn Disk>, fatal: FatalHook) -> DiskEntryReader {
-        DiskEntryReader { disk, fatal, open: Mutex::default() }
+    pub(super) fn new(disk: Arc<dyn Disk>, fatal: FatalHook) -> Self {
+        Self { disk, fatal, open: Mutex::default() }
     }
 
     /// Loads the entries' bytes, stopping at the first one purged in the meantime. Corruption raises the fatal hook.

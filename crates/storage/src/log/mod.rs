@@ -39,8 +39,8 @@ pub struct LogOptions {
 }
 
 impl Default for LogOptions {
-    fn default() -> LogOptions {
-        LogOptions { segment_bytes: LOG_SEGMENT_BYTES, in_memory: LOG_IN_MEMORY, salt: 0 }
+    fn default() -> Self {
+        Self { segment_bytes: LOG_SEGMENT_BYTES, in_memory: LOG_IN_MEMORY, salt: 0 }
     }
 }
 
@@ -50,9 +50,9 @@ pub struct MetaKey(&'static str);
 
 impl MetaKey {
     /// Creates a key. Panics if `name` is empty or starts with `#`.
-    pub const fn new(name: &'static str) -> MetaKey {
+    pub const fn new(name: &'static str) -> Self {
         assert!(!name.is_empty() && name.as_bytes()[0] != b'#', "the name is reserved");
-        MetaKey(name)
+        Self(name)
     }
 
     /// Returns the key's name.
@@ -124,7 +124,7 @@ impl LogFile {
         spawner: &dyn Spawner,
         fatal: FatalHook,
         options: LogOptions,
-    ) -> Result<LogFile, OpenError> {
+    ) -> Result<Self, OpenError> {
         let (segments, loaded) = LogSegments::open(disk.clone(), options)?;
         let shared = Arc::new(SharedLogState::new(loaded, options.in_memory));
         let archive = Arc::new(DiskEntryReader::new(disk.clone(), fatal.clone()));
@@ -141,7 +141,7 @@ impl LogFile {
             )
             .map_err(OpenError::directory(LOG_DIRECTORY, "start its reader"))?;
         let last_handle = Arc::new(LogCloseGuard { shared: shared.clone() });
-        Ok(LogFile { shared, archive, reader, _last_handle: last_handle })
+        Ok(Self { shared, archive, reader, _last_handle: last_handle })
     }
 
     /// Appends entries with consecutive indexes. They are readable immediately; `done` is called after the sync, in

@@ -15,9 +15,9 @@ pub(super) struct EntryLocation {
 }
 
 impl EntryLocation {
-    pub(super) fn of(bytes: &[u8], segment: u64, at: u64) -> EntryLocation {
+    pub(super) fn of(bytes: &[u8], segment: u64, at: u64) -> Self {
         let length = u32::try_from(bytes.len()).expect("a frame is shorter than four gigabytes");
-        EntryLocation { segment, at, length, check: crc32fast::hash(bytes) }
+        Self { segment, at, length, check: crc32fast::hash(bytes) }
     }
 }
 

@@ -57,7 +57,7 @@ impl LogSegments {
     pub(super) fn open(
         disk: Arc<dyn Disk>,
         options: LogOptions,
-    ) -> Result<(LogSegments, RecoveredLog), OpenError> {
+    ) -> Result<(Self, RecoveredLog), OpenError> {
         disk.make_directory(LOG_DIRECTORY)
             .map_err(OpenError::directory(LOG_DIRECTORY, "create it"))?;
         let mut numbers = numbers(&*disk)?;
@@ -84,15 +84,8 @@ impl LogSegments {
             }
         };
         let standing = LogMetadata { marks: loaded.meta.clone(), purged: loaded.purged };
-        let segments = LogSegments {
-            disk,
-            options,
-            full,
-            active,
-            standing,
-            buffer: Vec::new(),
-            places: Vec::new(),
-        };
+        let segments =
+            Self { disk, options, full, active, standing, buffer: Vec::new(), places: Vec::new() };
         Ok((segments, loaded))
     }
 

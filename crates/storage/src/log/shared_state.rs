@@ -35,25 +35,21 @@ pub(super) enum LogOperation {
 
 impl LogOperation {
     fn is_note(&self) -> bool {
-        matches!(self, LogOperation::Meta { done: None, .. })
+        matches!(self, Self::Meta { done: None, .. })
     }
 
     /// Returns whether the operation writes nothing and only waits for earlier operations to be durable.
     pub(super) fn is_empty(&self) -> bool {
         match self {
-            LogOperation::Append { entries, .. } => entries.is_empty(),
-            LogOperation::Meta { changes, .. } => changes.is_empty(),
-            LogOperation::Truncate { .. }
-            | LogOperation::Purge { .. }
-            | LogOperation::Close { .. } => false,
+            Self::Append { entries, .. } => entries.is_empty(),
+            Self::Meta { changes, .. } => changes.is_empty(),
+            Self::Truncate { .. } | Self::Purge { .. } | Self::Close { .. } => false,
         }
     }
 
     fn bytes(&self) -> usize {
         match self {
-            LogOperation::Append { entries, .. } => {
-                entries.iter().map(|(_, bytes)| bytes.len()).sum()
-            }
+            Self::Append { entries, .. } => entries.iter().map(|(_, bytes)| bytes.len()).sum(),
             _ => 0,
         }
     }
@@ -61,10 +57,10 @@ impl LogOperation {
     /// For a mutant: reports success before the sync and disarms the callback. `Close` is not acknowledged early.
     #[cfg(debug_assertions)]
     pub(super) fn acknowledge(&mut self) {
-        let (LogOperation::Append { done, .. }
-        | LogOperation::Truncate { done, .. }
-        | LogOperation::Purge { done, .. }
-        | LogOperation::Meta { done: Some(done), .. }) = self
+        let (Self::Append { done, .. }
+        | Self::Truncate { done, .. }
+        | Self::Purge { done, .. }
+        | Self::Meta { done: Some(done), .. }) = self
         else {
             return;
         };
@@ -74,10 +70,10 @@ impl LogOperation {
     /// The callback, if there is one.
     pub(super) fn into_done(self) -> Option<LogDurableCallback> {
         match self {
-            LogOperation::Append { done, .. }
-            | LogOperation::Truncate { done, .. }
-            | LogOperation::Purge { done, .. } => Some(done),
-            LogOperation::Meta { done, .. } | LogOperation::Close { done } => done,
+            Self::Append { done, .. } | Self::Truncate { done, .. } | Self::Purge { done, .. } => {
+                Some(done)
+            }
+            Self::Meta { done, .. } | Self::Close { done } => done,
         }
     }
 }
@@ -167,7 +163,7 @@ impl std::fmt::Debug for SharedLogState {
 }
 
 impl SharedLogState {
-    pub(super) fn new(loaded: RecoveredLog, in_memory: usize) -> SharedLogState {
+    pub(super) fn new(loaded: RecoveredLog, in_memory: usize) -> Self {
         let synced = loaded.entries.indexes().next_back().or(loaded.purged);
         let state = LogMemoryState {
             entries: loaded.entries,
@@ -180,7 +176,7 @@ impl SharedLogState {
             urgent: 0,
             refusing: None,
         };
-        SharedLogState {
+        Self {
             state: Mutex::new(state),
             wake: Notify::new(),
             slowest_commit: LogSyncLatencyTracker::default(),

@@ -64,8 +64,8 @@ pub enum SnapshotError {
 
 impl SnapshotError {
     /// Returns a closure for `map_err` that wraps an I/O error on a snapshot file.
-    pub(crate) fn file<E: Into<io::Error>>(file: &str) -> impl FnOnce(E) -> SnapshotError {
-        move |error| SnapshotError::Io { file: file.to_owned(), source: error.into() }
+    pub(crate) fn file<E: Into<io::Error>>(file: &str) -> impl FnOnce(E) -> Self {
+        move |error| Self::Io { file: file.to_owned(), source: error.into() }
     }
 }
 

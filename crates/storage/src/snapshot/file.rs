@@ -40,7 +40,7 @@ struct VerifiedSnapshot {
 
 impl SnapshotFile {
     /// Reads a file to its last byte and verifies it.
-    pub(super) fn verify(file: TemporaryFile) -> Result<SnapshotFile, SnapshotError> {
+    pub(super) fn verify(file: TemporaryFile) -> Result<Self, SnapshotError> {
         let length = file.file.len().map_err(SnapshotError::file(&file.name))?;
         let (mut applied, mut extra) = (Vec::new(), Vec::new());
         let mut reader = SnapshotReader::new(&file.name, file.file.clone())?;
@@ -52,9 +52,7 @@ impl SnapshotFile {
             }
         }
         let digest = reader.digest().unwrap_or_default();
-        Ok(SnapshotFile {
-            inner: Arc::new(VerifiedSnapshot { file, length, digest, applied, extra }),
-        })
+        Ok(Self { inner: Arc::new(VerifiedSnapshot { file, length, digest, applied, extra }) })
     }
 
     /// Returns the file's name within the data directory, for log messages.
@@ -99,9 +97,6 @@ impl SnapshotFile {
     }
 
     /// Returns an iterator over the snapshot's items, which verifies them as it reads.
-    ///
-    /// # Errors
-    /// See [`SnapshotError`].
     pub fn reader(&self) -> Result<SnapshotReader, SnapshotError> {
         SnapshotReader::new(self.name(), self.inner.file.file.clone())
     }

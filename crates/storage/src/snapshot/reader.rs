@@ -26,15 +26,8 @@ pub struct SnapshotReader {
 
 impl SnapshotReader {
     /// Reads a snapshot embedded in the byte range `at` of another file. `name` is used in error messages.
-    ///
-    /// # Errors
-    /// See [`SnapshotError`].
-    pub fn inside(
-        name: &str,
-        file: Arc<File>,
-        at: Range<u64>,
-    ) -> Result<SnapshotReader, SnapshotError> {
-        SnapshotReader::new(name, Arc::new(FileSlice { file, at }))
+    pub fn inside(name: &str, file: Arc<File>, at: Range<u64>) -> Result<Self, SnapshotError> {
+        Self::new(name, Arc::new(FileSlice { file, at }))
     }
 
     /// Returns the verified BLAKE3 digest of the snapshot's contents, once iteration has finished without an error.
@@ -54,7 +47,7 @@ impl SnapshotReader {
         };
         let hasher = blake3::Hasher::new();
         let mut reader =
-            SnapshotReader { source, hasher, records: 0, last: None, ended: false, digest: None };
+            Self { source, hasher, records: 0, last: None, ended: false, digest: None };
         reader.header()?;
         Ok(reader)
     }

@@ -28,14 +28,14 @@ impl SnapshotTempDir {
     ///
     /// # Errors
     /// [`OpenError::Io`].
-    pub fn open(disk: Arc<dyn Disk>) -> Result<SnapshotTempDir, OpenError> {
+    pub fn open(disk: Arc<dyn Disk>) -> Result<Self, OpenError> {
         let empty = || -> std::io::Result<()> {
             disk.make_directory(SNAPSHOT_DIRECTORY)?;
             let left = disk.list(SNAPSHOT_DIRECTORY)?;
             left.iter().try_for_each(|name| disk.remove(&format!("{SNAPSHOT_DIRECTORY}/{name}")))
         };
         empty().map_err(OpenError::directory(SNAPSHOT_DIRECTORY, "empty it"))?;
-        Ok(SnapshotTempDir { disk, begun: Arc::default() })
+        Ok(Self { disk, begun: Arc::default() })
     }
 
     /// Begins a snapshot whose bytes arrive in chunks.

@@ -11,7 +11,7 @@ pub struct SnapshotWriter {
 
 impl SnapshotWriter {
     pub(super) fn new(file: TemporaryFile) -> Self {
-        SnapshotWriter { file, length: 0 }
+        Self { file, length: 0 }
     }
 
     /// Appends a chunk of the snapshot. Chunks need not end on frame boundaries.

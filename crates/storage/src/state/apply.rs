@@ -32,12 +32,12 @@ type RecordReadCache = [HashMap<Vec<u8>, Option<Vec<u8>>, FixedState>; Table::AL
 type RangeCacheKey = (Table, Bound<Vec<u8>>, Bound<Vec<u8>>, usize);
 
 impl ApplyTxn {
-    pub(super) fn new(state: StateFile, turn: StateLockGuard) -> ApplyTxn {
+    pub(super) fn new(state: StateFile, turn: StateLockGuard) -> Self {
         let base = state.read();
         let fronts = RefCell::new(base.version.overlay.fronts().clone());
         let seen = RefCell::new(array::from_fn(|_| HashMap::default()));
         let ranges = RefCell::default();
-        ApplyTxn { base, seen, ranges, fronts, changes: BatchChanges::new(), state, turn }
+        Self { base, seen, ranges, fronts, changes: BatchChanges::new(), state, turn }
     }
 
     /// Returns the applied-state metadata record `name` as it was before this transaction.
@@ -48,7 +48,7 @@ impl ApplyTxn {
     /// Atomically publishes the changes together with the `applied` metadata records. They are not durable until
     /// [`super::StateFile::sync`].
     pub fn commit(self, applied: &[(&str, Vec<u8>)]) {
-        let ApplyTxn { base, changes, state, turn, fronts, seen: _, ranges: _ } = self;
+        let Self { base, changes, state, turn, fronts, seen: _, ranges: _ } = self;
         state.replace(&base, &changes, applied, fronts.into_inner());
         drop(turn);
     }

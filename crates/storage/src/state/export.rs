@@ -37,24 +37,16 @@ enum ExportStage {
 impl SnapshotStream {
     /// Creates a snapshot of the state in `read`: its applied-state metadata, its records, and `extra`, which is the
     /// caller's own metadata (such as the snapshot id).
-    pub fn new(read: ReadTxn, extra: Vec<(String, Vec<u8>)>) -> SnapshotStream {
+    pub fn new(read: ReadTxn, extra: Vec<(String, Vec<u8>)>) -> Self {
         let hasher = blake3::Hasher::new();
         let tables = file_tables().into_iter().map(|(_, tables)| tables).collect();
         let limit_ms = MAX_READ_AGE_MS;
-        SnapshotStream {
-            read,
-            extra,
-            stage: ExportStage::Head,
-            hasher,
-            records: 0,
-            limit_ms,
-            tables,
-        }
+        Self { read, extra, stage: ExportStage::Head, hasher, records: 0, limit_ms, tables }
     }
 
     /// Sets the export's time limit to `times` times the normal maximum age of a read transaction.
     #[must_use]
-    pub fn with_time_limit_factor(mut self, times: u64) -> SnapshotStream {
+    pub fn with_time_limit_factor(mut self, times: u64) -> Self {
         self.limit_ms = MAX_READ_AGE_MS.saturating_mul(times);
         self
     }

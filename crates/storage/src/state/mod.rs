@@ -82,7 +82,7 @@ impl StateFile {
         disk: Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
         fatal: FatalHook,
-    ) -> Result<StateFile, OpenError> {
+    ) -> Result<Self, OpenError> {
         let create = tables::create_all;
         let database = redb_open::open_or_create(&disk, STATE_FILE, DATABASE_OPTIONS, create)?;
         tables::create_missing(&database).map_err(OpenError::database(STATE_FILE))?;
@@ -91,7 +91,7 @@ impl StateFile {
         let stopped = AtomicBool::new(false);
         let shared =
             SharedStateFile { disk, clock, fatal, turns, writing, building, stopped, current };
-        Ok(StateFile { shared: Arc::new(shared) })
+        Ok(Self { shared: Arc::new(shared) })
     }
 
     /// Begins the write transaction for a batch of entries. Blocks while another write transaction or a snapshot
@@ -183,11 +183,11 @@ impl StateFile {
 
 impl CurrentStateVersion {
     /// Opens the state stored in `database`, with no unsynced changes on top.
-    fn of(database: Arc<Database>, fatal: &FatalHook) -> CurrentStateVersion {
+    fn of(database: Arc<Database>, fatal: &FatalHook) -> Self {
         let base = OnDiskState::new(database.clone(), fatal.clone());
         let overlay = UnsyncedOverlay::new(base.applied());
         let version = StateVersion { base: Arc::new(base), frozen: None, overlay };
-        CurrentStateVersion { database, version: Arc::new(version) }
+        Self { database, version: Arc::new(version) }
     }
 }
 

@@ -28,12 +28,12 @@ type RecordTable = ReadOnlyTable<&'static [u8], &'static [u8]>;
 
 impl OnDiskState {
     /// Opens a view of the latest state in the file.
-    pub(super) fn new(database: Arc<Database>, fatal: FatalHook) -> OnDiskState {
+    pub(super) fn new(database: Arc<Database>, fatal: FatalHook) -> Self {
         let transaction = database
             .begin_read()
             .unwrap_or_else(|error| stop(&fatal, "no read transaction begins", &error.into()));
         let tables = array::from_fn(|_| OnceLock::new());
-        OnDiskState { tables, transaction, fatal, _database: database }
+        Self { tables, transaction, fatal, _database: database }
     }
 
     /// Returns all applied-state metadata records.

@@ -31,9 +31,9 @@ pub(super) struct UnsyncedOverlay {
 
 impl UnsyncedOverlay {
     /// Creates an empty overlay over a file with the given applied-state metadata.
-    pub(super) fn new(applied: BTreeMap<String, Vec<u8>>) -> UnsyncedOverlay {
+    pub(super) fn new(applied: BTreeMap<String, Vec<u8>>) -> Self {
         let tables = array::from_fn(|_| SortedRuns::default());
-        UnsyncedOverlay {
+        Self {
             tables,
             applied: Arc::new(applied),
             commits: 0,
@@ -75,9 +75,9 @@ impl UnsyncedOverlay {
     }
 
     /// Returns an empty overlay to layer on top of this one, keeping the metadata and the tables' lower bounds.
-    pub(super) fn next(&self) -> UnsyncedOverlay {
+    pub(super) fn next(&self) -> Self {
         let fronts = self.fronts.clone();
-        UnsyncedOverlay { fronts, ..UnsyncedOverlay::new((*self.applied).clone()) }
+        Self { fronts, ..Self::new((*self.applied).clone()) }
     }
 
     /// Returns the latest change to a record, or `None` if the overlay has none.
@@ -113,8 +113,8 @@ impl UnsyncedOverlay {
 pub(super) struct LiveKeyLowerBounds([Option<Vec<u8>>; Table::ALL.len()]);
 
 impl Default for LiveKeyLowerBounds {
-    fn default() -> LiveKeyLowerBounds {
-        LiveKeyLowerBounds(array::from_fn(|_| None))
+    fn default() -> Self {
+        Self(array::from_fn(|_| None))
     }
 }
 

@@ -46,9 +46,9 @@ pub struct ReadTxn {
 }
 
 impl ReadTxn {
-    pub(super) fn new(version: Arc<StateVersion>, clock: Arc<dyn Clock>) -> ReadTxn {
+    pub(super) fn new(version: Arc<StateVersion>, clock: Arc<dyn Clock>) -> Self {
         let begun_ms = clock.elapsed_ms();
-        ReadTxn { version, clock, begun_ms }
+        Self { version, clock, begun_ms }
     }
 
     /// Returns the applied-state metadata record `name` (such as the applied log id) as of this transaction.

@@ -40,7 +40,7 @@ impl SortedRuns {
         {
             (run, older) = (run.over(&link.run), &link.older);
         }
-        *self = SortedRuns(Some(Arc::new(RunListNode {
+        *self = Self(Some(Arc::new(RunListNode {
             filter: BloomFilter::of(&run),
             run,
             older: older.clone(),
@@ -101,8 +101,8 @@ impl SortedRuns {
 struct BloomFilter(Vec<u64>);
 
 impl BloomFilter {
-    fn of(run: &SortedRun) -> BloomFilter {
-        let mut filter = BloomFilter(vec![0; (run.len() / 4).next_power_of_two()]);
+    fn of(run: &SortedRun) -> Self {
+        let mut filter = Self(vec![0; (run.len() / 4).next_power_of_two()]);
         for slot in &run.slots {
             let (word, bits) = filter.place(slot.hash);
             filter.0[word] |= bits;
@@ -142,13 +142,13 @@ struct RunSlot {
 }
 
 impl SortedRun {
-    fn with_room(changes: usize, bytes: usize) -> SortedRun {
-        SortedRun { bytes: Vec::with_capacity(bytes), slots: Vec::with_capacity(changes) }
+    fn with_room(changes: usize, bytes: usize) -> Self {
+        Self { bytes: Vec::with_capacity(bytes), slots: Vec::with_capacity(changes) }
     }
 
-    fn of<'a>(changes: impl ExactSizeIterator<Item = RecordChange<'a>> + Clone) -> SortedRun {
+    fn of<'a>(changes: impl ExactSizeIterator<Item = RecordChange<'a>> + Clone) -> Self {
         let size = |(key, value): RecordChange<'_>| key.len() + value.unwrap_or_default().len();
-        let mut run = SortedRun::with_room(changes.len(), changes.clone().map(size).sum());
+        let mut run = Self::with_room(changes.len(), changes.clone().map(size).sum());
         for (key, value) in changes {
             let (start, key_len) = (offset(run.bytes.len()), offset(key.len()));
             run.slots.push(RunSlot {
@@ -164,9 +164,9 @@ impl SortedRun {
     }
 
     /// Merges this run with an older one. Adjacent changes are copied in bulk, since queues change only at their ends.
-    fn over(&self, older: &SortedRun) -> SortedRun {
+    fn over(&self, older: &Self) -> Self {
         let bytes = self.bytes.len() + older.bytes.len();
-        let mut merged = SortedRun::with_room(self.len() + older.len(), bytes);
+        let mut merged = Self::with_room(self.len() + older.len(), bytes);
         let (mut new, mut old) = (0, 0);
         while let (Some((new_key, _)), Some((old_key, _))) = (self.get(new), older.get(old)) {
             match new_key.cmp(old_key) {
@@ -191,7 +191,7 @@ impl SortedRun {
     }
 
     /// Appends a range of changes from another run, and returns the index after that range.
-    fn copy(&mut self, from: &SortedRun, changes: Range<usize>) -> usize {
+    fn copy(&mut self, from: &Self, changes: Range<usize>) -> usize {
         let (was, is) = (from.start(changes.start), self.bytes.len());
         self.bytes.extend_from_slice(&from.bytes[was..from.start(changes.end)]);
         let moved =

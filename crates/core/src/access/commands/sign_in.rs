@@ -30,7 +30,7 @@ impl CommandRules for SignIn {
             }
         }
         let generation = step.read().seal().ok_or(Refusal::NotInitialized)?.generation;
-        let SignIn { token, hash, ttl_ms, bound_certificate, ref network, .. } = *self;
+        let Self { token, hash, ttl_ms, bound_certificate, ref network, .. } = *self;
         let token =
             CreateToken { token, principal: step.principal, hash, ttl_ms, bound_certificate };
         token.create(

@@ -82,7 +82,7 @@ pub struct HashChainPosition {
 
 impl HashChainPosition {
     /// Before the first record of a chain.
-    pub const START: HashChainPosition = HashChainPosition { next_seq: 0, head: [0; LINK_BYTES] };
+    pub const START: Self = Self { next_seq: 0, head: [0; LINK_BYTES] };
 }
 
 /// Writes the data-plane audit log of one worker runtime of a node.
@@ -117,8 +117,8 @@ const REASON_SEPARATOR: &str = ": ";
 
 impl DataPlaneRecord {
     /// Creates the record for a backup or snapshot of the state at log index `index`, with its size in bytes.
-    pub fn of_copy(operation: Operation, at_ms: u64, index: u64, bytes: u64) -> DataPlaneRecord {
-        DataPlaneRecord {
+    pub fn of_copy(operation: Operation, at_ms: u64, index: u64, bytes: u64) -> Self {
+        Self {
             at_ms,
             index,
             principal: PrincipalId::NOBODY,
@@ -150,15 +150,14 @@ impl DataPlaneRecord {
 
 impl AuditOutcome {
     /// All verdicts.
-    pub const ALL: [AuditOutcome; 3] =
-        [AuditOutcome::Ok, AuditOutcome::Refused, AuditOutcome::Failed];
+    pub const ALL: [Self; 3] = [Self::Ok, Self::Refused, Self::Failed];
 
     /// The verdict's name in displayed audit records.
     pub const fn as_str(self) -> &'static str {
         match self {
-            AuditOutcome::Ok => "ok",
-            AuditOutcome::Refused => "refused",
-            AuditOutcome::Failed => "failed",
+            Self::Ok => "ok",
+            Self::Refused => "refused",
+            Self::Failed => "failed",
         }
     }
 }

@@ -55,14 +55,14 @@ impl OptionalAuditFields {
     }
 
     /// Reads the optional fields that `flags` marks as present.
-    pub(super) fn read(flags: u8, rest: &mut &[u8]) -> Option<OptionalAuditFields> {
+    pub(super) fn read(flags: u8, rest: &mut &[u8]) -> Option<Self> {
         let source = match flags & (IPV4 | IPV6) {
             0 => None,
             IPV4 => Some(IpAddr::from(take::<4>(rest)?)),
             IPV6 => Some(IpAddr::from(take::<16>(rest)?)),
             _ => return None,
         };
-        let mut details = OptionalAuditFields { source, ..OptionalAuditFields::default() };
+        let mut details = Self { source, ..Self::default() };
         if flags & INSTANCE != 0 {
             details.instance = Some(InstanceId(Uuid::from_bytes(take(rest)?)));
         }
@@ -82,8 +82,8 @@ impl OptionalAuditFields {
     }
 
     /// The inverse of [`OptionalAuditFields::facts`]; `None` if no record could produce exactly these attributes.
-    pub(super) fn of_facts(facts: Option<&AuditFacts>) -> Option<OptionalAuditFields> {
-        let details = OptionalAuditFields {
+    pub(super) fn of_facts(facts: Option<&AuditFacts>) -> Option<Self> {
+        let details = Self {
             source: parsed(facts, AuditFacts::SOURCE),
             instance: parsed(facts, INSTANCE_FACT).map(InstanceId),
             recipient: parsed(facts, RECIPIENT_FACT),

@@ -177,15 +177,11 @@ impl Encodable for AuditReadPage {}
 
 impl AuditSearchRecord {
     /// Converts a data-plane record whose predecessor has the hash `prev`.
-    pub fn of_use(
-        chain: JournalId,
-        prev: [u8; LINK_BYTES],
-        frame: DecodedDataAuditRecord,
-    ) -> AuditSearchRecord {
+    pub fn of_use(chain: JournalId, prev: [u8; LINK_BYTES], frame: DecodedDataAuditRecord) -> Self {
         let recorded = frame.recorded;
         let (action, reason) = recorded.names();
         let (action, reason) = (action.to_owned(), reason.map(str::to_owned));
-        AuditSearchRecord {
+        Self {
             chain: Some(chain),
             seq: frame.seq,
             prev,
@@ -263,8 +259,8 @@ impl AuditSearchRecord {
 }
 
 impl From<AuditRecord> for AuditSearchRecord {
-    fn from(record: AuditRecord) -> AuditSearchRecord {
-        AuditSearchRecord {
+    fn from(record: AuditRecord) -> Self {
+        Self {
             chain: None,
             seq: record.seq,
             prev: record.prev,
@@ -343,9 +339,9 @@ pub struct NewestRecordCollector {
 
 impl NewestRecordCollector {
     /// Creates a collector with the limit and start time of `search`.
-    pub fn of(search: &AuditSearchQuery) -> NewestRecordCollector {
+    pub fn of(search: &AuditSearchQuery) -> Self {
         let limit = search.limit.max(1) as usize;
-        NewestRecordCollector {
+        Self {
             limit,
             count: 0,
             by_time: BTreeMap::new(),

@@ -28,7 +28,7 @@ impl Allowed {
 
 impl FromIterator<KeyAction> for Allowed {
     fn from_iter<T: IntoIterator<Item = KeyAction>>(actions: T) -> Self {
-        Allowed(actions.into_iter().fold(0, |set, action| set | bit(action)))
+        Self(actions.into_iter().fold(0, |set, action| set | bit(action)))
     }
 }
 

@@ -84,22 +84,21 @@ pub enum DeletionPreset {
 
 impl DeletionPreset {
     /// All presets.
-    pub const ALL: [DeletionPreset; 3] =
-        [DeletionPreset::Layered, DeletionPreset::Scheduled, DeletionPreset::SoftDelete];
+    pub const ALL: [Self; 3] = [Self::Layered, Self::Scheduled, Self::SoftDelete];
 
     /// The name on the wire and the command line.
     pub const fn name(self) -> &'static str {
         match self {
-            DeletionPreset::Layered => "layered",
-            DeletionPreset::Scheduled => "scheduled",
-            DeletionPreset::SoftDelete => "soft-delete",
+            Self::Layered => "layered",
+            Self::Scheduled => "scheduled",
+            Self::SoftDelete => "soft-delete",
         }
     }
 
     /// Returns the deletion policy that this preset defines.
     pub const fn policy(self) -> DeletionPolicy {
         match self {
-            DeletionPreset::Layered => DeletionPolicy {
+            Self::Layered => DeletionPolicy {
                 grace_ms: 72 * HOUR,
                 restore_window_ms: 30 * DAY,
                 purge_floor_ms: 4 * HOUR,
@@ -115,17 +114,17 @@ impl DeletionPreset {
                 rotation_restarts: true,
             },
             // Per NAVER's documentation: zeroised 72 h after the request; rotation continues in every state.
-            DeletionPreset::Scheduled => DeletionPolicy {
+            Self::Scheduled => DeletionPolicy {
                 restore_window_ms: 0,
                 purge_floor_ms: 0,
                 auto_purge_ms: 0,
                 disable_deactivated: false,
                 rotation_restarts: false,
-                ..DeletionPreset::Layered.policy()
+                ..Self::Layered.policy()
             },
             // Per IBM's documentation: restorable from 30 s to 30 days, purgeable after 4 h, purged automatically after
             // 90 days; at most one rotation per hour.
-            DeletionPreset::SoftDelete => DeletionPolicy {
+            Self::SoftDelete => DeletionPolicy {
                 grace_ms: 0,
                 delete_now: false,
                 rotate_while_disabled: false,
@@ -135,7 +134,7 @@ impl DeletionPreset {
                 enable_cooldown_ms: 30 * SECOND,
                 restore_cooldown_ms: 30 * SECOND,
                 rotate_cooldown_ms: HOUR,
-                ..DeletionPreset::Layered.policy()
+                ..Self::Layered.policy()
             },
         }
     }
@@ -156,7 +155,7 @@ impl FromStr for DeletionPreset {
     type Err = UnknownPreset;
 
     fn from_str(name: &str) -> Result<Self, Self::Err> {
-        let found = DeletionPreset::ALL.into_iter().find(|preset| preset.name() == name);
+        let found = Self::ALL.into_iter().find(|preset| preset.name() == name);
         found.ok_or_else(|| UnknownPreset(name.to_owned()))
     }
 }
@@ -209,9 +208,6 @@ impl DeletionPolicy {
 
     /// Checks that the policy is consistent and respects `floor_ms`, the cluster's minimum time from a deletion request
     /// until the material is unrecoverable.
-    ///
-    /// # Errors
-    /// [`DeletionPolicyError`].
     pub fn check(&self, floor_ms: u64) -> Result<(), DeletionPolicyError> {
         let windows = [
             self.grace_ms,

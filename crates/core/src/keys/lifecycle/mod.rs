@@ -39,17 +39,12 @@ pub enum KeyState {
 
 impl KeyState {
     /// All states, in the order of the lifecycle.
-    pub const ALL: [KeyState; 5] = [
-        KeyState::Enabled,
-        KeyState::Disabled,
-        KeyState::Deactivated,
-        KeyState::PendingDeletion,
-        KeyState::Destroyed,
-    ];
+    pub const ALL: [Self; 5] =
+        [Self::Enabled, Self::Disabled, Self::Deactivated, Self::PendingDeletion, Self::Destroyed];
 
     /// Whether a key in this state can decrypt. This applies to all of the key's versions.
     pub fn is_usable(self) -> bool {
-        matches!(self, KeyState::Enabled | KeyState::Deactivated)
+        matches!(self, Self::Enabled | Self::Deactivated)
     }
 }
 
@@ -148,20 +143,16 @@ pub enum KeyTimer {
 
 impl KeyTimer {
     /// All timers.
-    pub const ALL: [KeyTimer; 4] = [
-        KeyTimer::ExpiryReached,
-        KeyTimer::GraceOver,
-        KeyTimer::RestoreWindowOver,
-        KeyTimer::AutoPurge,
-    ];
+    pub const ALL: [Self; 4] =
+        [Self::ExpiryReached, Self::GraceOver, Self::RestoreWindowOver, Self::AutoPurge];
 
     /// The timer's name in audit records and key histories.
     pub const fn name(self) -> &'static str {
         match self {
-            KeyTimer::ExpiryReached => "ExpiryReached",
-            KeyTimer::GraceOver => "GraceOver",
-            KeyTimer::RestoreWindowOver => "RestoreWindowOver",
-            KeyTimer::AutoPurge => "AutoPurge",
+            Self::ExpiryReached => "ExpiryReached",
+            Self::GraceOver => "GraceOver",
+            Self::RestoreWindowOver => "RestoreWindowOver",
+            Self::AutoPurge => "AutoPurge",
         }
     }
 }
@@ -202,9 +193,6 @@ pub enum TransitionError {
 }
 
 /// The lifecycle table: returns the result of `action` for a key with this policy and status.
-///
-/// # Errors
-/// [`TransitionError`].
 pub fn transition(
     policy: &DeletionPolicy,
     at: LifecycleStatus,

@@ -271,8 +271,8 @@ impl Outcome {
     /// [`Refusal::covers_earlier_attempts`].
     pub fn covers_earlier_attempts(&self) -> bool {
         match self {
-            Outcome::Done(_) => true,
-            Outcome::Refused(refusal) => refusal.covers_earlier_attempts(),
+            Self::Done(_) => true,
+            Self::Refused(refusal) => refusal.covers_earlier_attempts(),
         }
     }
 }

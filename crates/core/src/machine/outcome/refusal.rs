@@ -423,56 +423,56 @@ impl Refusal {
     /// The stable reason code that clients see.
     pub fn reason(&self) -> Reason {
         match self {
-            Refusal::CredentialInvalid => Reason::Unauthenticated,
-            Refusal::CredentialExpired => Reason::TokenExpired,
-            Refusal::RequestIdReused => Reason::RequestIdReused,
-            Refusal::RequestTooOld { .. } => Reason::RequestTooOld,
-            Refusal::PermissionDenied { .. }
-            | Refusal::WrongCaller
-            | Refusal::InSession
-            | Refusal::GrantNotHeld { .. } => Reason::PermissionDenied,
-            Refusal::Expired => Reason::Expired,
-            Refusal::WindowOver { .. } => Reason::WindowOver,
-            Refusal::Retention { .. } => Reason::Retention,
-            Refusal::Registered { .. } => Reason::Registered,
-            Refusal::VersionSwitch { .. } => Reason::VersionState,
-            Refusal::TooEarly { .. } | Refusal::NotDue | Refusal::TimeHeld => Reason::TooEarly,
-            Refusal::NotEmpty { .. } => Reason::NotEmpty,
-            Refusal::PolicyInvalid(_)
-            | Refusal::TooFewApprovers { .. }
-            | Refusal::PolicyStays
-            | Refusal::ApprovalLife => Reason::PolicyInvalid,
-            Refusal::AgreedBefore => Reason::SamePrincipal,
-            Refusal::NoApprover { .. }
-            | Refusal::NotAccepted { .. }
-            | Refusal::ApprovalOver { .. }
-            | Refusal::Unsigned
-            | Refusal::SignatureInvalid => Reason::ApprovalDenied,
-            Refusal::RoleScope { .. }
-            | Refusal::Permanent { .. }
-            | Refusal::RotationPeriod
-            | Refusal::NoPolicyHere
-            | Refusal::NothingToAccept
-            | Refusal::IssuerName
-            | Refusal::ExpiryInThePast => Reason::InvalidArgument,
-            Refusal::SelfGrant => Reason::SamePrincipal,
-            Refusal::NotInitialized => Reason::NotInitialized,
-            Refusal::AlreadyInitialized => Reason::AlreadyInitialized,
-            Refusal::OldEpoch { .. } => Reason::ShareOldEpoch,
-            Refusal::CeremonyElsewhere { .. } | Refusal::CeremonyOver => Reason::CeremonyExpired,
-            Refusal::Ceremony(problem) => problem.reason(),
-            Refusal::ThresholdNotMet { .. } => Reason::InvalidArgument,
-            Refusal::ShareRepeated { .. } => Reason::ShareRepeated,
-            Refusal::NotFound { .. } => Reason::NotFound,
-            Refusal::AlreadyExists { .. } => Reason::AlreadyExists,
-            Refusal::KeyState { .. } | Refusal::InstanceClosing { .. } => Reason::KeyState,
-            Refusal::VersionDisabled { .. } => Reason::VersionState,
-            Refusal::VersionLimit => Reason::VersionLimit,
-            Refusal::KeyKind { .. } => Reason::KeyKind,
-            Refusal::Limit { .. } | Refusal::NodeRemoved { .. } => Reason::InvalidArgument,
-            Refusal::NotReadmitted { .. } | Refusal::NotProven => Reason::Sealed,
-            Refusal::Superseded => Reason::OutcomeUnknown,
-            Refusal::FeatureLevel { .. } => Reason::FeatureLevel,
+            Self::CredentialInvalid => Reason::Unauthenticated,
+            Self::CredentialExpired => Reason::TokenExpired,
+            Self::RequestIdReused => Reason::RequestIdReused,
+            Self::RequestTooOld { .. } => Reason::RequestTooOld,
+            Self::PermissionDenied { .. }
+            | Self::WrongCaller
+            | Self::InSession
+            | Self::GrantNotHeld { .. } => Reason::PermissionDenied,
+            Self::Expired => Reason::Expired,
+            Self::WindowOver { .. } => Reason::WindowOver,
+            Self::Retention { .. } => Reason::Retention,
+            Self::Registered { .. } => Reason::Registered,
+            Self::VersionSwitch { .. } => Reason::VersionState,
+            Self::TooEarly { .. } | Self::NotDue | Self::TimeHeld => Reason::TooEarly,
+            Self::NotEmpty { .. } => Reason::NotEmpty,
+            Self::PolicyInvalid(_)
+            | Self::TooFewApprovers { .. }
+            | Self::PolicyStays
+            | Self::ApprovalLife => Reason::PolicyInvalid,
+            Self::AgreedBefore => Reason::SamePrincipal,
+            Self::NoApprover { .. }
+            | Self::NotAccepted { .. }
+            | Self::ApprovalOver { .. }
+            | Self::Unsigned
+            | Self::SignatureInvalid => Reason::ApprovalDenied,
+            Self::RoleScope { .. }
+            | Self::Permanent { .. }
+            | Self::RotationPeriod
+            | Self::NoPolicyHere
+            | Self::NothingToAccept
+            | Self::IssuerName
+            | Self::ExpiryInThePast => Reason::InvalidArgument,
+            Self::SelfGrant => Reason::SamePrincipal,
+            Self::NotInitialized => Reason::NotInitialized,
+            Self::AlreadyInitialized => Reason::AlreadyInitialized,
+            Self::OldEpoch { .. } => Reason::ShareOldEpoch,
+            Self::CeremonyElsewhere { .. } | Self::CeremonyOver => Reason::CeremonyExpired,
+            Self::Ceremony(problem) => problem.reason(),
+            Self::ThresholdNotMet { .. } => Reason::InvalidArgument,
+            Self::ShareRepeated { .. } => Reason::ShareRepeated,
+            Self::NotFound { .. } => Reason::NotFound,
+            Self::AlreadyExists { .. } => Reason::AlreadyExists,
+            Self::KeyState { .. } | Self::InstanceClosing { .. } => Reason::KeyState,
+            Self::VersionDisabled { .. } => Reason::VersionState,
+            Self::VersionLimit => Reason::VersionLimit,
+            Self::KeyKind { .. } => Reason::KeyKind,
+            Self::Limit { .. } | Self::NodeRemoved { .. } => Reason::InvalidArgument,
+            Self::NotReadmitted { .. } | Self::NotProven => Reason::Sealed,
+            Self::Superseded => Reason::OutcomeUnknown,
+            Self::FeatureLevel { .. } => Reason::FeatureLevel,
         }
     }
 
@@ -480,67 +480,67 @@ impl Refusal {
     pub fn metadata(&self) -> BTreeMap<&'static str, String> {
         let mut facts = BTreeMap::new();
         match self {
-            Refusal::KeyState { state, action, allowed } => {
+            Self::KeyState { state, action, allowed } => {
                 facts.insert("state", state.to_string());
                 facts.insert("action", action.to_string());
                 facts.insert("allowed", allowed.list(","));
             }
-            Refusal::KeyKind { problem } => {
+            Self::KeyKind { problem } => {
                 facts.insert("problem", format!("{problem:?}"));
             }
-            Refusal::InstanceClosing { ends_at_ms } => {
+            Self::InstanceClosing { ends_at_ms } => {
                 facts.insert("instance_state", "Closing".to_owned());
                 facts.insert("ends_at_ms", ends_at_ms.to_string());
             }
-            Refusal::TooEarly { action, from_ms } => {
+            Self::TooEarly { action, from_ms } => {
                 facts.insert("action", action.to_string());
                 facts.insert("not_before_ms", from_ms.to_string());
             }
-            Refusal::WindowOver { over_ms } => {
+            Self::WindowOver { over_ms } => {
                 facts.insert("over_ms", over_ms.to_string());
             }
-            Refusal::Retention { registrations } | Refusal::Registered { registrations } => {
+            Self::Retention { registrations } | Self::Registered { registrations } => {
                 facts.insert("registrations", registrations.to_string());
             }
-            Refusal::VersionSwitch { version, .. } => {
+            Self::VersionSwitch { version, .. } => {
                 facts.insert("version", version.to_string());
             }
-            Refusal::VersionDisabled { version } => {
+            Self::VersionDisabled { version } => {
                 facts.insert("version", version.to_string());
             }
-            Refusal::RequestTooOld { floor } => {
+            Self::RequestTooOld { floor } => {
                 facts.insert("floor", floor.to_string());
             }
-            Refusal::PermissionDenied { action } => {
+            Self::PermissionDenied { action } => {
                 facts.insert("action", action.to_string());
             }
-            Refusal::OldEpoch { given, current } => {
+            Self::OldEpoch { given, current } => {
                 facts.insert("given", given.to_string());
                 facts.insert("current", current.to_string());
             }
-            Refusal::ThresholdNotMet { given, needed } => {
+            Self::ThresholdNotMet { given, needed } => {
                 facts.insert("have", given.to_string());
                 facts.insert("needed", needed.to_string());
             }
-            Refusal::ShareRepeated { index, accepted, needed } => {
+            Self::ShareRepeated { index, accepted, needed } => {
                 facts.insert("index", index.to_string());
                 facts.insert("have", accepted.len().to_string());
                 facts.insert("needed", needed.to_string());
             }
-            Refusal::FeatureLevel { needed, level } => {
+            Self::FeatureLevel { needed, level } => {
                 facts.insert("needed", needed.to_string());
                 facts.insert("level", level.to_string());
             }
-            Refusal::ApprovalOver { state } => {
+            Self::ApprovalOver { state } => {
                 facts.insert("state", state.clone());
             }
-            Refusal::NoApprover { role } | Refusal::TooFewApprovers { role, .. } => {
+            Self::NoApprover { role } | Self::TooFewApprovers { role, .. } => {
                 facts.insert("role", role.to_string());
             }
-            Refusal::VersionLimit => {
+            Self::VersionLimit => {
                 facts.insert("limit", limits::VERSIONS_PER_KEY.to_string());
             }
-            Refusal::Limit { limit, .. } => {
+            Self::Limit { limit, .. } => {
                 facts.insert("limit", limit.to_string());
             }
             _ => {}
@@ -552,7 +552,7 @@ impl Refusal {
     /// credential or on how the node prepared the command are evaluated again each time.
     pub(crate) fn is_remembered(&self) -> bool {
         let is_reevaluated =
-            matches!(self, Refusal::RequestIdReused | Refusal::Superseded | Refusal::NotDue);
+            matches!(self, Self::RequestIdReused | Self::Superseded | Self::NotDue);
         self.covers_earlier_attempts() && !is_reevaluated
     }
 
@@ -565,11 +565,11 @@ impl Refusal {
     pub fn covers_earlier_attempts(&self) -> bool {
         !matches!(
             self,
-            Refusal::CredentialInvalid
-                | Refusal::CredentialExpired
-                | Refusal::RequestTooOld { .. }
-                | Refusal::FeatureLevel { .. }
-                | Refusal::NotProven
+            Self::CredentialInvalid
+                | Self::CredentialExpired
+                | Self::RequestTooOld { .. }
+                | Self::FeatureLevel { .. }
+                | Self::NotProven
         )
     }
 }

@@ -22,10 +22,10 @@ pub struct LedgerPosition {
 }
 
 impl LedgerPosition {
-    pub(super) fn of(state: &State<'_>, index: u64) -> LedgerPosition {
+    pub(super) fn of(state: &State<'_>, index: u64) -> Self {
         let machine = state.machine();
         let (audit_records, audit_head) = (machine.next_audit, prefix(machine.audit_head));
-        LedgerPosition { index, at_ms: machine.unscaled_ms, audit_records, audit_head }
+        Self { index, at_ms: machine.unscaled_ms, audit_records, audit_head }
     }
 
     /// Whether `state` is a strict successor of this position. A higher log index does not prove that: the last node of
@@ -55,11 +55,11 @@ pub(super) enum LedgerLine {
 impl LedgerLine {
     pub(super) fn append_to(&self, text: &mut String) {
         let words = match self {
-            LedgerLine::Fact { table, key, fact } => {
+            Self::Fact { table, key, fact } => {
                 let fact = fact.as_deref().map_or_else(|| "-".to_owned(), hex);
                 format!("{} {} {fact}", table.name(), hex(key))
             }
-            LedgerLine::Position(LedgerPosition { index, at_ms, audit_records, audit_head }) => {
+            Self::Position(LedgerPosition { index, at_ms, audit_records, audit_head }) => {
                 format!("at {index} {at_ms} {audit_records} {audit_head:016x}")
             }
         };
@@ -67,10 +67,10 @@ impl LedgerLine {
         text.push('\n');
     }
 
-    pub(super) fn parse(text: &str) -> Option<LedgerLine> {
+    pub(super) fn parse(text: &str) -> Option<Self> {
         match checked(text)?.split(' ').collect::<Vec<_>>()[..] {
             ["at", index, at_ms, audit_records, audit_head] => {
-                Some(LedgerLine::Position(LedgerPosition {
+                Some(Self::Position(LedgerPosition {
                     index: index.parse().ok()?,
                     at_ms: at_ms.parse().ok()?,
                     audit_records: audit_records.parse().ok()?,
@@ -81,7 +81,7 @@ impl LedgerLine {
                 let table = Table::ALL.into_iter().find(|it| it.name() == table)?;
                 let is_fact = |bytes: &Vec<u8>| codec::decode::<LedgerFact>(bytes).is_ok();
                 let fact = if fact == "-" { None } else { Some(unhex(fact).filter(is_fact)?) };
-                Some(LedgerLine::Fact { table, key: unhex(key)?, fact })
+                Some(Self::Fact { table, key: unhex(key)?, fact })
             }
             _ => None,
         }

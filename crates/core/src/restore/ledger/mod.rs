@@ -41,9 +41,6 @@ pub struct LedgerSet {
 
 impl LedgerSet {
     /// Reads one more ledger of `cluster`, and returns how many bytes at its end a crash has left incomplete.
-    ///
-    /// # Errors
-    /// See [`LedgerError`].
     pub fn read(&mut self, file: &[u8], cluster: Uuid) -> Result<usize, LedgerError> {
         // A crash cuts the last line off, and a power cut can leave zeros in place of any unsynced data.
         let written = file.split(|byte| *byte == 0).next().unwrap_or_default();
@@ -103,7 +100,7 @@ impl Ledger {
     /// Reads numbered lines up to the last complete batch. Also returns the size of those lines in bytes.
     fn read<'a>(
         lines: impl Iterator<Item = (usize, &'a str)>,
-    ) -> Result<(Ledger, usize), LedgerError> {
+    ) -> Result<(Self, usize), LedgerError> {
         let (mut facts, mut batch) = (BTreeMap::new(), Vec::new());
         let (mut end, mut bytes) = (None, 0);
         for (number, text) in lines {
@@ -122,7 +119,7 @@ impl Ledger {
             }
         }
         let (position, used) = end.ok_or(LedgerError::Incomplete)?;
-        Ok((Ledger { position, facts }, used))
+        Ok((Self { position, facts }, used))
     }
 
     pub(super) fn fact(&self, table: Table, key: &[u8]) -> Option<LedgerFact> {

@@ -25,7 +25,7 @@ pub(super) struct V1LedgerEvent {
 }
 
 impl V1LedgerEvent {
-    pub(super) fn parse(text: &str) -> Option<V1LedgerEvent> {
+    pub(super) fn parse(text: &str) -> Option<Self> {
         let [seq, at_ms, key, fate] = checked(text)?.split(' ').collect::<Vec<_>>()[..] else {
             return None;
         };
@@ -35,7 +35,7 @@ impl V1LedgerEvent {
             _ => return None,
         };
         let key = KeyId(Uuid::parse_str(key).ok()?);
-        Some(V1LedgerEvent { seq: seq.parse().ok()?, at_ms: at_ms.parse().ok()?, key, fate })
+        Some(Self { seq: seq.parse().ok()?, at_ms: at_ms.parse().ok()?, key, fate })
     }
 }
 

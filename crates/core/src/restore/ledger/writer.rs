@@ -44,7 +44,7 @@ impl LedgerWriter {
         index: u64,
         cluster: Uuid,
         mut write: impl FnMut(&str) -> Result<(), E>,
-    ) -> Result<LedgerWriter, E> {
+    ) -> Result<Self, E> {
         write(&(line::heading(cluster) + "\n"))?;
         for table in Table::ALL {
             let Some(derive) = ledger_fact::of_table(table) else { continue };
@@ -60,14 +60,14 @@ impl LedgerWriter {
                 page = records.range(table, Bound::Excluded(last), Bound::Unbounded, PAGE);
             }
         }
-        let mut writer = LedgerWriter::resume(LedgerPosition::of(&State(records), index));
+        let mut writer = Self::resume(LedgerPosition::of(&State(records), index));
         write(&writer.mark(0))?;
         Ok(writer)
     }
 
     /// Continues a ledger that ends at `position`.
-    pub fn resume(position: LedgerPosition) -> LedgerWriter {
-        LedgerWriter { position, meta: BTreeMap::new(), rings: BTreeSet::new() }
+    pub fn resume(position: LedgerPosition) -> Self {
+        Self { position, meta: BTreeMap::new(), rings: BTreeSet::new() }
     }
 
     /// Index of the last entry that the ledger reflects.
@@ -153,22 +153,12 @@ pub enum ExistingLedgerAction {
 
 impl ExistingLedgerAction {
     /// Decides from the file's first line and last lines, given the state at `index`.
-    pub fn of(
-        first: &str,
-        tail: &str,
-        cluster: Uuid,
-        state: &State<'_>,
-        index: u64,
-    ) -> ExistingLedgerAction {
+    pub fn of(first: &str, tail: &str, cluster: Uuid, state: &State<'_>, index: u64) -> Self {
         let mut lines = tail.lines().rev();
         if first == v1::heading(cluster) {
             let last = lines.find_map(v1::V1LedgerEvent::parse);
             let is_ahead = last.is_some_and(|it| it.seq >= state.machine().next_event.max(1));
-            return if is_ahead {
-                ExistingLedgerAction::Keep
-            } else {
-                ExistingLedgerAction::Replace
-            };
+            return if is_ahead { Self::Keep } else { Self::Replace };
         }
         let is_clean = tail.ends_with('\n') && !tail.contains('\0');
         let last = lines.enumerate().find_map(|(after, text)| match LedgerLine::parse(text)? {
@@ -176,11 +166,9 @@ impl ExistingLedgerAction {
             LedgerLine::Fact { .. } => None,
         });
         match last.filter(|_| first == line::heading(cluster)) {
-            Some((position, true)) if position.index >= index => {
-                ExistingLedgerAction::Resume(position)
-            }
-            Some((position, false)) if position.index > index => ExistingLedgerAction::Keep,
-            _ => ExistingLedgerAction::Replace,
+            Some((position, true)) if position.index >= index => Self::Resume(position),
+            Some((position, false)) if position.index > index => Self::Keep,
+            _ => Self::Replace,
         }
     }
 }

@@ -15,11 +15,11 @@ impl CustodianIntent {
     /// Returns the intent's name, which is signed and audited, and the id of its ceremony.
     fn parts(self) -> (&'static str, CeremonyId) {
         match self {
-            CustodianIntent::Cancel(id) => ("CancelCeremony", id),
-            CustodianIntent::NewShare(id) => ("ProveNewShare", id),
-            CustodianIntent::StartRecovery(goal) => ("StartRecovery", goal.id()),
-            CustodianIntent::Recover(id) => ("SignRecovery", id),
-            CustodianIntent::StopRecovery(id) => ("ObjectToRecovery", id),
+            Self::Cancel(id) => ("CancelCeremony", id),
+            Self::NewShare(id) => ("ProveNewShare", id),
+            Self::StartRecovery(goal) => ("StartRecovery", goal.id()),
+            Self::Recover(id) => ("SignRecovery", id),
+            Self::StopRecovery(id) => ("ObjectToRecovery", id),
         }
     }
 }
@@ -34,10 +34,10 @@ impl ShareProofChallenge {
     }
 
     /// Decodes the output of `to_bytes`; `None` if the length is wrong.
-    pub fn from_bytes(bytes: &[u8]) -> Option<ShareProofChallenge> {
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (at_ms, secret) = bytes.split_first_chunk()?;
         let (at_ms, secret) = (u64::from_be_bytes(*at_ms), secret.try_into().ok()?);
-        Some(ShareProofChallenge { at_ms, secret })
+        Some(Self { at_ms, secret })
     }
 }
 

@@ -49,14 +49,10 @@ pub struct DecryptError;
 
 impl AeadKey {
     /// Prepares `key`, which must have the length that `suite` takes.
-    pub(super) fn new(
-        algorithm: Algorithm,
-        suite: &'static aead::Algorithm,
-        key: &[u8],
-    ) -> AeadKey {
+    pub(super) fn new(algorithm: Algorithm, suite: &'static aead::Algorithm, key: &[u8]) -> Self {
         let key = conclave_formats::wiping_stack(|| UnboundKey::new(suite, key))
             .expect("the algorithm table admits only lengths that the cipher takes");
-        AeadKey { algorithm, cipher: LessSafeKey::new(key) }
+        Self { algorithm, cipher: LessSafeKey::new(key) }
     }
 
     /// Encrypts with a fresh random nonce and returns the encoded envelope.

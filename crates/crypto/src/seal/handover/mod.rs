@@ -91,14 +91,14 @@ pub enum HandoverError {
 
 impl HandoverReceiverKeyPair {
     /// Generates a random key pair.
-    pub fn generate(entropy: &dyn Entropy) -> HandoverReceiverKeyPair {
+    pub fn generate(entropy: &dyn Entropy) -> Self {
         let secret = SecretBytes::generate(entropy, 32);
         let public = wiping_stack(|| {
             PrivateKey::from_private_key(&X25519, secret.expose())
                 .and_then(|key| key.compute_public_key().map_err(Into::into))
         })
         .expect("any 32 bytes are an X25519 private key");
-        HandoverReceiverKeyPair {
+        Self {
             private: HpkePrivateKey::from(secret.expose().to_vec()),
             public: public.as_ref().try_into().expect("an X25519 public key has 32 bytes"),
         }

@@ -61,25 +61,22 @@ pub enum CombineError {
 
 impl ShamirParams {
     /// Creates a plan that satisfies `2 <= threshold <= shares`.
-    pub fn new(shares: u8, threshold: u8) -> Result<ShamirParams, ShamirParamsError> {
-        match ShamirParams::allowing_single_share(shares, threshold)? {
-            ShamirParams { threshold: 1, .. } => Err(ShamirParamsError::SingleShare),
+    pub fn new(shares: u8, threshold: u8) -> Result<Self, ShamirParamsError> {
+        match Self::allowing_single_share(shares, threshold)? {
+            Self { threshold: 1, .. } => Err(ShamirParamsError::SingleShare),
             plan => Ok(plan),
         }
     }
 
     /// Creates a plan that may have threshold 1, in which case each share alone reveals the whole key.
-    pub fn allowing_single_share(
-        shares: u8,
-        threshold: u8,
-    ) -> Result<ShamirParams, ShamirParamsError> {
+    pub fn allowing_single_share(shares: u8, threshold: u8) -> Result<Self, ShamirParamsError> {
         if shares == 0 {
             return Err(ShamirParamsError::NoShares);
         }
         if !(1..=shares).contains(&threshold) {
             return Err(ShamirParamsError::Threshold { threshold, shares });
         }
-        Ok(ShamirParams { shares, threshold })
+        Ok(Self { shares, threshold })
     }
 
     /// Returns the total number of shares.

@@ -85,9 +85,9 @@ impl JoinError {
     /// Stops the node with this error through the fatal hook.
     pub(crate) fn raise(&self, fatal: &FatalHook) {
         match self {
-            JoinError::Disputed => fatal.raise_lost(DataLossKind::Trust, &self.to_string()),
-            JoinError::LostLog => fatal.raise_lost(DataLossKind::Word, &self.to_string()),
-            JoinError::OldState => fatal.raise_lost(DataLossKind::State, &self.to_string()),
+            Self::Disputed => fatal.raise_lost(DataLossKind::Trust, &self.to_string()),
+            Self::LostLog => fatal.raise_lost(DataLossKind::Word, &self.to_string()),
+            Self::OldState => fatal.raise_lost(DataLossKind::State, &self.to_string()),
             _ => fatal.raise(&self.to_string()),
         }
     }

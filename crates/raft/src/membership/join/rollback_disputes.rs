@@ -36,10 +36,10 @@ struct RollbackDisputeRecord {
 impl Encodable for RollbackDisputeRecord {}
 
 impl RollbackDisputes {
-    pub(crate) fn open(log: LogFile) -> io::Result<RollbackDisputes> {
+    pub(crate) fn open(log: LogFile) -> io::Result<Self> {
         let record = log.meta(DISPUTES).map(|bytes| codec::decode(&bytes)).transpose();
         let record = Mutex::new(record.map_err(io_error)?.unwrap_or_default());
-        Ok(RollbackDisputes { log, record })
+        Ok(Self { log, record })
     }
 
     /// While a rollback dispute is open, returns the new member id under which this node would rejoin.

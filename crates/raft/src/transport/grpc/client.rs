@@ -73,18 +73,11 @@ impl GrpcTransport {
         node: &Arc<LocalMember>,
         tls: PeerTls,
         addresses: KnownPeerAddresses,
-    ) -> Arc<GrpcTransport> {
+    ) -> Arc<Self> {
         let node = Arc::downgrade(node);
         let dialer = DirectDialer::new(node.clone(), &tls, addresses.clone());
         let peers = Mutex::default();
-        Arc::new_cyclic(|this| GrpcTransport {
-            this: this.clone(),
-            node,
-            tls,
-            addresses,
-            dialer,
-            peers,
-        })
+        Arc::new_cyclic(|this| Self { this: this.clone(), node, tls, addresses, dialer, peers })
     }
 
     fn client(&self, to: &PeerTarget) -> Result<PeerCallContext, TransportError> {

@@ -38,8 +38,8 @@ pub(super) struct PeerRevocationCheck {
 }
 
 impl PeerRevocationCheck {
-    pub(super) fn new(node: Weak<LocalMember>) -> PeerRevocationCheck {
-        PeerRevocationCheck { node, shown: Mutex::default() }
+    pub(super) fn new(node: Weak<LocalMember>) -> Self {
+        Self { node, shown: Mutex::default() }
     }
 
     /// Stores the peer's certificate identity for later checks. Returns false if it is already revoked.

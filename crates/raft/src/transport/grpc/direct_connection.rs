@@ -54,8 +54,8 @@ impl DirectDialer {
         node: Weak<LocalMember>,
         tls: &PeerTls,
         addresses: KnownPeerAddresses,
-    ) -> Arc<DirectDialer> {
-        Arc::new(DirectDialer { node, tls: tls.with_protocol(DIRECT), addresses })
+    ) -> Arc<Self> {
+        Arc::new(Self { node, tls: tls.with_protocol(DIRECT), addresses })
     }
 
     /// Opens a connection and stores it in `slot`. Errors are ignored: the gRPC path reports unreachable peers.

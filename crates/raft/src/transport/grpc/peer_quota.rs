@@ -51,8 +51,8 @@ pub(super) struct PeerQuota {
 }
 
 impl Default for PeerQuota {
-    fn default() -> PeerQuota {
-        PeerQuota {
+    fn default() -> Self {
+        Self {
             connections: Arc::new(Semaphore::new(CONNECTIONS)),
             direct_connections: Arc::new(Semaphore::new(DIRECT_CONNECTIONS)),
             waiting: AtomicUsize::new(0),

@@ -230,7 +230,7 @@ impl InboundPeer {
         header: PeerHeader,
         handler: &Arc<dyn PeerHandler>,
     ) -> Result<VerifiedPeerCaller, Status> {
-        let InboundPeer { shown, visit } = self.clone();
+        let Self { shown, visit } = self.clone();
         if shown.node_id != header.node_id {
             let (shown, claimed) = (shown.node_id, header.node_id);
             tracing::warn!(claimed, shown, "a peer claims to be another node");

@@ -21,7 +21,7 @@ pub struct PeerTls {
 
 impl PeerTls {
     /// Returns a copy in which both client and server prefer the ALPN `protocol` to HTTP/2.
-    pub(super) fn with_protocol(&self, protocol: &[u8]) -> PeerTls {
+    pub(super) fn with_protocol(&self, protocol: &[u8]) -> Self {
         let mut tls = self.clone();
         Arc::make_mut(&mut tls.server).alpn_protocols.insert(0, protocol.to_vec());
         Arc::make_mut(&mut tls.client).alpn_protocols.insert(0, protocol.to_vec());

@@ -31,9 +31,9 @@ pub(super) struct AuditSinkConnection {
 }
 
 impl AuditSinkConnection {
-    pub(super) fn new(sink: &AuditSinkConfig) -> AuditSinkConnection {
+    pub(super) fn new(sink: &AuditSinkConfig) -> Self {
         let (address, token_file) = (sink.to.clone(), sink.token_file.clone());
-        AuditSinkConnection { address, token_file, stream: None, client: None }
+        Self { address, token_file, stream: None, client: None }
     }
 
     /// Drops the connection, so that the next send reconnects.

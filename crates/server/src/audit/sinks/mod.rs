@@ -78,12 +78,8 @@ impl AuditSinks {
     ///
     /// # Errors
     /// Fails if a thread or its runtime cannot be started.
-    pub fn start(
-        config: &Config,
-        files: &AuditLogFiles,
-        services: &Services,
-    ) -> io::Result<AuditSinks> {
-        let mut sinks = AuditSinks::default();
+    pub fn start(config: &Config, files: &AuditLogFiles, services: &Services) -> io::Result<Self> {
+        let mut sinks = Self::default();
         for sink in &config.audit.sinks {
             let waits = Arc::<Mutex<AuditSinkStall>>::default();
             sinks.0.push((sink.name.clone(), waits.clone()));

@@ -66,7 +66,7 @@ impl StagingDirectory {
     ///
     /// # Errors
     /// Fails if the directory cannot be written, or another migration is using it.
-    pub fn create(target: &Path) -> Result<StagingDirectory, Error> {
+    pub fn create(target: &Path) -> Result<Self, Error> {
         let path = staging_path(target);
         let refused = |error: OpenError| match error {
             OpenError::Locked { holder, .. } => Error::new(
@@ -82,7 +82,7 @@ impl StagingDirectory {
         let disk = Arc::new(FsDisk::open(&path).map_err(refused)?);
         let lock = DirectoryLock::acquire(&path).map_err(refused)?;
         clear(&path).map_err(|error| cannot_write(target, &error))?;
-        Ok(StagingDirectory { disk, target: target.to_owned(), is_published: false, _lock: lock })
+        Ok(Self { disk, target: target.to_owned(), is_published: false, _lock: lock })
     }
 
     /// Returns access to the files in the staging directory.

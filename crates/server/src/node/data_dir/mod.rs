@@ -81,7 +81,7 @@ impl DataDir {
     ///
     /// # Errors
     /// Fails if the directory is in use, accessible to other users, from another node or cluster, or incomplete.
-    pub fn open(config: &Config, entropy: &dyn Entropy) -> Result<DataDir, ExitError> {
+    pub fn open(config: &Config, entropy: &dyn Entropy) -> Result<Self, ExitError> {
         let path = &config.node.data_dir;
         // Check this first: the repair below would treat an incomplete format 1 directory as corrupt and discard it.
         if let Some((problem, next)) = needs_migration(path) {
@@ -105,14 +105,14 @@ impl DataDir {
         let node_key = directory.node_key()?;
         let identity =
             Arc::new(IdentityFile { disk: directory.disk.clone(), current: Mutex::new(identity) });
-        Ok(DataDir { disk: directory.disk, node_key, identity, is_forced_new, lock })
+        Ok(Self { disk: directory.disk, node_key, identity, is_forced_new, lock })
     }
 }
 
 impl DataDirIdentity {
     /// Creates the identity of a node that belongs to no cluster yet.
-    fn new(cluster_name: &str, node_id: u32, member_id: u64) -> DataDirIdentity {
-        DataDirIdentity {
+    fn new(cluster_name: &str, node_id: u32, member_id: u64) -> Self {
+        Self {
             keyspace_id: None,
             cluster_id: None,
             cluster_name: cluster_name.to_owned(),

@@ -25,9 +25,6 @@ pub fn starts_new_cluster(disk: &dyn Disk) -> io::Result<bool> {
 }
 
 /// Removes the restore marker once the new cluster has started.
-///
-/// # Errors
-/// Returns any I/O error.
 pub fn remove(disk: &dyn Disk) -> io::Result<()> {
     disk.remove(RESTORE_MARKER_FILE)?;
     disk.sync_dir("")

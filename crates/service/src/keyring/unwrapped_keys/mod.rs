@@ -33,8 +33,8 @@ struct UnwrappedKeyVersion {
 }
 
 impl UnwrappedKeys {
-    pub(crate) fn new(generation: Arc<SealGeneration>) -> UnwrappedKeys {
-        UnwrappedKeys { generation, shards: (0..SHARDS).map(|_| RwLock::default()).collect() }
+    pub(crate) fn new(generation: Arc<SealGeneration>) -> Self {
+        Self { generation, shards: (0..SHARDS).map(|_| RwLock::default()).collect() }
     }
 
     /// Runs `work` with the permitted key version, or returns `work` as the error on a cache miss. Keys are used only

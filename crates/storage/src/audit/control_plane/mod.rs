@@ -72,8 +72,8 @@ pub struct AuditGap {
 
 impl AuditGap {
     /// Returns the part of the gap that remains once `first` and the records after it are stored.
-    pub fn before(&self, first: &AuditRecord) -> AuditGap {
-        AuditGap { records: self.records.start..first.seq, head: first.prev }
+    pub fn before(&self, first: &AuditRecord) -> Self {
+        Self { records: self.records.start..first.seq, head: first.prev }
     }
 
     /// Returns whether `records` fill the end of the gap, or all of it. The hash chain rules out forged records.
@@ -91,10 +91,7 @@ impl AuditGap {
 impl ControlAuditFiles {
     /// Opens the existing files. An unreadable file is renamed to `.aside`, and a torn write at the end of the newest
     /// file is truncated. The lost records can be recovered from the state or from other members.
-    ///
-    /// # Errors
-    /// Any I/O error.
-    pub fn open(disk: Arc<dyn Disk>, fatal: FatalHook) -> io::Result<ControlAuditFiles> {
+    pub fn open(disk: Arc<dyn Disk>, fatal: FatalHook) -> io::Result<Self> {
         disk.make_directory(AUDIT_DIRECTORY)?;
         let mut files = AuditFileIndex::default();
         let names = disk.list(AUDIT_DIRECTORY)?;
@@ -113,7 +110,7 @@ impl ControlAuditFiles {
                 None => set_aside(&*disk, *first, "it is damaged")?,
             }
         }
-        Ok(ControlAuditFiles { disk, fatal, writes: Mutex::default(), files: Mutex::new(files) })
+        Ok(Self { disk, fatal, writes: Mutex::default(), files: Mutex::new(files) })
     }
 
     /// Returns the next sequence number to append. Every earlier record is durable or in a [`AuditGap`].
@@ -156,9 +153,6 @@ impl ControlAuditFiles {
 
     /// Returns `false` if `record` is next in sequence but does not chain to the last stored one. The newest file is
     /// then renamed to `.aside`: the cluster has resumed from an earlier point and its history has diverged.
-    ///
-    /// # Errors
-    /// Any I/O error.
     pub fn check_continuation(&self, record: &AuditRecord) -> io::Result<bool> {
         let _turn = self.turn();
         let last = self.files().all.last_key_value().map(|(first, file)| (*first, *file));
@@ -172,9 +166,6 @@ impl ControlAuditFiles {
     }
 
     /// Renames to `.aside` every file with records at or after `number`, which the cluster's history lacks.
-    ///
-    /// # Errors
-    /// Any I/O error.
     pub fn end_before(&self, number: u64) -> io::Result<()> {
         let _turn = self.turn();
         loop {
@@ -328,9 +319,6 @@ impl ControlAuditFiles {
     }
 
     /// Adds the records that match `search` and have a sequence number below `before` to `newest`.
-    ///
-    /// # Errors
-    /// Any I/O error.
     pub fn search(
         &self,
         before: u64,
@@ -429,8 +417,8 @@ impl AuditFileIndex {
 }
 
 impl AuditFileMetadata {
-    fn of(first: &AuditRecord, last: &AuditRecord, bytes: u64) -> AuditFileMetadata {
-        AuditFileMetadata {
+    fn of(first: &AuditRecord, last: &AuditRecord, bytes: u64) -> Self {
+        Self {
             prev: first.prev,
             first_ms: first.at_ms,
             end: last.seq + 1,

@@ -64,15 +64,8 @@ impl SegmentDirectory {
         clock: Arc<dyn Clock>,
         config: JournalConfig,
         fatal: FatalHook,
-    ) -> SegmentDirectory {
-        SegmentDirectory {
-            disk,
-            config,
-            fatal,
-            clock,
-            is_held_up: false.into(),
-            closed: Mutex::default(),
-        }
+    ) -> Self {
+        Self { disk, config, fatal, clock, is_held_up: false.into(), closed: Mutex::default() }
     }
 
     /// Creates the audit directory if needed, removes leftover temporary files, and lists the segments in order.

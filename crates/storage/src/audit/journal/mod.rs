@@ -79,10 +79,10 @@ impl AuditJournals {
         clock: Arc<dyn Clock>,
         config: JournalConfig,
         fatal: FatalHook,
-    ) -> Result<AuditJournals, OpenError> {
+    ) -> Result<Self, OpenError> {
         let work = Arc::new(Notify::new());
         let (directory, journals) = recovery::open(disk, clock, config, &fatal, &work)?;
-        Ok(AuditJournals { journals, directory, spans: Mutex::default(), work, fatal })
+        Ok(Self { journals, directory, spans: Mutex::default(), work, fatal })
     }
 
     /// The journals of the workers, in order.

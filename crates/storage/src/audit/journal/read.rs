@@ -21,9 +21,6 @@ const MAX_SCANNED_RECORDS: usize = 500_000;
 
 impl AuditJournals {
     /// Reads the next page of data-plane audit records. Each worker's records are in the order they were written.
-    ///
-    /// # Errors
-    /// Any I/O error.
     pub fn read_on(&self, reading: &AuditReadRequest) -> io::Result<AuditReadPage> {
         // Sync first: after a crash, an unsynced record could be replaced by a different one.
         self.sync();

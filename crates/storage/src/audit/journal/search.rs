@@ -24,9 +24,6 @@ pub(super) type SegmentTimeRanges = BTreeMap<SegmentId, RangeInclusive<u64>>;
 
 impl AuditJournals {
     /// Finds the newest records that match `search`. Reads up to about 1 GiB from disk, which may take seconds.
-    ///
-    /// # Errors
-    /// Any I/O error.
     pub fn search(&self, search: &AuditSearchQuery) -> io::Result<AuditSearchResult> {
         // The lock also serializes searches, so that only one of them opens a segment at a time.
         let mut spans = self.spans.lock();

@@ -101,7 +101,7 @@ impl AuditSegmentHeader {
     }
 
     /// Reads a header of any format up to [`FORMAT`].
-    pub(super) fn decode(bytes: &[u8]) -> Result<AuditSegmentHeader, AuditSegmentHeaderError> {
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, AuditSegmentHeaderError> {
         let short = AuditSegmentHeaderError::Damaged("a header that is cut off");
         let mut rest = bytes;
         let mut take = |count| {
@@ -134,17 +134,7 @@ impl AuditSegmentHeader {
             return Err(AuditSegmentHeaderError::Newer(format));
         }
         let position = HashChainPosition { next_seq, head };
-        Ok(AuditSegmentHeader {
-            format,
-            node,
-            member,
-            cluster,
-            worker,
-            number,
-            begun_ms,
-            position,
-            own_link,
-        })
+        Ok(Self { format, node, member, cluster, worker, number, begun_ms, position, own_link })
     }
 }
 

@@ -60,10 +60,10 @@ impl WorkerAuditJournal {
         worker: u32,
         active: ActiveAuditSegment,
         work: Arc<Notify>,
-    ) -> WorkerAuditJournal {
+    ) -> Self {
         let synced = watch::Sender::new(active.end());
         let (active, blocked) = (Mutex::new(active), AtomicBool::new(false));
-        WorkerAuditJournal { directory, worker, active, blocked, synced, work }
+        Self { directory, worker, active, blocked, synced, work }
     }
 
     pub(super) fn worker(&self) -> u32 {

@@ -48,12 +48,12 @@ impl MultiplexedStream {
     pub(super) fn open(
         client: PeerClient<Channel>,
         request: impl FnOnce(OutgoingFrames) -> tonic::Request<OutgoingFrames>,
-    ) -> MultiplexedStream {
+    ) -> Self {
         let (letters, outgoing) = mpsc::unbounded_channel();
         let asked = Arc::new(Mutex::new(PendingRequestTable::default()));
         let request = request(OutgoingFrames { letters: outgoing, asked: asked.clone() });
         tokio::spawn(carry(client, request, asked.clone()));
-        MultiplexedStream { letters, asked }
+        Self { letters, asked }
     }
 
     /// Queues a request. Returns `None` if the stream has closed and a new one must be opened.

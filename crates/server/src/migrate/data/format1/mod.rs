@@ -75,7 +75,7 @@ impl Format1Directory {
     ///
     /// # Errors
     /// Fails if the directory is in use, of another format, incomplete or corrupt, or was never initialized.
-    pub fn open(path: &Path, discard_incomplete_write: bool) -> Result<Format1Directory, Error> {
+    pub fn open(path: &Path, discard_incomplete_write: bool) -> Result<Self, Error> {
         fs::read_dir(path).map_err(|error| unreadable(path, &error))?;
         if ![IDENTITY_FILE, LOG_FILE, STATE_FILE].iter().any(|name| path.join(name).exists()) {
             let message = format!("{} is not the data directory of a node", path.display());
@@ -104,15 +104,8 @@ impl Format1Directory {
         let mut commands = log.commands.iter().map(|(_, entry)| &entry.proposal.command);
         has_seal |= commands.any(|command| matches!(command, Command::InitializeSeal(_)));
         let path = path.to_owned();
-        let directory = Format1Directory {
-            path,
-            identity,
-            state,
-            log,
-            has_incomplete_write,
-            use_records,
-            _lock: lock,
-        };
+        let directory =
+            Self { path, identity, state, log, has_incomplete_write, use_records, _lock: lock };
         if has_seal { Ok(directory) } else { Err(directory.not_initialized()) }
     }
 

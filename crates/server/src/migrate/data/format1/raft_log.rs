@@ -27,7 +27,7 @@ pub struct Format1LogTail {
 
 impl Format1LogTail {
     /// Reads and verifies the whole log, including that it continues a state whose last applied entry is `applied`.
-    pub fn read(file: &ReadOnlyDatabase, applied: Option<LogId>) -> io::Result<Format1LogTail> {
+    pub fn read(file: &ReadOnlyDatabase, applied: Option<LogId>) -> io::Result<Self> {
         let Format1LogBounds { purged, committed } = bounds(file)?;
         let mismatch = |what: &str| damaged(format!("it does not match {STATE_FILE}: {what}"));
         if purged > applied {
@@ -59,7 +59,7 @@ impl Format1LogTail {
             let index = committed.index;
             return Err(damaged(format!("it ends before entry {index}, which was committed")));
         }
-        Ok(Format1LogTail { last: last.unwrap_or_default(), unapplied, commands })
+        Ok(Self { last: last.unwrap_or_default(), unapplied, commands })
     }
 }
 
