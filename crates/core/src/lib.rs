@@ -24,6 +24,7 @@ pub mod limits;
 pub mod machine;
 pub mod membership;
 pub mod mutants;
+mod named_enum;
 pub mod ports;
 pub mod restore;
 pub mod seal;

@@ -4,98 +4,62 @@ use crate::access::roles::Action;
 use crate::feature_levels;
 use minicbor::{Decode, Encode};
 
-/// The category of an event. Recipients select the events they want by topic.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-#[cbor(index_only)]
-pub enum Topic {
+crate::named_enum::named_enum! {
+    /// The category of an event. Recipients select the events they want by topic.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+    #[cbor(index_only)]
+    pub enum Topic;
+    /// Returns the topic's public name, such as `key.state_changed`.
+    pub const fn name;
+
     /// The state of a key has changed.
     #[n(0)]
-    StateChanged,
+    StateChanged => "key.state_changed",
     /// A key version was disabled.
     #[n(1)]
-    VersionDisabled,
+    VersionDisabled => "key.version_disabled",
     /// The material of a key was erased.
     #[n(2)]
-    MaterialErased,
+    MaterialErased => "key.material_erased",
     /// A deletion was cancelled because a registered resource protects the key.
     #[n(3)]
-    DeletionHeld,
+    DeletionHeld => "key.deletion_held",
     /// A key is close to its maximum number of versions.
     #[n(4)]
-    VersionsNearLimit,
+    VersionsNearLimit => "key.versions_near_limit",
     /// A key's scheduled rotation has stopped.
     #[n(5)]
-    RotationStopped,
+    RotationStopped => "key.rotation_stopped",
     /// A key expires soon.
     #[n(6)]
-    ExpiresSoon,
+    ExpiresSoon => "key.expires_soon",
     /// A command waits for approvals.
     #[n(7)]
-    ApprovalWaits,
+    ApprovalWaits => "approval.waits",
     /// The cluster was sealed.
     #[n(8)]
-    Sealed,
+    Sealed => "cluster.sealed",
     /// The cluster was unsealed.
     #[n(9)]
-    Unsealed,
+    Unsealed => "cluster.unsealed",
     /// An alarm was raised.
     #[n(10)]
-    AlarmRaised,
+    AlarmRaised => "alarm.raised",
     /// An alarm was cleared.
     #[n(11)]
-    AlarmOver,
+    AlarmOver => "alarm.over",
     /// A key version is close to its usage limit or has reached it.
     #[n(12)]
-    UsageLimit,
+    UsageLimit => "key.usage_limit",
     /// Custodians are running a break-glass recovery. Every recipient is notified, regardless of its topic filter.
     #[n(13)]
-    Recovery,
+    Recovery => "cluster.recovery",
     /// The shares are being replaced.
     #[n(14)]
-    Rekey,
+    Rekey => "cluster.rekey",
 }
 
 impl Topic {
-    /// All topics.
-    pub const ALL: [Self; 15] = [
-        Self::StateChanged,
-        Self::VersionDisabled,
-        Self::MaterialErased,
-        Self::DeletionHeld,
-        Self::VersionsNearLimit,
-        Self::RotationStopped,
-        Self::ExpiresSoon,
-        Self::ApprovalWaits,
-        Self::Sealed,
-        Self::Unsealed,
-        Self::AlarmRaised,
-        Self::AlarmOver,
-        Self::UsageLimit,
-        Self::Recovery,
-        Self::Rekey,
-    ];
-
-    /// Returns the topic's public name, such as `key.state_changed`.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::StateChanged => "key.state_changed",
-            Self::VersionDisabled => "key.version_disabled",
-            Self::MaterialErased => "key.material_erased",
-            Self::DeletionHeld => "key.deletion_held",
-            Self::VersionsNearLimit => "key.versions_near_limit",
-            Self::RotationStopped => "key.rotation_stopped",
-            Self::ExpiresSoon => "key.expires_soon",
-            Self::ApprovalWaits => "approval.waits",
-            Self::Sealed => "cluster.sealed",
-            Self::Unsealed => "cluster.unsealed",
-            Self::AlarmRaised => "alarm.raised",
-            Self::AlarmOver => "alarm.over",
-            Self::UsageLimit => "key.usage_limit",
-            Self::Recovery => "cluster.recovery",
-            Self::Rekey => "cluster.rekey",
-        }
-    }
-
     /// Whether events with this topic concern a key.
     pub fn is_about_a_key(self) -> bool {
         self.name().starts_with("key.")

@@ -13,115 +13,87 @@ use std::time::Duration;
 /// being compared may have been taken two seconds apart.
 pub const CLOCK_DIFFERENCE: Duration = Duration::from_secs(5);
 
-/// The kind of an alarm. Add new kinds at the end. Nodes of an older release cannot decode a report that contains a new
-/// kind, and show its sender as unreachable.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-#[cbor(index_only)]
-pub enum AlarmKind {
+crate::named_enum::named_enum! {
+    /// The kind of an alarm. Add new kinds at the end. Nodes of an older release cannot decode a report that contains a new
+    /// kind, and show its sender as unreachable.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+    #[cbor(index_only)]
+    pub enum AlarmKind;
+    /// The name of this kind on the wire.
+    pub const fn as_str;
+
     /// The certificate of the node has expired.
     #[n(0)]
-    CertificateExpired,
+    CertificateExpired => "certificate_expired",
     /// The certificate of the node expires soon.
     #[n(1)]
-    CertificateExpires,
+    CertificateExpires => "certificate_expires",
     /// Syncing the Raft log to disk is slow.
     #[n(2)]
-    DiskSlow,
+    DiskSlow => "disk_slow",
     /// The file system of the data directory is nearly full.
     #[n(3)]
-    DiskNearlyFull,
+    DiskNearlyFull => "disk_nearly_full",
     /// The node does not respond.
     #[n(4)]
-    NodeUnreachable,
+    NodeUnreachable => "node_unreachable",
     /// The node is sealed while others serve.
     #[n(5)]
-    NodeSealed,
+    NodeSealed => "node_sealed",
     /// The node lags behind the other nodes.
     #[n(6)]
-    NodeLags,
+    NodeLags => "node_lags",
     /// The clock of the node differs from those of the others.
     #[n(7)]
-    ClockDiffers,
+    ClockDiffers => "clock_differs",
     /// A disk write hangs.
     #[n(8)]
-    DiskHangs,
+    DiskHangs => "disk_hangs",
     /// The disk is full.
     #[n(9)]
-    DiskFull,
+    DiskFull => "disk_full",
     /// Cluster time has not followed a forward jump of most wall clocks. Derived from the state, not reported.
     #[n(10)]
-    TimeHeld,
+    TimeHeld => "time_held",
     /// The node's data was rolled back: a peer has seen newer data from it. The node stays out of the cluster.
     #[n(11)]
-    OldData,
+    OldData => "old_data",
     /// A peer behaves in a way that no correct, healthy node would.
     #[n(12)]
-    PeerSuspect,
+    PeerSuspect => "peer_suspect",
     /// The node cannot write its scheduled backups.
     #[n(13)]
-    BackupFails,
+    BackupFails => "backup_fails",
     /// The node cannot write its audit records.
     #[n(14)]
-    AuditBlocked,
+    AuditBlocked => "audit_blocked",
     /// An audit file is missing or was modified.
     #[n(15)]
-    AuditChanged,
+    AuditChanged => "audit_changed",
     /// Audit records cannot be delivered to an audit sink.
     #[n(16)]
-    SinkStuck,
+    SinkStuck => "sink_stuck",
     /// Notifications cannot be delivered to a recipient. Derived from the state, not reported by a node.
     #[n(17)]
-    NoticesStuck,
+    NoticesStuck => "notices_stuck",
     /// A root key share has not been proven for half a year. Derived from the state, not reported by a node.
     #[n(18)]
-    ShareUnproven,
+    ShareUnproven => "share_unproven",
     /// A custodian recovery is in its public delay period. Derived from the state, not reported by a node.
     #[n(19)]
-    Recovery,
+    Recovery => "recovery",
     /// The migration to a new wrapping key has stalled. Derived from the state, not reported by a node.
     #[n(20)]
-    RenewalStuck,
+    RenewalStuck => "renewal_stuck",
     /// An approval policy has too few approvers. Derived from the state, not reported by a node.
     #[n(21)]
-    PolicyUnsatisfiable,
+    PolicyUnsatisfiable => "policy_unsatisfiable",
     /// Deletions are paused until a restore is confirmed. Derived from the state, not reported by a node.
     #[n(22)]
-    RestoreUnconfirmed,
+    RestoreUnconfirmed => "restore_unconfirmed",
     /// The cluster has keys but no recent backup. Derived from the state and the reports of all nodes.
     #[n(23)]
-    BackupMissing,
-}
-
-impl AlarmKind {
-    /// The name of this kind on the wire.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::CertificateExpired => "certificate_expired",
-            Self::CertificateExpires => "certificate_expires",
-            Self::DiskSlow => "disk_slow",
-            Self::DiskNearlyFull => "disk_nearly_full",
-            Self::NodeUnreachable => "node_unreachable",
-            Self::NodeSealed => "node_sealed",
-            Self::NodeLags => "node_lags",
-            Self::ClockDiffers => "clock_differs",
-            Self::DiskHangs => "disk_hangs",
-            Self::DiskFull => "disk_full",
-            Self::TimeHeld => "time_held",
-            Self::OldData => "old_data",
-            Self::PeerSuspect => "peer_suspect",
-            Self::BackupFails => "backup_fails",
-            Self::AuditBlocked => "audit_blocked",
-            Self::AuditChanged => "audit_changed",
-            Self::SinkStuck => "sink_stuck",
-            Self::NoticesStuck => "notices_stuck",
-            Self::ShareUnproven => "share_unproven",
-            Self::Recovery => "recovery",
-            Self::RenewalStuck => "renewal_stuck",
-            Self::PolicyUnsatisfiable => "policy_unsatisfiable",
-            Self::RestoreUnconfirmed => "restore_unconfirmed",
-            Self::BackupMissing => "backup_missing",
-        }
-    }
+    BackupMissing => "backup_missing",
 }
 
 /// A problem on one node that needs an operator's attention.

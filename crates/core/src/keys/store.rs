@@ -12,7 +12,7 @@ use crate::machine::context::ApplyContext;
 use crate::mutants::Mutant;
 use crate::state::StateMut;
 use crate::state::records::Table;
-use crate::{approvals, feature_levels, limits};
+use crate::{feature_levels, limits};
 
 /// Stores a key that changed at `at_ms`. Removes its registrations on destruction and its material on erasure, and
 /// raises the corresponding events.

@@ -7,147 +7,105 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-/// A named table of the replicated state. The number is part of each record's digest contribution
-/// and of the snapshot format, so numbers are never reused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[repr(u8)]
-pub enum Table {
+crate::named_enum::named_enum! {
+    /// A named table of the replicated state. The number is part of each record's digest contribution
+    /// and of the snapshot format, so numbers are never reused.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    #[repr(u8)]
+    pub enum Table;
+    /// The name of the table in the state file.
+    pub const fn name;
+
     /// Single records: seal, cluster, audit head, counters. Keys are short ASCII names.
-    Meta = 0,
+    Meta = 0 => "meta",
     /// Key id (16 bytes) -> key record.
-    Keys = 1,
+    Keys = 1 => "keys",
     /// Key id (16 bytes), version (u32 big endian) -> version record with wrapped material.
-    Versions = 2,
+    Versions = 2 => "versions",
     /// Instance id (16 bytes), alias (UTF-8) -> key id.
-    Aliases = 3,
+    Aliases = 3 => "aliases",
     /// Principal id (16 bytes) -> principal record.
-    Principals = 4,
+    Principals = 4 => "principals",
     /// Principal name (UTF-8) -> principal id.
-    PrincipalNames = 5,
+    PrincipalNames = 5 => "principal_names",
     /// Id of a credential other than a token (UTF-8) -> principal id.
-    CertificateNames = 6,
+    CertificateNames = 6 => "certificate_names",
     /// Token id (16 bytes) -> token record (hash, expiry; never the token).
-    Tokens = 7,
+    Tokens = 7 => "tokens",
     /// Subject, scope and role -> role binding record.
-    Bindings = 8,
+    Bindings = 8 => "bindings",
     /// Principal id (16 bytes), request id (16 bytes) -> idempotency record.
-    Requests = 9,
+    Requests = 9 => "requests",
     /// Principal id (16 bytes), log index (u64 big endian) -> request id, to evict the oldest first.
-    RequestOrder = 10,
+    RequestOrder = 10 => "request_order",
     /// Audit sequence number (u64 big endian) -> audit record.
-    Audit = 11,
+    Audit = 11 => "audit",
     /// Instance id (16 bytes) -> instance record.
-    Instances = 12,
+    Instances = 12 => "instances",
     /// Instance name (UTF-8) -> instance id.
-    InstanceNames = 13,
+    InstanceNames = 13 => "instance_names",
     /// Instance id (16 bytes) -> how many keys it has in each state.
-    InstanceCounts = 14,
+    InstanceCounts = 14 => "instance_counts",
     /// Instance id (16 bytes), ring id (16 bytes) -> key ring record.
-    Rings = 15,
+    Rings = 15 => "rings",
     /// Instance id (16 bytes), ring name (UTF-8) -> ring id.
-    RingNames = 16,
+    RingNames = 16 => "ring_names",
     /// Instance id (16 bytes), key id (16 bytes) -> nothing.
-    InstanceKeys = 17,
+    InstanceKeys = 17 => "instance_keys",
     /// Ring id (16 bytes), key id (16 bytes) -> nothing.
-    RingKeys = 18,
+    RingKeys = 18 => "ring_keys",
     /// Key id (16 bytes), resource (UTF-8) -> registration record.
-    Registrations = 19,
+    Registrations = 19 => "registrations",
     /// Key id (16 bytes), number (u64 big endian) -> history record.
-    History = 20,
+    History = 20 => "history",
     /// Key or instance id (16 bytes) -> tombstone. Ids are never reused.
-    Tombstones = 21,
+    Tombstones = 21 => "tombstones",
     /// Instant in ms (u64 big endian), key id (16 bytes) -> nothing: when the next timer of a key runs.
-    Deadlines = 22,
+    Deadlines = 22 => "deadlines",
     /// Due date in ms (u64 big endian), key id (16 bytes) -> nothing: scheduled rotations.
-    Rotations = 23,
+    Rotations = 23 => "rotations",
     /// Event number (u64 big endian) -> event record.
-    Events = 24,
+    Events = 24 => "events",
     /// Principal id (16 bytes) -> the count and age of the principal's idempotency records.
-    Memories = 25,
+    Memories = 25 => "memories",
     /// Time in ms (u64 big endian), principal id (16 bytes) -> nothing: when idempotency records expire.
-    MemoryEnds = 26,
+    MemoryEnds = 26 => "memory_ends",
     /// Time in ms (u64 big endian), token id (16 bytes) -> nothing: when a token expires or is deleted.
-    TokenEnds = 27,
+    TokenEnds = 27 => "token_ends",
     /// Approval id (16 bytes) -> approval request.
-    Approvals = 28,
+    Approvals = 28 => "approvals",
     /// Principal id (16 bytes), approval id (16 bytes) -> nothing: approval requests by requester.
-    ApprovalsOf = 29,
+    ApprovalsOf = 29 => "approvals_of",
     /// Time in ms (u64 big endian), approval id (16 bytes) -> nothing: when a request expires or is deleted.
-    ApprovalEnds = 30,
+    ApprovalEnds = 30 => "approval_ends",
     /// Name of an issuer (UTF-8) -> issuer record.
-    Issuers = 31,
+    Issuers = 31 => "issuers",
     /// Instance id (16 bytes), import id (16 bytes) -> key import parameters.
-    ImportParams = 32,
+    ImportParams = 32 => "import_params",
     /// Key id (16 bytes), day and version (u32 big endian each) -> how the version was used on that day.
-    Usage = 33,
+    Usage = 33 => "usage",
     /// Key id (16 bytes) -> the time of the key's last use, and counts of the data keys that it generated.
-    LastUses = 34,
+    LastUses = 34 => "last_uses",
     /// Time in ms (u64 big endian), key id (16 bytes) -> nothing: when a key's expiry warning is due.
-    Warnings = 35,
+    Warnings = 35 => "warnings",
     /// Name of a subscription (UTF-8), and if that key was taken a zero byte and its id -> subscription record.
-    Subscriptions = 36,
+    Subscriptions = 36 => "subscriptions",
     /// Recipient id (16 bytes) -> the recipient's position in the event queue.
-    Deliveries = 37,
+    Deliveries = 37 => "deliveries",
     /// Instance id (16 bytes), class of the policy (4), log index at which it was set (u64 big endian), key id
     /// (16 bytes) -> the key's approval policy.
-    KeyPolicies = 38,
+    KeyPolicies = 38 => "key_policies",
     /// Instance or key id (16 bytes), principal id (16 bytes) -> the principal's accepted entitlements.
-    Accepted = 39,
+    Accepted = 39 => "accepted",
     /// Id of an instance, key ring or key (16 bytes), then the key of a role binding on it -> the binding's instance and
     /// grant. Instance id alone -> the number of role bindings in the instance.
-    ScopeBindings = 40,
+    ScopeBindings = 40 => "scope_bindings",
     /// Instant in ms (u64 big endian), id of a removed instance, key ring or key (16 bytes) -> nothing: when its role
     /// bindings are removed.
-    BindingEnds = 41,
+    BindingEnds = 41 => "binding_ends",
 }
 
 impl Table {
-    /// All tables, in ascending order of their number: the order of a snapshot.
-    pub const ALL: [Self; 42] = [
-        Self::Meta,
-        Self::Keys,
-        Self::Versions,
-        Self::Aliases,
-        Self::Principals,
-        Self::PrincipalNames,
-        Self::CertificateNames,
-        Self::Tokens,
-        Self::Bindings,
-        Self::Requests,
-        Self::RequestOrder,
-        Self::Audit,
-        Self::Instances,
-        Self::InstanceNames,
-        Self::InstanceCounts,
-        Self::Rings,
-        Self::RingNames,
-        Self::InstanceKeys,
-        Self::RingKeys,
-        Self::Registrations,
-        Self::History,
-        Self::Tombstones,
-        Self::Deadlines,
-        Self::Rotations,
-        Self::Events,
-        Self::Memories,
-        Self::MemoryEnds,
-        Self::TokenEnds,
-        Self::Approvals,
-        Self::ApprovalsOf,
-        Self::ApprovalEnds,
-        Self::Issuers,
-        Self::ImportParams,
-        Self::Usage,
-        Self::LastUses,
-        Self::Warnings,
-        Self::Subscriptions,
-        Self::Deliveries,
-        Self::KeyPolicies,
-        Self::Accepted,
-        Self::ScopeBindings,
-        Self::BindingEnds,
-    ];
-
     /// The table with this number, if there is one.
     pub fn from_number(number: u8) -> Option<Self> {
         Self::ALL.get(usize::from(number)).copied()
@@ -156,54 +114,6 @@ impl Table {
     /// The number that identifies the table in digests and snapshots.
     pub const fn number(self) -> u8 {
         self as u8
-    }
-
-    /// The name of the table in the state file.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Meta => "meta",
-            Self::Keys => "keys",
-            Self::Versions => "versions",
-            Self::Aliases => "aliases",
-            Self::Principals => "principals",
-            Self::PrincipalNames => "principal_names",
-            Self::CertificateNames => "certificate_names",
-            Self::Tokens => "tokens",
-            Self::Bindings => "bindings",
-            Self::Requests => "requests",
-            Self::RequestOrder => "request_order",
-            Self::Audit => "audit",
-            Self::Instances => "instances",
-            Self::InstanceNames => "instance_names",
-            Self::InstanceCounts => "instance_counts",
-            Self::Rings => "rings",
-            Self::RingNames => "ring_names",
-            Self::InstanceKeys => "instance_keys",
-            Self::RingKeys => "ring_keys",
-            Self::Registrations => "registrations",
-            Self::History => "history",
-            Self::Tombstones => "tombstones",
-            Self::Deadlines => "deadlines",
-            Self::Rotations => "rotations",
-            Self::Events => "events",
-            Self::Memories => "memories",
-            Self::MemoryEnds => "memory_ends",
-            Self::TokenEnds => "token_ends",
-            Self::Approvals => "approvals",
-            Self::ApprovalsOf => "approvals_of",
-            Self::ApprovalEnds => "approval_ends",
-            Self::Issuers => "issuers",
-            Self::ImportParams => "import_params",
-            Self::Usage => "usage",
-            Self::LastUses => "last_uses",
-            Self::Warnings => "warnings",
-            Self::Subscriptions => "subscriptions",
-            Self::Deliveries => "deliveries",
-            Self::KeyPolicies => "key_policies",
-            Self::Accepted => "accepted",
-            Self::ScopeBindings => "scope_bindings",
-            Self::BindingEnds => "binding_ends",
-        }
     }
 }
 

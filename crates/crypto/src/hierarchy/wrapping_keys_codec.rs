@@ -8,13 +8,10 @@ use crate::hierarchy::{WRAPPING_KEY_LEN, WrappingKey};
 use crate::seal::handover::HandoverError;
 use crate::secret::SecretBytes;
 
-/// The maximum number of generations in one hand-over. Two are normal during a wrapping-key rotation.
-pub const MAX_GENERATIONS: usize = 255;
-
 const FORMAT_VERSION: u8 = 1;
 const ENTRY_LEN: usize = 4 + WRAPPING_KEY_LEN;
 
-/// Encodes wrapping keys. Returns `None` unless there are between 1 and [`MAX_GENERATIONS`] keys, in ascending order of
+/// Encodes wrapping keys. Returns `None` unless there are between 1 and 255 keys, in ascending order of
 /// generation.
 pub fn encode(keys: &[&WrappingKey]) -> Option<Zeroizing<Vec<u8>>> {
     let count = u8::try_from(keys.len()).ok().filter(|count| *count > 0)?;

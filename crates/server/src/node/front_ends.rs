@@ -25,7 +25,7 @@ pub(super) fn api(routes: Routes, on: EnabledFrontEnds) -> axum::Router {
     let front_ends = vec![
         switch(on.console, "console.enabled", console(ConsoleTlsMode::Tls)),
         switch(on.key_protect, "key_protect.enabled", Box::new(key_protect)),
-        switch(on.json, "json.enabled", Box::new(Connect::default())),
+        switch(on.json, "json.enabled", Box::<Connect>::default()),
     ];
     axum::Router::new().fallback_service(router(routes, front_ends))
 }

@@ -123,38 +123,26 @@ impl fmt::Display for KeyAction {
     }
 }
 
-/// A time-triggered change to a key. Timers that are due at the same instant run in declaration order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-#[cbor(index_only)]
-pub enum KeyTimer {
+crate::named_enum::named_enum! {
+    /// A time-triggered change to a key. Timers that are due at the same instant run in declaration order.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+    #[cbor(index_only)]
+    pub enum KeyTimer;
+    /// The timer's name in audit records and key histories.
+    pub const fn name;
+
     /// The expiry date is reached.
     #[n(0)]
-    ExpiryReached,
+    ExpiryReached => "ExpiryReached",
     /// The grace period is over.
     #[n(1)]
-    GraceOver,
+    GraceOver => "GraceOver",
     /// The restore window is over.
     #[n(2)]
-    RestoreWindowOver,
+    RestoreWindowOver => "RestoreWindowOver",
     /// Automatic purge.
     #[n(3)]
-    AutoPurge,
-}
-
-impl KeyTimer {
-    /// All timers.
-    pub const ALL: [Self; 4] =
-        [Self::ExpiryReached, Self::GraceOver, Self::RestoreWindowOver, Self::AutoPurge];
-
-    /// The timer's name in audit records and key histories.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::ExpiryReached => "ExpiryReached",
-            Self::GraceOver => "GraceOver",
-            Self::RestoreWindowOver => "RestoreWindowOver",
-            Self::AutoPurge => "AutoPurge",
-        }
-    }
+    AutoPurge => "AutoPurge",
 }
 
 impl fmt::Display for KeyTimer {
