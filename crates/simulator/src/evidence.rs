@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_core::audit::model::AuditRecord;
 use conclave_core::ids::KeyId;
-use conclave_core::state::records::MemoryRecords;
+use conclave_core::state::record_store::MemoryRecords;
 
 use super::history::{History, KeyNo, TokenNo};
 use super::plan::SimulationPlan;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use conclave_core::audit::model::AuditRecord;
 use conclave_core::ports::replica::Replica;
-use conclave_core::state::records::{MemoryRecords, Records, RecordsRead, Table};
+use conclave_core::state::record_store::{MemoryRecords, Records, RecordsRead, Table};
 use tokio::runtime::{Builder, RngSeed};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};

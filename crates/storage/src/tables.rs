@@ -4,7 +4,7 @@
 //! ordered by key id: a command changes the key, its history and perhaps a version, and with many keys each of these
 //! changes would otherwise dirty a separate page.
 
-use conclave_core::state::records::Table;
+use conclave_core::state::record_store::Table;
 use redb::{
     Database, Durability, ReadableDatabase, TableDefinition, TableHandle, WriteTransaction,
 };

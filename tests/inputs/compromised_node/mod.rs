@@ -22,7 +22,7 @@ use conclave_core::codec;
 use conclave_core::machine::command::Command;
 use conclave_core::machine::entry::Proposal;
 use conclave_core::machine::outcome::{Outcome, Refusal};
-use conclave_core::state::records::{RecordsRead, Table};
+use conclave_core::state::record_store::{RecordsRead, Table};
 use conclave_formats::token::Token;
 use conclave_harness::cli::CliRunner;
 use conclave_harness::workload::block_on;

@@ -13,7 +13,7 @@ use conclave_core::machine::model::MachineRecord;
 use conclave_core::machine::outcome::{Effect, Outcome, Refusal};
 use conclave_core::seal::model::SealRecord;
 use conclave_core::state::digest::StateDigest;
-use conclave_core::state::records::{MemoryRecords, Records, RecordsRead, Table};
+use conclave_core::state::record_store::{MemoryRecords, Records, RecordsRead, Table};
 use conclave_core::state::{State, StateMut};
 use conclave_harness::{Failure, Result, require};
 use uuid::Uuid;

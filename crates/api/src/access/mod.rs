@@ -2,8 +2,8 @@
 
 mod bindings;
 mod credentials;
+mod list_permissions;
 pub mod parse_credentials;
-mod permissions;
 mod principals;
 mod tokens;
 

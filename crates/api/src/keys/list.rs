@@ -237,7 +237,7 @@ mod tests {
     use super::*;
     use crate::testing::FakeCluster;
     use conclave_core::codec;
-    use conclave_core::state::records::{MemoryRecords, Records, Table};
+    use conclave_core::state::record_store::{MemoryRecords, Records, Table};
     use std::ops::Bound::Unbounded;
 
     #[tokio::test]

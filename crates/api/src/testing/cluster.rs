@@ -11,7 +11,7 @@ use conclave_core::ports::BoxFuture;
 use conclave_core::ports::platform::Clock;
 use conclave_core::state::State;
 use conclave_core::state::digest::StateDigest;
-use conclave_core::state::records::MemoryRecords;
+use conclave_core::state::record_store::MemoryRecords;
 use conclave_service::testing::ManualClock;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};

@@ -14,7 +14,7 @@ use conclave_core::ports::replica::{
 };
 use conclave_core::seal::model::SealRecord;
 use conclave_core::state::digest::StateDigest;
-use conclave_core::state::records::{MemoryRecords, Record, RecordsRead, Table};
+use conclave_core::state::record_store::{MemoryRecords, Record, RecordsRead, Table};
 use conclave_core::state::view::EmptyRecordStore;
 use conclave_core::state::{State, StateMut};
 use conclave_crypto::identity::node_key::NodeKey;

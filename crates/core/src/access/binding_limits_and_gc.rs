@@ -4,7 +4,7 @@ use super::grant::{Grant, Scope};
 use super::model::BindingRecord;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::{LimitKind, Refusal};
-use crate::state::records::Table;
+use crate::state::record_store::Table;
 use crate::{feature_levels, limits};
 use uuid::Uuid;
 

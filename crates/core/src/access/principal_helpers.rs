@@ -7,7 +7,7 @@ use crate::machine::context::ApplyContext;
 use crate::machine::outcome::{ObjectKind, Refusal};
 use crate::mutants::Mutant;
 use crate::state::StateMut;
-use crate::state::records::Table;
+use crate::state::record_store::Table;
 
 pub(crate) fn find(state: &StateMut<'_>, id: PrincipalId) -> Result<PrincipalRecord, Refusal> {
     state.read().principal(id).ok_or(Refusal::NotFound { what: ObjectKind::Principal })

@@ -7,7 +7,7 @@ use crate::machine::context::ApplyContext;
 use crate::machine::outcome::Refusal;
 use crate::machine::rules::CommandRules;
 use crate::state::StateMut;
-use crate::state::records::{Record, Records, RecordsRead, Table};
+use crate::state::record_store::{Record, Records, RecordsRead, Table};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
@@ -93,7 +93,7 @@ impl Records for DryRunOverlay<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::records::MemoryRecords;
+    use crate::state::record_store::MemoryRecords;
 
     /// Inserts, updates and deletes in the overlay read as if made in place, and leave the base unchanged.
     #[test]

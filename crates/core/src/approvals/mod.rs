@@ -46,7 +46,7 @@ use crate::machine::context::ApplyContext;
 use crate::machine::outcome::{LimitKind, ObjectKind, Refusal};
 use crate::mutants::Mutant;
 use crate::state::State;
-use crate::state::records::Table;
+use crate::state::record_store::Table;
 use crate::{codec, feature_levels, limits};
 use policy::ApprovalQuorum;
 use requirements::{in_force, key_of, needs};

@@ -11,7 +11,7 @@ use crate::ids::{KeyId, PrincipalId, RequestId};
 use crate::limits;
 use crate::machine::model::{MachineRecord, RetainedAuditRange};
 use crate::state::StateMut;
-use crate::state::records::Table;
+use crate::state::record_store::Table;
 use attributes::AuditFacts;
 pub use model::{AuditFileProgress, AuditRecord, WorkerAuditLogHead};
 

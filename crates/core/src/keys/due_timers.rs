@@ -9,7 +9,7 @@ use crate::audit::{self, AuditRecordDraft};
 use crate::ids::{KeyId, PrincipalId, RequestId};
 use crate::limits;
 use crate::machine::context::ApplyContext;
-use crate::state::records::Table;
+use crate::state::record_store::Table;
 use uuid::Uuid;
 
 impl ApplyContext<'_, '_> {

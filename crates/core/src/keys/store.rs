@@ -11,7 +11,7 @@ use crate::instances::model::{KeyStateCounts, RingRecord};
 use crate::machine::context::ApplyContext;
 use crate::mutants::Mutant;
 use crate::state::StateMut;
-use crate::state::records::Table;
+use crate::state::record_store::Table;
 use crate::{feature_levels, limits};
 
 /// Stores a key that changed at `at_ms`. Removes its registrations on destruction and its material on erasure, and

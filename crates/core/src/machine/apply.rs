@@ -16,7 +16,7 @@ use crate::audit::{self, AuditRecordDraft};
 use crate::ids::{ApprovalId, PrincipalId};
 use crate::seal::rewrap;
 use crate::state::digest::{DigestTrackingRecords, StateDigest, TouchedRecordKey};
-use crate::state::records::{Records, Table};
+use crate::state::record_store::{Records, Table};
 use crate::state::{MEMBERSHIP, StateMut};
 use crate::{codec, feature_levels, keys, limits};
 use conclave_formats::Reason;

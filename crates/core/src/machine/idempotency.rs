@@ -8,7 +8,7 @@ use crate::codec::Encodable;
 use crate::ids::{PrincipalId, RequestId};
 use crate::limits;
 use crate::mutants::Mutant;
-use crate::state::records::Table;
+use crate::state::record_store::Table;
 use crate::state::{State, StateMut};
 use minicbor::{Decode, Encode};
 

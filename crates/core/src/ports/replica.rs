@@ -9,7 +9,7 @@ use crate::machine::entry::{EntryTime, Proposal};
 use crate::machine::outcome::Applied;
 pub use crate::membership::Member;
 use crate::state::digest::TouchedRecordKey;
-use crate::state::records::RecordsRead;
+use crate::state::record_store::RecordsRead;
 use minicbor::{Decode, Encode};
 use std::sync::Arc;
 use std::time::Duration;

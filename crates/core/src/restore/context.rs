@@ -9,7 +9,7 @@ use crate::approvals::policy::ApprovalPolicy;
 use crate::ids::{KeyId, PrincipalId, RingId};
 use crate::machine::context::ApplyContext;
 use crate::state::State;
-use crate::state::records::Table;
+use crate::state::record_store::Table;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The inputs and the running result of a restore.

@@ -9,7 +9,7 @@ use crate::machine::model::MachineRecord;
 use crate::membership::MembersRecord;
 use crate::state::StateMut;
 use crate::state::digest::{DigestTrackingRecords, StateDigest};
-use crate::state::records::Records;
+use crate::state::record_store::Records;
 
 /// The parameters for forcing a new cluster from an existing state.
 #[derive(Clone, Copy, Debug)]

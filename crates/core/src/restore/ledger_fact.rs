@@ -17,7 +17,7 @@ use crate::keys::model::{KeyRecord, RegistrationRecord, VersionRecord};
 use crate::machine::model::MachineRecord;
 use crate::membership::{MembersRecord, RevokedCertificate};
 use crate::seal::model::SealRecord;
-use crate::state::records::Table;
+use crate::state::record_store::Table;
 use crate::state::{MACHINE, MEMBERS, SEAL, decode_record};
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;

@@ -25,7 +25,7 @@ use crate::feature_levels;
 use crate::machine::commands::raise_feature_level::raise_level;
 use crate::machine::context::ApplyContext;
 use crate::state::digest::StateDigest;
-use crate::state::records::{Records, Table};
+use crate::state::record_store::{Records, Table};
 use crate::state::{State, decode_record};
 use context::RestoreContext;
 use force_new_cluster::ForceNewClusterParams;

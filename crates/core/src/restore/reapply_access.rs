@@ -12,7 +12,7 @@ use crate::access::{HeldRoles, Resource, principal_helpers};
 use crate::events::model::SubscriptionRecord;
 use crate::ids::RecipientId;
 use crate::machine::context::ApplyContext;
-use crate::state::records::Table;
+use crate::state::record_store::Table;
 use crate::state::{MACHINE, MEMBERS, SEAL, decode_record};
 
 pub(super) fn cluster(step: &mut ApplyContext, merge: &mut RestoreContext) {

@@ -8,7 +8,7 @@ use crate::approvals::key_policy_sweep;
 use crate::ids::InstanceId;
 use crate::instances::model::{ImportParams, InstanceClosure, InstanceRecord, Quota, RingRecord};
 use crate::machine::context::ApplyContext;
-use crate::state::records::Table;
+use crate::state::record_store::Table;
 use crate::state::{decode_record, key_id_of};
 use crate::{instances, limits};
 use std::cmp::min_by_key;

@@ -10,7 +10,7 @@ use crate::keys::{self, rotation, timers};
 use crate::limits;
 use crate::machine::context::ApplyContext;
 use crate::mutants::Mutant;
-use crate::state::records::Table;
+use crate::state::record_store::Table;
 use crate::state::{decode_record, version_key};
 
 pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, place: &[u8], value: &[u8]) {

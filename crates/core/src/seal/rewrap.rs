@@ -12,7 +12,7 @@ use crate::limits;
 use crate::machine::command::Command;
 use crate::machine::context::ApplyContext;
 use crate::mutants::Mutant;
-use crate::state::records::Table;
+use crate::state::record_store::Table;
 use crate::state::{State, decode_record, key_id_of};
 use conclave_formats::Algorithm;
 use std::ops::Bound;

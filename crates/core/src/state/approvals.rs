@@ -1,6 +1,6 @@
 //! Access to the index of per-key approval policies and to the records of accepted approvers.
 
-use super::records::Table;
+use super::record_store::Table;
 use super::table_keys::{pair_key, prefix_end};
 use super::{State, StateMut, decode_record, key_id_of};
 use crate::access::roles::Action;

@@ -2,7 +2,7 @@
 //!
 //! The index exists from [`features::TENANT_BOUNDS`] on. It leaves out bindings on the whole cluster.
 
-use super::records::Table;
+use super::record_store::Table;
 use super::table_keys::{binding_key, prefix_end, subject_prefix};
 use super::{State, StateMut};
 use crate::access::grant::{Grant, Scope, Subject};

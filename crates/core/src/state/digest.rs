@@ -3,7 +3,7 @@
 //! Each record contributes BLAKE3(table, key, value); contributions are added modulo 2^256, so that
 //! a change costs one subtraction and one addition and the order of changes does not matter.
 
-use super::records::{Record, Records, RecordsRead, Table};
+use super::record_store::{Record, Records, RecordsRead, Table};
 use crate::codec::canonical_hash::CanonicalHasher;
 use minicbor::{Decode, Encode};
 use std::fmt;

@@ -3,7 +3,7 @@
 mod approvals;
 mod bindings;
 pub mod digest;
-pub mod records;
+pub mod record_store;
 mod table_keys;
 mod usage_and_notifications;
 pub mod view;
@@ -29,7 +29,7 @@ use crate::machine::model::{IdempotencySummary, MachineRecord};
 use crate::membership::MembersRecord;
 use crate::seal::model::SealRecord;
 use crate::time::EntryTime;
-use records::{Records, RecordsRead, Table};
+use record_store::{Records, RecordsRead, Table};
 use std::ops::Bound;
 use table_keys::{instant_key, instant_of, name_key, numbered_key, pair_key, resource_key};
 use uuid::Uuid;

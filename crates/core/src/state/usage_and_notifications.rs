@@ -1,6 +1,6 @@
 //! Access to key usage counters, subscriptions and notification delivery state.
 
-use super::records::Table;
+use super::record_store::Table;
 use super::table_keys::{numbered_key, usage_key};
 use super::{State, StateMut};
 use crate::events::model::{DeliveryRecord, NotifiedAlarms, SubscriptionRecord};

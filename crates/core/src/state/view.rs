@@ -2,7 +2,7 @@
 //! publishing an applied index, so request handlers can read it without a lock.
 
 use super::digest::TouchedRecordKey;
-use super::records::{RecordsRead, Table};
+use super::record_store::{RecordsRead, Table};
 use crate::access::AccessLookup;
 use crate::access::grant::Subject;
 use crate::access::issuers::IssuerRecord;
@@ -313,7 +313,7 @@ impl RecordsRead for EmptyRecordStore {
         _: Bound<&[u8]>,
         _: Bound<&[u8]>,
         _: usize,
-    ) -> Vec<crate::state::records::Record> {
+    ) -> Vec<crate::state::record_store::Record> {
         Vec::new()
     }
 }

@@ -8,7 +8,7 @@ use conclave_core::audit::model::AuditRecord;
 use conclave_core::ids::{PrincipalId, RequestId};
 use conclave_core::machine::command::{AnchorAudit, Command, Seal};
 use conclave_core::state::digest::DigestTrackingRecords;
-use conclave_core::state::records::{Records, Table};
+use conclave_core::state::record_store::{Records, Table};
 use conclave_core::{codec, limits};
 use uuid::Uuid;
 

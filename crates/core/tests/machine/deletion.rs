@@ -12,7 +12,7 @@ use conclave_core::machine::command::{
     CancelDeletion, Command, CreateKey, DeleteKey, DeleteNow, DisableKey, EnableKey, RestoreKey,
 };
 use conclave_core::machine::outcome::{Effect, LimitKind, ObjectKind, Refusal};
-use conclave_core::state::records::{RecordsRead, Table};
+use conclave_core::state::record_store::{RecordsRead, Table};
 use std::ops::Bound;
 
 /// Returns a cluster with the Manager `bob`, a `purger` who may purge, and key `orders` under the preset `policy`.

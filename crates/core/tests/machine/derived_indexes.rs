@@ -8,7 +8,7 @@ use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::timers;
 use conclave_core::limits;
 use conclave_core::state::State;
-use conclave_core::state::records::{RecordsRead, Table};
+use conclave_core::state::record_store::{RecordsRead, Table};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use uuid::Uuid;

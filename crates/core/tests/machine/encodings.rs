@@ -14,7 +14,7 @@ use conclave_core::machine::entry::Entry;
 use conclave_core::machine::model::MachineRecord;
 use conclave_core::machine::outcome::{Applied, Outcome};
 use conclave_core::seal::model::SealRecord;
-use conclave_core::state::records::{MemoryRecords, Table};
+use conclave_core::state::record_store::{MemoryRecords, Table};
 use minicbor::{Decode, Encode};
 use proptest::prelude::*;
 

@@ -11,7 +11,7 @@ use conclave_core::machine::model::{IdempotencySummary, MachineRecord};
 use conclave_core::machine::outcome::{Outcome, Refusal};
 use conclave_core::state::StateMut;
 use conclave_core::state::digest::{DigestTrackingRecords, StateDigest};
-use conclave_core::state::records::{MemoryRecords, Records, RecordsRead, Table};
+use conclave_core::state::record_store::{MemoryRecords, Records, RecordsRead, Table};
 use conclave_core::{codec, limits};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

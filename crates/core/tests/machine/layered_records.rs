@@ -1,7 +1,7 @@
 //! A second, independent implementation of `Records`: a sorted list with an overlay of unmerged writes, like a database
 //! with a write buffer.
 
-use conclave_core::state::records::{Record, Records, RecordsRead, Table};
+use conclave_core::state::record_store::{Record, Records, RecordsRead, Table};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound;

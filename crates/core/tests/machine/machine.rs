@@ -9,7 +9,7 @@ use conclave_core::machine::entry::Entry;
 use conclave_core::machine::model::MachineRecord;
 use conclave_core::machine::outcome::{Applied, Outcome};
 use conclave_core::state::digest::{StateDigest, TouchedRecordKey};
-use conclave_core::state::records::{Record, Records, Table};
+use conclave_core::state::record_store::{Record, Records, Table};
 use conclave_core::state::view::StateView;
 use conclave_core::state::{MACHINE, State, key_id_of};
 use std::collections::BTreeSet;

@@ -15,7 +15,7 @@ use conclave_core::seal::renewal_model::{
     NextRootKeyMetadata, NextWrappingKey, RekeyParams, Renewal,
 };
 use conclave_core::seal::rewrap;
-use conclave_core::state::records::MemoryRecords;
+use conclave_core::state::record_store::MemoryRecords;
 use std::collections::BTreeMap;
 
 /// Enough keys that a rewrap needs more than one batch.

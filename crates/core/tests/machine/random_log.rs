@@ -24,7 +24,7 @@ use conclave_core::keys::usage_counts::UsageReportId;
 use conclave_core::machine::command::*;
 use conclave_core::machine::entry::*;
 use conclave_core::membership::RevokedCertificate;
-use conclave_core::state::records::MemoryRecords;
+use conclave_core::state::record_store::MemoryRecords;
 use uuid::Uuid;
 
 const PEOPLE: [&str; 6] = ["ann", "bob", "cid", "dan", "eve", "fay"];

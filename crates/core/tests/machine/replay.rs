@@ -10,7 +10,7 @@ use conclave_core::ids::RequestId;
 use conclave_core::machine::command::Command;
 use conclave_core::machine::entry::{Caller, CredentialRef, Entry};
 use conclave_core::machine::outcome::{Applied, Outcome};
-use conclave_core::state::records::{MemoryRecords, Record, Records, RecordsRead, Table};
+use conclave_core::state::record_store::{MemoryRecords, Record, Records, RecordsRead, Table};
 use proptest::prelude::*;
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};

@@ -5,7 +5,7 @@ use conclave_core::audit::journal::Operation;
 use conclave_core::ids::{MemberId, PrincipalId};
 use conclave_core::keys::usage_counts::UsageReportId;
 use conclave_core::machine::command::{Command, CountUses, KeyUseCount, RaiseFeatureLevel};
-use conclave_core::state::records::{RecordsRead, Table};
+use conclave_core::state::record_store::{RecordsRead, Table};
 use conclave_core::{feature_levels, limits};
 use std::ops::Bound;
 

@@ -288,7 +288,7 @@ impl Applier {
 
     fn apply_one(
         &mut self,
-        records: &mut dyn conclave_core::state::records::Records,
+        records: &mut dyn conclave_core::state::record_store::Records,
         entry: LogEntry,
     ) -> (Option<Applied>, Vec<TouchedRecordKey>) {
         let log_id = entry.log_id;
@@ -446,7 +446,7 @@ mod tests {
     use conclave_core::machine::entry::{Caller, Entry, EntryTime, Proposal};
     use conclave_core::ports::replica::Member;
     use conclave_core::state::digest::StateDigest;
-    use conclave_core::state::records::RecordsRead;
+    use conclave_core::state::record_store::RecordsRead;
     use conclave_storage::ThreadPriority;
     use conclave_storage::disk::SpawnedFuture;
     use conclave_testkit::{FatalErrorRecorder, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
@@ -506,7 +506,7 @@ mod tests {
     async fn a_replica_compares_its_state_with_what_was_agreed() {
         assert_eq!(check_against(|own| own).await, None);
         let other = |mut own: StateDigest| {
-            own.add(conclave_core::state::records::Table::Meta, b"x", b"y");
+            own.add(conclave_core::state::record_store::Table::Meta, b"x", b"y");
             own
         };
         assert_eq!(check_against(other).await, Some(1));

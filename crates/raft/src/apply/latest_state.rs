@@ -6,7 +6,7 @@ use conclave_core::machine::entry::EntryTime;
 use conclave_core::machine::model::UnconfirmedClockJump;
 use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
-use conclave_core::state::records::{Record, RecordsRead, Table};
+use conclave_core::state::record_store::{Record, RecordsRead, Table};
 use conclave_storage::ReadTxn;
 use std::ops::Bound;
 use std::sync::{Arc, OnceLock};

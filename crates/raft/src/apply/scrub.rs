@@ -8,7 +8,7 @@
 use super::applied_meta::read_applied;
 use super::backlog::ApplyBacklogCheck;
 use conclave_core::state::digest::{StateDigest, TouchedRecordKey};
-use conclave_core::state::records::{RecordsRead, Table};
+use conclave_core::state::record_store::{RecordsRead, Table};
 use conclave_storage::{DataLossKind, FatalHook, ReadTxn, Spawner, StateFile, ThreadPriority};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
@@ -201,7 +201,7 @@ pub(crate) fn scrub(
 mod tests {
     use super::*;
     use crate::apply::backlog::{LONG_BACKLOG, MAX_CHECK_DELAY};
-    use conclave_core::state::records::Records;
+    use conclave_core::state::record_store::Records;
     use conclave_storage::LogFile;
     use conclave_testkit::{
         FatalErrorRecorder, ManualClock, SMALL_LOG, SeededRng, SimDisk, TaskSpawner,

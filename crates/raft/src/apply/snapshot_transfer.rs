@@ -7,7 +7,7 @@ use super::applied_meta::{membership_hash, read_applied, snapshot_applied};
 use crate::adapter::types::{LogId, Membership, SnapshotMeta, io_error};
 use conclave_core::state::MEMBERSHIP;
 use conclave_core::state::digest::StateDigest;
-use conclave_core::state::records::Table;
+use conclave_core::state::record_store::Table;
 use conclave_storage::{
     ReadTxn, SnapshotError, SnapshotFile, SnapshotItem, SnapshotStream, SnapshotTempDir, Spawner,
     StagedStateFile, StateFile, ThreadPriority,

@@ -127,7 +127,7 @@ async fn sync_log_to(log: &LogFile, applied: Option<u64>) -> Result<(), LogFailu
 #[cfg(test)]
 mod tests {
     use super::*;
-    use conclave_core::state::records::{Records, Table};
+    use conclave_core::state::record_store::{Records, Table};
     use conclave_testkit::{FatalErrorRecorder, ManualClock, SMALL_LOG, SimDisk, TaskSpawner};
 
     /// The log is purged up to the reported durable index, so that index must not advance before the sync.

@@ -127,7 +127,7 @@ mod tests {
     use conclave_core::audit::{AuditFileProgress, AuditRecord};
     use conclave_core::codec;
     use conclave_core::ids::{PrincipalId, RequestId};
-    use conclave_core::state::records::{MemoryRecords, Records, Table};
+    use conclave_core::state::record_store::{MemoryRecords, Records, Table};
 
     /// Builds a state with one audit record per hour.
     fn state() -> MemoryRecords {

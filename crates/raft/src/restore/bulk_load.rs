@@ -1,6 +1,6 @@
 //! Bulk-loads a complete state into the state file of a stopped node.
 
-use conclave_core::state::records::{Record, Records, RecordsRead, Table};
+use conclave_core::state::record_store::{Record, Records, RecordsRead, Table};
 use conclave_storage::{ApplyTxn, StateFile};
 use std::ops::Bound;
 

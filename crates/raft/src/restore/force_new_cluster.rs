@@ -17,7 +17,7 @@ use conclave_core::restore::ledger::LedgerSet;
 use conclave_core::restore::{LedgerGapPolicy, Restore, RestoreReport};
 use conclave_core::state::State;
 use conclave_core::state::digest::{StateDigest, TouchedRecordKey};
-use conclave_core::state::records::RecordsRead;
+use conclave_core::state::record_store::RecordsRead;
 use conclave_core::{codec, feature_levels};
 use conclave_storage::{
     Disk, FatalHook, LogFile, LogOptions, ReadTxn, SnapshotError, SnapshotReader, Spawner,

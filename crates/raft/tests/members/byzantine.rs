@@ -5,7 +5,7 @@ use conclave_core::machine::entry::{Entry, EntryTime};
 use conclave_core::ports::replica::{Member, Replica, Unavailable};
 use conclave_core::state::State;
 use conclave_core::state::digest::StateDigest;
-use conclave_core::state::records::Table;
+use conclave_core::state::record_store::Table;
 use conclave_raft::adapter::types::{
     AppendRequest, AppendResponse, LogId, LogPayload, TypeConfig, Vote,
 };

@@ -21,7 +21,7 @@ mod test_cluster;
 mod upgrade;
 
 use conclave_core::ports::replica::{NodeRole, ProposeError, Replica, Unavailable};
-use conclave_core::state::records::{Records, Table};
+use conclave_core::state::record_store::{Records, Table};
 use conclave_raft::adapter::types::{SeededRuntime, TypeConfig};
 use conclave_raft::apply::{Applier, ApplierDependencies, StateMachineAdapter};
 use conclave_raft::replication::last_vote::LastVote;

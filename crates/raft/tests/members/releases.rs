@@ -8,7 +8,7 @@ use std::sync::Arc;
 use conclave_core::machine::apply::{apply, note_membership};
 use conclave_core::state::MEMBERSHIP;
 use conclave_core::state::digest::StateDigest;
-use conclave_core::state::records::{MemoryRecords, RecordsRead, Table};
+use conclave_core::state::record_store::{MemoryRecords, RecordsRead, Table};
 use conclave_raft::adapter::codec;
 use conclave_raft::adapter::types::{LogEntry, LogPayload};
 use conclave_storage::{FsDisk, LOG_DIRECTORY, LogFile, LogOptions, StateFile, ThreadSpawner};

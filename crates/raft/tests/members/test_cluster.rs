@@ -1,8 +1,7 @@
 //! An in-process test cluster: the real member code on simulated disks, with messages delivered by direct calls. Time
 //! comes from tokio's paused clock.
 
-use conclave_core::health::alarms::AlarmKind;
-use conclave_core::health::alarms::Alarms;
+use conclave_core::health::alarms::{AlarmKind, Alarms};
 use conclave_core::ids::{CeremonyId, MemberId, RequestId};
 use conclave_core::machine::command::{Command, RecordShare};
 use conclave_core::machine::entry::{Caller, EntryTime, Proposal};
@@ -12,7 +11,7 @@ use conclave_core::ports::replica::{
     Replica,
 };
 use conclave_core::state::digest::TouchedRecordKey;
-use conclave_core::state::records::RecordsRead;
+use conclave_core::state::record_store::RecordsRead;
 use conclave_raft::transport::messages::{
     InstallSnapshotResponse, MAX_FRAME_BYTES, ObservedPeerProgress, PROTOCOL, PeerHeader,
     PeerRequest, PeerResponse, SnapshotHeaderFrame,

@@ -38,7 +38,7 @@ use conclave_raft::{
 use conclave_service::config::{ApiConfig, TlsReloadHook};
 use conclave_service::node::{NodeComponents, Services};
 use conclave_storage::{DataLossKind, FatalHook, LOST_NODE, LogOptions, ThreadSpawner};
-use data_dir::{DataDir, DataDirIdentity, restore_marker};
+use data_dir::{DataDir, DataDirIdentity, new_cluster_marker};
 use reload::ReloadableConfig;
 use seal_observer::SealChangeObserver;
 use std::io::Write;
@@ -326,7 +326,7 @@ fn start(
     let member = RunningNode::start(raft, seams, tls.peer()?, peer_listener)
         .map_err(|error| storage(config, &error))?;
     if is_forced_new {
-        restore_marker::remove(&*files_of_node).map_err(|error| cannot_run(&error))?;
+        new_cluster_marker::remove(&*files_of_node).map_err(|error| cannot_run(&error))?;
     }
     let services = Services::new(shared, Arc::new(member.node().clone()));
     Ok(StartedNodeParts { member, services, journals, ledger, _lock: lock })

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use conclave_core::ports::replica::ApplyObserver;
 use conclave_core::seal::model::SealRecord;
 use conclave_core::state::digest::TouchedRecordKey;
-use conclave_core::state::records::{RecordsRead, Table};
+use conclave_core::state::record_store::{RecordsRead, Table};
 use conclave_core::state::{SEAL, State};
 use conclave_storage::FatalHook;
 
@@ -79,7 +79,7 @@ mod tests {
 
     use conclave_core::ids::{KeyspaceId, PrincipalId, TokenId};
     use conclave_core::state::StateMut;
-    use conclave_core::state::records::MemoryRecords;
+    use conclave_core::state::record_store::MemoryRecords;
     use tokio::time::timeout;
     use uuid::Uuid;
 

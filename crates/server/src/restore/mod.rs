@@ -3,7 +3,7 @@
 pub(crate) mod revocation_log;
 mod summary;
 
-use crate::node::data_dir::restore_marker::{READY, RESTORE_MARKER_FILE, UNFINISHED};
+use crate::node::data_dir::new_cluster_marker::{READY, RESTORE_MARKER_FILE, UNFINISHED};
 use crate::node::repair;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, Write};
@@ -20,7 +20,7 @@ use conclave_core::ports::platform::{Clock, Entropy};
 use conclave_core::restore::LedgerGapPolicy;
 use conclave_core::restore::ledger::LedgerSet;
 use conclave_core::state::State;
-use conclave_core::state::records::{RecordsRead, Table};
+use conclave_core::state::record_store::{RecordsRead, Table};
 use conclave_raft::restore::force_new_cluster::OfflineNodeFiles;
 use conclave_storage::{
     DirectoryLock, Disk, FatalHook, FsDisk, LOCK_FILE, SnapshotItem, SnapshotReader, ThreadSpawner,
@@ -210,12 +210,17 @@ pub(crate) fn verify(path: &Path) -> OfflineResult {
     let mut backup = OpenedBackup::open(path)?;
     let name = path.display().to_string();
     // Only the small `Meta` table is loaded: it holds the keyspace id and public key that `check` compares.
-    let mut state = conclave_core::state::records::MemoryRecords::default();
+    let mut state = conclave_core::state::record_store::MemoryRecords::default();
     let mut keys = 0u64;
     for item in backup.snapshot.by_ref() {
         match item.map_err(|error| damaged(&name, &error))? {
             SnapshotItem::Record { table: Table::Meta, key, value } => {
-                conclave_core::state::records::Records::put(&mut state, Table::Meta, &key, value);
+                conclave_core::state::record_store::Records::put(
+                    &mut state,
+                    Table::Meta,
+                    &key,
+                    value,
+                );
             }
             SnapshotItem::Record { table: Table::Keys, .. } => keys += 1,
             _ => {}

@@ -13,7 +13,7 @@ use conclave_core::ports::replica::{ApplyObserver, Replica};
 use conclave_core::restore::ledger::{ExistingLedgerAction, LedgerWriter};
 use conclave_core::state::State;
 use conclave_core::state::digest::TouchedRecordKey;
-use conclave_core::state::records::RecordsRead;
+use conclave_core::state::record_store::RecordsRead;
 use conclave_raft::RaftNode;
 use conclave_storage::{AppendOnlyFile, Disk};
 use uuid::Uuid;
@@ -218,7 +218,7 @@ mod tests {
     use conclave_core::keys::history::Tombstone;
     use conclave_core::restore::ledger::LedgerSet;
     use conclave_core::state::StateMut;
-    use conclave_core::state::records::{MemoryRecords, Table};
+    use conclave_core::state::record_store::{MemoryRecords, Table};
     use conclave_storage::FsDisk;
 
     use super::*;

@@ -450,7 +450,7 @@ impl KeyUseAuthorizer {
         table: &RecordCache<K, V>,
         key: &K,
         index: u64,
-        read: impl FnOnce(&dyn conclave_core::state::records::RecordsRead) -> Option<V>,
+        read: impl FnOnce(&dyn conclave_core::state::record_store::RecordsRead) -> Option<V>,
     ) -> Result<Option<Arc<V>>, KeyUseBlocker> {
         if let Some(found) = table.get(key) {
             return Ok(Some(found));

@@ -8,7 +8,7 @@ use conclave_core::mutants::Mutant;
 use conclave_core::ports::replica::ApplyObserver;
 use conclave_core::state;
 use conclave_core::state::digest::TouchedRecordKey;
-use conclave_core::state::records::{RecordsRead, Table};
+use conclave_core::state::record_store::{RecordsRead, Table};
 use conclave_core::state::view::StateView;
 use std::sync::Arc;
 

@@ -11,7 +11,7 @@ use conclave_core::machine::outcome::Refusal;
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::replica::Member;
 use conclave_core::seal::model::SealRecord;
-use conclave_core::state::records::{RecordsRead, Table};
+use conclave_core::state::record_store::{RecordsRead, Table};
 use conclave_core::state::{State, key_id_of};
 use conclave_crypto::WrappingKey;
 use conclave_crypto::hierarchy::wrap::{self, MaterialContext};

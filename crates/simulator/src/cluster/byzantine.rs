@@ -15,7 +15,7 @@ use conclave_core::ports::BoxFuture;
 use conclave_core::ports::replica::{Barrier, ClusterTimeReport, NodeReport, NodeRole, Replica};
 use conclave_core::state::State;
 use conclave_core::state::digest::StateDigest;
-use conclave_core::state::records::Table;
+use conclave_core::state::record_store::Table;
 use conclave_raft::PeerRequestHandler;
 use conclave_raft::adapter::types::LogPayload;
 use conclave_raft::transport::messages::{

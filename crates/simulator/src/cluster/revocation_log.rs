@@ -9,7 +9,7 @@ use conclave_core::ports::replica::ApplyObserver;
 use conclave_core::restore::ledger::{ExistingLedgerAction, LedgerWriter};
 use conclave_core::state::State;
 use conclave_core::state::digest::TouchedRecordKey;
-use conclave_core::state::records::RecordsRead;
+use conclave_core::state::record_store::RecordsRead;
 use conclave_storage::AppendOnlyFile;
 use conclave_testkit::SimDisk;
 use tokio::time::sleep;

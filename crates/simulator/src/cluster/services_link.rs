@@ -9,7 +9,7 @@ use conclave_core::machine::entry::Proposal;
 use conclave_core::ports::BoxFuture;
 use conclave_core::ports::replica::{ApplyObserver, MemberIncarnation, PeerSealHandler};
 use conclave_core::state::digest::TouchedRecordKey;
-use conclave_core::state::records::RecordsRead;
+use conclave_core::state::record_store::RecordsRead;
 
 /// A breakable link from a node's Raft layer to its services. Clones share the link.
 #[derive(Clone)]

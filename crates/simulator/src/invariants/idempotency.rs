@@ -148,7 +148,7 @@ mod tests {
     use crate::invariants::testing::{
         ScriptedRun, change_audit, change_key, change_seal, drop_key, key_id, last_audit,
     };
-    use conclave_core::state::records::MemoryRecords;
+    use conclave_core::state::record_store::MemoryRecords;
 
     fn script() -> ScriptedRun {
         let mut script = ScriptedRun::unsealed();

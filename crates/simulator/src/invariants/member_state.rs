@@ -10,7 +10,7 @@ use conclave_core::keys::model::{KeyRecord, VersionRecord};
 use conclave_core::machine::model::MachineRecord;
 use conclave_core::seal::model::SealRecord;
 use conclave_core::state::State;
-use conclave_core::state::records::{Record, RecordsRead, Table};
+use conclave_core::state::record_store::{Record, RecordsRead, Table};
 use conclave_formats::Reason;
 
 use crate::evidence::{MemberFinalState, RunEvidence};

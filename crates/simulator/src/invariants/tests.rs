@@ -9,7 +9,7 @@ use conclave_core::audit::journal;
 use conclave_core::codec;
 use conclave_core::ids::PrincipalId;
 use conclave_core::keys::usage_counts::{PrincipalOperationCount, UsageRecord};
-use conclave_core::state::records::{Records, Table};
+use conclave_core::state::record_store::{Records, Table};
 use std::collections::BTreeSet;
 
 /// Builds a short, correct run in which each operation overlaps the previous one.

@@ -12,7 +12,7 @@ use crate::evidence::{MemberFinalState, RunEvidence};
 use crate::history::{Action, Operation};
 use crate::violation::Violation;
 use conclave_core::state;
-use conclave_core::state::records::{RecordsRead, Table};
+use conclave_core::state::record_store::{RecordsRead, Table};
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
@@ -75,7 +75,7 @@ fn answered(operation: &Operation) -> Option<u32> {
 mod tests {
     use super::*;
     use crate::invariants::testing::{ScriptedRun, change_key, drop_key, drop_version, key_id};
-    use conclave_core::state::records::MemoryRecords;
+    use conclave_core::state::record_store::MemoryRecords;
 
     fn script() -> ScriptedRun {
         let mut script = ScriptedRun::unsealed();

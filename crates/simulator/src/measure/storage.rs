@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use conclave_core::machine::apply::apply;
-use conclave_core::state::records::{Records, Table};
+use conclave_core::state::record_store::{Records, Table};
 use conclave_raft::adapter::types::LogPayload;
 use conclave_storage::{LogFile, LogOptions, StateFile};
 

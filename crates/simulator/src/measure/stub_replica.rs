@@ -16,7 +16,7 @@ use conclave_core::ports::replica::{
     Replica, Unavailable,
 };
 use conclave_core::state::digest::StateDigest;
-use conclave_core::state::records::{MemoryRecords, Record, RecordsRead, Table};
+use conclave_core::state::record_store::{MemoryRecords, Record, RecordsRead, Table};
 use uuid::Uuid;
 
 use conclave_testkit::ManualClock;

@@ -2,7 +2,7 @@
 //! each deletion stage.
 
 use conclave_core::state::State;
-use conclave_core::state::records::RecordsRead;
+use conclave_core::state::record_store::RecordsRead;
 use conclave_proto::v1;
 
 use crate::history::KeyNo;

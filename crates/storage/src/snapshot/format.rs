@@ -1,6 +1,6 @@
 //! Encodes and parses snapshot frames.
 
-use conclave_core::state::records::Table;
+use conclave_core::state::record_store::Table;
 
 /// First bytes of every snapshot.
 pub(super) const MAGIC: &[u8; 8] = b"CNCLSNAP";

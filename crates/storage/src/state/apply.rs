@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::ops::Bound;
 
-use conclave_core::state::records::{Record, Records, RecordsRead, Table};
+use conclave_core::state::record_store::{Record, Records, RecordsRead, Table};
 use foldhash::fast::FixedState;
 
 use super::lock::StateLockGuard;

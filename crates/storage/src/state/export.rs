@@ -1,7 +1,7 @@
 //! Exports a read transaction as a snapshot without blocking writers.
 
 use conclave_core::mutants::Mutant;
-use conclave_core::state::records::Table;
+use conclave_core::state::record_store::Table;
 
 use crate::limits::{MAX_FRAME_BYTES, MAX_READ_AGE_MS, SNAPSHOT_CHUNK_BYTES};
 use crate::snapshot::SnapshotError;

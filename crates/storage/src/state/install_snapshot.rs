@@ -8,7 +8,7 @@ use crate::redb_open::{self, StagedDatabase};
 use crate::snapshot::{SnapshotError, SnapshotFile, SnapshotItem, SnapshotReader};
 use crate::tables;
 use conclave_core::state::digest::StateDigest;
-use conclave_core::state::records::Table;
+use conclave_core::state::record_store::Table;
 use redb::{Database, Durability, WriteTransaction};
 use std::fmt;
 use std::sync::Arc;

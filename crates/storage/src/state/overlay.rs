@@ -6,7 +6,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use conclave_core::mutants::Mutant;
-use conclave_core::state::records::Table;
+use conclave_core::state::record_store::Table;
 
 use super::sorted_runs::{RecordChange, SortedRuns};
 
@@ -149,7 +149,7 @@ pub(super) struct MergedRecords<B: Iterator, C: Iterator> {
 
 impl<'a, B, C> MergedRecords<B, C>
 where
-    B: Iterator<Item = conclave_core::state::records::Record>,
+    B: Iterator<Item = conclave_core::state::record_store::Record>,
     C: Iterator<Item = RecordChange<'a>>,
 {
     pub(super) fn new(base: B, changes: C) -> MergedRecords<B, C> {
@@ -159,10 +159,10 @@ where
 
 impl<'a, B, C> Iterator for MergedRecords<B, C>
 where
-    B: Iterator<Item = conclave_core::state::records::Record>,
+    B: Iterator<Item = conclave_core::state::record_store::Record>,
     C: Iterator<Item = RecordChange<'a>>,
 {
-    type Item = conclave_core::state::records::Record;
+    type Item = conclave_core::state::record_store::Record;
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::platform::Clock;
-use conclave_core::state::records::{Record, RecordsRead, Table};
+use conclave_core::state::record_store::{Record, RecordsRead, Table};
 
 use super::on_disk::{OnDiskState, RecordWithRedbKey};
 use super::overlay::{MergedRecords, UnsyncedOverlay, is_empty};

@@ -3,7 +3,7 @@
 use std::ops::Bound;
 
 use conclave_core::mutants::Mutant;
-use conclave_core::state::records::Table;
+use conclave_core::state::record_store::Table;
 use redb::{Database, Durability, ReadableTable};
 
 use super::overlay::UnsyncedOverlay;

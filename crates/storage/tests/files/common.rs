@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::sync::Arc;
 
-use conclave_core::state::records::{MemoryRecords, Records, RecordsRead, Table};
+use conclave_core::state::record_store::{MemoryRecords, Records, RecordsRead, Table};
 use conclave_storage::{LogFile, OpenError, StateFile};
 use conclave_testkit::{
     FatalErrorRecorder, ManualClock, SMALL_LOG, SeededRng, SimDisk, TaskSpawner,

@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use crate::common::{applied, commit_batch, dump, model, open_state, open_state_at, scaled};
-use conclave_core::state::records::{Records, Table};
+use conclave_core::state::record_store::{Records, Table};
 use conclave_storage::limits::MAX_READ_AGE_MS;
 use conclave_storage::snapshot::{SNAPSHOT_DIRECTORY, SnapshotItem};
 use conclave_storage::{

@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use crate::common::{applied, apply_batch, commit_batch, dump, model, open_state, scaled};
-use conclave_core::state::records::{MemoryRecords, Records, RecordsRead, Table};
+use conclave_core::state::record_store::{MemoryRecords, Records, RecordsRead, Table};
 use conclave_storage::{ApplyTxn, FsDisk, ReadTxn, STATE_FILE, StateFile};
 use conclave_testkit::{FatalErrorRecorder, ManualClock, SeededRng, SimDisk};
 

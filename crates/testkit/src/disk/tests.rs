@@ -1,7 +1,7 @@
 use std::io::ErrorKind;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use conclave_core::state::records::{Records, Table};
+use conclave_core::state::record_store::{Records, Table};
 use conclave_storage::StateFile;
 
 use super::sparse::BLOCK;

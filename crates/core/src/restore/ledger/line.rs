@@ -1,11 +1,10 @@
 //! The line format of a ledger (revocation log). Each line ends with a checksum.
 
-use crate::codec;
 use crate::codec::canonical_hash::CanonicalHasher;
-use crate::codec::hex;
+use crate::codec::{self, hex};
 use crate::restore::ledger_fact::LedgerFact;
 use crate::state::State;
-use crate::state::records::Table;
+use crate::state::record_store::Table;
 use uuid::Uuid;
 
 /// Identifies the state that a ledger describes at the end of a batch.

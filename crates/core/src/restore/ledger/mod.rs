@@ -13,7 +13,7 @@ pub use writer::{ExistingLedgerAction, LedgerBatch, LedgerWriter};
 
 use super::ledger_fact::LedgerFact;
 use crate::codec;
-use crate::state::records::Table;
+use crate::state::record_store::Table;
 use line::LedgerLine;
 use std::collections::BTreeMap;
 use uuid::Uuid;

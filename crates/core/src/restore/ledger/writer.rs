@@ -6,7 +6,7 @@ use crate::codec;
 use crate::keys::model::VersionRecord;
 use crate::restore::ledger_fact::{self, LedgerFact};
 use crate::state::digest::TouchedRecordKey;
-use crate::state::records::{RecordsRead, Table};
+use crate::state::record_store::{RecordsRead, Table};
 use crate::state::{State, decode_record, key_id_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

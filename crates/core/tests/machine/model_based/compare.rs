@@ -10,7 +10,7 @@ use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::timers::{self, DeletionTimes};
 use conclave_core::keys::use_permit::{ApprovalClearance, permit_use};
 use conclave_core::machine::outcome::{Effect, Outcome, Refusal};
-use conclave_core::state::records::MemoryRecords;
+use conclave_core::state::record_store::MemoryRecords;
 
 /// Converts a result to `Ok` or the stable reason code of its refusal.
 pub fn answer<T>(result: Result<T, &Refusal>) -> Result<(), &'static str> {

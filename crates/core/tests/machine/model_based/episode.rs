@@ -15,7 +15,7 @@ use conclave_core::machine::command::*;
 use conclave_core::machine::entry::*;
 use conclave_core::machine::outcome::{Applied, Outcome};
 use conclave_core::state::digest::StateDigest;
-use conclave_core::state::records::{MemoryRecords, Records};
+use conclave_core::state::record_store::{MemoryRecords, Records};
 use conclave_core::state::view::StateView as AccessView;
 use std::collections::BTreeMap;
 use std::fmt;

@@ -7,7 +7,7 @@ use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::restore::LedgerGapPolicy;
 use conclave_core::restore::ledger::{LedgerError, LedgerSet};
 use conclave_core::state::digest::TouchedRecordKey;
-use conclave_core::state::records::Table;
+use conclave_core::state::record_store::Table;
 use uuid::Uuid;
 
 #[test]

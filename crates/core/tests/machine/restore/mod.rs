@@ -23,7 +23,7 @@ use conclave_core::restore::deletion_hold::HeldDeletionCounts;
 use conclave_core::restore::force_new_cluster::ForceNewClusterParams;
 use conclave_core::restore::ledger::{LedgerSet, LedgerWriter};
 use conclave_core::restore::{LedgerGapPolicy, Restore, RestoreReport};
-use conclave_core::state::records::MemoryRecords;
+use conclave_core::state::record_store::MemoryRecords;
 use conclave_core::state::view::StateView;
 use conclave_core::{feature_levels, limits};
 use std::fmt::Write;

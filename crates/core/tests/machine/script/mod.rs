@@ -22,7 +22,7 @@ use conclave_core::machine::outcome::{Applied, Effect, Outcome, Refusal};
 use conclave_core::seal::model::SealRecord;
 use conclave_core::state::StateMut;
 use conclave_core::state::digest::DigestTrackingRecords;
-use conclave_core::state::records::{MemoryRecords, Records, RecordsRead, Table};
+use conclave_core::state::record_store::{MemoryRecords, Records, RecordsRead, Table};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use uuid::Uuid;

@@ -4,7 +4,7 @@
 //! LOCK  log/  state.redb  snapshots/  audit/  node.key  node.json
 //! ```
 
-pub(crate) mod restore_marker;
+pub(crate) mod new_cluster_marker;
 
 use parking_lot::Mutex;
 use std::path::Path;
@@ -95,7 +95,7 @@ impl DataDir {
             ExitError::refused(problem, "check the disk")
         };
         let kept_id = repair::quarantine_damaged_files(path).map_err(not_repaired)?;
-        let is_forced_new = restore_marker::starts_new_cluster(&disk).map_err(|error| {
+        let is_forced_new = new_cluster_marker::starts_new_cluster(&disk).map_err(|error| {
             let problem = format!("{}: the directory is not ready: {error}", path.display());
             ExitError::refused(problem, "run that command again, or use another directory")
         })?;

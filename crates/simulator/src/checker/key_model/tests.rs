@@ -14,7 +14,7 @@ use conclave_core::machine::entry::{Caller, CredentialRef, Entry, EntryTime, Pro
 use conclave_core::machine::outcome::{Effect, Outcome as CoreOutcome};
 use conclave_core::state::State as CoreStateOf;
 use conclave_core::state::digest::StateDigest;
-use conclave_core::state::records::MemoryRecords;
+use conclave_core::state::record_store::MemoryRecords;
 use uuid::Uuid;
 
 use super::*;

@@ -1,4 +1,4 @@
-use conclave_core::state::records::MemoryRecords;
+use conclave_core::state::record_store::MemoryRecords;
 
 use super::*;
 use crate::history::ShortLivedKeyAction;

@@ -1,6 +1,6 @@
 use crate::invariants::member_state;
 use conclave_core::machine::model::RetainedAuditRange;
-use conclave_core::state::records::{MemoryRecords, Records, Table};
+use conclave_core::state::record_store::{MemoryRecords, Records, Table};
 
 use super::*;
 use crate::history::Action;

@@ -1,4 +1,4 @@
-use conclave_core::state::records::{MemoryRecords, Records, RecordsRead, Table};
+use conclave_core::state::record_store::{MemoryRecords, Records, RecordsRead, Table};
 use conclave_core::state::{State as Records_, StateMut};
 
 use super::*;

@@ -10,7 +10,7 @@ use conclave_core::limits::IDEMPOTENCY_RETENTION_MS;
 use conclave_core::machine::idempotency::{self, UsedRequestId};
 use conclave_core::machine::model::IdempotencySummary;
 use conclave_core::state::StateMut;
-use conclave_core::state::records::{Records, Table};
+use conclave_core::state::record_store::{Records, Table};
 use std::collections::BTreeMap;
 
 use uuid::Uuid;

@@ -26,7 +26,7 @@ use std::path::{Path, PathBuf};
 use conclave_client::{Error, Reason};
 use conclave_core::machine::command::Command;
 use conclave_core::state::SEAL;
-use conclave_core::state::records::{Records, Table};
+use conclave_core::state::record_store::{Records, Table};
 use conclave_storage::{Disk, ReadOnlyDatabase};
 use rustix::fs::{FlockOperation, flock};
 use serde::Deserialize;

@@ -13,7 +13,7 @@ use conclave_core::machine::entry::{Caller, Entry};
 use conclave_core::machine::idempotency::{self, UsedRequestId};
 use conclave_core::machine::model::RetainedAuditRange;
 use conclave_core::state::digest::StateDigest;
-use conclave_core::state::records::{MemoryRecords, Record, Records, RecordsRead, Table};
+use conclave_core::state::record_store::{MemoryRecords, Record, Records, RecordsRead, Table};
 use conclave_core::state::{State, StateMut};
 use std::collections::BTreeMap;
 use std::ops::Bound;

@@ -5,7 +5,7 @@ use std::io;
 use conclave_core::codec::encode;
 use conclave_core::ids::KeyId;
 use conclave_core::state::digest::StateDigest;
-use conclave_core::state::records::Table;
+use conclave_core::state::record_store::Table;
 use conclave_core::state::{MACHINE, SEAL};
 use conclave_storage::{ReadOnlyDatabase, TableKeyType};
 

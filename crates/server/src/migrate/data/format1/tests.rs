@@ -6,7 +6,7 @@ mod archive;
 use conclave_core::ids::RequestId;
 use conclave_core::limits::{AUDIT_RECORDS, DEAD_TOKEN_MS, IDEMPOTENCY_RETENTION_MS};
 use conclave_core::machine::entry::Entry;
-use conclave_core::state::records::{MemoryRecords, RecordsRead};
+use conclave_core::state::record_store::{MemoryRecords, RecordsRead};
 use conclave_core::state::{State, StateMut};
 use redb::{Database, ReadableTable, TableDefinition};
 use tempfile::TempDir;
