@@ -6,6 +6,7 @@ use futures::future::{BoxFuture, Either};
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use http::{HeaderMap, Request, Response, StatusCode};
+use http_body_util::{BodyExt, Limited};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -14,6 +15,9 @@ use tonic::codegen::{Bytes, StdError};
 use tonic::service::Routes;
 use tower::Service;
 use uuid::Uuid;
+
+/// How many bytes of a request to a disabled front end are read.
+const MAX_DISCARDED_BODY: usize = 16 << 10;
 
 /// The response of a front end. Boxed, so that the code behind it is compiled in the front end's own crate.
 pub type ResponseFuture<'a> = BoxFuture<'a, Response<Body>>;
@@ -40,9 +44,13 @@ impl FrontEnd for Disabled {
         self.front_end.matches(request)
     }
 
-    fn serve(&self, _: Parts, _: Body, _: InProcessClient) -> ResponseFuture<'_> {
+    fn serve(&self, _: Parts, body: Body, _: InProcessClient) -> ResponseFuture<'_> {
         let text = format!("Not found: this node runs with {} = false.\n", self.setting);
-        Box::pin(async { not_found(text) })
+        Box::pin(async {
+            // Over HTTP/2 an unread body resets the stream, and some clients then drop the response.
+            let _ = Limited::new(body, MAX_DISCARDED_BODY).collect().await;
+            not_found(text)
+        })
     }
 }
 

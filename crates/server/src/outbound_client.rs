@@ -57,8 +57,7 @@ pub fn keys(issuer: String) -> Pin<Box<dyn Future<Output = Result<String, String
     })
 }
 
-/// Builds an HTTP(S) client that trusts the system's root CAs. It is rebuilt for each (infrequent) use, so that new CAs
-/// take effect without a restart.
+/// Builds an HTTP(S) client that trusts the system's root CAs as of this call. Only a new client sees changed CAs.
 pub async fn https<B>() -> Result<HttpsClient<B>, String>
 where
     B: Body + Send,

@@ -28,7 +28,7 @@ pub struct RunEvidence {
     pub keys: BTreeMap<KeyNo, KeyId>,
     /// The IDs of the workload's short-lived keys, where a client has learned them.
     pub short: BTreeMap<KeyNo, KeyId>,
-    /// The keys whose deletion requires a second person's approval, and who requests or approves it.
+    /// The keys whose deletion requires a second person's approval, each with how its deletion was attempted.
     pub guarded: BTreeMap<KeyId, DualControlDeletionCase>,
     /// Every incarnation (start to stop) of every node, in start order.
     pub lives: Vec<IncarnationRecord>,

@@ -152,7 +152,7 @@ def _key_in_use(cluster: Cluster, contents: Contents) -> None:
 
 def _keys_with_timers(cluster: Cluster, contents: Contents) -> None:
     add_key(cluster, contents, "expired", f"--expires {from_now(timedelta(seconds=8))}")
-    # opens.rs lets the timers of these three keys run.
+    # open_fixtures.rs lets the timers of these three keys run.
     add_key(cluster, contents, "expiring", f"--expires {from_now(timedelta(days=2))}")
     add_key(cluster, contents, "rotating", "--rotate-every 2d")
     add_key(cluster, contents, "leaving")

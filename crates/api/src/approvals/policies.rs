@@ -18,7 +18,7 @@ use conclave_service::approvals;
 use conclave_service::error::ApiError;
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{Mutation, unexpected_effect};
-use conclave_service::request::read_point::{AccessTarget, ReadPoint};
+use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
 use conclave_service::request::selector::{self, ScopeSelector};
 use conclave_service::request::validate;
 use conclave_service::request::visibility::Visibility;
@@ -198,7 +198,7 @@ fn own_policies<'a>(
 
 /// Renders approval policies, each with the number of approvers that it lacks.
 fn listed(
-    point: &ReadPoint,
+    point: &ViewAndTime,
     state: &State<'_>,
     needs: impl Iterator<Item = PolicyInForce>,
 ) -> Vec<v1::ApprovalPolicy> {

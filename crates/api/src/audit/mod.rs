@@ -15,7 +15,7 @@ use conclave_service::error::ApiError;
 use conclave_service::peer::messages::{SealPeerReply, SealPeerRequest};
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::node_context::NodeContext;
-use conclave_service::request::read_point::ReadPoint;
+use conclave_service::request::read_point::ViewAndTime;
 use conclave_service::request::validate::{self, KeySelector};
 use conclave_service::time::timestamp;
 use std::sync::Arc;
@@ -99,7 +99,7 @@ impl AuditService {
     fn search(
         &self,
         call: &CallContext,
-        point: &ReadPoint,
+        point: &ViewAndTime,
         request: &v1::ListAuditRequest,
     ) -> Result<AuditSearchQuery, ApiError> {
         let snapshot = self.ctx.replica().state();

@@ -30,7 +30,7 @@ use conclave_service::request::mutation::{
     AppliedMutation, Mutation, MutationPipeline, unexpected_effect,
 };
 use conclave_service::request::node_context::NodeContext;
-use conclave_service::request::read_point::{AccessTarget, ReadPoint};
+use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
 use conclave_service::time::timestamp;
 use std::sync::Arc;
 
@@ -249,7 +249,7 @@ impl EventsService {
 /// Finds a subscription by `NAME` or `OWNER/NAME`. A bare name prefers the caller's own subscription.
 fn find(
     state: &State<'_>,
-    point: &ReadPoint,
+    point: &ViewAndTime,
     who: &Authenticated,
     given: &str,
 ) -> Result<SubscriptionRecord, ApiError> {
@@ -271,12 +271,12 @@ fn find(
 }
 
 /// Returns whether the caller may view, test and remove a subscription.
-fn is_seen(point: &ReadPoint, who: &Authenticated, record: &SubscriptionRecord) -> bool {
+fn is_seen(point: &ViewAndTime, who: &Authenticated, record: &SubscriptionRecord) -> bool {
     let manages = || point.held(who).permit(Action::ManagePrincipals, Resource::Cluster).is_ok();
     record.owner == who.caller().principal() || manages()
 }
 
-fn shown(state: &State<'_>, point: &ReadPoint, record: SubscriptionRecord) -> v1::Subscription {
+fn shown(state: &State<'_>, point: &ViewAndTime, record: SubscriptionRecord) -> v1::Subscription {
     let told = state.delivery(record.id);
     let next = told.as_ref().map_or(u64::MAX, |told| told.next);
     // Count only events that this subscription receives: even the number of other events must not leak.

@@ -21,7 +21,7 @@ use conclave_service::error::ApiError;
 use conclave_service::keys::render;
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
-use conclave_service::request::read_point::{AccessTarget, ReadPoint};
+use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
 use conclave_service::request::validate;
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -261,7 +261,7 @@ pub(super) enum ImportedMaterial {
 
 /// Returns the import parameters with this id, or the newest ones if `id` is empty. Fails if they have expired.
 fn unexpired_import_params(
-    point: &ReadPoint,
+    point: &ViewAndTime,
     state: &State<'_>,
     instance: InstanceId,
     id: &str,

@@ -10,12 +10,12 @@ use conclave_proto::v1;
 use conclave_service::error::ApiError;
 use conclave_service::keys::render;
 use conclave_service::request::call_context::CallContext;
-use conclave_service::request::read_point::{AccessTarget, ReadPoint};
+use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
 use conclave_service::request::validate::{self, KeySelector};
 
 /// A key that the caller may read, with the read point and state snapshot in which it was found.
 pub(super) struct AuthorizedKeyRead {
-    pub(super) point: ReadPoint,
+    pub(super) point: ViewAndTime,
     pub(super) snapshot: Box<dyn AppliedStateRecords>,
     pub(super) key: KeyRecord,
 }
@@ -36,7 +36,7 @@ impl KeysService {
         Ok(AuthorizedKeyRead { point, snapshot, key })
     }
 
-    pub(super) fn shown(&self, state: &State<'_>, point: &ReadPoint, key: KeyRecord) -> v1::Key {
+    pub(super) fn shown(&self, state: &State<'_>, point: &ViewAndTime, key: KeyRecord) -> v1::Key {
         let backup = self.backups.with_key(&key);
         v1::Key { backup, ..render::key(state, &point.view, key) }
     }

@@ -110,14 +110,14 @@ impl PolicyComparison {
     }
 }
 
-type PolicySettingRow = (&'static str, &'static str, fn(&v1::DeletionPolicy) -> String);
+type DeletionSettingSpec = (&'static str, &'static str, fn(&v1::DeletionPolicy) -> String);
 
 fn yes(is: bool) -> String {
     if is { "yes" } else { "no" }.to_owned()
 }
 
 /// Returns the deletion policy settings to show, each with a name, an explanation and a value formatter.
-fn windows() -> [PolicySettingRow; 9] {
+fn windows() -> [DeletionSettingSpec; 9] {
     [
         (
             "Grace period",

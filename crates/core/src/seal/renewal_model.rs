@@ -49,7 +49,7 @@ impl Renewal {
         }
     }
 
-    /// Returns the new set of shares if it has been generated but is not valid yet.
+    /// Returns the metadata of the new root key and its shares, if they are generated but not valid yet.
     pub fn next_epoch(&self) -> Option<&NextRootKeyMetadata> {
         match &self.stage {
             RenewalPhase::Proving { epoch, .. } => Some(epoch),

@@ -4,7 +4,7 @@ use super::command_description::description;
 use crate::access::render::{hex, scope_text};
 use crate::keys::impact_report::impact;
 use crate::keys::render::name_of;
-use crate::request::read_point::ReadPoint;
+use crate::request::read_point::ViewAndTime;
 use crate::time::timestamp;
 use conclave_core::access::roles::Action;
 use conclave_core::access::{Authenticated, Resource};
@@ -56,7 +56,7 @@ pub fn entitlement(view: &StateView, entitlement: &Entitlement) -> v1::Entitleme
 /// Renders an approval request as of `point`, including whether it awaits the vote of `caller`.
 pub fn approval(
     state: &State<'_>,
-    point: &ReadPoint,
+    point: &ViewAndTime,
     record: &ApprovalRecord,
     caller: PrincipalId,
 ) -> v1::Approval {
@@ -123,7 +123,7 @@ pub fn approval(
 /// command. Any other caller needs a role that permits reading the key.
 pub fn detailed(
     state: &State<'_>,
-    point: &ReadPoint,
+    point: &ViewAndTime,
     record: &ApprovalRecord,
     caller: &Authenticated,
 ) -> v1::Approval {
@@ -137,7 +137,7 @@ pub fn detailed(
 /// Renders the key of an open request, with its recent uses and registrations. Does not check access.
 pub(crate) fn key_details(
     state: &State<'_>,
-    point: &ReadPoint,
+    point: &ViewAndTime,
     record: &ApprovalRecord,
 ) -> Option<v1::KeyDetails> {
     if record.state_at(state, point.now.approvals_ms()) != ApprovalState::Open {

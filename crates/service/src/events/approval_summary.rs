@@ -3,7 +3,7 @@
 use super::description::{minute, prefixed};
 use crate::approvals::render;
 use crate::keys::impact_report::RECENT_DAYS;
-use crate::request::read_point::ReadPoint;
+use crate::request::read_point::ViewAndTime;
 use crate::time::rfc3339;
 use conclave_core::approvals::ApprovalRecord;
 use conclave_core::ids::PrincipalId;
@@ -21,7 +21,7 @@ pub(super) struct ApprovalRequestSummary {
 }
 
 impl ApprovalRequestSummary {
-    pub(super) fn of(state: &State<'_>, point: &ReadPoint, record: &ApprovalRecord) -> Self {
+    pub(super) fn of(state: &State<'_>, point: &ViewAndTime, record: &ApprovalRecord) -> Self {
         Self {
             request: render::approval(state, point, record, PrincipalId::NOBODY),
             impact: render::key_details(state, point, record).and_then(|key| key.impact),

@@ -1,7 +1,7 @@
 //! Renders events as prose for mail and as JSON for webhooks.
 
 use super::approval_summary::ApprovalRequestSummary;
-use crate::request::read_point::ReadPoint;
+use crate::request::read_point::ViewAndTime;
 use conclave_core::approvals::ApprovalRecord;
 use conclave_core::events::model::StandingAlarm;
 use conclave_core::ids::{KeyId, PrincipalId};
@@ -93,7 +93,7 @@ impl EventDescription {
 }
 
 /// Builds the description of an event.
-pub(super) fn say(state: &State<'_>, point: &ReadPoint, event: &EventRecord) -> EventDescription {
+pub(super) fn say(state: &State<'_>, point: &ViewAndTime, event: &EventRecord) -> EventDescription {
     let by = event.by.map(|id| name_of(state, id));
     let said = match event.key.filter(|_| event.kind.topic().is_about_a_key()) {
         Some(id) => {
@@ -119,7 +119,7 @@ pub(super) fn say(state: &State<'_>, point: &ReadPoint, event: &EventRecord) -> 
 /// Describes the events that fit into one mail, noting how many were omitted.
 pub(super) fn describe_for_mail(
     state: &State<'_>,
-    point: &ReadPoint,
+    point: &ViewAndTime,
     events: &[EventRecord],
 ) -> Vec<(u64, EventDescription)> {
     let said = selected(events).into_iter().map(|(event, left_out)| {

@@ -5,7 +5,7 @@ use crate::error::ApiError;
 use crate::keyring::KeyUseAuthorizer;
 use crate::ports::{MailNotification, WebhookRequest};
 use crate::request::node_context::NodeContext;
-use crate::request::read_point::ReadPoint;
+use crate::request::read_point::ViewAndTime;
 use conclave_core::codec::canonical_hash::CanonicalHasher;
 use conclave_core::events::NotificationRecipient;
 use conclave_core::events::model::{NotificationDestination, SubscriptionRecord};
@@ -35,7 +35,7 @@ pub struct NotificationBuilder<'a> {
     /// Authorizes key uses and holds the unwrapped keys.
     pub key_use: &'a KeyUseAuthorizer,
     /// The view and time that decisions are based on.
-    pub point: &'a ReadPoint,
+    pub point: &'a ViewAndTime,
 }
 
 /// A mail or a series of webhook requests for one recipient, ready to be sent.

@@ -10,7 +10,7 @@ use crate::error::ApiError;
 use crate::request::call_context::CallContext;
 use crate::request::mutation::{MutationPipeline, unexpected_effect};
 use crate::request::node_context::NodeContext;
-use crate::request::read_point::{AccessTarget, KeyLookup, ReadPoint};
+use crate::request::read_point::{AccessTarget, KeyLookup, ViewAndTime};
 use crate::request::validate::KeySelector;
 use conclave_core::access::roles::Action;
 use conclave_core::access::{Authenticated, Authorized, Resource};
@@ -32,7 +32,7 @@ use conclave_crypto::hierarchy::wrap::{self, MaterialContext};
 use conclave_crypto::{KeyMaterial, SecretBytes, WrappingKey};
 use conclave_formats::Reason;
 use record_cache::RecordCache;
-use seal_state::SealState;
+use seal_state::WrappingKeyStore;
 use std::sync::Arc;
 use tokio::sync::Mutex;
 use unwrapped_keys::UnwrappedKeys;
@@ -177,7 +177,7 @@ pub struct KeyUseAuthorizer {
     ctx: Arc<NodeContext>,
     entropy: Arc<dyn Entropy>,
     mutations: Arc<MutationPipeline>,
-    pub(crate) seal: Arc<SealState>,
+    pub(crate) seal: Arc<WrappingKeyStore>,
     /// The cache of unwrapped key versions.
     pub unwrapped: UnwrappedKeys,
     /// The caches of key records.
@@ -188,7 +188,7 @@ pub struct KeyUseAuthorizer {
 }
 
 /// Looks up key records through the record cache, as of a read point.
-pub struct CachedKeyLookup<'a>(pub &'a KeyUseAuthorizer, pub &'a ReadPoint);
+pub struct CachedKeyLookup<'a>(pub &'a KeyUseAuthorizer, pub &'a ViewAndTime);
 
 impl KeyLookup for CachedKeyLookup<'_> {
     type Key = Arc<KeyRecord>;
@@ -224,7 +224,7 @@ impl KeyUseAuthorizer {
         ctx: Arc<NodeContext>,
         entropy: Arc<dyn Entropy>,
         mutations: Arc<MutationPipeline>,
-        seal: Arc<SealState>,
+        seal: Arc<WrappingKeyStore>,
     ) -> Self {
         let unwrapped = UnwrappedKeys::new(seal.generation());
         Self {
@@ -263,7 +263,7 @@ impl KeyUseAuthorizer {
         call: &CallContext,
         purpose: &dyn LazyKeyUsePurpose,
         target: &KeyVersionSelector<'_>,
-        mut point: ReadPoint,
+        mut point: ViewAndTime,
         draft: &mut AuditDraft,
     ) -> Result<KeyUseAuthorization, ApiError> {
         let mut consent = None;
@@ -299,7 +299,7 @@ impl KeyUseAuthorizer {
         operation: Operation,
         consent: Option<ApprovalClearance>,
         target: &KeyVersionSelector<'_>,
-        point: &ReadPoint,
+        point: &ViewAndTime,
         draft: &mut AuditDraft,
     ) -> Result<KeyUseAuthorization, KeyUseBlocker> {
         let spec =
@@ -411,7 +411,7 @@ impl KeyUseAuthorizer {
         who: &Authenticated,
         action: Action,
         selector: &KeySelector,
-        point: &ReadPoint,
+        point: &ViewAndTime,
     ) -> Result<(Arc<KeyRecord>, Authorized), KeyUseBlocker> {
         let key = point.key_in(call, &CachedKeyLookup(self, point), selector)?;
         let place = key.as_deref().map(Resource::of_key);
@@ -503,7 +503,7 @@ impl KeyUseAuthorizer {
     /// Generates material for a key version and wraps it with the newest wrapping key. Fails if the node is sealed.
     pub fn fresh_material(
         &self,
-        point: &ReadPoint,
+        point: &ViewAndTime,
         key: KeyId,
         version: u32,
         algorithm: Algorithm,
@@ -514,7 +514,7 @@ impl KeyUseAuthorizer {
     /// Wraps the material of a key version with the newest wrapping key. Fails if the node is sealed.
     pub fn wrap(
         &self,
-        point: &ReadPoint,
+        point: &ViewAndTime,
         key: KeyId,
         version: u32,
         material: &KeyMaterial,
@@ -536,7 +536,7 @@ impl KeyUseAuthorizer {
     /// Runs `work` with the wrapping key of `generation`, or the newest one for `None`. Fails if the node is sealed.
     pub fn with_wrapping<R>(
         &self,
-        point: &ReadPoint,
+        point: &ViewAndTime,
         generation: Option<u32>,
         work: impl FnOnce(KeyspaceId, &WrappingKey) -> R,
     ) -> Result<R, ApiError> {

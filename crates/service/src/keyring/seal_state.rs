@@ -32,7 +32,7 @@ impl SealGeneration {
 
 /// Tracks whether this node is unsealed, and holds its wrapping keys while it is.
 #[derive(Default)]
-pub(crate) struct SealState {
+pub(crate) struct WrappingKeyStore {
     generation: Arc<SealGeneration>,
     held: RwLock<WrappingKeyState>,
 }
@@ -76,7 +76,7 @@ impl UnsealedWrappingKeys {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StaleUnsealError;
 
-impl SealState {
+impl WrappingKeyStore {
     /// Returns a shared handle to the seal generation, for caches that must detect a seal.
     pub(crate) fn generation(&self) -> Arc<SealGeneration> {
         self.generation.clone()
@@ -220,7 +220,7 @@ mod tests {
     fn keys_of_an_older_generation_are_never_stored() {
         // (applied seal generation, seal generation of the keys, whether the node unseals)
         for (applied, of_keys, opens) in [(0, 1, true), (1, 1, true), (1, 2, true), (2, 1, false)] {
-            let state = SealState::default();
+            let state = WrappingKeyStore::default();
             state.raise(applied);
             let result = state.open(of_keys, KEYSPACE, keys());
             assert_eq!(result.is_ok(), opens, "{applied} {of_keys}");
@@ -230,7 +230,7 @@ mod tests {
 
     #[test]
     fn a_raised_generation_seals_and_a_repeat_of_it_does_not() {
-        let state = SealState::default();
+        let state = WrappingKeyStore::default();
         assert!(state.raise(3));
         state.open(3, KEYSPACE, keys()).unwrap();
         assert!(!state.raise(3));
@@ -242,7 +242,7 @@ mod tests {
 
     #[test]
     fn keys_serve_their_own_generation_and_keyspace_only() {
-        let state = SealState::default();
+        let state = WrappingKeyStore::default();
         state.open(3, KEYSPACE, keys()).unwrap();
         let works =
             |seal, keyspace, wrapping| state.with(seal, keyspace, wrapping, |_| ()).is_some();

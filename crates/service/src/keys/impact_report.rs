@@ -1,7 +1,7 @@
 //! Reports what depends on a key, for review before the key is disabled or deleted.
 
 use super::render;
-use crate::request::read_point::ReadPoint;
+use crate::request::read_point::ViewAndTime;
 use crate::time::timestamp;
 use conclave_core::audit::journal::Operation;
 use conclave_core::ids::{KeyId, PrincipalId};
@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 pub(crate) const RECENT_DAYS: u32 = 30;
 
 /// The recent uses and the registrations of a key, and when a deletion would take effect.
-pub fn impact(state: &State<'_>, point: &ReadPoint, key: &KeyRecord) -> v1::ImpactAnswer {
+pub fn impact(state: &State<'_>, point: &ViewAndTime, key: &KeyRecord) -> v1::ImpactAnswer {
     let now_ms = point.now.at_ms;
     let (destroys_at_ms, purge_at_ms) = planned(key, now_ms);
     v1::ImpactAnswer {

@@ -8,7 +8,7 @@ use crate::error::ApiError;
 use crate::keyring::KeyUseAuthorizer;
 use crate::request::mutation::MutationPipeline;
 use crate::request::node_context::NodeContext;
-use crate::request::read_point::ReadPoint;
+use crate::request::read_point::ViewAndTime;
 use conclave_core::ids::KeyId;
 use conclave_core::machine::command::{Command, RotateKey, ScheduledRotation};
 use conclave_core::machine::entry::Caller;
@@ -53,7 +53,7 @@ impl KeyRotationScheduler {
     }
 
     /// Returns keys whose scheduled rotation is due at `point`.
-    pub fn due(&self, point: &ReadPoint) -> Vec<KeyId> {
+    pub fn due(&self, point: &ViewAndTime) -> Vec<KeyId> {
         if self.ctx.attached().is_none() {
             return Vec::new();
         }
@@ -62,7 +62,7 @@ impl KeyRotationScheduler {
         due.into_iter().map(|(_, key)| key).collect()
     }
 
-    async fn rotate_all(&self, point: &ReadPoint, due: &[KeyId]) {
+    async fn rotate_all(&self, point: &ViewAndTime, due: &[KeyId]) {
         for key in due {
             match self.rotate_by_schedule(point, *key).await {
                 // A refusal is harmless: another node was faster, or the rotation is no longer due.
@@ -79,7 +79,7 @@ impl KeyRotationScheduler {
     /// Generates material for a due rotation and proposes it.
     pub async fn rotate_by_schedule(
         &self,
-        point: &ReadPoint,
+        point: &ViewAndTime,
         key: KeyId,
     ) -> Result<bool, ApiError> {
         let record = State(&*self.ctx.replica().state()).key(key);

@@ -10,7 +10,7 @@ use crate::events::notification_test_limit::SubscriptionTestLimiter;
 use crate::health::ClusterHealth;
 use crate::health::readiness::NotReady;
 use crate::keyring::KeyUseAuthorizer;
-use crate::keyring::seal_state::SealState;
+use crate::keyring::seal_state::WrappingKeyStore;
 use crate::keys::scheduled_rotation::KeyRotationScheduler;
 use crate::keys::usage_reporter::UsageReporter;
 use crate::peer::handler::SealAndAuditHandler;
@@ -59,7 +59,7 @@ impl NodeComponents {
         node_key: NodeKey,
     ) -> Self {
         let ctx = Arc::new(NodeContext::new(config, clock));
-        let seal = Arc::<SealState>::default();
+        let seal = Arc::<WrappingKeyStore>::default();
         let prover = ProposalSigner::new(ctx.clone(), seal.clone());
         let mutations = Arc::new(MutationPipeline::new(ctx.clone(), entropy.clone(), prover));
         let key_use = KeyUseAuthorizer::new(ctx.clone(), entropy.clone(), mutations.clone(), seal);

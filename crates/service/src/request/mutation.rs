@@ -3,7 +3,7 @@
 use super::call_context::{CallContext, IdempotencyKey};
 use super::node_context::NodeContext;
 use super::proposal_signer::ProposalSigner;
-use super::read_point::{AccessTarget, ReadPoint};
+use super::read_point::{AccessTarget, ViewAndTime};
 use super::selector::{InstanceSelector, RingSelector, ScopeSelector};
 use super::validate::KeySelector;
 use crate::error::ApiError;
@@ -46,7 +46,7 @@ pub struct Mutation<'a> {
 pub struct PrepareContext<'a> {
     pub(crate) call: &'a CallContext,
     /// The view and time that decisions are based on.
-    pub point: &'a ReadPoint,
+    pub point: &'a ViewAndTime,
     /// The state at or above `point`.
     pub state: State<'a>,
 }
@@ -188,7 +188,7 @@ impl MutationPipeline {
     fn remembered(
         &self,
         mutation: &Mutation<'_>,
-        point: &ReadPoint,
+        point: &ViewAndTime,
     ) -> Option<Result<AppliedMutation, ApiError>> {
         let who = point.authenticate(mutation.call).ok()?;
         let state = self.ctx.replica().state();
@@ -213,7 +213,7 @@ impl MutationPipeline {
     fn prepared(
         &self,
         mutation: &Mutation<'_>,
-        point: &ReadPoint,
+        point: &ViewAndTime,
         prepare: &mut PrepareCommand<'_>,
     ) -> Result<(Caller, Command), ApiError> {
         let state = self.ctx.replica().state();

@@ -4,7 +4,7 @@
 use super::call_context::{CallContext, MIN_INDEX};
 use super::call_rate_limits::CallRateLimits;
 use super::deadline::Deadline;
-use super::read_point::ReadPoint;
+use super::read_point::ViewAndTime;
 use crate::access::credential::PresentedCredential;
 use crate::access::jwt_verifier::JwtVerifier;
 use crate::config::ApiConfig;
@@ -41,8 +41,8 @@ pub struct NodeContext {
 }
 
 /// The result of a read barrier: a read point, and the log index that the barrier covers.
-pub(crate) struct BarrierReadPoint {
-    pub(crate) point: ReadPoint,
+pub(crate) struct BarrierView {
+    pub(crate) point: ViewAndTime,
     pub(crate) covers: u64,
 }
 
@@ -105,7 +105,7 @@ impl NodeContext {
     }
 
     /// Waits for a read barrier and returns a read point that reflects every write acknowledged before this call.
-    pub async fn fresh(&self, call: &CallContext) -> Result<ReadPoint, ApiError> {
+    pub async fn fresh(&self, call: &CallContext) -> Result<ViewAndTime, ApiError> {
         call.credential()?;
         if Mutant::NoReadBarrier.active() {
             return Ok(self.local());
@@ -125,36 +125,36 @@ impl NodeContext {
     }
 
     /// Fetches the issuer's keys, if needed, so that the caller's JWT can be verified.
-    pub(crate) async fn prepare(&self, call: &CallContext, point: &ReadPoint) {
+    pub(crate) async fn prepare(&self, call: &CallContext, point: &ViewAndTime) {
         if let Ok(PresentedCredential::Jwt(jwt)) = call.claim() {
             self.issuers.prepare(&point.view, jwt, call.deadline.remaining()).await;
         }
     }
 
     /// Waits for a read barrier that is not batched with those of other calls.
-    pub(crate) async fn barrier(&self, timeout: Duration) -> Result<BarrierReadPoint, Unavailable> {
+    pub(crate) async fn barrier(&self, timeout: Duration) -> Result<BarrierView, Unavailable> {
         Ok(self.covered(self.replica().read_barrier(timeout).await?))
     }
 
-    fn covered(&self, barrier: Barrier) -> BarrierReadPoint {
+    fn covered(&self, barrier: Barrier) -> BarrierView {
         // The view is updated before an index is published to barriers, so it is at or above the barrier's index.
         let view = self.view.load_full();
         let now = time_in(&view, barrier.index, barrier.time);
-        BarrierReadPoint { point: ReadPoint { view, now }, covers: barrier.index }
+        BarrierView { point: ViewAndTime { view, now }, covers: barrier.index }
     }
 
     /// Returns a possibly stale read point without a barrier. Use it only for decisions that are checked again later.
-    pub fn local(&self) -> ReadPoint {
+    pub fn local(&self) -> ViewAndTime {
         let view = self.view.load_full();
         let now = self.replica().time().max(view.time());
-        ReadPoint { view, now }
+        ViewAndTime { view, now }
     }
 
     /// Returns `point` updated to the latest view, for when a record turns out to be newer than the point's view.
-    pub(crate) fn renewed(&self, point: &ReadPoint) -> ReadPoint {
+    pub(crate) fn renewed(&self, point: &ViewAndTime) -> ViewAndTime {
         let view = self.view.load_full();
         let now = time_in(&view, point.view.index(), point.now);
-        ReadPoint { view, now }
+        ViewAndTime { view, now }
     }
 
     /// Returns the state at or above log `index`, catching up if needed. Used to render a mutation's response.

@@ -2,7 +2,7 @@
 //! cannot produce these signatures. See [`conclave_core::machine::command_signature`].
 
 use super::node_context::NodeContext;
-use crate::keyring::seal_state::SealState;
+use crate::keyring::seal_state::WrappingKeyStore;
 use conclave_core::machine::command_signature::{self, CommandSignature};
 use conclave_core::machine::entry::Proposal;
 use parking_lot::Mutex;
@@ -16,7 +16,7 @@ const MAX_SIGNATURE_BATCH: usize = 256;
 #[derive(Clone)]
 pub(crate) struct ProposalSigner {
     ctx: Arc<NodeContext>,
-    seal: Arc<SealState>,
+    seal: Arc<WrappingKeyStore>,
     waiting: Arc<Mutex<Vec<PendingSignature>>>,
 }
 
@@ -27,7 +27,7 @@ struct PendingSignature {
 }
 
 impl ProposalSigner {
-    pub(crate) fn new(ctx: Arc<NodeContext>, seal: Arc<SealState>) -> Self {
+    pub(crate) fn new(ctx: Arc<NodeContext>, seal: Arc<WrappingKeyStore>) -> Self {
         Self { ctx, seal, waiting: Arc::default() }
     }
 

@@ -24,7 +24,7 @@ use std::sync::Arc;
 
 /// A view of the state, and the time at which to evaluate it. Keys and rights use different clocks; see [`EntryTime`].
 #[derive(Clone)]
-pub struct ReadPoint {
+pub struct ViewAndTime {
     /// The access rules and the seal as of one log index.
     pub view: Arc<StateView>,
     /// The cluster time at which timers and expiry are evaluated.
@@ -113,7 +113,7 @@ impl KeyLookup for State<'_> {
     }
 }
 
-impl ReadPoint {
+impl ViewAndTime {
     /// Identifies the caller and checks that its credential is valid at this read point.
     pub fn authenticate(&self, call: &CallContext) -> Result<Authenticated, ApiError> {
         self.good(call, &self.identify(call)?)

@@ -5,7 +5,7 @@ use super::CeremonyCoordinator;
 use super::next_wrapping_key::NextKeyReadiness;
 use crate::error::ApiError;
 use crate::limits::RECORD_TIMEOUT;
-use crate::request::read_point::ReadPoint;
+use crate::request::read_point::ViewAndTime;
 use conclave_core::limits::HOUR_MS;
 use conclave_core::machine::command::{AdvanceRenewal, Command, CompleteRecovery, RenewalStep};
 use conclave_core::machine::entry::Caller;
@@ -140,7 +140,7 @@ impl CeremonyCoordinator {
 
     async fn complete_recovery(
         &self,
-        point: &ReadPoint,
+        point: &ViewAndTime,
         seal: &SealRecord,
         seen: &mut ObservedCeremonyProgress,
     ) -> Result<(), ApiError> {

@@ -11,7 +11,7 @@ use crate::limits::{
 };
 use crate::request::call_context::CallContext;
 use crate::request::deadline::Deadline;
-use crate::request::read_point::ReadPoint;
+use crate::request::read_point::ViewAndTime;
 use crate::request::validate;
 use crate::time::timestamp;
 use conclave_core::feature_levels;
@@ -165,7 +165,7 @@ impl CeremonyCoordinator {
 
     fn prepare_init(
         &self,
-        point: &ReadPoint,
+        point: &ViewAndTime,
         plan: &InitParameters,
     ) -> Result<PreparedInit, ApiError> {
         let before = point.view.seal();

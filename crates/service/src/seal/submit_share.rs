@@ -9,7 +9,7 @@ use crate::error::ApiError;
 use crate::limits::{BAD_SHARES_PER_SECOND, PREPARE_ATTEMPTS, REPORT_TIMEOUT};
 use crate::request::call_context::CallContext;
 use crate::request::deadline::Deadline;
-use crate::request::read_point::ReadPoint;
+use crate::request::read_point::ViewAndTime;
 use conclave_core::access::roles::Action;
 use conclave_core::ids::{CeremonyId, MemberId};
 use conclave_core::machine::outcome::{CeremonyProblem, Refusal};
@@ -165,7 +165,7 @@ impl CeremonyCoordinator {
     async fn may_renew(
         &self,
         call: &CallContext,
-        point: &ReadPoint,
+        point: &ViewAndTime,
         seal: &SealRecord,
         id: CeremonyId,
     ) -> Result<(), ApiError> {
@@ -197,7 +197,7 @@ impl CeremonyCoordinator {
 
     fn route(
         &self,
-        point: &ReadPoint,
+        point: &ViewAndTime,
         seal: &SealRecord,
         lost: Option<&(CeremonyId, String)>,
         renewal: Option<CeremonyId>,

@@ -1,7 +1,7 @@
 //! Checks that the client history is linearizable: the responses for each key and token must match some sequential
 //! execution.
 //!
-//! There are two independent checkers. The search ([`wgl`]) uses only what clients observed. The oracle
+//! There are two independent checkers. The search ([`linearizability`]) uses only what clients observed. The oracle
 //! ([`version_oracle`]) also knows the order in which the changes to a key took effect, and needs no search. Both
 //! respect real time: an operation that returned before another was invoked precedes it, and events in the same
 //! microsecond are concurrent.

@@ -16,7 +16,7 @@ use crate::tables::{file_key, file_number};
 /// An iterator that reads and verifies a snapshot's items in order. The snapshot is only known to be complete and
 /// intact once iteration finishes without an error, so callers must do nothing irreversible before then.
 pub struct SnapshotReader {
-    source: BufferedFileReader,
+    source: SnapshotFileReader,
     hasher: blake3::Hasher,
     records: u64,
     last: Option<SnapshotItemSortKey>,
@@ -37,7 +37,7 @@ impl SnapshotReader {
 
     pub(super) fn new(name: &str, file: Arc<dyn StorageBackend>) -> Result<Self, SnapshotError> {
         let length = file.len().map_err(SnapshotError::file(name))?;
-        let source = BufferedFileReader {
+        let source = SnapshotFileReader {
             name: name.to_owned(),
             file,
             length,
@@ -172,7 +172,7 @@ impl StorageBackend for FileSlice {
 }
 
 /// A buffered sequential reader over a snapshot file.
-struct BufferedFileReader {
+struct SnapshotFileReader {
     name: String,
     file: Arc<dyn StorageBackend>,
     length: u64,
@@ -183,7 +183,7 @@ struct BufferedFileReader {
     used: usize,
 }
 
-impl BufferedFileReader {
+impl SnapshotFileReader {
     fn take(&mut self, count: usize) -> Result<Vec<u8>, SnapshotError> {
         let left = self.length - self.offset;
         if (count as u64) > left {

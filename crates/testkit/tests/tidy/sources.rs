@@ -47,7 +47,7 @@ const LONG: &str = {
 
 pub const CLOCK: TidyRule = TidyRule {
     name: "clock",
-    why: "time comes through core's Clock; only server's system.rs reads it, so that the simulator can replace it",
+    why: "time comes through core's Clock; only server's clock_and_entropy.rs reads it, so that the simulator can replace it",
     applies: is_node_code,
     broken_lines: |path, text| {
         let wall =
@@ -67,7 +67,7 @@ pub const CLOCK: TidyRule = TidyRule {
 
 pub const ENTROPY: TidyRule = TidyRule {
     name: "entropy",
-    why: "randomness comes through core's Entropy; only server's system.rs draws it",
+    why: "randomness comes through core's Entropy; only server's clock_and_entropy.rs draws it",
     applies: is_node_code,
     broken_lines: |path, text| {
         let sources =

@@ -20,7 +20,7 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum KeyState {
-    /// All operations are allowed.
+    /// All cryptographic operations are allowed.
     #[n(0)]
     Enabled = 0,
     /// No cryptographic operations are allowed. The key can be enabled again.

@@ -72,7 +72,7 @@ impl LedgerSet {
             .unwrap_or(0)
     }
 
-    /// Whether a ledger covers roughly up to `state_ms`. After a crash it may lag by the interval of its time marks.
+    /// Whether a ledger reaches to within 30 s of `state_ms`. A crash can lose its latest time marks.
     pub fn reach(&self, state_ms: u64) -> bool {
         const LAG_MS: u64 = 30_000;
         self.until_ms() > 0 && self.until_ms().saturating_add(LAG_MS) >= state_ms

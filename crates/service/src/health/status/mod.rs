@@ -10,7 +10,7 @@ use super::member_reports::{
 use crate::error::ApiError;
 use crate::limits::{REPORT_TIMEOUT, STATUS_BARRIER_TIMEOUT, STATUS_ELECTION_TIMEOUT};
 use crate::request::call_context::CallContext;
-use crate::request::read_point::ReadPoint;
+use crate::request::read_point::ViewAndTime;
 use crate::time::timestamp;
 use conclave_core::access::roles::Action;
 use conclave_core::health::alarms::Alarm;
@@ -64,7 +64,7 @@ impl ClusterHealth {
 
     fn full(
         &self,
-        point: &ReadPoint,
+        point: &ViewAndTime,
         reports: &MemberReports,
         quorum: bool,
         alarms: Vec<(u32, Alarm)>,
@@ -87,7 +87,7 @@ impl ClusterHealth {
 
     fn cluster(
         &self,
-        point: &ReadPoint,
+        point: &ViewAndTime,
         reports: &MemberReports,
         quorum: bool,
     ) -> v1::ClusterStatus {
@@ -122,7 +122,7 @@ impl ClusterHealth {
 }
 
 /// Returns whether the caller has a role that permits the full status.
-fn sees_all(point: &ReadPoint, call: &CallContext) -> Result<bool, ApiError> {
+fn sees_all(point: &ViewAndTime, call: &CallContext) -> Result<bool, ApiError> {
     match point.judge(call, Action::Status) {
         Ok(_) => Ok(true),
         Err(error) if error.reason() == Some(Reason::PermissionDenied) => Ok(false),
@@ -135,7 +135,7 @@ pub(crate) fn is_quorum<T>(barrier: &Result<T, Unavailable>) -> bool {
     matches!(barrier, Ok(_) | Err(Unavailable::CatchingUp))
 }
 
-fn short(point: &ReadPoint, reports: &MemberReports, quorum: bool) -> v1::StatusAnswer {
+fn short(point: &ViewAndTime, reports: &MemberReports, quorum: bool) -> v1::StatusAnswer {
     let seal = point.view.seal();
     v1::StatusAnswer {
         cluster: Some(v1::ClusterStatus {

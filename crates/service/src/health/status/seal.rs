@@ -1,7 +1,7 @@
 //! Renders the seal and its ceremonies for the `Status` response.
 
 use crate::health::member_reports::{MemberReports, answers};
-use crate::request::read_point::ReadPoint;
+use crate::request::read_point::ViewAndTime;
 use crate::time::timestamp;
 use conclave_core::seal::model::{CeremonyRecord, SealRecord};
 use conclave_core::seal::recovery_model::{Recovery, RecoveryGoal};
@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 /// Returns the public part of the seal status, which custodians need and can read without a login.
 pub(super) fn public(
     seal: &SealRecord,
-    point: &ReadPoint,
+    point: &ViewAndTime,
     reports: &MemberReports,
 ) -> v1::SealStatus {
     let now_ms = point.now.rights_ms();
@@ -29,7 +29,7 @@ pub(super) fn public(
 
 pub(super) fn full(
     seal: &SealRecord,
-    point: &ReadPoint,
+    point: &ViewAndTime,
     reports: &MemberReports,
 ) -> v1::SealStatus {
     let custodian = |(index, proven): (u32, Option<u64>)| v1::Custodian {

@@ -1,5 +1,5 @@
 use super::*;
-use crate::keyring::seal_state::SealState;
+use crate::keyring::seal_state::WrappingKeyStore;
 use crate::testing::{SeededEntropy, permit};
 use conclave_crypto::{Algorithm, KeyMaterial};
 use uuid::Uuid;
@@ -12,8 +12,8 @@ fn data_key() -> LoadedKey {
     LoadedKey::new(&KeyMaterial::generate(&SeededEntropy::new(1), Algorithm::Aes256GcmSiv)).unwrap()
 }
 
-fn keyring(generation: u64) -> (SealState, UnwrappedKeys) {
-    let seal = SealState::default();
+fn keyring(generation: u64) -> (WrappingKeyStore, UnwrappedKeys) {
+    let seal = WrappingKeyStore::default();
     seal.raise(generation);
     let keys = UnwrappedKeys::new(seal.generation());
     (seal, keys)
@@ -26,7 +26,7 @@ fn is_held(keys: &UnwrappedKeys, permit: &UsePermit, generation: u64) -> bool {
 /// Tries each event that can occur between authorization (view at index 10, seal generation 3) and the insert.
 #[test]
 fn an_insert_is_refused_when_anything_has_moved_on() {
-    type Event = fn(&SealState, &UnwrappedKeys);
+    type Event = fn(&WrappingKeyStore, &UnwrappedKeys);
     let events: [(&str, Event, bool); 8] = [
         ("nothing", |_, _| {}, true),
         ("key changed before the view", |_, keys| keys.evict(KEY, 9), true),

@@ -6,7 +6,7 @@ use super::budget::OperationCost;
 use crate::case_runner::TIMES;
 
 /// Callgrind's symbol pattern for `counted`, the function whose instructions are counted.
-const COUNTED: &str = "instructions::counted::counted*";
+const COUNTED: &str = "instructions::case_runner::counted*";
 
 /// Returns the output of `valgrind --version`.
 pub(super) fn version() -> Result<String, String> {
