@@ -25,7 +25,7 @@ use tonic_health::pb::health_server::HealthServer;
 
 /// Returns all gRPC services: Keys, Crypto, Access, Instances, Approvals, Audit, Events, Operator, health (no
 /// credential needed), reflection (any authenticated caller) and, on a development node, Bench. Each request must
-/// carry its connection's [`crate::access::peer_identity::PeerIdentity`] in its extensions.
+/// carry its connection's `PeerIdentity` in its extensions.
 ///
 /// Crypto operations are audited in `journal`. Each runtime has its own routes and audit log, and calls that
 /// complete in the same scheduler pass share one write.

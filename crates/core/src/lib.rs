@@ -1,7 +1,7 @@
 //! The replicated state machine of Conclave: pure, deterministic, without I/O.
 //!
-//! One function, [`apply::apply`], mutates replicated state. Its inputs are the records of the state (behind the trait
-//! [`records::Records`]) and a log entry. Its outputs are the changed records, an [`outcome::Applied`] result and the
+//! One function, [`machine::apply::apply`], mutates replicated state. Its inputs are the records of the state (behind the trait
+//! [`state::record_store::Records`]) and a log entry. Its outputs are the changed records, an outcome and the
 //! list of touched records.
 //!
 //! Deliberately absent: clocks, entropy, hash maps, ciphers and I/O of any kind. The only cryptography is hashing and

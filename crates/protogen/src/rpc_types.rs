@@ -1,4 +1,4 @@
-//! Generates the RPC types and lists that the `rpc` module of `conclave_proto` includes.
+//! Generates the RPC types and lists that the `rpc` module of `conclave-proto` includes.
 
 use prost_types::method_options::IdempotencyLevel;
 use prost_types::{FileDescriptorProto, MethodDescriptorProto, ServiceDescriptorProto};

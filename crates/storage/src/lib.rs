@@ -1,6 +1,6 @@
 //! Durable storage: the Raft log, the state file, snapshots, and their data directory. No other crate syncs.
 //!
-//! Reading order: [`seams`] (assumptions about the disk), [`LogFile`] (one ordered queue, group commit), [`StateFile`]
+//! Reading order: [`disk`] (assumptions about the disk), [`LogFile`] (one ordered queue, group commit), [`StateFile`]
 //! (state machine transactions, synced periodically), [`snapshot::SnapshotTempDir`], [`AuditJournals`] (the data-plane audit
 //! log, written before responses are sent). This crate knows nothing about Raft (terms, votes and membership are opaque
 //! bytes), the meaning of records, or ciphers.

@@ -56,7 +56,7 @@ pub(crate) fn remove_orphans(step: &mut ApplyContext) -> u32 {
     u32::try_from(limits::BINDINGS_PER_TICK - left).unwrap_or(u32::MAX)
 }
 
-/// Builds the index when the cluster reaches [`features::TENANT_BOUNDS`], and removes the orphans that older releases
+/// Builds the index when the cluster reaches [`feature_levels::TENANT_BOUNDS`], and removes the orphans that older releases
 /// kept. An instance that is above its bound keeps all other bindings.
 pub(crate) fn build_index(step: &mut ApplyContext) {
     for BindingRecord { grant, .. } in step.read().bindings(usize::MAX) {

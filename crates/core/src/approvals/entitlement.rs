@@ -34,7 +34,7 @@ pub enum EntitlementKind {
     /// A token.
     #[n(2)]
     Token(#[n(0)] TokenId),
-    /// A certificate, a JWT subject or a signing key, by [`Credential::id`].
+    /// A certificate, a JWT subject or a signing key, by `Credential::id`.
     #[n(3)]
     Credential(#[n(0)] String),
     /// The current settings of the issuer of the principal's JWTs.

@@ -9,7 +9,7 @@
 //!
 //! **No single principal can create an approver.** A command that would create one needs the approvals of the policy
 //! itself: that is its [`PrivilegeImpact`]. A policy of an instance or a key cannot delay commands outside its instance, so it
-//! restricts whose votes count instead: see [`acceptance`].
+//! restricts whose votes count instead: see [`accepted_approvers`].
 
 pub mod accepted_approvers;
 pub(crate) mod commands;

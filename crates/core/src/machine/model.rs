@@ -87,7 +87,7 @@ pub struct MachineRecord {
     /// The last key covered by the backfill of expiry warnings, which older releases did not schedule.
     #[n(16)]
     pub warnings_planned: Option<KeyId>,
-    /// Log index at which the cluster reached [`features::ACCEPTED_APPROVERS`].
+    /// Log index at which the cluster reached [`feature_levels::ACCEPTED_APPROVERS`].
     #[n(17)]
     pub acceptances_since: Option<u64>,
     /// Present while an instance may have a [`crate::instances::model::KeyPolicySweepCursor`].

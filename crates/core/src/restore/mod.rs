@@ -1,10 +1,10 @@
 //! Restores a possibly stale state: a backup, or the last replica after the quorum was lost.
 //!
-//! Both cases follow the same rules; [`rule`] lists their consequence for each command:
+//! Both cases follow the same rules; [`command_rules`] lists their consequence for each command:
 //!
 //! * Revocations and protections recorded in a ledger (revocation log) are reapplied. Ledgers are not signed, so their
 //!   grants are ignored, except that a cancelled deletion stays cancelled and an enabled key stays enabled.
-//! * No timer destroys anything until an Administrator has confirmed the restore ([`hold`]).
+//! * No timer destroys anything until an Administrator has confirmed the restore ([`deletion_hold`]).
 
 pub mod command_rules;
 pub(crate) mod commands;

@@ -1,6 +1,6 @@
 //! Role bindings, and their index by scope.
 //!
-//! The index exists from [`features::TENANT_BOUNDS`] on. It leaves out bindings on the whole cluster.
+//! The index exists from [`feature_levels::TENANT_BOUNDS`] on. It leaves out bindings on the whole cluster.
 
 use super::record_store::Table;
 use super::table_keys::{binding_key, prefix_end, subject_prefix};

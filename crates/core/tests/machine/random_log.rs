@@ -579,7 +579,7 @@ impl RandomLogGenerator {
                 let count = KeyUseCount {
                     key: key_id(&self.key()),
                     version: 1,
-                    operation: *self.dice.pick(&Operation::ALL[..6]),
+                    operation: *self.dice.pick(&data_plane_operations()),
                     principal: principal_id(&name),
                     count: self.dice.below(1_000),
                     last_ms: self.now_ms - self.dice.below(2 * DAY),
@@ -775,4 +775,8 @@ fn signing_key(name: &str) -> Credential {
 
 fn certificate(name: &str) -> String {
     format!("conclave://test/principal/{name}")
+}
+
+fn data_plane_operations() -> Vec<Operation> {
+    Operation::ALL.into_iter().filter(|operation| operation.is_data_plane()).collect()
 }

@@ -3,8 +3,8 @@
 //! `api.listen` in the file is `CONCLAVE__API__LISTEN` in the environment. Unknown fields are rejected, with the
 //! closest known name as a hint. Relative paths are resolved against the process's working directory.
 //!
-//! Reading order: [`Config`] (the settings), [`declare`] (the macro that declares them), [`fields`] (allowed values),
-//! [`source`] (merges file and environment into one table), [`check`] (cross-field rules).
+//! Reading order: [`Config`] (the settings), [`declare`] (the macro that declares them), [`schema`] (allowed values),
+//! [`merge_sources`] (merges file and environment into one table), [`cross_field_checks`] (cross-field rules).
 
 mod cross_field_checks;
 mod declare;

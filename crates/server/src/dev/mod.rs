@@ -1,8 +1,8 @@
 //! `conclave dev`: runs a real cluster on loopback, for trying Conclave out and for tests.
 //!
 //! The nodes are `conclave server` processes of the same binary, and all files are in one folder. [`folder`] and
-//! [`layout`] define paths and ports, [`prepare`] creates the files, [`nodes`] runs the processes, [`ceremony`]
-//! initialises and unseals, [`backups`] schedules backups, [`demo`] runs a smoke test, and [`report`] prints the
+//! [`port_layout`] define paths and ports, [`certs_and_configs`] creates the files, [`nodes`] runs the processes, [`init_and_unseal`]
+//! initialises and unseals, [`backups`] schedules backups, [`smoke_test`] runs a smoke test, and [`report`] prints the
 //! result.
 //!
 //! By design, `dev` does not restart nodes or do anything that a real cluster could not do.

@@ -10,7 +10,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("storage", &["core", "formats"]),
     ("raft", &["core", "storage", "proto"]),
     ("service", &["core", "crypto", "formats", "proto"]),
-    ("api", &["core", "crypto", "formats", "proto", "service"]),
+    // The test fixture of api sends requests through front.
+    ("api", &["core", "crypto", "formats", "front", "proto", "service"]),
     // A front end sees only the public API, so it cannot permit more than the API does.
     ("front", &["formats", "proto"]),
     // From core they take the clock, entropy, presets and roles.
@@ -124,11 +125,11 @@ pub const FOREIGN_CRATES: TidyRule = TidyRule {
 const OLD_FORMAT_FOLDER: &str = "crates/server/src/migrate/data/format1/";
 /// The migration command's file, and the only lines in it that may refer to the old format's module.
 const OLD_FORMAT_USER: (&str, [&str; 2]) =
-    ("crates/server/src/migrate/data/mod.rs", ["mod format1;", "use format1::OldDirectory;"]);
+    ("crates/server/src/migrate/data/mod.rs", ["mod format1;", "use format1::Format1Directory;"]);
 
 pub const OLD_FORMAT: TidyRule = TidyRule {
     name: "old format",
-    why: "the types of data format 1 stay in their module; `migrate data` sees only `OldDirectory`",
+    why: "the types of data format 1 stay in their module; `migrate data` sees only `Format1Directory`",
     applies: |path| {
         path.ends_with(".rs") && path.contains("/src/") && !path.starts_with(OLD_FORMAT_FOLDER)
     },
@@ -141,7 +142,7 @@ pub const OLD_FORMAT: TidyRule = TidyRule {
         (1..).zip(text.lines()).filter(|(_, line)| breaks(line)).map(|(n, _)| n).collect()
     },
     planted: ("crates/server/src/migrate/data/mod.rs", "pub mod format1;\n"),
-    clean: ("crates/server/src/migrate/data/mod.rs", "mod format1;\nuse format1::OldDirectory;\n"),
+    clean: ("crates/server/src/migrate/data/mod.rs", "mod format1;\nuse format1::Format1Directory;\n"),
 };
 
 fn is_manifest(path: &str) -> bool {

@@ -5,14 +5,14 @@ use crate::TidyRule;
 const CORE: &str = "crates/core/src/";
 /// The files with fields that hold a wrapped secret, once for each field that a wrapping-key rotation handles.
 const KNOWN: [&str; 9] = [
-    "approvals/record.rs",
+    "approvals/request_record.rs",
     "events/model.rs",
     "instances/model.rs",
     "keys/commands/mod.rs",
     "keys/commands/mod.rs",
     "keys/commands/mod.rs",
     "keys/model.rs",
-    "seal/command_key.rs",
+    "seal/command_signing_key.rs",
     "seal/commands/mod.rs",
 ];
 

@@ -228,7 +228,7 @@ pub enum RotationChange {
     Off,
 }
 
-/// A new [`UsageLimit`].
+/// A new [`super::model::UsageLimit`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct UsageLimitChange {
     /// The number of encryptions allowed per key version; 0 means no limit.
