@@ -144,7 +144,10 @@ mod tests {
         let uses: Vec<_> = Action::ALL.into_iter().filter(|it| it.is_use()).collect();
         assert!(uses.len() <= USE_BITS.len(), "a wider index needs a feature level");
         let is_in_preset = uses[4..].iter().any(|it| it.is_destructive());
-        assert!(!is_in_preset, "it changes the index of existing policies, which needs a feature level");
+        assert!(
+            !is_in_preset,
+            "it changes the index of existing policies, which needs a feature level"
+        );
         assert_eq!(
             uses[..4],
             [Action::Encrypt, Action::Decrypt, Action::Rewrap, Action::ExportKey]

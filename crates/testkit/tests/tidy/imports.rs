@@ -142,7 +142,10 @@ pub const OLD_FORMAT: TidyRule = TidyRule {
         (1..).zip(text.lines()).filter(|(_, line)| breaks(line)).map(|(n, _)| n).collect()
     },
     planted: ("crates/server/src/migrate/data/mod.rs", "pub mod format1;\n"),
-    clean: ("crates/server/src/migrate/data/mod.rs", "mod format1;\nuse format1::Format1Directory;\n"),
+    clean: (
+        "crates/server/src/migrate/data/mod.rs",
+        "mod format1;\nuse format1::Format1Directory;\n",
+    ),
 };
 
 fn is_manifest(path: &str) -> bool {
