@@ -1,7 +1,6 @@
 //! Backups: copies of the state, signed by the cluster. Clients download on-demand backups in chunks; see `scheduled`
 //! for the backups that a node writes automatically.
 
-pub(crate) mod alarm;
 pub mod scheduled;
 
 use crate::error::ApiError;

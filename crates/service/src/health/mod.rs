@@ -1,6 +1,7 @@
 //! Monitors cluster health from this node's point of view, and detects cluster-wide alarm conditions.
 
 mod alarm_monitor;
+pub(crate) mod backup_alarm;
 pub mod diagnose;
 pub mod member_reports;
 mod metrics_export;
@@ -8,7 +9,6 @@ pub mod readiness;
 pub mod status;
 
 use crate::audit::journal_writer::DataPlaneLogWriter;
-use crate::backup;
 use crate::keyring::KeyUseAuthorizer;
 use crate::limits::{ALARM_CHECK_INTERVAL, REPORT_TIMEOUT};
 use crate::request::node_context::NodeContext;
@@ -103,7 +103,7 @@ impl ClusterHealth {
             found.push((AlarmKind::NoticesStuck, text, next.to_owned()));
         }
         let now_ms = self.ctx.local().now.at_ms;
-        found.extend(backup::alarm::missing(&State(&*self.ctx.replica().state()), reports, now_ms));
+        found.extend(backup_alarm::missing(&State(&*self.ctx.replica().state()), reports, now_ms));
         found.extend([self.unproven(), self.recovery(), self.stuck()].into_iter().flatten());
         found.extend(self.unconfirmed_restore());
         found.extend(self.unsatisfiable_policy());
