@@ -56,11 +56,11 @@ fn undecodable(error: &prost::DecodeError) -> Status {
 }
 
 /// A message whose type is erased.
-pub(crate) trait Payload: Send + 'static {
+pub(crate) trait OutgoingMessage: Send + 'static {
     fn write(self, to: &mut EncodeBuf<'_>) -> Result<(), Status>;
 }
 
-impl Payload for Bytes {
+impl OutgoingMessage for Bytes {
     fn write(self, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
         to.put_slice(&self);
         Ok(())
@@ -77,7 +77,7 @@ impl<P> UntypedCodec<P> {
     }
 }
 
-impl<P: Payload> Codec for UntypedCodec<P> {
+impl<P: OutgoingMessage> Codec for UntypedCodec<P> {
     type Encode = P;
     type Decode = Bytes;
     type Encoder = Self;
@@ -92,7 +92,7 @@ impl<P: Payload> Codec for UntypedCodec<P> {
     }
 }
 
-impl<P: Payload> Encoder for UntypedCodec<P> {
+impl<P: OutgoingMessage> Encoder for UntypedCodec<P> {
     type Item = P;
     type Error = Status;
 

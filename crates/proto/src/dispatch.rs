@@ -5,7 +5,7 @@
 //! the request and the encoding of the answer are specific to a call. Handlers implement the generated service traits
 //! either way.
 
-use crate::codec::{self, Payload, UntypedCodec};
+use crate::codec::{self, OutgoingMessage, UntypedCodec};
 use prost::Message;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 use std::convert::Infallible;
@@ -155,7 +155,7 @@ impl<M: Message> Encode for M {
     }
 }
 
-impl Payload for ErasedResponse {
+impl OutgoingMessage for ErasedResponse {
     fn write(self, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
         self.0.encode_to(to).map_err(|error| Status::internal(error.to_string()))
     }

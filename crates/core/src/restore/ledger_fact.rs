@@ -52,7 +52,7 @@ pub(super) enum LedgerFact {
         wrapping_generation: u32,
     },
     #[n(4)]
-    Key(#[n(0)] KeyRevocationFact),
+    Key(#[n(0)] KeyLedgerFact),
     #[n(5)]
     Version {
         #[n(0)]
@@ -122,7 +122,7 @@ impl Encodable for LedgerFact {}
 
 /// The ledger's data about a key that has changed since its creation.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(super) struct KeyRevocationFact {
+pub(super) struct KeyLedgerFact {
     #[n(0)]
     pub(super) state: KeyState,
     #[n(1)]
@@ -293,7 +293,7 @@ fn key(key: &KeyRecord) -> Option<LedgerFact> {
     if key.revision <= 1 && key.approvals.is_none() && key.skipped_versions.is_none() {
         return None;
     }
-    Some(LedgerFact::Key(KeyRevocationFact {
+    Some(LedgerFact::Key(KeyLedgerFact {
         state: key.state,
         erased: key.is_erased(),
         last_version: key.next_version() - 1,

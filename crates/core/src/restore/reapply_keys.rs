@@ -3,7 +3,7 @@
 use super::command_rules::ReappliedChange;
 use super::context::RestoreContext;
 use super::ledger::v1::V1KeyOutcome;
-use super::ledger_fact::{KeyRevocationFact, LedgerFact};
+use super::ledger_fact::{KeyLedgerFact, LedgerFact};
 use crate::keys::lifecycle::{KeyState, TransitionTarget};
 use crate::keys::model::{DeletionTimerHold, KeyRecord, RegistrationRecord, UsageLimit};
 use crate::keys::{self, rotation, timers};
@@ -50,11 +50,7 @@ pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, place: &[
 }
 
 /// Whether the key was later purged or erased. Also deducts it from the count of keys missing from the backup.
-fn is_purged(
-    merge: &mut RestoreContext,
-    key: &KeyRecord,
-    later: Option<&KeyRevocationFact>,
-) -> bool {
+fn is_purged(merge: &mut RestoreContext, key: &KeyRecord, later: Option<&KeyLedgerFact>) -> bool {
     let has_tombstone = merge.fact(Table::Tombstones, key.id.bytes()).is_some();
     if let Some(missing) = merge.report.missing_keys.as_mut().filter(|_| !has_tombstone) {
         *missing = missing.saturating_sub(1);
@@ -69,11 +65,7 @@ fn is_purged(
 }
 
 /// Returns the key's state after the restore. Pending deletions are dropped, as they may have been cancelled.
-fn state(
-    merge: &mut RestoreContext,
-    key: &KeyRecord,
-    later: Option<&KeyRevocationFact>,
-) -> KeyState {
+fn state(merge: &mut RestoreContext, key: &KeyRecord, later: Option<&KeyLedgerFact>) -> KeyState {
     use KeyState::{Deactivated, Destroyed, Disabled, Enabled, PendingDeletion};
     // The key left a ring with role bindings, and an unsigned ledger cannot be trusted to name the new ring.
     let has_left_roles =
@@ -105,7 +97,7 @@ fn policies(
     step: &ApplyContext,
     merge: &mut RestoreContext,
     key: &mut KeyRecord,
-    later: &KeyRevocationFact,
+    later: &KeyLedgerFact,
 ) {
     let policy = later.windows.lengthen(&key.policy);
     merge.set(ReappliedChange::KeyPolicies, &mut key.policy, policy);
@@ -188,11 +180,7 @@ fn versions(step: &mut ApplyContext, merge: &mut RestoreContext, key: &KeyRecord
 }
 
 /// Skips the version numbers that lost rotations used or, if no ledger covers them, may have used.
-fn skip_versions(
-    merge: &mut RestoreContext,
-    key: &mut KeyRecord,
-    later: Option<&KeyRevocationFact>,
-) {
+fn skip_versions(merge: &mut RestoreContext, key: &mut KeyRecord, later: Option<&KeyLedgerFact>) {
     let first = key.next_version();
     let possible = (first - 1) + limits::VERSIONS_PER_KEY.saturating_sub(key.version_count());
     let known = later.map_or(0, |later| later.last_version.min(possible));

@@ -27,14 +27,14 @@ pub(crate) struct PeerTracker {
     validator: Arc<PeerValidator>,
     proposer: Arc<Proposer>,
     disputes: RollbackDisputes,
-    nodes: IntroducedNodes,
+    nodes: PeerHandshakeInfo,
     pub(crate) applicants: JoinApplicants,
     pub(crate) failover: FailoverState,
 }
 
 /// What introductions have revealed about other nodes, by node id.
 #[derive(Default)]
-struct IntroducedNodes {
+struct PeerHandshakeInfo {
     /// The member id with which each node last introduced itself. Used only until there is a membership.
     member_ids: Mutex<BTreeMap<u32, u64>>,
     /// Peer addresses learned from introductions and their responses.

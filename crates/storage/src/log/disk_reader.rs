@@ -81,6 +81,6 @@ pub(super) async fn serve_reads(
 
 impl std::fmt::Debug for DiskEntryReader {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Archive")
+        f.write_str("DiskEntryReader")
     }
 }
