@@ -16,6 +16,6 @@ async fn whoever_asks_while_others_wait_shares_the_next_round() {
     drop(running);
     assert!(waiting.await.is_empty());
     cluster.clock.advance_ms(2);
-    let anew = watch.reports(REPORT_TIMEOUT).await;
-    assert_eq!(anew.len(), 3, "what is older than the question is no answer to it");
+    let fresh = watch.reports(REPORT_TIMEOUT).await;
+    assert_eq!(fresh.len(), 3, "a round that began before the request is not reused");
 }

@@ -150,9 +150,9 @@ fn what_was_proven_before_a_restore_is_worthless() {
     prove(&s, COMMANDS, &mut old);
     let machine = &mut s.machine;
     machine.index += 1;
-    let anew =
+    let params =
         ForceNewClusterParams { action: "RestoreBackup", index: machine.index, lineage: [7; 16] };
-    anew.finish(&mut machine.records, &mut machine.digest);
+    params.finish(&mut machine.records, &mut machine.digest);
     machine.view = StateView::load(&machine.records, machine.index);
     assert_eq!(is_done(&mut s, &old[0]), Err(Refusal::NotProven));
     let mut new = [s.admin().proposal(create_key("a"))];

@@ -81,8 +81,8 @@ fn the_last_wish_for_a_node_counts() {
     let members = s.machine.state().members();
     assert_eq!((members.leaving.len(), members.coming.len()), (1, 0));
     // The node rejoins with a new member id.
-    let anew = Member { member: 44, ..member(4) };
-    s.by("olga").send(Command::AddMember(AddMember { member: anew })).unwrap();
+    let replacement = Member { member: 44, ..member(4) };
+    s.by("olga").send(Command::AddMember(AddMember { member: replacement })).unwrap();
     let members = s.machine.state().members();
     assert_eq!((members.leaving.len(), members.coming.len()), (0, 1));
 }

@@ -28,7 +28,7 @@ use tonic::Request;
 use tonic::service::Routes;
 use uuid::Uuid;
 
-use super::stub_replica::{BenchmarkReplica, InMemoryStateMachine};
+use super::in_memory_replica::{BenchmarkReplica, InMemoryStateMachine};
 use crate::cluster::entropy::SeededEntropy;
 use conclave_testkit::{FatalErrorRecorder, ManualClock, SimDisk};
 

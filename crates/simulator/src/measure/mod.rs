@@ -6,9 +6,9 @@
 mod api_calls;
 mod ciphers;
 mod fixture;
+mod in_memory_replica;
 mod state_machine;
 mod storage;
-mod stub_replica;
 
 use std::sync::Arc;
 

@@ -20,7 +20,7 @@ use uuid::Uuid;
 
 use super::BenchmarkMeter;
 use super::fixture::{BenchmarkFixture, entry};
-use super::stub_replica::InMemoryStateMachine;
+use super::in_memory_replica::InMemoryStateMachine;
 
 /// Measures authenticating a token string and authorizing Encrypt, with `bindings` unrelated role bindings.
 pub(super) fn judge(subject: &BenchmarkFixture, bindings: u64, meter: &mut impl BenchmarkMeter) {

@@ -50,11 +50,11 @@ fn read<T: AsRef<[u8]>>(files: &[T]) -> LedgerSet {
 
 fn restore(node: &mut Node, ledgers: &LedgerSet, unknown: LedgerGapPolicy) -> RestoreReport {
     node.index += 1;
-    let anew =
+    let params =
         ForceNewClusterParams { action: "RestoreBackup", index: node.index, lineage: [7; 16] };
-    let mut restore = Restore::new(anew, &node.state(), ledgers, unknown);
+    let mut restore = Restore::new(params, &node.state(), ledgers, unknown);
     while restore.advance(&mut node.records, &mut node.digest) {}
-    anew.finish(&mut node.records, &mut node.digest);
+    params.finish(&mut node.records, &mut node.digest);
     node.view = StateView::load(&node.records, node.index);
     restore.report()
 }

@@ -1,4 +1,4 @@
-//! Tests of the simulated network, with stub members that record what they receive. Each test prints its seed.
+//! Tests of the simulated network, with fake members that record what they receive. Each test prints its seed.
 
 mod calls;
 mod crashes;
@@ -26,7 +26,7 @@ use recording_peer::RecordingPeerHandler;
 const CALL: Duration = Duration::from_secs(1);
 const IDLE: Duration = Duration::from_secs(1);
 
-/// A simulated network with stub nodes attached.
+/// A simulated network with fake nodes attached.
 struct TestNetwork {
     net: SimNet,
     trace: Trace,

@@ -1,4 +1,4 @@
-//! A stub member for the network tests, which records the requests that it receives.
+//! A fake member for the network tests, which records the requests that it receives.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -18,7 +18,7 @@ use futures::stream::BoxStream;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-/// A stub peer handler that records the requests it receives and has configurable responses.
+/// A fake peer handler that records the requests it receives and has configurable responses.
 #[derive(Default)]
 pub(super) struct RecordingPeerHandler {
     heard: Arc<Mutex<ReceivedTraffic>>,

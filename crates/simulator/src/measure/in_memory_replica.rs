@@ -1,4 +1,4 @@
-//! A stub replica for benchmarks, with no peers and no log. Proposals are applied immediately, and a read barrier
+//! An in-memory replica for benchmarks, with no peers and no log. Proposals are applied immediately, and a read barrier
 //! returns the current index. Replication is not measured here.
 
 use std::ops::Bound;
