@@ -1,0 +1,87 @@
+"""The command line: runs each page in a sandbox of its own and sums up the results."""
+
+import argparse
+import json
+import os
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+
+from . import page
+
+CLONE = Path(__file__).resolve().parents[2]
+PAGE_TIMEOUT_S = 600
+
+
+@dataclass(frozen=True)
+class Result:
+    """The outcome of one page. Only the commands that the page shows are counted."""
+
+    passed: bool
+    ran: int = 0
+    substituted: int = 0
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="python3 -m tests.manual", description="Runs the commands of the manual.")
+    parser.add_argument("--bin", required=True, type=Path, help="the conclave binary")
+    parser.add_argument("--examples", type=Path, default=CLONE / "target/debug/examples", help="built SDK examples")
+    parser.add_argument("--jobs", type=int, default=3, help="pages that run at the same time")
+    parser.add_argument("--verbose", action="store_true", help="print every command and its output")
+    parser.add_argument("pages", nargs="*", type=Path, help="default: every tracked page with commands")
+    options = parser.parse_args()
+    if os.geteuid() != 0:
+        parser.error("creating namespaces requires root")
+    for file in [options.bin, *options.pages]:
+        if not file.is_file():
+            parser.error(f"{file} is not a file")
+
+    pages = options.pages or tracked_pages()
+    with ThreadPoolExecutor(options.jobs) as pool:
+        try:
+            results = list(pool.map(lambda path: run_page(path, options), pages))
+        except KeyboardInterrupt:
+            pool.shutdown(cancel_futures=True)
+            return 130
+    failed = sum(not result.passed for result in results)
+    ran, substituted = sum(result.ran for result in results), sum(result.substituted for result in results)
+    print(f"manual: {len(pages)} pages, {failed} failed; {ran} commands ran, {substituted} were substituted")
+    return 1 if failed else 0
+
+
+def tracked_pages() -> list[Path]:
+    """Returns the tracked pages that have commands. Online pages are the slowest, so they come first."""
+    names = subprocess.check_output(["git", "ls-files", "-z", "*.md"], cwd=CLONE, text=True).split("\0")
+    paths = [CLONE / name for name in names if (CLONE / name).is_file()]
+    return sorted((path for path in paths if page.has_commands(path.read_text())), key=lambda it: not is_online(it))
+
+
+def is_online(path: Path) -> bool:
+    return page.environment(path.read_text())[0] == "online"
+
+
+def run_page(path: Path, options: argparse.Namespace) -> Result:
+    """Runs one page and prints its report. All its processes and files vanish with its namespaces."""
+    name = os.path.relpath(path.resolve(), CLONE) if path.resolve().is_relative_to(CLONE) else str(path)
+    command = ["setpriv", "--pdeathsig", "KILL", "unshare", "--mount", "--pid", "--kill-child", "--mount-proc"]
+    command += [] if is_online(path) else ["--net"]
+    command += [str(CLONE / "tests/manual/sandbox.sh"), str(options.bin.resolve()), str(options.examples.resolve())]
+    command += [sys.executable, "-B", "-m", "tests.manual.runner", name, *(["--verbose"] if options.verbose else [])]
+    started = time.monotonic()
+    try:
+        done = subprocess.run(
+            command, cwd=CLONE, input=path.read_text(), capture_output=True, text=True, timeout=PAGE_TIMEOUT_S
+        )
+        result, report = Result(done.returncode == 0, **json.loads(done.stdout or "{}")), done.stderr
+    except subprocess.TimeoutExpired:
+        result, report = Result(False), f"{name}: not finished after {PAGE_TIMEOUT_S} s\n"
+    counts = f"{result.ran} ran, {result.substituted} substituted, {time.monotonic() - started:.1f} s"
+    print(f"{report}{'ok    ' if result.passed else 'FAILED'} {name} ({counts})\n", end="", flush=True)
+    return result
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,44 @@
+#!/usr/bin/env bash
+# Usage: machine.sh NAME [ADDRESS]
+# Sets up the new namespaces of one machine, prints `ready` and keeps them alive. With an address, the machine is
+# a bare simulated host. Without one, it is a disposable copy of the real machine, with the same tools.
+set -euo pipefail
+name=$1 address=${2:-} disk=/run/manual/machines/$1
+
+overlay() {
+    mkdir -p "$disk/upper$1" "$disk/work$1"
+    mount -t overlay -o "lowerdir=$1,upperdir=$disk/upper$1,workdir=$disk/work$1" overlay "$1"
+}
+
+empty() {
+    mount -t tmpfs -o "mode=${2:-755}" "$name" "$1"
+}
+
+overlay /etc
+overlay /var
+cp --remove-destination /run/manual/{hosts,resolv.conf} /etc/
+empty /tmp 1777
+for folder in /mnt /srv /var/lib; do
+    empty $folder
+done
+if [ -n "$address" ]; then
+    empty /root 700
+    for folder in /home /opt /usr/local; do
+        empty $folder
+    done
+    mkdir /usr/local/bin
+    echo "$name" >/proc/sys/kernel/hostname
+    ip link add name eth0 type veth peer name "$name" netns 1
+    ip address add "$address/24" dev eth0
+    ip link set dev eth0 up
+    ip link set dev lo up
+    nsenter --target 1 --net ip link set dev "$name" master bridge0 up
+else
+    overlay /root
+    overlay /usr/local
+    mkdir /tmp/manual
+fi
+
+echo $$ >"$disk/pid"
+echo ready
+exec sleep infinity

@@ -1,0 +1,61 @@
+"""Creates the machines of a page inside its sandbox."""
+
+import os
+import subprocess
+from dataclasses import dataclass
+from pathlib import Path
+
+STAGE = Path("/run/manual")
+CLONE = STAGE / "clone"
+TOOLS = CLONE / "tests/manual"
+WORKSTATION = "admin"
+ADDRESSES = {WORKSTATION: "192.0.2.100"} | {f"kms-{node}": f"192.0.2.{node}" for node in range(1, 5)}
+HOST_PATH = f"{TOOLS}/bin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+COMMON_VARIABLES = {"LANG": "C.UTF-8", "TERM": "xterm", "HOME": "/root", "USER": "root"}
+# Packages run no scripts while they are installed. Node.js 18 warns about servers that have an address but no name.
+NODE_VARIABLES = {"npm_config_ignore_scripts": "true", "NODE_NO_WARNINGS": "1"}
+
+
+@dataclass(frozen=True)
+class Machine:
+    """`enter` is the prefix that runs a command on the machine, and `variables` is that command's environment."""
+
+    enter: list[str]
+    variables: dict[str, str]
+
+
+def workstation(is_online: bool) -> dict[str, Machine]:
+    """Creates a single machine that has the real machine's tools and `conclave` in its PATH."""
+    if not is_online:
+        ip("link set dev lo up")
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith("CONCLAVE")}
+    path = f"{STAGE}/bin:{TOOLS}/bin:{os.environ['PATH']}"
+    variables = inherited | COMMON_VARIABLES | NODE_VARIABLES | {"PATH": path}
+    return {WORKSTATION: Machine(entrance(boot([], WORKSTATION), "/tmp/manual"), variables)}
+
+
+def hosts() -> dict[str, Machine]:
+    """Creates the workstation and four bare hosts, connected by a bridge."""
+    ip("link add name bridge0 up type bridge")
+    names = "".join(f"{address} {name}.example.org {name}\n" for name, address in ADDRESSES.items())
+    (STAGE / "hosts").write_text(f"127.0.0.1 localhost\n{names}")
+    (STAGE / "resolv.conf").write_text("")
+    booting = {name: boot(["--net", "--uts"], name, address) for name, address in ADDRESSES.items()}
+    variables = COMMON_VARIABLES | {"PATH": HOST_PATH}
+    return {name: Machine(entrance(process, "/root"), variables) for name, process in booting.items()}
+
+
+def boot(namespaces: list[str], *arguments: str) -> subprocess.Popen[bytes]:
+    command = ["unshare", "--mount", *namespaces, f"{TOOLS}/machine.sh", *arguments]
+    return subprocess.Popen(command, stdout=subprocess.PIPE, env={"PATH": HOST_PATH})
+
+
+def entrance(machine: subprocess.Popen[bytes], directory: str) -> list[str]:
+    """Waits until the machine is ready, and returns the prefix that runs a command in `directory` there."""
+    if not machine.stdout or machine.stdout.readline() != b"ready\n":
+        raise RuntimeError(f"cannot create a machine: {machine.args!r}")
+    return ["nsenter", f"--target={machine.pid}", "--mount", "--net", "--uts", "env", f"--chdir={directory}"]
+
+
+def ip(arguments: str) -> None:
+    subprocess.run(["ip", *arguments.split()], check=True)

@@ -1,0 +1,88 @@
+"""Runs inside the sandbox: sets up the environment of the page on stdin and plays the page.
+
+Prints the counts to stdout as JSON, and a failure to stderr.
+"""
+
+import json
+import socket
+import sys
+
+from . import machines, page
+from .page import Element, Heading, PageError
+from .session import Session
+
+INSTALL_PAGE = "docs/operations/install.md"
+# `hosts installed` runs the installation up to this heading.
+INSTALLED_AT = "Next steps"
+COMMAND_TIMEOUT_S = 60
+# Online pages download packages and compile programs.
+ONLINE_TIMEOUT_S = 240
+
+
+def main(name: str, *flags: str) -> int:
+    text = sys.stdin.read()
+    kind, arguments = page.environment(text)
+    is_online = kind == "online"
+    available = machines.hosts() if kind == "hosts" else machines.workstation(is_online)
+    session = Session(available, ONLINE_TIMEOUT_S if is_online else COMMAND_TIMEOUT_S, "--verbose" in flags)
+    try:
+        elements = list(page.parse(text))
+        set_up(session, kind, arguments)
+        session.play(name, elements)
+    except PageError as error:
+        print(f"{name}:{error.line}: {error}", file=sys.stderr)
+        return 1
+    finally:
+        print(json.dumps({"ran": session.ran, "substituted": session.substituted}))
+    return 0
+
+
+def set_up(session: Session, kind: str, arguments: str) -> None:
+    match kind, arguments.split(maxsplit=1):
+        case "empty", []:
+            session.check(1, "provide-workspace")
+        case "dev", _:
+            session.check(1, f"provide-workspace; start-dev {arguments}")
+        case "online", _:
+            session.check(1, f"provide-workspace; start-dev --base-port 0 {arguments}")
+            # The first address refuses connections, so the example clients have to fail over.
+            session.check(1, f"CONCLAVE_ADDR=localhost:{closed_port()},$CONCLAVE_ADDR")
+        case "hosts", []:
+            pass
+        case "hosts", ["installed"]:
+            install(session, INSTALLED_AT)
+        case "hosts", ["until", heading]:
+            install(session, heading)
+        case _:
+            raise PageError(1, f"unknown environment `{kind} {arguments}`; see tests/manual/README.md")
+
+
+def closed_port() -> int:
+    """Reserves a port on which nothing listens, for as long as this process lives."""
+    reserved = socket.socket()
+    reserved.bind(("127.0.0.1", 0))
+    port: int = reserved.getsockname()[1]
+    reserved.detach()
+    return port
+
+
+def install(session: Session, heading: str) -> None:
+    """Plays the installation guide up to the heading that starts with `heading`."""
+    try:
+        session.play(INSTALL_PAGE, elements_before(heading))
+    except PageError as error:
+        raise PageError(1, f"set-up failed at {INSTALL_PAGE}:{error.line}: {error}") from error
+    finally:
+        session.ran = session.substituted = 0
+
+
+def elements_before(heading: str) -> list[Element]:
+    elements = list(page.parse((machines.CLONE / INSTALL_PAGE).read_text()))
+    for index, element in enumerate(elements):
+        if isinstance(element, Heading) and element.text.startswith(heading):
+            return elements[:index]
+    raise PageError(1, f"no heading starts with `{heading}`")
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))

@@ -1,0 +1,138 @@
+# shellcheck shell=bash
+# The named steps that every page can use as `<!-- test: NAME ARGUMENTS -->`. They run in the workstation's shell.
+
+# wait-for COMMAND...: retries until the command succeeds.
+wait-for() {
+    local deadline=$((SECONDS + 45)) output
+    until output=$("$@" 2>&1); do
+        if ((SECONDS > deadline)); then
+            printf 'gave up waiting for: %s\n%s\n' "$*" "$output"
+            return 1
+        fi
+        sleep 0.1
+    done
+}
+
+# wait-prints REGEX COMMAND...: retries until the command prints a match, whatever its exit code.
+wait-prints() {
+    wait-for _prints "$@"
+}
+
+_prints() {
+    local output
+    output=$("${@:2}" 2>&1) || true
+    echo "$output"
+    grep -Eq -- "$1" <<<"$output"
+}
+
+# on HOST COMMAND...: runs a command, or a step of this file, as root on a host.
+on() {
+    # shellcheck disable=SC2029 # The arguments are quoted here for the remote shell.
+    ssh "$1" ". /run/manual/clone/tests/manual/steps.sh; set -e; $(printf '%q ' "${@:2}")"
+}
+
+# unseal [FOLDER]: submits shares 1 to 3 until no reachable node is sealed.
+unseal() {
+    local folder=shares
+    [ -d $folder ] || folder=conclave-dev/shares
+    wait-for _try-unseal "${1:-$folder}"
+}
+
+_try-unseal() {
+    local share
+    for share in "$1"/share-{1,2,3}.txt; do
+        # The page may have submitted this share already.
+        conclave operator unseal --share-file "$share" || true
+    done
+    { conclave status -o json || true; } | jq -en 'input | .cluster.quorum and all(.nodes[]; .sealed != true)'
+}
+
+# create-olga: creates the Operator olga and olga.token. `hosts installed` has both already.
+create-olga() {
+    [ ! -e olga.token ] || return 0
+    conclave principal create olga
+    conclave role bind Operator --principal olga
+    conclave token create olga --ttl 90d --token-out olga.token
+}
+
+# kill-node ID: kills a node with SIGKILL.
+kill-node() {
+    if [ -d conclave-dev ]; then
+        kill -KILL "$(cat "conclave-dev/node-$1/pid")"
+    else
+        on "kms-$1" systemctl kill --signal KILL conclave
+        wait-prints '^failed' on "kms-$1" systemctl is-active conclave
+    fi
+}
+
+# set-config HOST SECTION.KEY VALUE: sets a TOML value and restarts the node, which is then sealed.
+set-config() {
+    on "$1" _set-value "${2%.*}" "${2##*.}" "$3"
+    on "$1" systemctl restart conclave
+}
+
+_set-value() {
+    local file=/etc/conclave/conclave.toml
+    grep -qxF "[$1]" $file || printf '\n[%s]\n' "$1" >>$file
+    sed -i -e "/^\[$1\]/,/^\[/{/^$2 *=/d}" -e "/^\[$1\]/a $2 = $3" $file
+}
+
+# prepare-host HOST: installs the binary, the user, the unit and ca.pem, and the node's certificate if pki/ has it.
+# The page provides the configuration and starts the node.
+prepare-host() {
+    local node=pki/node-${1#kms-}
+    scp /usr/local/bin/conclave "$1:/usr/local/bin/"
+    scp deploy/systemd/conclave.service "$1:/etc/systemd/system/"
+    on "$1" systemd-sysusers - <deploy/systemd/conclave.sysusers
+    on "$1" install -D -m 0644 /dev/stdin /etc/conclave/ca.pem <pki/ca.pem
+    if [ -e "$node.pem" ]; then
+        on "$1" install -m 0644 /dev/stdin /etc/conclave/node.pem <"$node.pem"
+        on "$1" install -o conclave -g conclave -m 0400 /dev/stdin /etc/conclave/node.key <"$node.key"
+    fi
+}
+
+# in-background REGEX COMMAND: starts a command line and waits until it prints a match. Sets BACKGROUND_PID, and
+# BACKGROUND_LOG to the file that receives the output.
+in-background() {
+    local deadline=$((SECONDS + 45))
+    BACKGROUND_LOG=$(mktemp)
+    eval "$2 &" >"$BACKGROUND_LOG" 2>&1
+    BACKGROUND_PID=$!
+    until [ -z "$1" ] || grep -Eq -- "$1" "$BACKGROUND_LOG"; do
+        if ! kill -0 $BACKGROUND_PID 2>/dev/null || ((SECONDS > deadline)); then
+            grep -Eq -- "$1" "$BACKGROUND_LOG" && break
+            cat "$BACKGROUND_LOG"
+            return 1
+        fi
+        sleep 0.05
+    done
+    cat "$BACKGROUND_LOG"
+}
+
+# start-dev [OPTION...]: starts or restarts the development cluster and sources its variables.
+start-dev() {
+    in-background '^ready$' "conclave dev $*"
+    # shellcheck source=/dev/null
+    . conclave-dev/env
+}
+
+# The remaining functions serve the environments and stand_ins.py.
+
+# Creates a checkout in which deploy/ and proto/ are writable.
+copy-clone() {
+    mkdir -p "$1"
+    cp -r /run/manual/clone/{deploy,proto} "$1"
+    ln -s /run/manual/clone/{Cargo.toml,crates,docs,tests} "$1"
+}
+
+provide-release() {
+    mkdir -p target/release
+    ln -sf /run/manual/bin/conclave target/release/conclave
+}
+
+# The working directory is a built checkout, and also has a checkout in conclave/.
+provide-workspace() {
+    copy-clone .
+    copy-clone conclave
+    provide-release
+}
