@@ -36,14 +36,14 @@ algorithms! {
         kind: KeyKind::Aead,
         summary: "encrypts",
         generated_len: 32,
-        imported: ImportedLen::OneOf(&[16, 24, 32], "an AES key has 16, 24 or 32 bytes"),
+        imported: ImportedLen::OneOf(&[16, 24, 32], "an AES key must have 16, 24 or 32 bytes"),
         since: 1,
     },
     /// Opaque bytes, such as a password or another system's key, that Conclave only stores and exports.
     Secret = 2 => AlgorithmSpec {
         name: "secret",
         kind: KeyKind::Secret,
-        summary: "is only kept, and exportable",
+        summary: "is only stored and exported",
         generated_len: 32,
         imported: ImportedLen::UpTo(MAX_SECRET),
         since: 5,

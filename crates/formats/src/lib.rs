@@ -1,7 +1,8 @@
-//! Text and byte formats shared by server and clients: shares, tokens, ciphertexts, streams, names.
+//! Text and byte formats shared by server and clients: shares, tokens, ciphertexts, streams, names, and the
+//! readers for what people save ([`text`]) and type ([`values`]).
 //!
 //! No decoder panics: any input yields a value or one of a closed set of errors. The crate deliberately has no ciphers,
-//! entropy, clocks, or I/O other than reading from a caller's [`std::io::Read`]. Secrets (share bytes, token secrets)
+//! entropy or clocks, and its only I/O is reading the input that a caller names. Secrets (share bytes, token secrets)
 //! are encoded only by the constant-time codec in the `base32` module.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
@@ -9,7 +10,6 @@
 mod algorithm;
 mod base32;
 mod error_reason;
-mod name_suggestion;
 mod share_header;
 mod share_line_checksum;
 mod stack_wipe;
@@ -22,9 +22,11 @@ pub mod names;
 pub mod share_text;
 pub mod stream;
 pub mod stream_chunks;
+pub mod text;
 pub mod token;
+pub mod values;
 
 pub use algorithm::{Algorithm, AlgorithmSpec, ImportedLen, KeyKind};
 pub use error_reason::Reason;
-pub use name_suggestion::nearest;
+pub use values::name::nearest;
 pub use stack_wipe::wiping_stack;

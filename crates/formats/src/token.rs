@@ -9,6 +9,7 @@ use uuid::Uuid;
 use zeroize::Zeroizing;
 
 use crate::base32::{self, Base32Error};
+use crate::text::{InputError, InputText, find_marker, unwrap_base64, unwrap_fixed};
 
 /// First characters of a token.
 pub const PREFIX: &str = "cnclv_";
@@ -29,22 +30,25 @@ pub struct Token {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     /// The string does not start with the token prefix.
-    #[error("this is not a Conclave token; a token begins with `cnclv_`")]
+    #[error("not a Conclave token; tokens begin with `cnclv_`")]
     Prefix,
     /// The token has the wrong length.
     #[error(
-        "the token has {found} characters after `cnclv_`, a token has {CHARACTERS}; copy it whole"
+        "the token has {found} characters after `cnclv_` instead of {CHARACTERS}; copy the whole token"
     )]
     Length {
         /// The number of characters after the prefix.
         found: usize,
     },
     /// The token contains a character outside the base32 alphabet.
-    #[error("the token has a character that is not used; allowed are a to z and 2 to 7")]
+    #[error("the token has an invalid character; tokens use only a to z and 2 to 7")]
     Character,
     /// The token's checksum does not match.
     #[error("the token is damaged; copy it again from where it was issued")]
     Check,
+    /// The text does not hold exactly one token.
+    #[error(transparent)]
+    Input(#[from] InputError),
 }
 
 impl Token {
@@ -95,6 +99,75 @@ impl Token {
         boxed.copy_from_slice(secret);
         Ok(Token { token_id: Uuid::from_bytes(*id), secret: boxed })
     }
+
+    /// Reads the one token in a saved or pasted text. The same token may appear several times.
+    pub fn find(input: &InputText) -> Result<Token, TokenError> {
+        input.parse(in_text)?.ok_or_else(|| input.missing("token").into())
+    }
+}
+
+fn in_text(mut text: &str) -> Result<Option<Token>, TokenError> {
+    let mut found: Option<Token> = None;
+    while let Some(rest) = find_marker(text, PREFIX).and_then(|marker| text.get(marker.end..)) {
+        text = rest;
+        let body = unwrap_fixed(rest, CHARACTERS, char::is_alphanumeric);
+        // The text around the token may mention the prefix.
+        if body.is_empty() {
+            continue;
+        }
+        let token = Token::parse(&Zeroizing::new([PREFIX, &body].concat()))?;
+        if found.is_some_and(|other| other.token_id != token.token_id) {
+            return Err(InputError::Several { what: "token" }.into());
+        }
+        found = Some(token);
+    }
+    Ok(found)
+}
+
+/// Reads the one API token or JWT in a saved or pasted text, and returns it as it is sent after `Bearer`.
+pub fn find_bearer(input: &InputText) -> Result<Zeroizing<String>, TokenError> {
+    match input.parse(jwt)? {
+        Some(jwt) => Ok(jwt),
+        None => Token::find(input).map(|token| token.encode()),
+    }
+}
+
+/// Finds a JWT: three parts, of which the first is JSON in base64. The nodes verify it.
+fn jwt(text: &str) -> Result<Option<Zeroizing<String>>, InputError> {
+    const START: &str = "eyJ";
+    let Some(start) = text.find(START) else { return Ok(None) };
+    let is_complete = |jwt: &str| jwt.split('.').filter(|part| !part.is_empty()).count() >= 3;
+    let mut found = unwrap_base64(text, start, ".", is_complete);
+    // A sentence may end after the JWT.
+    let length = found.payload.trim_end_matches('.').len();
+    found.payload.truncate(length);
+    if text.get(found.end..).is_some_and(|rest| rest.contains(START)) {
+        return Err(InputError::Several { what: "JWT" });
+    }
+    match found.payload.split('.').count() {
+        3 => Ok(Some(found.payload)),
+        _ if text.contains(PREFIX) => Ok(None),
+        _ => Err(InputError::Damaged { what: "JWT" }),
+    }
+}
+
+/// Reads a Standard Webhooks secret, `whsec_…`. It has no checksum, so any doubt about its end is an error.
+pub fn find_webhook_secret(input: &InputText) -> Result<Zeroizing<String>, InputError> {
+    const WHAT: &str = "webhook secret (whsec_…)";
+    const START: &str = "whsec_";
+    input.parse(|text| {
+        let start = text.find(START).ok_or_else(|| input.missing(WHAT))? + START.len();
+        // A secret has at least 24 bytes.
+        let is_complete = |base64: &str| base64.len() >= 32 && base64.len().is_multiple_of(4);
+        let found = unwrap_base64(text, start, "", is_complete);
+        if text.get(found.end..).is_some_and(|rest| rest.contains(START)) {
+            return Err(InputError::Several { what: WHAT });
+        }
+        match found.is_ambiguous && !found.payload.ends_with('=') {
+            true => Err(InputError::UnclearEnd { what: WHAT }),
+            false => Ok(Zeroizing::new([START, &found.payload].concat())),
+        }
+    })
 }
 
 impl fmt::Debug for Token {

@@ -15,11 +15,16 @@
 //! The first 38 bytes are the header; all of it is authenticated. The text form is `conclave:v1:`
 //! and the whole envelope in base64url (RFC 4648 section 5) without padding.
 
+mod search;
+
 use data_encoding::BASE64URL_NOPAD;
 use uuid::Uuid;
 
 use crate::Algorithm;
 use crate::limits::{HEADER_LEN, MAX_ENVELOPE, NONCE_LEN, TAG_LEN};
+use crate::text::InputError;
+
+pub use search::{MAX_SAVED_LEN, find};
 
 /// First bytes of a binary envelope.
 pub const MAGIC: [u8; 4] = *b"CNCL";
@@ -48,20 +53,20 @@ pub struct Envelope {
 pub enum EnvelopeError {
     /// The input does not start with the magic bytes or the text prefix.
     #[error(
-        "this is not a Conclave ciphertext; the text form begins with `conclave:v1:`, the binary form with `CNCL`"
+        "not a Conclave ciphertext, which begins with `conclave:v1:` (text), `Q05D` (base64) or `CNC` (binary)"
     )]
     NotACiphertext,
     /// The envelope is truncated.
-    #[error("the ciphertext is cut off; copy it whole")]
+    #[error("the ciphertext is truncated; copy all of it")]
     CutOff,
     /// The input is longer than any envelope that one `Encrypt` call can produce.
     #[error(
-        "the ciphertext is longer than {MAX_ENVELOPE} bytes, the most that one call takes; larger data is encrypted as a stream"
+        "the ciphertext is longer than {MAX_ENVELOPE} bytes, the limit for one call; larger data is encrypted as a stream"
     )]
     TooLong,
     /// A format version that this program does not know.
     #[error(
-        "the ciphertext has format version {found}, known is {FORMAT_VERSION}; use a newer release of Conclave"
+        "the ciphertext has the unknown format version {found}; use a newer release of Conclave"
     )]
     FormatVersion {
         /// The version in the ciphertext.
@@ -69,7 +74,7 @@ pub enum EnvelopeError {
     },
     /// An algorithm number that this program does not know.
     #[error(
-        "the ciphertext has algorithm number {found}, which is not known; use a newer release of Conclave"
+        "the ciphertext has the unknown algorithm number {found}; use a newer release of Conclave"
     )]
     Algorithm {
         /// The number in the ciphertext.
@@ -77,9 +82,22 @@ pub enum EnvelopeError {
     },
     /// The text form is not base64url.
     #[error(
-        "the ciphertext has characters that are not base64url (A-Z a-z 0-9 - _); copy it whole and unchanged"
+        "the ciphertext is not valid base64; copy all of it, unchanged"
     )]
     Base64,
+    /// The input is an encrypted stream, which only a client can decrypt.
+    #[error(
+        "this is an encrypted stream, not a single ciphertext; pass the binary file to `conclave decrypt` or to the SDK's `decrypt_stream`"
+    )]
+    Stream,
+    /// A binary ciphertext was converted to another character encoding.
+    #[error(
+        "a binary ciphertext was saved as text, as PowerShell's `>` does, and cannot be recovered; encrypt the data again with --out"
+    )]
+    SavedAsText,
+    /// The text does not hold exactly one ciphertext.
+    #[error(transparent)]
+    Input(#[from] InputError),
 }
 
 impl Envelope {

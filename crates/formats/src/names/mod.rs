@@ -13,56 +13,56 @@ use crate::limits::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
     /// The alias has an invalid character or length.
-    #[error("an alias has {MIN_ALIAS} to {MAX_ALIAS} characters out of A-Z a-z 0-9 _ -")]
+    #[error("an alias must have {MIN_ALIAS} to {MAX_ALIAS} characters from A-Z a-z 0-9 _ -")]
     Alias,
     /// An alias that is a UUID.
     #[error(
-        "an alias must not read as a UUID, since it would be taken for a key id; choose another"
+        "an alias must not look like a UUID, which would be mistaken for a key ID"
     )]
     AliasIsUuid,
     /// The principal name has an invalid character or length.
     #[error(
-        "the name of a principal has 1 to {MAX_PRINCIPAL_NAME} characters out of a-z 0-9 . _ @ - (lower case only, so that no second spelling exists)"
+        "a principal name must have 1 to {MAX_PRINCIPAL_NAME} characters from a-z 0-9 . _ @ - (lower case only)"
     )]
     PrincipalName,
     /// The cluster name has an invalid character or length.
     #[error(
-        "the name of a cluster has 1 to {MAX_CLUSTER_NAME} characters out of a-z 0-9 - and begins with a letter or digit"
+        "a cluster name must have 1 to {MAX_CLUSTER_NAME} characters from a-z 0-9 - and begin with a letter or digit"
     )]
     ClusterName,
     /// The instance or key ring name has an invalid character or length, or is a UUID.
     #[error(
-        "the name of an instance or key ring has {MIN_ALIAS} to {MAX_CLUSTER_NAME} characters out of a-z 0-9 -, begins with a letter or digit and is no UUID"
+        "an instance or key ring name must have {MIN_ALIAS} to {MAX_CLUSTER_NAME} characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID"
     )]
     GroupName,
     /// A resource that is empty or too long.
-    #[error("a resource has 1 to {MAX_RESOURCE} bytes")]
+    #[error("a resource name must have 1 to {MAX_RESOURCE} bytes")]
     Resource,
     /// A description that is too long.
-    #[error("a description has at most {MAX_DESCRIPTION} characters")]
+    #[error("a description must have at most {MAX_DESCRIPTION} characters")]
     Description,
     /// Too many labels.
-    #[error("a key has at most {MAX_LABELS} labels; remove one first")]
+    #[error("a key can have at most {MAX_LABELS} labels; remove one first")]
     LabelCount,
     /// The label key has an invalid character or length.
-    #[error("the key of a label has 1 to {MAX_LABEL_KEY} characters out of A-Z a-z 0-9 . _ / -")]
+    #[error("a label name must have 1 to {MAX_LABEL_KEY} characters from A-Z a-z 0-9 . _ / -")]
     LabelKey,
     /// A label value that is too long.
-    #[error("the value of a label has at most {MAX_LABEL_VALUE} characters")]
+    #[error("a label value must have at most {MAX_LABEL_VALUE} characters")]
     LabelValue,
     /// A free-form string contains an invisible character; see [`is_hidden`].
     #[error(
-        "U+{code:04X} cannot be seen, or changes how the text around it reads; leave it out", code = u32::from(*.0)
+        "U+{code:04X} is an invisible or text-reordering character; remove it", code = u32::from(*.0)
     )]
     Hidden(char),
     /// The email address is malformed.
     #[error(
-        "a mail address looks like name@example.org, without spaces or other special characters; it has at most {MAX_MAIL} characters"
+        "an email address must look like name@example.org, with at most {MAX_MAIL} characters and no spaces"
     )]
     Mail,
     /// The certificate's SAN URI is malformed.
     #[error(
-        "a certificate names its holder as `conclave://CLUSTER/node/N`, `conclave://CLUSTER/operator/NAME` or `conclave://CLUSTER/principal/NAME`"
+        "a certificate must name its holder as `conclave://CLUSTER/node/N`, `conclave://CLUSTER/operator/NAME` or `conclave://CLUSTER/principal/NAME`"
     )]
     CertName,
 }

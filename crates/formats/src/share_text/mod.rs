@@ -10,12 +10,13 @@
 //! The example is the test vector in `tests/vectors/share-text.txt` and unseals nothing. The numbered lines hold the 33
 //! bytes of the share (x, then y) and four bytes of a BLAKE3 digest over the header and the share: 37 bytes in exactly
 //! 60 characters. The last two characters of each line are a checksum over the line, its number and ten bits of a
-//! digest of the header (see the `line_check` module). They always detect one or two wrong characters, transposed
+//! digest of the header (see the `share_line_checksum` module). They always detect one or two wrong characters, transposed
 //! characters and swapped lines. A wrong header is missed with probability 2^-32.
 
 pub(crate) mod error;
+mod search;
 
-use crate::limits::{MAX_SHARE_TEXT, MAX_SHARES, SHARE_LEN};
+use crate::limits::{MAX_SHARE_TEXT, SHARE_LEN};
 use crate::{base32, share_line_checksum, wiping_stack};
 
 use std::fmt;
@@ -24,32 +25,13 @@ use zeroize::Zeroizing;
 
 pub use crate::share_header::ShareHeader;
 use error::LINES;
-pub use error::ShareTextError;
+pub use error::{ShareTextError, SharesTextError};
 
 /// A share with its header, for the text format that custodians keep. Zeroized on drop. It cannot be cloned or
 /// compared, and only [`ShareText::encode`] reveals it as a string.
 pub struct ShareText {
     header: ShareHeader,
     bytes: Zeroizing<Vec<u8>>,
-}
-
-/// An error from parsing a string that contains several shares.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum SharesTextError {
-    /// There is no share in the text.
-    #[error("there is no share in the text; a share begins with `conclave-share-v1`")]
-    Empty,
-    /// More shares than a root key can have.
-    #[error("there are more than {MAX_SHARES} shares in the text")]
-    TooMany,
-    /// One share is damaged.
-    #[error("share {position} of the text: {error}")]
-    Share {
-        /// The position of the damaged share in the input, starting at 1.
-        position: usize,
-        /// The error from parsing that share.
-        error: ShareTextError,
-    },
 }
 
 /// Base32 characters of a line without its check characters.
@@ -124,22 +106,6 @@ impl ShareText {
         let (header, lines) = header_and_lines(text)?;
         read_lines(&header.line(), &lines).map(drop)
     }
-
-    /// Parses several shares from one string. Each starts with its header line; empty lines between and inside shares
-    /// are ignored.
-    pub fn parse_many(text: &str) -> Result<Vec<ShareText>, SharesTextError> {
-        let mut shares = Vec::new();
-        for part in split_shares(text) {
-            let position = shares.len() + 1;
-            if position > usize::from(MAX_SHARES) {
-                return Err(SharesTextError::TooMany);
-            }
-            let share = ShareText::parse(part)
-                .map_err(|error| SharesTextError::Share { position, error })?;
-            shares.push(share);
-        }
-        if shares.is_empty() { Err(SharesTextError::Empty) } else { Ok(shares) }
-    }
 }
 
 impl fmt::Debug for ShareText {
@@ -155,23 +121,6 @@ fn header_and_lines(text: &str) -> Result<(ShareHeader, Vec<&str>), ShareTextErr
     let mut lines = text.lines().map(str::trim_ascii).filter(|line| !line.is_empty());
     let header = ShareHeader::parse(lines.next().unwrap_or_default())?;
     Ok((header, lines.collect()))
-}
-
-/// Splits the input into one part per share, starting a new part at each unnumbered (header) line.
-fn split_shares(text: &str) -> Vec<&str> {
-    let mut starts = Vec::new();
-    let mut position = 0;
-    for line in text.split_inclusive('\n') {
-        let content = line.trim_ascii();
-        let numbered = content.starts_with(|c: char| c.is_ascii_digit());
-        if !content.is_empty() && (!numbered || starts.is_empty()) {
-            starts.push(position);
-        }
-        position += line.len();
-    }
-    let ends = starts.iter().skip(1).copied().chain([text.len()]);
-    // Each offset follows a newline or is at an end of the string, so it is a character boundary.
-    starts.iter().zip(ends).filter_map(|(start, end)| text.get(*start..end)).collect()
 }
 
 /// Verifies the checksum of each line, and returns the data symbols of all lines.

@@ -164,19 +164,19 @@ fn several_shares_are_read_from_one_text() {
     let (one, two) = (share(1, 9).encode(), share(2, 3).encode());
     for between in ["", "\n", "\n\n \r\n"] {
         let both = format!("\n{}{between}{}\n", one.as_str(), two.as_str());
-        let read = ShareText::parse_many(&both).unwrap();
+        let read = ShareText::find_all(&both.as_str().into()).unwrap();
         let indexes: Vec<u8> = read.iter().map(|share| share.header().index).collect();
         assert_eq!(indexes, [1, 2]);
     }
     let damaged = format!("{}\n{}", one.as_str(), with_line(2, "02 A"));
     let error = ShareTextError::LineLength { line: 2 };
     assert_eq!(
-        ShareText::parse_many(&damaged).unwrap_err(),
+        ShareText::find_all(&damaged.as_str().into()).unwrap_err(),
         SharesTextError::Share { position: 2, error }
     );
-    assert_eq!(ShareText::parse_many(" \n").unwrap_err(), SharesTextError::Empty);
+    assert_eq!(ShareText::find_all(&" \n".into()).unwrap_err(), SharesTextError::Unreadable(crate::text::InputError::Empty));
     let many = one.repeat(256);
-    assert_eq!(ShareText::parse_many(&many).unwrap_err(), SharesTextError::TooMany);
+    assert_eq!(ShareText::find_all(&many.as_str().into()).unwrap_err(), SharesTextError::TooMany);
 }
 
 #[test]
@@ -210,9 +210,9 @@ proptest! {
     #[test]
     fn any_text_is_answered(text in "\\PC{0,300}", lines in "(0[1-3] [A-Z2-7 ]{0,30}\r?\n){0,4}") {
         let _ = ShareText::parse(&text);
-        let _ = ShareText::parse_many(&text);
+        let _ = ShareText::find_one(&text);
         let framed = format!("conclave-share-v1 00000000 epoch 0 index 1 of 1 need 1\n{lines}");
         let _ = ShareText::parse(&framed);
-        let _ = ShareText::parse_many(&(framed.clone() + &text));
+        let _ = ShareText::find_one(&(framed.clone() + &text));
     }
 }

@@ -1,0 +1,61 @@
+//! The error of the text reader. It is `Copy`, so it cannot hold any of the input.
+
+/// Why a text could not be read. The message continues a sentence that names the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+#[allow(missing_docs, reason = "the messages describe the variants")]
+pub enum InputError {
+    #[error("the input is empty")]
+    Empty,
+    #[error("no {what} was found")]
+    Missing { what: &'static str },
+    #[error("more than one {what} was found; keep only one")]
+    Several { what: &'static str },
+    #[error("the {what} is damaged or incomplete; copy it again from the original")]
+    Damaged { what: &'static str },
+    #[error("it is unclear where the {what} ends; put it on one line, with no text after it")]
+    UnclearEnd { what: &'static str },
+    #[error("no {what} was found: the input is binary data, not text")]
+    Binary { what: &'static str },
+    #[error("the input looks like DER or PKCS #12; convert it to PEM with openssl")]
+    Der,
+    #[error("the input is a word processor document; save it as plain text")]
+    Document,
+    #[error("the input is encoded in base64 a second time; decode it with `base64 -d`")]
+    Base64,
+    #[error("the input is encrypted with age; decrypt it with `age -d -i KEY`")]
+    AgeEncrypted,
+    #[error("the private key is protected by a passphrase; decrypt it with `openssl pkey`")]
+    EncryptedKey,
+    #[error("line {line} has a character in an unknown encoding; save the text as UTF-8")]
+    NotUnicode { line: usize },
+    #[error("line {line}: {problem}")]
+    Line { line: usize, problem: &'static str },
+    #[error("line {line}, column {column}: {problem}")]
+    Position { line: usize, column: usize, problem: &'static str },
+}
+
+/// The base64 of the first bytes of a PEM file, a token, and a share or ciphertext, as `kubectl get secret` shows them.
+const BASE64_STARTS: [&str; 3] = ["LS0tLS1CRUdJT", "Y25jbHZf", "Y29uY2xhdm"];
+
+impl InputError {
+    /// Explains why `text` has no `what`.
+    pub(crate) fn missing(text: &str, what: &'static str) -> Self {
+        let text = text.trim();
+        let is_binary = || text.chars().any(|c| c.is_control() && !c.is_whitespace() && c != '\x1b');
+        if text.is_empty() {
+            Self::Empty
+        } else if text.starts_with("age-encryption.org/") || text.contains("BEGIN AGE ENCRYPTED") {
+            Self::AgeEncrypted
+        } else if text.starts_with("{\\rtf") || text.starts_with("PK\x03\x04") {
+            Self::Document
+        } else if BASE64_STARTS.iter().any(|start| text.starts_with(start)) {
+            Self::Base64
+        } else if is_binary() {
+            // A DER structure begins with the tag of a SEQUENCE, 0x30.
+            if text.starts_with('0') { Self::Der } else { Self::Binary { what } }
+        } else {
+            Self::Missing { what }
+        }
+    }
+}

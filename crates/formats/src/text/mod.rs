@@ -1,0 +1,118 @@
+//! The one reader for text that people save, paste or type: shares, tokens, ciphertexts, PEM, JSON and TOML.
+//!
+//! It undoes what editors, shells, mail and chat do to text. Plaintext and key material never pass through it.
+//!
+//! Any such text may be secret, if only because somebody named the wrong file. [`InputText`] therefore has no `Display`
+//! and gives its content only to parsers whose error type is `Copy + 'static`. Such an error cannot own or borrow a
+//! string, so the message of a third-party parser, which may quote its input, cannot reach the user.
+
+mod encoding;
+mod error;
+mod file;
+mod pasted;
+mod pem;
+mod redact;
+mod structured;
+mod wrapped;
+
+use std::fmt;
+
+use zeroize::Zeroizing;
+
+pub use error::InputError;
+pub use file::{FileError, read_bytes};
+pub use pasted::typed;
+pub use pem::{Der, PRIVATE_KEY_LABELS};
+pub use redact::redact;
+pub use structured::Syntax;
+pub use wrapped::{find_marker, unwrap_fixed};
+pub(crate) use wrapped::{Unwrapped, unwrap_base64};
+
+/// Decoded text with `\n` line ends, which may be secret. Zeroized on drop.
+pub struct InputText {
+    text: Zeroizing<String>,
+    /// The first line that was not valid Unicode, and was read as Windows-1252.
+    guessed_line: Option<usize>,
+}
+
+impl InputText {
+    /// Decodes UTF-8, UTF-16 or UTF-32, with or without a byte order mark, and with any line ends.
+    pub fn decode(bytes: &[u8]) -> Self {
+        let (text, guessed_line) = encoding::decode(bytes);
+        Self { text, guessed_line }
+    }
+
+    /// Parses the text with its characters unchanged. For passwords, and for files that programs write.
+    pub fn parse_exact<T, E: Copy + 'static>(
+        &self,
+        parser: impl FnOnce(&str) -> Result<T, E>,
+    ) -> Result<T, E> {
+        parser(&self.text)
+    }
+
+    /// Parses an ASCII payload. The parser sees trimmed lines with their original numbers, ASCII spaces, dashes and
+    /// quotes, and no invisible characters, mail quoting, code fences or `#` comments.
+    pub fn parse<T, E: Copy + 'static>(
+        &self,
+        parser: impl FnOnce(&str) -> Result<T, E>,
+    ) -> Result<T, E> {
+        parser(&pasted::clean(&self.text))
+    }
+
+    /// Parses JSON or TOML. If the exact text does not parse, the characters outside strings are repaired and the parser
+    /// runs again. The contents of strings never change.
+    pub fn parse_structured<T>(
+        &self,
+        syntax: Syntax,
+        parser: impl Fn(&str) -> Result<T, InputError>,
+    ) -> Result<T, InputError> {
+        if self.guessed_line.is_none()
+            && let Ok(parsed) = parser(&self.text)
+        {
+            return Ok(parsed);
+        }
+        parser(&structured::repair(&self.text, syntax, self.guessed_line.is_some())?)
+    }
+
+    /// Parses a JSON object whose meaningful strings are ASCII without spaces, such as a key set. The object may have text
+    /// around it, and may be wrapped in the middle of a string.
+    pub fn parse_json_document<T>(
+        &self,
+        parser: impl FnOnce(&str) -> Result<T, InputError>,
+    ) -> Result<T, InputError> {
+        let object = structured::json_object(&self.text);
+        parser(&object.ok_or_else(|| self.missing("JSON object"))?)
+    }
+
+    /// Returns a password or similar opaque secret: one line, without the whitespace around it.
+    pub fn password(&self) -> Result<Zeroizing<String>, InputError> {
+        if let Some(line) = self.guessed_line {
+            return Err(InputError::NotUnicode { line });
+        }
+        match self.text.trim() {
+            "" => Err(InputError::Empty),
+            text if text.contains('\n') => Err(InputError::Several { what: "line" }),
+            text => Ok(Zeroizing::new(text.to_owned())),
+        }
+    }
+
+    /// Explains why the text has no `what`, such as "token".
+    pub fn missing(&self, what: &'static str) -> InputError {
+        InputError::missing(&self.text, what)
+    }
+}
+
+impl From<&str> for InputText {
+    fn from(text: &str) -> Self {
+        Self::decode(text.as_bytes())
+    }
+}
+
+impl fmt::Debug for InputText {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("InputText").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests;

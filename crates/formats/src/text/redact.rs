@@ -1,0 +1,48 @@
+//! Removes recognisable secrets from messages. People put a secret where a path or a name belongs, and errors quote those.
+
+use std::borrow::Cow;
+
+/// The text that replaces a secret.
+const REDACTED: &str = "[secret not shown]";
+/// The prefixes of one-word secrets: API tokens, JWTs, webhook secrets and age identities.
+const PREFIXES: [&str; 4] = ["cnclv_", "eyJ", "whsec_", "AGE-SECRET-KEY-"];
+/// A shorter word is a mention of a prefix, not a secret.
+const MIN_SECRET_CHARS: usize = 24;
+/// The most characters that a share's three lines span, with generous whitespace.
+const SHARE_LINES_CHARS: usize = 120;
+
+/// Replaces tokens, webhook secrets, private keys and shares in `message`.
+pub fn redact(message: &str) -> Cow<'_, str> {
+    let mut redacted = String::new();
+    let mut copied = 0;
+    for (at, _) in message.char_indices() {
+        if at >= copied
+            && let Some(length) = secret_length(&message[at..])
+        {
+            redacted.push_str(&message[copied..at]);
+            redacted.push_str(REDACTED);
+            copied = at + length;
+        }
+    }
+    if copied == 0 { Cow::Borrowed(message) } else { Cow::Owned(redacted + &message[copied..]) }
+}
+
+/// Returns the length of the secret with which `text` begins, if it does.
+fn secret_length(text: &str) -> Option<usize> {
+    let is_base64 = |c: char| c.is_ascii_alphanumeric() || "+/=".contains(c);
+    let run = |allowed: &dyn Fn(char) -> bool| text.find(|c| !allowed(c)).unwrap_or(text.len());
+    if PREFIXES.iter().any(|prefix| text.starts_with(prefix)) {
+        let length = run(&|c| is_base64(c) || "-_.".contains(c));
+        return (length >= MIN_SECRET_CHARS).then_some(length);
+    }
+    if let Some(body) = text.strip_prefix("PRIVATE KEY-----") {
+        let body = body.trim_start_matches([' ', '\n', '\r', '\\']);
+        let has_body = body.chars().take_while(|c| is_base64(*c)).count() >= MIN_SECRET_CHARS;
+        return has_body.then(|| text.find("-----END").unwrap_or(text.len()));
+    }
+    // The numbered lines of a share: "01", then groups of five base32 characters.
+    let groups = text.strip_prefix("01 ")?.as_bytes().get(..12)?;
+    let is_symbol = |c: &u8| c.is_ascii_uppercase() || (b'2'..=b'7').contains(c);
+    let is_share = groups.chunks(6).all(|group| group[..5].iter().all(is_symbol) && group[5] == b' ');
+    is_share.then(|| run(&|c| c.is_ascii_alphanumeric() || " \n\r\\".contains(c)).min(SHARE_LINES_CHARS))
+}

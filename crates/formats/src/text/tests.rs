@@ -1,0 +1,106 @@
+use super::*;
+use crate::token::find_webhook_secret;
+
+const PEM: &str = "-----BEGIN CERTIFICATE-----\nAAEC\nAwQ=\n-----END CERTIFICATE-----\n";
+
+fn exact(bytes: &[u8]) -> String {
+    InputText::decode(bytes).parse_exact(|text| Ok::<_, ()>(text.to_owned())).unwrap()
+}
+
+fn repaired(bytes: &[u8], syntax: Syntax) -> Result<String, InputError> {
+    let input = InputText::decode(bytes);
+    structured::repair(&input.text, syntax, input.guessed_line.is_some()).map(|it| it.to_string())
+}
+
+#[test]
+fn decoding_changes_only_the_encoding_and_the_line_ends() {
+    let text = "pä ss\u{a0}–\u{200b}😀\r\nb\rc\n";
+    let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for bytes in [text.as_bytes(), &utf16, &[&[0xff, 0xfe], &utf16[..]].concat()] {
+        assert_eq!(exact(bytes), "pä ss\u{a0}–\u{200b}😀\nb\nc\n");
+    }
+}
+
+#[test]
+fn a_password_is_not_normalised_and_not_guessed() {
+    let password = |bytes: &[u8]| InputText::decode(bytes).password().map(|it| it.to_string());
+    assert_eq!(password("\u{feff}> “a–b”\r\n".as_bytes()).unwrap(), "> “a–b”");
+    assert_eq!(password(b"p\xe4ss"), Err(InputError::NotUnicode { line: 1 }));
+    assert_eq!(password(b"a\nb"), Err(InputError::Several { what: "line" }));
+}
+
+#[test]
+fn the_contents_of_strings_never_change() {
+    let pasted = "> a\u{a0}=\u{a0}“x – y” # it’s\n> b = \"“q”\u{a0}\\\"\"\n";
+    let meant = "a = \"x – y\" # it's\nb = \"“q”\u{a0}\\\"\"\n";
+    assert_eq!(repaired(pasted.as_bytes(), Syntax::Toml).unwrap(), meant);
+    assert!(repaired(b"# Gr\xfc\xdfe\na = 1", Syntax::Toml).is_ok());
+    let guessed = repaired(b"# Gr\xfc\xdfe\na = \"\xfc\"", Syntax::Toml);
+    assert_eq!(guessed, Err(InputError::NotUnicode { line: 2 }));
+}
+
+#[test]
+fn a_certificate_that_is_commented_out_is_not_read() {
+    let other = PEM.replace("AAEC", "BQYH");
+    for disabled in [format!("#{other}"), other.lines().map(|it| format!("# {it}\n")).collect()] {
+        let input = InputText::from(&*format!("{disabled}{PEM}"));
+        assert_eq!(input.certificates().unwrap(), [[0, 1, 2, 3, 4]]);
+    }
+}
+
+#[test]
+fn an_unreadable_input_is_diagnosed() {
+    let what = "PEM private key";
+    let key = PEM.replace("CERTIFICATE", "PRIVATE KEY");
+    for (text, error) in [
+        (" \n", InputError::Empty),
+        (PEM, InputError::Missing { what }),
+        (&key[..40], InputError::Damaged { what }),
+        (&format!("{}{key}", &key[..33]), InputError::Damaged { what }),
+        (&key.replace("AAEC", "AA*C"), InputError::Damaged { what }),
+        (&key.replace("PRIVATE", "ENCRYPTED PRIVATE"), InputError::EncryptedKey),
+        (&key.replace("AAEC", "Proc-Type: 4,ENCRYPTED"), InputError::EncryptedKey),
+        (&data_encoding::BASE64.encode(key.as_bytes()), InputError::Base64),
+        ("0\x03\x02\x01\x01", InputError::Der),
+        ("\x01\x02", InputError::Binary { what }),
+        ("{\\rtf1\\ansi", InputError::Document),
+        ("-----BEGIN AGE ENCRYPTED FILE-----", InputError::AgeEncrypted),
+    ] {
+        assert_eq!(InputText::from(text).private_key().unwrap_err(), error, "{text}");
+    }
+}
+
+#[test]
+fn a_webhook_secret_with_an_unclear_end_is_refused() {
+    let secret = format!("whsec_{}", "Ab1C".repeat(8));
+    let read = |after: &str| find_webhook_secret(&InputText::from(&*format!("{secret}{after}")));
+    assert_eq!(*read("\n\nBest").unwrap(), secret);
+    assert!(matches!(read("\nBest"), Err(InputError::UnclearEnd { .. })));
+}
+
+#[test]
+fn secrets_in_a_message_are_replaced() {
+    let body = "abcdefgh234567abcdefgh234567";
+    for secret in [
+        format!("cnclv_{body}"),
+        format!("eyJh.{body}.c2ln"),
+        format!("whsec_{body}="),
+        format!("-----BEGIN PRIVATE KEY-----\\n{body}\n{body}\n-----END PRIVATE KEY-----"),
+        "need 3\n01 ABCDE FGH23 WTIO2 CJFIF MI\n02 OXTFN RZXVA MIR6L J3JFL RS".to_owned(),
+    ] {
+        let message = format!("é {secret}: no such file");
+        let shown = redact(&message);
+        assert!(shown.starts_with("é ") && shown.ends_with(": no such file"), "{shown}");
+        assert!(!["abcde", "ABCDE", "J3JFL"].iter().any(|part| shown.contains(part)), "{shown}");
+    }
+    for harmless in ["tokens begin with `cnclv_`", "line 01 is missing", "-----BEGIN PRIVATE KEY-----"] {
+        assert_eq!(redact(harmless), harmless);
+    }
+}
+
+#[test]
+fn an_endless_file_and_a_secret_in_place_of_a_path_are_refused() {
+    assert!(matches!(InputText::read("/dev/zero".as_ref()), Err(FileError::TooLarge)));
+    let token = format!("cnclv_{}", "a".repeat(84));
+    assert!(matches!(InputText::read(token.as_ref()), Err(FileError::SecretAsPath)));
+}

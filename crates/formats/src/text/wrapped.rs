@@ -1,0 +1,94 @@
+//! Finds a payload in cleaned text, and joins the lines into which it was wrapped.
+
+use std::ops::Range;
+
+use zeroize::Zeroizing;
+
+/// A piece of this length is never taken for a word of the text around the payload.
+const LONGER_THAN_A_WORD: usize = 16;
+
+/// Finds an ASCII `marker` in any letter case, even if a line break splits it.
+pub fn find_marker(text: &str, marker: &str) -> Option<Range<usize>> {
+    let (text, (first, rest)) = (text.as_bytes(), marker.as_bytes().split_first()?);
+    (0..text.len()).filter(|at| text[*at].eq_ignore_ascii_case(first)).find_map(|start| {
+        let mut following = (start + 1..text.len()).filter(|at| !text[*at].is_ascii_whitespace());
+        let last = rest.iter().try_fold(start, |_, expected| {
+            following.next().filter(|at| text[*at].eq_ignore_ascii_case(expected))
+        })?;
+        Some(start..last + 1)
+    })
+}
+
+/// Joins the first words of `text` until they have at least `length` characters of the payload's `alphabet`.
+pub fn unwrap_fixed(text: &str, length: usize, alphabet: fn(char) -> bool) -> Zeroizing<String> {
+    let mut payload = Zeroizing::new(String::with_capacity(text.len().min(4 * length)));
+    for word in text.split_ascii_whitespace() {
+        let piece = word.split(|c| !alphabet(c)).next().unwrap_or_default();
+        payload.push_str(piece);
+        if payload.len() >= length || piece.len() < word.len() {
+            break;
+        }
+    }
+    payload
+}
+
+/// A payload of variable length, joined into one line.
+pub(crate) struct Unwrapped {
+    pub(crate) payload: Zeroizing<String>,
+    /// The offset in the text at which the payload ends.
+    pub(crate) end: usize,
+    /// Whether the payload would also be complete with the next word, or without its last one.
+    pub(crate) is_ambiguous: bool,
+}
+
+/// Joins the payload that begins at `start`. It consists of base64 of either alphabet and the characters in `also`.
+///
+/// Nothing marks the end of such a payload. Once it `is_complete`, it continues only while the lines look wrapped: they
+/// keep their width and spacing, and are not ordinary words.
+pub(crate) fn unwrap_base64(
+    text: &str,
+    start: usize,
+    also: &str,
+    is_complete: impl Fn(&str) -> bool,
+) -> Unwrapped {
+    let in_alphabet = |c: char| c.is_ascii_alphanumeric() || "+/-_=".contains(c) || also.contains(c);
+    let piece_of = |text: &'_ str| text.find(|c| !in_alphabet(c)).unwrap_or(text.len());
+    let (before, mut rest) = text.split_at_checked(start).unwrap_or((text, ""));
+    let mut payload = Zeroizing::new(String::with_capacity(rest.len()));
+    // The first line includes the prefix that precedes `start`.
+    let mut width = before.rsplit([' ', '\n']).next().map_or(0, str::len);
+    let (mut previous, mut is_ambiguous) = (None, false);
+    loop {
+        let (piece, after) = rest.split_at(piece_of(rest));
+        payload.push_str(piece);
+        width += piece.len();
+        rest = after;
+        let following = rest.trim_ascii_start();
+        let (next, _) = following.split_at(piece_of(following));
+        if next.is_empty() || payload.ends_with('=') && !next.starts_with('=') {
+            break;
+        }
+        let spacing = rest.bytes().take(rest.len() - following.len()).filter(|c| *c == b'\n').count();
+        let is_wrapped = match previous {
+            Some((previous_width, previous_spacing)) => width >= previous_width && spacing == previous_spacing,
+            None => next.len() >= LONGER_THAN_A_WORD || spacing < 2 && !is_word(next),
+        };
+        if is_complete(&payload) {
+            let length = payload.len();
+            payload.push_str(next);
+            is_ambiguous |= spacing < 2 && next.len() < LONGER_THAN_A_WORD && is_complete(&payload);
+            payload.truncate(length);
+            if !is_wrapped {
+                break;
+            }
+        }
+        (previous, width, rest) = (Some((width, spacing)), 0, following);
+    }
+    Unwrapped { payload, end: text.len() - rest.len(), is_ambiguous }
+}
+
+/// Whether `piece` reads like an ordinary word, or like the dashes before a mail signature.
+fn is_word(piece: &str) -> bool {
+    let mut letters = piece.chars().filter(char::is_ascii_alphanumeric);
+    letters.next().is_none_or(|first| first.is_alphabetic() && letters.all(char::is_lowercase))
+}

@@ -1,0 +1,10 @@
+//! The parsers for values that people type. The command line, the configuration and the console share them.
+//!
+//! Each accepts every unambiguous spelling. An error names the cause and, where there is one, the nearest valid value.
+
+pub mod address;
+#[cfg(feature = "time")]
+pub mod duration;
+pub mod name;
+#[cfg(feature = "time")]
+pub mod time;
