@@ -11,9 +11,8 @@ pub enum MemberOpenError {
     Storage(#[from] OpenError),
     /// The data directory's cluster time was accelerated for development, but this node runs in real time.
     #[error(
-        "this data directory belongs to a development cluster whose clock was sped up (clock rate \
-         {rate}); a node that is not for development does not start on it: set development.enabled, \
-         or use another data directory"
+        "this data directory belongs to a development cluster with an accelerated clock (clock rate {rate}), which \
+         a production node cannot use: set development.enabled, or use another data directory"
     )]
     ScaledTime {
         /// The clock rate of the newest entry, or 1 if cluster time is ahead for another reason.
@@ -21,7 +20,7 @@ pub enum MemberOpenError {
     },
     /// The cluster uses a higher feature level than this release supports.
     #[error(
-        "this data directory belongs to a cluster at feature level {needed}, and this release supports \
+        "this data directory belongs to a cluster at feature level {needed}, but this release supports only level \
          {supported}: start the release that the node ran before, or a newer one"
     )]
     NewerCluster {

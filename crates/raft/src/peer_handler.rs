@@ -130,10 +130,10 @@ impl PeerHandler for PeerRequestHandler {
             }
             let arrived = receiver.finish().await.map_err(rejection)?;
             if arrived.meta != head.meta {
-                return Err(rejection("the snapshot is not the one it was said to be"));
+                return Err(rejection("the snapshot does not match its announced metadata"));
             }
             if !self.validator.is_known(&arrived, from.node_id).await {
-                let what = "has sent a state that is not that of the cluster";
+                let what = "sent a snapshot that does not match the cluster's state";
                 self.validator.report_suspect(from.node_id, what);
                 return Err(rejection(UNKNOWN_STATE));
             }
@@ -174,11 +174,11 @@ impl PeerRequestHandler {
                 let confirmation = PiggybackedVote { voter: from.member, newest };
                 Ok(match self.reads.read_index_here(Some(confirmation)).await {
                     Some(barrier) => PeerResponse::ReadIndex(barrier),
-                    None => PeerResponse::NotNow("this member does not lead".to_owned()),
+                    None => PeerResponse::NotNow("this member is not the leader".to_owned()),
                 })
             }
             PeerRequest::Confirm(leadership) if leadership.leader != from.member => {
-                Err(rejection("a member asks for its own leadership only"))
+                Err(rejection("a member can request confirmation only of its own leadership"))
             }
             PeerRequest::Confirm(_) if self.local.consensus().is_none() => {
                 Ok(PeerResponse::NotNow(STARTING.to_owned()))
@@ -187,7 +187,7 @@ impl PeerRequestHandler {
                 Ok(PeerResponse::Confirmed(self.reads.confirms(leadership)))
             }
             PeerRequest::Propose(proposal) if !may_be_forwarded(&proposal) => {
-                Err(rejection("only the leader itself proposes this"))
+                Err(rejection("only the leader can propose this command"))
             }
             PeerRequest::Propose(proposal) => {
                 self.replication.commit_notifier.is_wanted();
@@ -203,13 +203,16 @@ impl PeerRequestHandler {
             PeerRequest::SendState => {
                 // Send one snapshot at a time: each needs a copy of the state on disk.
                 let Ok(turn) = self.rebuilder.sends_state.clone().try_lock_owned() else {
-                    return Ok(PeerResponse::NotNow("this member is sending its state".to_owned()));
+                    return Ok(PeerResponse::NotNow(
+                        "this member is already sending a snapshot".to_owned(),
+                    ));
                 };
                 let this = self.rebuilder.clone();
                 tokio::spawn(async move {
                     let _turn = turn;
                     if let Err(error) = this.send_state(&from).await {
-                        tracing::info!(node = from.node_id, %error, "the state did not arrive");
+                        tracing::info!(node = from.node_id, %error, "failed to send a snapshot to a member that \
+                             lost its state");
                     }
                 });
                 Ok(PeerResponse::Confirmed(true))
@@ -289,7 +292,7 @@ async fn answer_appends(
         let known = codec::decode(&bytes).inspect_err(|error| {
             validator.report_suspect(
                 from.node_id,
-                format_args!("sends what the node cannot read: {error}"),
+                format_args!("sent a message that this node cannot decode: {error}"),
             );
         });
         let own = known.ok().filter(is_believed);
@@ -315,7 +318,7 @@ async fn consensus(raft: &Raft, request: PeerRequest) -> Result<PeerResponse, Pe
             let answer = raft.handle_transfer_leader(request).await;
             return answer.map(PeerResponse::TransferLeader).map_err(rejection);
         }
-        other => return Err(PeerRejection(format!("not a message of consensus: {other:?}"))),
+        other => return Err(PeerRejection(format!("not a Raft message: {other:?}"))),
     };
     answer.map_err(rejection)
 }

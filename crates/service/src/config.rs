@@ -66,7 +66,11 @@ impl ApiConfig {
             operators: Vec::new(),
             version: String::new(),
             syncs: || 0,
-            fetch_keys: |_| Box::pin(async { Err("this node asks no issuers".to_owned()) }),
+            fetch_keys: |_| {
+                Box::pin(async {
+                    Err("this node is not configured to fetch issuer keys".to_owned())
+                })
+            },
             readmissions_per_day: 0,
             reload: TlsReloadHook::default(),
             diagnose: HostCheckHook::default(),

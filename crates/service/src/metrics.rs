@@ -73,24 +73,23 @@ impl Default for Metrics {
             approvals: Mutex::default(),
             counted: Registry::default(),
         };
-        let help = "How long cryptographic operations took, and what became of them";
+        let help = "Duration of cryptographic operations, by outcome";
         counted.register("operation_duration_seconds", help, operations);
-        let help = "How long it took to get a read barrier, which all calls of a turn share";
+        let help = "Time taken to obtain a read barrier, which a batch of calls shares";
         counted.register("read_barrier_duration_seconds", help, metrics.barriers.clone());
-        let help = "Commands that this node gave to the cluster, and what became of them";
+        let help = "Commands proposed by this node, by outcome";
         counted.register("commands", help, metrics.commands.clone());
-        let help = "How long it took until their outcome was known";
+        let help = "Time from proposing a command until its outcome was known";
         counted.register("command_duration_seconds", help, metrics.command_times.clone());
-        let help = "Uses of a key version that was at hand unwrapped";
+        let help = "Uses of a key version that was already unwrapped in the cache";
         counted.register("keyring_hits", help, metrics.keyring_hits.clone());
         let help = "Uses of a key version that had to be unwrapped first";
         counted.register("keyring_misses", help, metrics.keyring_misses.clone());
-        let help = "Attempts of this node to rotate a key by schedule that failed";
+        let help = "Failed scheduled key rotations on this node";
         counted.register("rotations_failed", help, metrics.rotations_failed.clone());
-        let help =
-            "Uses that this node has recorded and not counted, because too many keys were in use";
+        let help = "Key uses that were audited but left out of usage counts because too many keys were in use";
         counted.register("uses_uncounted", help, metrics.uses_uncounted.clone());
-        let help = "Attempts of this node to tell somebody of events that failed";
+        let help = "Failed notification deliveries on this node";
         counted.register("notices_failed", help, metrics.notices_failed.clone());
         Self { counted, ..metrics }
     }

@@ -51,7 +51,7 @@ pub enum OpenError {
         lost: DataLossKind,
     },
     /// The file was written by a newer release.
-    #[error("{file}: written in format {found}, this release knows format {known}")]
+    #[error("{file}: written in format {found}, but this release supports only format {known}")]
     NewerFormat {
         /// Name of the file.
         file: String,
@@ -62,7 +62,7 @@ pub enum OpenError {
     },
     /// The file was written before the first release.
     #[error(
-        "{file}: written in format {found} by a development version, this release reads format {known}"
+        "{file}: written in format {found} by a development version, but this release reads format {known}"
     )]
     OlderFormat {
         /// Name of the file.
@@ -74,7 +74,7 @@ pub enum OpenError {
     },
     /// Another process holds the lock on the data directory.
     #[error(
-        "{directory}: the data directory is in use by another process{holder}; one directory serves one node"
+        "{directory}: the data directory is in use by another process{holder}; each node needs its own directory"
     )]
     Locked {
         /// The data directory.
@@ -83,7 +83,7 @@ pub enum OpenError {
         holder: String,
     },
     /// A file or directory is accessible to other users.
-    #[error("{path}: mode {mode:04o} lets other users in; allowed is {allowed:04o}")]
+    #[error("{path}: mode {mode:04o} allows access by other users; the mode must be {allowed:04o}")]
     Permissions {
         /// The file or directory.
         path: String,
@@ -111,12 +111,14 @@ impl OpenError {
                 "check that the path exists, is a {kind} and belongs to the user that runs the node"
             ),
             Self::Database { .. } => format!(
-                "if it is open already, stop the other process; otherwise the file is damaged: check the disk; if it stays so, {LOST_NODE}"
+                "if another process has the file open, stop that process; otherwise the file is damaged: check the \
+                 disk; if the error persists, {LOST_NODE}"
             ),
-            Self::Damaged { .. } => format!("check the disk; if it stays so, {LOST_NODE}"),
-            Self::NewerFormat { .. } => "start the release that wrote it".to_owned(),
+            Self::Damaged { .. } => format!("check the disk; if the error persists, {LOST_NODE}"),
+            Self::NewerFormat { .. } => "start the release that wrote the file".to_owned(),
             Self::OlderFormat { .. } => {
-                "start the version that wrote it, or begin with an empty `data_dir`".to_owned()
+                "start the version that wrote the file, or start with an empty `data_dir`"
+                    .to_owned()
             }
             Self::Locked { .. } => "stop that process or configure another `data_dir`".to_owned(),
             Self::Permissions { path, allowed, .. } => {

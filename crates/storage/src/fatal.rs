@@ -58,7 +58,7 @@ impl FatalHook {
     fn raise_for(&self, reason: &str, lost: Option<DataLossKind>) {
         let _first = self.inner.turn.lock();
         if !self.inner.raised.swap(true, Ordering::AcqRel) {
-            tracing::error!(reason, "the node cannot go on and stops");
+            tracing::error!(reason, "fatal error; the node is stopping");
             (self.inner.hook)(reason, lost);
         }
     }

@@ -38,8 +38,7 @@ pub(crate) fn damaged(file: &str, table: &str, key: &[u8]) -> String {
     let shown: String = key.iter().take(SHOWN_KEY_BYTES).map(|b| format!("{b:02x}")).collect();
     let more = if key.len() > SHOWN_KEY_BYTES { "…" } else { "" };
     format!(
-        "{file}: the record in table `{table}` under key 0x{shown}{more} is damaged: its check does \
-         not match its bytes"
+        "{file}: the record in table `{table}` under key 0x{shown}{more} is damaged: its checksum does not match"
     )
 }
 

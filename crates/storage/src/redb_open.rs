@@ -50,7 +50,7 @@ pub(crate) fn open_or_create(
 fn discard_unfinished(disk: &dyn Disk, name: &str) -> Result<(), OpenError> {
     let unfinished = unfinished(name);
     if disk.exists(&unfinished).map_err(OpenError::file(&unfinished, "look it up"))? {
-        tracing::info!(file = unfinished, "removed: left by an interrupted installation");
+        tracing::info!(file = unfinished, "removed a file left by an interrupted installation");
         disk.remove(&unfinished).map_err(OpenError::file(&unfinished, "remove it"))?;
     }
     Ok(())
@@ -107,7 +107,7 @@ fn open_existing(
 ) -> Result<Database, OpenError> {
     let file = disk.open(name, OpenMode::Existing).map_err(OpenError::file(name, "open it"))?;
     if file.len().map_err(OpenError::file(name, "read its length"))? == 0 {
-        let what = format!("{name}: the file is empty, and this program never leaves it so");
+        let what = format!("{name}: the file is empty, which indicates that it was truncated");
         return Err(OpenError::Damaged { what, lost: DataLossKind::State });
     }
     let may_wait = WaitForSpaceFlag::new(true.into());

@@ -44,7 +44,7 @@ pub struct ImportKeyAad {
 
 /// Unwrapping failed: the material is corrupt, or was wrapped with another public key or scheme.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the wrapped key does not open")]
+#[error("the wrapped key cannot be unwrapped")]
 pub struct ImportUnwrapError;
 
 /// An RSA private key that unwraps imported key material.

@@ -39,7 +39,7 @@ pub struct KeyMaterial {
 
 /// The error for key bytes of the wrong length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a key of {expected} bytes was expected, {found} were given")]
+#[error("the key must be {expected} bytes long, not {found}")]
 pub struct KeyLengthError {
     /// The expected length, in bytes.
     pub expected: usize,

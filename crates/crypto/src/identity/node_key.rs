@@ -27,16 +27,16 @@ pub struct NodeKey {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NodeKeyError {
     /// The stored key has the wrong length.
-    #[error("a node key has {STORED_LEN} bytes, {found} were found")]
+    #[error("a node key must be {STORED_LEN} bytes long, not {found}")]
     Length {
         /// The actual length, in bytes.
         found: usize,
     },
     /// The stored key is corrupt: its seed does not match its public key.
-    #[error("its private key and its public key do not match")]
+    #[error("the private key does not match the public key")]
     Damaged,
     /// The signature is not valid for this key and message.
-    #[error("the signature is not that of this node over this message")]
+    #[error("the node's signature on this message is invalid")]
     Signature,
 }
 

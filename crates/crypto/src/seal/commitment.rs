@@ -22,7 +22,7 @@ pub type Commitment = [u8; COMMITMENT_LEN];
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommitmentError {
     /// There is no share with this index.
-    #[error("there is no share {index}; indexes run from 1 to {shares}")]
+    #[error("share {index} does not exist; share indexes range from 1 to {shares}")]
     NoSuchIndex {
         /// The index of the share.
         index: u8,
@@ -31,7 +31,7 @@ pub enum CommitmentError {
     },
     /// The share does not match the commitment for its index.
     #[error(
-        "share {index} is not the one that was dealt in this epoch; this copy is outdated or damaged"
+        "share {index} does not match the share issued in this epoch; this copy is outdated or damaged"
     )]
     Wrong {
         /// The index of the share.

@@ -18,12 +18,10 @@ pub struct Share(sharks::Share);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ShareParseError {
     /// Fewer than two bytes.
-    #[error("a share has an index and at least one byte")]
+    #[error("a share must contain an index and at least one byte")]
     TooShort,
     /// The index is zero, the point at which the polynomial equals the secret.
-    #[error(
-        "the index of a share lies between 1 and 255, this one is 0; it was not dealt by Conclave"
-    )]
+    #[error("the share has index 0, but valid indexes are 1 to 255; it was not issued by Conclave")]
     IndexZero,
 }
 

@@ -13,7 +13,8 @@ use conclave_formats::wiping_stack;
 pub enum ShareEncryptionError {
     /// The string is not an age X25519 recipient.
     #[error(
-        "this is not an age recipient that Conclave takes; it begins with `age1` and comes from `age-keygen` (plugin, SSH and passphrase recipients are not taken)"
+        "unsupported age recipient; use a public key from `age-keygen`, which begins with `age1` (plugin, SSH and \
+         passphrase recipients are not supported)"
     )]
     Recipient,
     /// The age library returned an error.

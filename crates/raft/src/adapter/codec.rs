@@ -80,7 +80,8 @@ mod whole {
         let value = T::decode(from, ctx)?;
         let sent = &from.input()[begins..from.position()];
         if conclave_core::codec::append(&value, Vec::with_capacity(sent.len())) != sent {
-            let why = "an entry has something that this release does not know: upgrade this node";
+            let why =
+                "a log entry contains data that this release does not support: upgrade this node";
             return Err(minicbor::decode::Error::message(why));
         }
         Ok(value)

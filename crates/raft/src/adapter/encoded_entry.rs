@@ -67,7 +67,8 @@ impl<'b, C> Decode<'b, C> for EncodedEntry {
         let entry = Entry::decode(from, ctx)?;
         let written = Self::new(entry);
         if from.input()[begins..from.position()] != written.0.bytes {
-            let why = "an entry has something that this release does not know: upgrade this node";
+            let why =
+                "a log entry contains data that this release does not support: upgrade this node";
             return Err(minicbor::decode::Error::message(why));
         }
         Ok(written)

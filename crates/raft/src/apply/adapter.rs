@@ -150,8 +150,10 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     type SnapshotData = SnapshotData;
 
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<TypeConfig, SnapshotData>, io::Error> {
-        let read = self.read.take().ok_or_else(|| io_error("a builder builds one snapshot"))?;
-        let meta = std::mem::replace(&mut self.covered, Err(io_error("built before")))?;
+        let read =
+            self.read.take().ok_or_else(|| io_error("a snapshot builder can be used only once"))?;
+        let meta =
+            std::mem::replace(&mut self.covered, Err(io_error("the snapshot was already built")))?;
         Ok(Snapshot { meta, snapshot: SnapshotData::State(Box::new(read)) })
     }
 }

@@ -159,7 +159,9 @@ impl Applier {
                 Ok(false) => return,
                 // No more entries can be applied, so the node must stop serving requests.
                 Err(error) => {
-                    return self.fatal.raise(&format!("the state cannot follow the log: {error}"));
+                    return self
+                        .fatal
+                        .raise(&format!("cannot apply the Raft log to the state: {error}"));
                 }
             }
         }
@@ -325,7 +327,7 @@ impl Applier {
         if level > self.feature_level {
             let own = self.feature_level;
             self.fatal.stop(&format!(
-                "the cluster uses feature level {level}, this release supports {own}: upgrade this node"
+                "the cluster uses feature level {level}, but this release supports only level {own}: upgrade this node"
             ));
         }
     }
@@ -567,7 +569,7 @@ mod tests {
         handle.sync_soon();
         applier.run().await;
         let why = log.reason().unwrap();
-        assert!(why.contains("the state cannot follow the log"), "{why}");
+        assert!(why.contains("cannot apply the Raft log to the state"), "{why}");
     }
 
     /// Returns the index that the observer had been notified of when a reader waiting for index 1 was woken.

@@ -56,8 +56,8 @@ impl StateDigestHistory {
 /// Formats the fatal error for a member whose state digest differs from the majority's.
 pub(crate) fn mismatch(index: u64, own: &str, agreed: &str) -> String {
     format!(
-        "DIGEST_MISMATCH: after log index {index} the state of this member has digest {own}, that of \
-         the majority {agreed}. The others go on; this member gets a new state from them"
+        "DIGEST_MISMATCH: at log index {index} this member's state has digest {own}, but the majority has {agreed}. \
+         The other members are unaffected; this member will fetch a new copy of the state from them"
     )
 }
 

@@ -134,9 +134,9 @@ impl StateScrub {
         let (found, expected) = (self.sum, applied.digest);
         Ok((found != expected).then(|| {
             format!(
-                "STATE_DAMAGED: the records of the state add up to {found}, not to {expected}, after log \
-                 index {:?}. The member stops, the others go on. Check its disk, keep its data directory \
-                 for analysis and do not start it again",
+                "STATE_DAMAGED: the state's records hash to {found} instead of {expected} at log index {:?}. This \
+                 member is stopping; the other members are unaffected. Check its disk, keep its data directory for \
+                 analysis and do not start it again",
                 applied.index()
             )
         }))
@@ -180,20 +180,20 @@ pub(crate) fn scrub(
     fatal: FatalHook,
 ) {
     let Ok(turn) = changes.turn.clone().try_lock_owned() else {
-        return tracing::warn!("the last scrub of the state is still running; check the disk");
+        return tracing::warn!("the previous state scrub is still running; check the disk");
     };
     let work = async move {
         let _turn = turn;
         let Some(scrub) = add_up(state, changes, backlog).await else { return };
         match scrub.difference() {
-            Ok(None) => tracing::debug!("the state was scrubbed"),
+            Ok(None) => tracing::debug!("state scrub completed"),
             Ok(Some(damage)) => fatal.raise_lost(DataLossKind::State, &damage),
             Err(error) => fatal.raise(&format!("the state cannot be read: {error}")),
         }
     };
     let spawned = spawner.spawn("scrub", ThreadPriority::Background, Box::pin(work));
     if let Err(error) = spawned {
-        tracing::warn!(%error, "the state was not scrubbed; the next turn tries again");
+        tracing::warn!(%error, "the state scrub failed and will be retried at the next interval");
     }
 }
 

@@ -174,7 +174,9 @@ impl SnapshotTransfers {
         let read = match data {
             SnapshotData::State(read) => read,
             SnapshotData::File(file) => return Ok(file),
-            SnapshotData::New(_) => return Err(io_error("this is to be installed, not sent")),
+            SnapshotData::New(_) => {
+                return Err(io_error("a received snapshot can be installed but not sent"));
+            }
         };
         let (store, sending) = (self.store.clone(), self.sending.clone());
         let failures = sending.too_slow.load(Ordering::Relaxed);
@@ -191,7 +193,7 @@ impl SnapshotTransfers {
             let _ = done.send(built);
         };
         self.spawner.spawn("snapshot", priority, Box::pin(build))?;
-        let built = waiting.await.map_err(|_| io_error("the snapshot thread ended"))?;
+        let built = waiting.await.map_err(|_| io_error("the snapshot thread exited"))?;
         Ok(built?)
     }
 
@@ -199,7 +201,7 @@ impl SnapshotTransfers {
     pub(super) async fn new_state(&self, data: SnapshotData) -> io::Result<StagedStateFile> {
         match data {
             SnapshotData::New(lent) => {
-                lent.take().ok_or_else(|| io_error("the new state is installed already"))
+                lent.take().ok_or_else(|| io_error("the new state is already installed"))
             }
             written => Ok(self.state.build(&self.file_of(written).await?)?),
         }
@@ -285,7 +287,7 @@ impl SnapshotReceiver {
     /// After the last chunk, verifies the snapshot and builds a state file from it.
     pub(crate) async fn finish(self) -> io::Result<ReceivedSnapshot> {
         drop(self.chunks);
-        self.finished.await.map_err(|_| io_error("the snapshot thread ended"))?
+        self.finished.await.map_err(|_| io_error("the snapshot thread exited"))?
     }
 }
 

@@ -95,7 +95,7 @@ impl StateSyncer {
     pub(super) async fn ended(&mut self) -> Option<io::Result<CompletedSyncGuard>> {
         let done = (&mut self.running.as_mut()?.done).await;
         let RunningSync { index, ended, .. } = self.running.take()?;
-        Some(done.map_err(|_| io_error("a sync of the state has failed")).map(|()| {
+        Some(done.map_err(|_| io_error("failed to sync the state to disk")).map(|()| {
             self.durable.send_replace(index);
             ended
         }))

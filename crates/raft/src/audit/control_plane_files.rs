@@ -113,7 +113,7 @@ impl ControlAuditArchiver {
         let _turn = self.reads_changes.lock().await;
         let files = self.local.deps.audit.changes.clone();
         let read = self.on_disk(move || files.read(from)).await;
-        read.ok_or_else(|| io::Error::other("there is no thread to be had"))?
+        read.ok_or_else(|| io::Error::other("no thread is available to read the audit log"))?
     }
 
     /// Appends to the files all audit records that the state machine has added since the last call.
@@ -133,12 +133,14 @@ impl ControlAuditArchiver {
 
     fn update_audit_blocked_alarm(&self, error: Option<io::Error>) {
         let why = error.map(|error| error.to_string());
-        let of_uses = self.local.deps.audit.uses.is_blocked().then(|| "see its log".to_owned());
+        let of_uses =
+            self.local.deps.audit.uses.is_blocked().then(|| "see the node's log".to_owned());
         match why.or(of_uses) {
             Some(why) => self.local.raise_alarm(
                 AlarmKind::AuditBlocked,
-                format!("the node cannot write its audit records, so it serves nobody: {why}"),
-                "make room on the disk of its data directory; the node then recovers by itself",
+                format!("the node cannot write its audit log and is rejecting requests: {why}"),
+                "free up space on the disk that holds the node's data directory; the node will then recover \
+                 automatically",
             ),
             None => self.local.deps.alarms.clear(AlarmKind::AuditBlocked),
         }
@@ -152,7 +154,7 @@ impl ControlAuditArchiver {
         {
             found.changed = Some(Instant::now());
             self.raise_audit_changed_alarm(&format!(
-                "the audit records of the node are not whole: {broken}"
+                "the node's audit log failed verification: {broken}"
             ));
         }
     }
@@ -172,20 +174,22 @@ impl ControlAuditArchiver {
                 found.changed = Some(Instant::now());
                 let names = changed.join(", ");
                 self.raise_audit_changed_alarm(&format!(
-                    "files of audit records are gone or have changed: {names}"
+                    "audit log files were removed or modified: {names}"
                 ));
             }
             Ok(_) if found.changed.is_none_or(|at| at.elapsed() >= MIN_ALARM_DURATION) => {
                 self.local.deps.alarms.clear(AlarmKind::AuditChanged);
             }
             Ok(_) => {}
-            Err(error) => tracing::warn!(%error, "the files of audit records cannot be looked at"),
+            Err(error) => tracing::warn!(%error, "cannot check the audit log files"),
         }
     }
 
     fn raise_audit_changed_alarm(&self, text: &str) {
-        let next = "find out who can write there, or whether the machine has crashed; `conclave audit verify` shows what is lost, \
-                    in a copy of the folder `audit`. This alarm ends after ten minutes";
+        let next = "check who has write access to the data directory and whether the machine crashed; to see \
+             which records \
+             are lost, run `conclave audit verify` on a copy of the `audit` directory. This alarm clears after ten \
+             minutes";
         self.local.raise_alarm(AlarmKind::AuditChanged, text, next);
     }
 
@@ -213,7 +217,11 @@ impl ControlAuditArchiver {
             };
             let (count, files) = (records.len(), files.clone());
             match self.on_disk(move || files.fill(&gap, &records)).await {
-                Some(Ok(())) => tracing::info!(first, count, "missing audit records are back"),
+                Some(Ok(())) => tracing::info!(
+                    first,
+                    count,
+                    "recovered missing audit records from another node"
+                ),
                 Some(Err(error)) => {
                     tracing::warn!(%error, "missing audit records cannot be written");
                     return;

@@ -52,7 +52,7 @@ pub(crate) async fn run_clock_poller(tasks: Arc<MaintenanceContext>) {
                 if better >= POLLS_BEFORE_TRANSFER {
                     better = 0;
                     tracing::warn!(
-                        "another node leads from now on: this one is sealed, or its clock is wrong"
+                        "transferring leadership: this node is sealed or its clock is wrong"
                     );
                     let (local, patience) = (tasks.local.clone(), tasks.local.config.election);
                     tokio::spawn(

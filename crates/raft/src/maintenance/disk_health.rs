@@ -81,8 +81,8 @@ pub(crate) async fn watch_disk(tasks: Arc<MaintenanceContext>, raft: Raft) {
             && tasks.peers_have_healthy_quorum().await
         {
             local.deps.fatal.raise(
-                "DISK_HANGS: the disk has not finished a write for 30 seconds. The node ends; nothing \
-                 acknowledged is lost. Check the disk of the data directory, then start the node again",
+                "DISK_HANGS: a disk write has not completed for 30 seconds. The node is exiting; no acknowledged \
+                 data is lost. Check the disk that holds the data directory, then restart the node",
             );
         }
     }
@@ -90,10 +90,12 @@ pub(crate) async fn watch_disk(tasks: Arc<MaintenanceContext>, raft: Raft) {
 
 fn changed(tasks: &MaintenanceContext, hangs: bool) {
     if !hangs {
-        tracing::info!("the disk writes again");
+        tracing::info!("disk writes have resumed");
         return tasks.local.deps.alarms.clear(AlarmKind::DiskHangs);
     }
-    tracing::error!("the disk does not finish a write: the node does not lead until it does");
-    let (text, next) = ("the disk does not finish a write", "check the disk of the data directory");
+    tracing::error!(
+        "a disk write is stalled: this node will not act as leader until the write completes"
+    );
+    let (text, next) = ("a disk write is stalled", "check the disk that holds the data directory");
     tasks.local.raise_alarm(AlarmKind::DiskHangs, text, next);
 }

@@ -109,7 +109,7 @@ async fn compare_states(tasks: Arc<MaintenanceContext>, raft: Raft, index: u64) 
     if tasks.compare_digest_with_voters(index, digest).await == DigestComparison::Agreed {
         let proposed = raft.client_write_ff(LogPayload::DigestCheck { index, digest }, None);
         if let Err(error) = proposed.await {
-            tracing::debug!(%error, "a digest check was not proposed");
+            tracing::debug!(%error, "failed to propose a digest check");
         }
     }
 }
@@ -118,7 +118,11 @@ async fn compare_states(tasks: Arc<MaintenanceContext>, raft: Raft, index: u64) 
 /// the voters until a majority agrees on a digest.
 async fn verify_digest_mismatch(tasks: Arc<MaintenanceContext>, index: u64) {
     if Mutant::DigestsBelieved.active() {
-        return tasks.local.deps.fatal.raise_lost(DataLossKind::State, "the leader says so");
+        return tasks
+            .local
+            .deps
+            .fatal
+            .raise_lost(DataLossKind::State, "the leader reported a digest mismatch");
     }
     let Some(digest) = tasks.local.applier.digests.at(index) else { return };
     while !tasks.local.is_stopping() {
@@ -127,7 +131,7 @@ async fn verify_digest_mismatch(tasks: Arc<MaintenanceContext>, index: u64) {
             DigestComparison::Differs(_) => return,
             DigestComparison::Agreed => {
                 let Some((_, leader)) = tasks.local.leader() else { return };
-                let what = "leads, and calls a state wrong that most nodes have";
+                let what = "is the leader and reported a digest mismatch for a state that the majority shares";
                 return tasks.validator.report_suspect(leader.node_id, what);
             }
         }
@@ -181,7 +185,7 @@ fn compare(own: &str, answers: &[String], voters: usize) -> DigestComparison {
 fn has_stopped(tasks: &MaintenanceContext, now: &Metrics, gone: bool) -> bool {
     let why = match &now.running_state {
         Err(error) => format!("consensus has stopped: {error}"),
-        Ok(()) if gone => "the consensus task has ended".to_owned(),
+        Ok(()) if gone => "the consensus task has exited".to_owned(),
         Ok(()) => return false,
     };
     if !tasks.local.is_stopping() {

@@ -75,7 +75,7 @@ impl PeerTracker {
             if self.failover.is_less_fit.load(Ordering::Relaxed) { turn + voters } else { turn };
         tracing::info!(
             leader = format!("{gone:016x}"),
-            "the leader is gone: the voters choose another"
+            "lost contact with the leader: electing a new one"
         );
         tokio::time::sleep(TURN * turn).await;
         for _ in 0..CAMPAIGNS {

@@ -70,13 +70,19 @@ impl PeerTracker {
     ) -> Result<(), PeerRejection> {
         let refuse = |why: String| Err(PeerRejection(why));
         if from.protocol != PROTOCOL {
-            return refuse(format!("protocol {} is not spoken here", from.protocol));
+            return refuse(format!("peer protocol version {} is not supported", from.protocol));
         }
         if from.cluster_name != self.local.config.cluster_name {
-            return refuse(format!("this is cluster {:?}", self.local.config.cluster_name));
+            return refuse(format!(
+                "wrong cluster: the receiving node belongs to cluster {:?}",
+                self.local.config.cluster_name
+            ));
         }
         if from.to.is_some_and(|to| to != self.local.id()) {
-            return refuse(format!("this is member {}", MemberId(self.local.id())));
+            return refuse(format!(
+                "wrong member: the receiving node is member {}",
+                MemberId(self.local.id())
+            ));
         }
         if needed == PeerAuthLevel::Stranger {
             return Ok(());
@@ -85,7 +91,7 @@ impl PeerTracker {
             return refuse("the caller does not belong to this cluster".to_owned());
         }
         if self.is_outdated(from) {
-            return refuse("a newer start of this member was seen".to_owned());
+            return refuse("a more recent start of the calling member has been seen".to_owned());
         }
         let is_heard =
             || needed == PeerAuthLevel::Node && (self.knows_node(from.node_id) || !self.is_led());
@@ -122,7 +128,7 @@ impl PeerTracker {
         let mut introduced = self.nodes.member_ids.lock();
         if introduced.iter().any(|(node, other)| *other == member && *node != node_id) {
             return Err(PeerRejection(format!(
-                "member {member:016x} has come as another node; a data directory was copied"
+                "member {member:016x} already connected with a different node ID; a data directory was copied"
             )));
         }
         if let Some(before) = introduced.insert(node_id, member).filter(|before| *before != member)
@@ -139,7 +145,7 @@ impl PeerTracker {
     ) -> Result<PeerResponse, PeerRejection> {
         let PeerIntroduction { member, knowledge, secret, rejoin_id } = introduction;
         if member.member != from.member || member.node_id != from.node_id {
-            return Err(rejection("the introduction is of another member"));
+            return Err(rejection("the handshake names a different member than the caller"));
         }
 
         let membership = self.local.membership().map_err(rejection)?;
@@ -150,8 +156,8 @@ impl PeerTracker {
         let is_of_this_cluster = own.is_some() && from.cluster_id == own;
         if !self.knows_node(id) && !is_of_this_cluster {
             return Err(PeerRejection(format!(
-                "node {id} is not among the members. A new node needs a join token that was not used: conclave operator \
-                 members add {id} --token-out FILE; then restart it"
+                "node {id} is not a member. A new node requires an unused join token: conclave operator members add \
+                 {id} --token-out FILE; then restart the node"
             )));
         }
         if member.peer.len().max(member.api.len()) > MAX_ADDRESS_BYTES {

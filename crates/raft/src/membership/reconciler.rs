@@ -163,7 +163,7 @@ impl PeerTracker {
                     raft.change_membership_if(change, false, now.change_preconditions()).await;
                 if let Err(error) = changed {
                     // Another change is in progress, or leadership was lost. The next check retries.
-                    tracing::info!(node, %error, "the membership could not be changed; the leader tries again");
+                    tracing::info!(node, %error, "the membership change failed; the leader will retry");
                 }
             }
             MembershipStep::TransferLeadership => {
@@ -172,7 +172,7 @@ impl PeerTracker {
             MembershipStep::Settle => {
                 let settle = SettleMember { member, was_to };
                 self.proposer.propose_internal(Command::SettleMember(settle)).await;
-                tracing::info!(node, "the change of the membership is finished, or was dropped");
+                tracing::info!(node, "the membership change was completed or abandoned");
             }
         }
     }
@@ -188,7 +188,7 @@ impl PeerTracker {
             let settle = SettleMember { member: successor, was_to };
             self.proposer.propose_internal(Command::SettleMember(settle)).await;
         } else if let Err(error) = raft.trigger().transfer_leader(successor).await {
-            tracing::info!(%error, "leadership could not be handed on; this node tries again");
+            tracing::info!(%error, "leadership transfer failed; this node will retry");
         }
     }
 }

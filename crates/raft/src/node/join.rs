@@ -12,7 +12,11 @@ use std::collections::BTreeSet;
 
 /// Runs the startup handshake with the peers, then starts Raft and its background tasks.
 pub(super) async fn join(inner: &NodeParts) -> Result<(), JoinError> {
-    let transport = inner.local.transport().cloned().ok_or_else(|| io_error("no transport"))?;
+    let transport = inner
+        .local
+        .transport()
+        .cloned()
+        .ok_or_else(|| io_error("the peer transport has not been started"))?;
     let (agreed, first) = if inner.membership.has_state()? {
         (ask_majority(&inner.membership).await?, None)
     } else {
@@ -41,6 +45,6 @@ pub(super) async fn join(inner: &NodeParts) -> Result<(), JoinError> {
     if let Some(members) = first {
         initialize(&raft, members).await?;
     }
-    tracing::info!(incarnation = inner.local.incarnation, "the member takes part");
+    tracing::info!(incarnation = inner.local.incarnation, "this member has joined the cluster");
     Ok(())
 }

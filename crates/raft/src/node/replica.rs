@@ -144,8 +144,9 @@ impl Replica for RaftNode {
         let work = async move {
             let members = inner.local.members();
             let member = members.iter().find(|member| member.member == to.0);
-            let member =
-                member.ok_or_else(|| Unavailable::Unreachable("it is not a member".to_owned()))?;
+            let member = member.ok_or_else(|| {
+                Unavailable::Unreachable("the target node is not a member".to_owned())
+            })?;
             match inner.local.ask(member, PeerRequest::Seal(message), timeout).await? {
                 PeerResponse::Seal(answer) => Ok(answer),
                 other => Err(Unavailable::Unreachable(format!("{other:?}"))),

@@ -36,7 +36,7 @@ impl RunningNode {
         let thread = std::thread::Builder::new().name("raft".to_owned()).spawn(move || {
             runtime.block_on(live(config, deps, tls, listener, opened, stopping));
         })?;
-        let node = opening.recv().map_err(|_| io::Error::other("the raft thread ended"))??;
+        let node = opening.recv().map_err(|_| io::Error::other("the raft thread exited"))??;
         Ok(Self { node, stop, thread })
     }
 
@@ -50,7 +50,7 @@ impl RunningNode {
     /// # Errors
     /// The state or the log could not be synced, or the thread had already exited or panicked.
     pub async fn shutdown(self) -> io::Result<()> {
-        let gone = || io::Error::other("the raft thread ended before it was stopped");
+        let gone = || io::Error::other("the raft thread exited unexpectedly");
         let (done, waiting) = oneshot::channel();
         self.stop.send(done).map_err(|_| gone())?;
         let stopped = waiting.await.map_err(|_| gone())?;
@@ -89,7 +89,7 @@ async fn live(
     let _ = opened.send(Ok(node.clone()));
     tokio::select! {
         served = serving => {
-            let why = served.err().map_or("it ended".to_owned(), |error| error.to_string());
+            let why = served.err().map_or("it exited unexpectedly".to_owned(), |error| error.to_string());
             fatal.raise(&format!("the peer listener has failed: {why}"));
         }
         asked = stopping => {

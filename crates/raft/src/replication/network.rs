@@ -91,7 +91,9 @@ impl RaftPeerClient {
             self.network.transport.snapshot(self.target.clone(), head, file, SNAPSHOT_IDLE);
         let answer = sending.await?;
         if !is_possible(&self.network.log, &answer.vote) {
-            return Err(TransportError::Lost("there was no such term".to_owned()));
+            return Err(TransportError::Lost(
+                "the response has an implausible Raft term".to_owned(),
+            ));
         }
         out.taken();
         Ok(answer)
@@ -141,7 +143,7 @@ impl RaftNetworkV2<TypeConfig> for RaftPeerClient {
             PeerResponse::Append(AppendResponse::HigherVote(vote))
                 if !is_possible(&self.network.log, &vote) =>
             {
-                Err(unreachable("there was no such term"))
+                Err(unreachable("the response has an implausible Raft term"))
             }
             PeerResponse::Append(answer) => Ok(answer),
             other => Err(unexpected_response(&other)),
@@ -326,7 +328,7 @@ fn append_answer(
     let answer = codec::decode(&answer.map_err(unreachable)?).map_err(unreachable)?;
     match &answer {
         Err(StreamAppendError::HigherVote(vote)) if !is_possible(log, vote) => {
-            Err(unreachable("there was no such term"))
+            Err(unreachable("the response has an implausible Raft term"))
         }
         _ => Ok(answer),
     }
@@ -344,7 +346,8 @@ fn unreachable(error: impl ToString) -> RpcError {
 }
 
 fn unexpected_response(answer: &PeerResponse) -> RpcError {
-    let error = TransportError::Lost(format!("the answer does not fit the question: {answer:?}"));
+    let error =
+        TransportError::Lost(format!("the response does not match the request: {answer:?}"));
     unreachable(error)
 }
 

@@ -33,11 +33,7 @@ impl SnapshotSendAuditor {
         );
         copy.details.recipient = Some(node);
         if journal.append(&[copy]).is_err() {
-            tracing::error!(
-                node,
-                index,
-                "a snapshot is sent, but its audit record cannot be written"
-            );
+            tracing::error!(node, index, "cannot write the audit record for an outgoing snapshot");
         }
     }
 }

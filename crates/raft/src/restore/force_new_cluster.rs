@@ -91,10 +91,12 @@ impl OfflineNodeFiles {
         let applied = read_applied(&self.state.read())?.last;
         let index = applied.map(|id| id.index);
         if index < self.log.purged_index() {
-            return Err(io_error("the state ends before the log begins: something is missing"));
+            return Err(io_error(
+                "entries are missing between the state and the start of the Raft log",
+            ));
         }
         let last = log_store::last_log_id(&self.log)?.max(applied);
-        let last = last.ok_or_else(|| io_error("there is nothing in it"))?;
+        let last = last.ok_or_else(|| io_error("the data directory contains no log entries"))?;
         let at_ms = newest_time(&self.log, index, machine.unscaled_ms).await;
         Ok((last.leader_id.term, last.index, at_ms))
     }
@@ -117,7 +119,8 @@ impl OfflineNodeFiles {
         check_feature_level(needed, feature_levels::SUPPORTED).map_err(io_error)?;
         if self.log.last_index().is_none() {
             let last = read_applied(&self.state.read())?.last;
-            let last = last.ok_or_else(|| io_error("there is nothing that they could follow"))?;
+            let last =
+                last.ok_or_else(|| io_error("cannot append log entries to an empty state"))?;
             log_store::begin_after(&self.log, last).await?;
         }
         self.log.append_synced(entries).await.map_err(io_error)

@@ -63,13 +63,13 @@ impl StateRebuilder {
 
     /// Requests a snapshot from each peer in turn, until one is installed that the local log can continue from.
     pub(crate) async fn rebuild_state(&self, membership: &PeerTracker) -> io::Result<()> {
-        tracing::warn!("the state of this node is lost; the node gets it from another one");
+        tracing::warn!("this node's state is lost; fetching it from another node");
         while !self.local.is_stopping() {
             // Without a state there is no membership, so peers come from the configuration and introductions.
             for target in peers(membership)? {
                 let node = target.node_id;
                 if self.fetch_state_from(target).await? {
-                    tracing::info!(node, "the state of this node was rebuilt from another one");
+                    tracing::info!(node, "this node's state was rebuilt from another node");
                     return Ok(());
                 }
             }
@@ -86,7 +86,7 @@ impl StateRebuilder {
         match transport.call(target, PeerRequest::SendState, SEND_STATE_TIMEOUT).await {
             Ok(PeerResponse::Confirmed(true)) => {}
             answer => {
-                tracing::debug!(node, ?answer, "the member does not send its state");
+                tracing::debug!(node, ?answer, "the member did not agree to send a snapshot");
                 return Ok(false);
             }
         }
@@ -107,7 +107,7 @@ impl StateRebuilder {
     pub(crate) async fn send_state(&self, to: &PeerHeader) -> Result<(), TransportError> {
         let lost = |error: &dyn std::fmt::Display| TransportError::NotSent(error.to_string());
         let member = self.local.members().into_iter().find(|member| member.member == to.member);
-        let member = member.ok_or_else(|| lost(&"it is no member"))?;
+        let member = member.ok_or_else(|| lost(&"the target node is not a member"))?;
         let transport = self.local.transport().ok_or_else(|| lost(&"this member is starting"))?;
         let current = self.local.machine.clone().get_current_snapshot().await;
         let snapshot = current.map_err(|error| lost(&error))?;
@@ -134,7 +134,7 @@ impl StateRebuilder {
         mut chunks: BoxStream<'static, Result<Vec<u8>, PeerRejection>>,
     ) -> io::Result<()> {
         if *self.asked_for_state.lock().await != Some(from) || !self.lacks_state()? {
-            return Err(io_error("this member is starting, and has not asked for a state"));
+            return Err(io_error("this member is starting and has not requested a snapshot"));
         }
         self.states_arriving.fetch_add(1, Ordering::Relaxed);
         let taken = self.take(from, head, &mut chunks).await;
@@ -161,7 +161,7 @@ impl StateRebuilder {
         // Hold the lock throughout: another peer's snapshot may have been installed and Raft started meanwhile.
         let asked = self.asked_for_state.lock().await;
         if *asked != Some(from) || !self.lacks_state()? || arrived.meta != head.meta || is_old {
-            return Err(io_error("the state is not the one that is needed"));
+            return Err(io_error("the snapshot was not requested or is unusable"));
         }
         let state = SnapshotData::New(arrived.state);
         self.validator.mark_snapshot_unconfirmed(from, covers).await?;

@@ -90,7 +90,8 @@ impl ClusterTimeEstimator {
     ) -> io::Result<Self> {
         if clock.boot().is_none() {
             tracing::warn!(
-                "the system does not say when it was started: after each restart of this node, cluster time may stay behind"
+                "the operating system does not identify the current boot: cluster time may fall behind after each \
+                 restart of this node"
             );
         }
         let note =

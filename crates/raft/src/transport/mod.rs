@@ -28,13 +28,13 @@ pub struct PeerTarget {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransportError {
     /// The request was definitely not sent.
-    #[error("not reached: {0}")]
+    #[error("unreachable: {0}")]
     NotSent(String),
     /// The request was not sent because the connection was refused: no process listens at the address.
-    #[error("not reached: {0}")]
+    #[error("unreachable: {0}")]
     Refused(String),
     /// The request may have been delivered, but no response arrived.
-    #[error("no answer: {0}")]
+    #[error("no response: {0}")]
     Lost(String),
 }
 

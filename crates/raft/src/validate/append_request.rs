@@ -29,9 +29,9 @@ impl PeerValidator {
         let committed = append.leader_commit.map_or(0, |id| id.index);
         self.local.heard_commit.store(committed, Ordering::Relaxed);
         if !self.timestamps_are_past(&append.entries).await {
-            let what = "leads, but its time is ahead of the clocks of most nodes";
+            let what = "is the leader, but its timestamps are ahead of the clocks of most nodes";
             self.report_suspect(from.node_id, what);
-            return Err(rejection("the time of the leader has not come"));
+            return Err(rejection("the leader's timestamps are in the future"));
         }
         self.validate_membership_changes(raft, from.node_id, append).await
     }
@@ -59,14 +59,16 @@ impl PeerValidator {
         leads: bool,
     ) -> Result<(), PeerRejection> {
         if vote.committed != leads {
-            return Err(rejection("leaders append, and candidates ask for votes"));
+            return Err(rejection(
+                "only a leader can append entries, and only a candidate can request votes",
+            ));
         }
         if vote.leader_id.voted_for != from.member {
             return Err(rejection("the message carries the vote of another member"));
         }
         let own = self.local.server(|now| now.vote.leader_id.term).unwrap_or_default();
         if !is_plausible_term(own, vote) {
-            return Err(rejection("there was no such term"));
+            return Err(rejection("the request has an implausible Raft term"));
         }
         Ok(())
     }
@@ -80,7 +82,7 @@ impl CommittedLogId {
         for entry in &append.entries {
             let (id, next) = (entry.log_id, last.map_or(0, |last| last.index.saturating_add(1)));
             if id.index != next || Some(id) < last {
-                return Err(rejection("the entries do not follow each other"));
+                return Err(rejection("the log entries are not consecutive"));
             }
             self.check_last(&append.vote, Some(id))?;
             last = Some(id);
@@ -94,7 +96,9 @@ impl CommittedLogId {
         let Some(last) = last else { return Ok(()) };
         let replaces = |own: LogId| last > own && last.index <= own.index;
         if last.leader_id.term > vote.leader_id.term || self.0.is_some_and(replaces) {
-            return Err(rejection("there can be no such entry"));
+            return Err(rejection(
+                "the entry conflicts with the leader's term or a committed entry",
+            ));
         }
         Ok(())
     }

@@ -68,16 +68,16 @@ impl PeerValidator {
         let committed = append.leader_commit.min(append.prev_log_id).map_or(0, |id| id.index);
         let applied = tokio::time::timeout(APPLY_TIMEOUT, self.local.wait_applied(committed)).await;
         if applied != Ok(true) {
-            return Err(rejection("the node has not applied what was wished yet"));
+            return Err(rejection("this node has not yet applied the desired membership"));
         }
         if change.is_explained(&self.local.desired_members()) {
             return Ok(());
         }
         self.report_suspect(
             leader,
-            "leads, and tries to change the members, though nobody has asked for that",
+            "is the leader and attempted a membership change that was not requested",
         );
-        Err(rejection("nobody has wished this change of the membership"))
+        Err(rejection("this membership change was not requested"))
     }
 }
 

@@ -20,8 +20,9 @@ impl PeerValidator {
             tracing::error!("{text}");
         }
         let next = format!(
-            "read the log of node {node}; if somebody has taken it over, write refuse = [{node}] under [peer] in the \
-             configuration of every other node, reload these, and then: conclave operator members remove {node}"
+            "check the log of node {node}; if the node is compromised, set refuse = [{node}] under [peer] in the \
+             configuration of every other node, reload those nodes, and then run: conclave operator members remove \
+             {node}"
         );
         self.local.raise_alarm(AlarmKind::PeerSuspect, text, &next);
     }
@@ -34,7 +35,7 @@ impl PeerValidator {
             && id != own
             && begun.elapsed() >= UNRESPONSIVE_LEADER_TIMEOUT
         {
-            self.report_suspect(node.node_id, "leads, but does not answer requests");
+            self.report_suspect(node.node_id, "is the leader but does not respond to requests");
         }
     }
 

@@ -25,7 +25,7 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Error message for a snapshot that the other voters do not corroborate.
 pub(crate) const UNKNOWN_STATE: &str =
-    "other voters have not come to this state, or have another one";
+    "the other voters have not confirmed this snapshot: they are behind or have a different state";
 
 /// An unconfirmed snapshot's last log index, and the voters that may confirm it. The voters are taken from before the
 /// installation, because a forged snapshot could list any members.

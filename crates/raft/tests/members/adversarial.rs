@@ -145,7 +145,7 @@ async fn an_old_copy_is_refused_although_its_peers_have_restarted() {
     let _second = world.start(2, second, cluster).await;
     let amnesiac = world.start(3, old, cluster).await;
     let why = kept_out(&amnesiac).await;
-    assert!(why.is_some_and(|why| why.contains("old copy")), "an old copy takes part");
+    assert!(why.is_some_and(|why| why.contains("rolled back")), "an old copy takes part");
 }
 
 /// The copy was made while the member was running, so the incarnation number does not reveal the rollback.
@@ -171,7 +171,7 @@ async fn what_was_seen_of_a_member_outlives_a_restart_of_those_who_saw_it() {
     let _second = world.start(2, disks.next().unwrap(), cluster).await;
     let amnesiac = world.start(3, disks.next().unwrap(), cluster).await;
     let why = kept_out(&amnesiac).await;
-    assert!(why.is_some_and(|why| why.contains("old copy")), "an old copy takes part");
+    assert!(why.is_some_and(|why| why.contains("rolled back")), "an old copy takes part");
 }
 
 /// A delayed duplicate of a snapshot must not roll the state back, because the entries in between have been purged.

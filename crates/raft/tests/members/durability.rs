@@ -55,9 +55,9 @@ async fn a_member_that_died_comes_back() {
 fn mutants_do_not_come_back() {
     use conclave_core::mutants::Mutant;
     let cases: [(Mutant, &[CrashScenario], &str); 3] = [
-        (Mutant::AckBeforeSync, &DURING_A_COMMIT, "old copy"),
+        (Mutant::AckBeforeSync, &DURING_A_COMMIT, "rolled back"),
         (Mutant::AppliedOutsideTransaction, &AT_ONCE, "STATE_DAMAGED"),
-        (Mutant::PurgeAhead, &AT_ONCE, "STATE_DAMAGED: the log begins after the end of the state"),
+        (Mutant::PurgeAhead, &AT_ONCE, "STATE_DAMAGED: entries are missing between the state"),
     ];
     for (mutant, deaths, expected) in cases {
         let die = |death: &CrashScenario| {

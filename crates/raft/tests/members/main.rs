@@ -151,7 +151,7 @@ async fn an_old_copy_of_a_data_directory_is_refused() {
     world.kill(3, third, 2);
     let amnesiac = world.start(3, old, cluster).await;
     let why = kept_out(&amnesiac).await;
-    assert!(why.is_some_and(|why| why.contains("old copy")), "an old copy takes part");
+    assert!(why.is_some_and(|why| why.contains("rolled back")), "an old copy takes part");
     propose(&members[0].node, 99).await.unwrap();
 }
 

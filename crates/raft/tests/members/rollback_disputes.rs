@@ -51,7 +51,7 @@ async fn a_member_that_is_contradicted_later_starts_again_and_waits() {
     world.slander(Some(1));
     world.cut(1, false);
     let why = wait_for_fatal(&third.fatal).await;
-    assert!(why.contains("starts again"), "{why}");
+    assert!(why.contains("will restart and wait"), "{why}");
     let third = world.start(3, world.kill(3, third, 2), cluster).await;
     assert!(kept_out(&third).await.is_some_and(|why| why.contains("node 1")));
 }
@@ -74,7 +74,7 @@ async fn whoever_has_agreed_with_a_member_does_not_stop_it_alone() {
         tokio::time::sleep(Duration::from_millis(100)).await;
         alarm = suspects().await;
     }
-    assert!(alarm.unwrap().text.contains("node 1 has begun to say"));
+    assert!(alarm.unwrap().text.contains("node 1 has started to report"));
     world.deafen(3, false);
     barrier(&third.node).await;
     assert_eq!(is_kept_out(&third).await, None);
@@ -92,5 +92,5 @@ async fn an_operator_lets_a_member_that_waits_begin_anew() {
 
     let_in(&members[0].node, anew).await;
     let why = wait_for_fatal(&third.fatal).await;
-    assert!(why.contains("begin anew"), "{why}");
+    assert!(why.contains("rejoin as a new member"), "{why}");
 }

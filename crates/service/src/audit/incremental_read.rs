@@ -38,7 +38,10 @@ pub async fn read(
     let next = match after {
         [] => AuditCursor::default(),
         given => codec::decode::<AuditCursor>(given).map_err(|_| {
-            ApiError::field("after", "it must be `next` of an answer to this call, or nothing")
+            ApiError::field(
+                "after",
+                "must be empty or the `next` value from an earlier response to this call",
+            )
         })?,
     };
     // Divide the limit evenly among the nodes' data-plane logs and the control-plane log.

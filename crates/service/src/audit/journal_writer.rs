@@ -241,7 +241,7 @@ fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, ApiError> {
     let id = value.to_str().ok().and_then(|text| Uuid::try_parse(text).ok());
     let id = id.filter(|id| !id.is_nil());
     id.map(|id| Some(RequestId(id)))
-        .ok_or_else(|| ApiError::field(REQUEST_ID, "a UUID is needed, or nothing"))
+        .ok_or_else(|| ApiError::field(REQUEST_ID, "must be a non-nil UUID, or omitted"))
 }
 
 /// Classifies an error for the audit log: `Failed` if the node could not serve the call, otherwise `Refused`.

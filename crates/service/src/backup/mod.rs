@@ -100,7 +100,7 @@ impl BackupManager {
         let time = call.deadline.remaining().saturating_sub(RESPONSE_MARGIN);
         let complete = match tokio::time::timeout(time, is_made).await {
             Ok(Ok(made)) => made.clone(),
-            Ok(Err(_)) => Some(Err(ApiError::alarm("the backup has ended unexpectedly"))),
+            Ok(Err(_)) => Some(Err(ApiError::alarm("the backup task exited unexpectedly"))),
             Err(_) => None,
         };
         let Some(complete) = complete.transpose()? else {
@@ -161,8 +161,8 @@ impl BackupManager {
     fn find(&self, id: &str) -> Result<OnDemandBackup, ApiError> {
         let found = self.newest.lock().clone().filter(|newest| newest.id.to_string() == id);
         found.ok_or_else(|| {
-            let message = "this node does not have that backup, or not any more";
-            ApiError::new(Reason::NotFound, message, "take another one: leave out `id`")
+            let message = "this node does not have that backup, or no longer has it";
+            ApiError::new(Reason::NotFound, message, "omit `id` to take a new backup")
         })
     }
 
@@ -197,7 +197,7 @@ impl BackupManager {
             |alarm: &Alarm| matches!(alarm.kind, AlarmKind::DiskNearlyFull | AlarmKind::DiskFull);
         if report.alarms.iter().any(is_full) {
             let message = "this node has too little disk space for a backup";
-            let next = "free disk space, or ask another node";
+            let next = "free up disk space, or use another node";
             return Err(ApiError::new(Reason::TooLarge, message, next));
         }
         let cluster = report.cluster_id.unwrap_or_default();
@@ -211,8 +211,8 @@ impl BackupManager {
             }
         };
         let key = seal.command_key.as_ref().ok_or_else(|| {
-            let message = "the cluster has no key yet that signs a backup";
-            let next = "upgrade all nodes; then seal the cluster and unseal it: that makes the key";
+            let message = "the cluster does not have a backup signing key yet";
+            let next = "upgrade all nodes, then seal and unseal the cluster to create the key";
             ApiError::new(Reason::FeatureLevel, message, next)
         })?;
         let header = BackupHeader {
@@ -271,11 +271,11 @@ impl SignedBackup {
 async fn record_backup_saved(call: &CallContext, mutations: &MutationPipeline) {
     let (command, timeout) = (Command::NoteBackup(NoteBackup), call.deadline.remaining() / 2);
     if let Err(error) = mutations.propose_own(Caller::Cluster, command, timeout).await {
-        tracing::warn!(%error, "the time of a saved backup cannot be recorded");
+        tracing::warn!(%error, "cannot record when the backup was saved");
     }
 }
 
 fn failed(error: &std::io::Error) -> ApiError {
-    tracing::error!(%error, "a backup cannot be made");
-    ApiError::alarm("the node cannot make a backup: its disk has failed or is full")
+    tracing::error!(%error, "cannot create a backup");
+    ApiError::alarm("the node cannot create a backup: its disk has failed or is full")
 }

@@ -210,7 +210,7 @@ impl BackupManager {
         let unreadable = |why: &str| {
             ApiError::field(
                 "folder",
-                format!("node {} cannot list it: {why}", self.ctx.config.node_id),
+                format!("node {} cannot list the directory: {why}", self.ctx.config.node_id),
             )
         };
         let deleted_files = match self.preview.get() {
@@ -218,7 +218,7 @@ impl BackupManager {
                 let listed = preview(schedule, point.now.at_ms);
                 let listed = tokio::time::timeout(call.deadline.remaining() / 2, listed).await;
                 listed
-                    .map_err(|_| unreadable("it does not respond"))?
+                    .map_err(|_| unreadable("the operation timed out"))?
                     .map_err(|why| unreadable(&why))?
             }
             // A node without a backup writer deletes no files.
@@ -254,13 +254,19 @@ impl BackupManager {
 fn checked(schedule: &v1::BackupSchedule) -> Result<BackupSchedule, ApiError> {
     let v1::BackupSchedule { every_s, keep, folder } = schedule;
     if !BACKUP_INTERVAL_RANGE_S.contains(every_s) {
-        return Err(ApiError::field("every_s", "a backup can be made every minute to every year"));
+        return Err(ApiError::field(
+            "every_s",
+            "the backup interval must be between one minute and one year",
+        ));
     }
     if !RETAINED_BACKUPS_RANGE.contains(keep) {
-        return Err(ApiError::field("keep", "a node can keep 1 to 10000 backups"));
+        return Err(ApiError::field(
+            "keep",
+            "the number of backups to keep must be between 1 and 10000",
+        ));
     }
     if !Path::new(folder).is_absolute() || folder.len() > FOLDER_BYTES {
-        let why = "an absolute path is needed, such as /var/lib/conclave/backups";
+        let why = "must be an absolute path, such as /var/lib/conclave/backups";
         return Err(ApiError::field("folder", why));
     }
     let (every_ms, keep, folder) = (every_s * 1_000, *keep, folder.clone());

@@ -98,10 +98,10 @@ fn peer_observed_alarms(
     due: u64,
 ) -> AlarmConditions {
     let Some(report) = report else {
-        let next = "start it; if it runs, read its log, and check its certificate and the network";
+        let next = "start the node; if it is already running, check its log, its certificate and the network";
         return vec![(
             AlarmKind::NodeUnreachable,
-            "the node does not answer".to_owned(),
+            "the node is not responding".to_owned(),
             next.to_owned(),
         )];
     };
@@ -109,19 +109,19 @@ fn peer_observed_alarms(
     if report.sealed && answers(reports).any(|(_, other)| !other.sealed) {
         found.push((
             AlarmKind::NodeSealed,
-            "the node is sealed while others serve".to_owned(),
-            "its custodians unseal it: conclave operator unseal".to_owned(),
+            "the node is sealed while other nodes are serving requests".to_owned(),
+            "have the custodians unseal the node: conclave operator unseal".to_owned(),
         ));
     }
     if report.applied_index < due {
         found.push((
             AlarmKind::NodeLags,
             format!(
-                "the node is at log index {}, and {due} was committed more than {} s ago",
+                "the node is at log index {}, but index {due} was committed more than {} s ago",
                 report.applied_index,
                 LAG.as_secs()
             ),
-            "check the load of the machine, its disk and its network".to_owned(),
+            "check the machine's load, disk and network".to_owned(),
         ));
     }
     if let Some(difference_ms) = clock_difference(member, report, reports) {
@@ -129,8 +129,9 @@ fn peer_observed_alarms(
             (difference_ms.abs() / 1_000, if difference_ms > 0 { "ahead" } else { "behind" });
         found.push((
             AlarmKind::ClockDiffers,
-            format!("the clock of the node is {seconds} s {way}"),
-            "synchronise the clocks of the nodes: keys, tokens and roles end by them".to_owned(),
+            format!("the node's clock is {seconds} s {way}"),
+            "synchronize the nodes' clocks: the expiry of keys, tokens and roles depends on them"
+                .to_owned(),
         ));
     }
     found
@@ -153,7 +154,7 @@ fn log_alarm_changes(before: &ActiveAlarms, now: &ActiveAlarms) {
         tracing::warn!(kind = kind.as_str(), node, next = alarm.next, "alarm: {}", alarm.text);
     }
     for (node, kind) in before.keys().filter(|key| !now.contains_key(key)) {
-        tracing::info!(kind = kind.as_str(), node, "an alarm is over");
+        tracing::info!(kind = kind.as_str(), node, "alarm cleared");
     }
 }
 

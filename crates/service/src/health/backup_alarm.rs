@@ -27,17 +27,17 @@ pub(crate) fn missing(
     let age_hours = machine.backup_saved_ms.map(|at_ms| now_ms.saturating_sub(at_ms) / HOUR_MS);
     let saved = match age_hours {
         Some(hours) if hours < RECENT_HOURS => return None,
-        Some(hours) => format!("the last one was saved by hand {hours} h ago"),
-        None => "none was saved by hand".to_owned(),
+        Some(hours) => format!("the last manual backup was saved {hours} h ago"),
+        None => "no manual backup has been saved".to_owned(),
     };
     let (scheduled, next) = match machine.backups {
         None => (
-            "none is scheduled",
-            "a principal with the role Operator schedules backups: `ScheduleBackups`",
+            "no backups are scheduled",
+            "schedule backups (requires the Operator role): `ScheduleBackups`",
         ),
         Some(_) if is_sealed(reports) || answers(reports).any(|(_, it)| writes(it)) => return None,
         Some(_) => {
-            ("no node can write the scheduled ones", "see the alarm backup_fails of each node")
+            ("no node can write the scheduled backups", "see the backup_fails alarm on each node")
         }
     };
     let text = format!("the cluster has keys but no recent backup: {scheduled}, and {saved}");

@@ -18,7 +18,7 @@ impl ClusterHealth {
         let looked = tokio::task::spawn_blocking(move || look.map_or_else(Vec::new, |look| look()));
         let reports = self.reports(REPORT_TIMEOUT).await;
         let looked =
-            looked.await.map_err(|_| ApiError::alarm("the look at the machine has ended"))?;
+            looked.await.map_err(|_| ApiError::alarm("the host checks exited unexpectedly"))?;
         let alarms = self.look(&reports).into_iter().map(|(node, alarm)| v1::Finding {
             what: alarm.kind.as_str().to_owned(),
             level: level_of(alarm.kind).into(),

@@ -46,18 +46,26 @@ impl ScrapeGauges {
         let version = vec![("version", me.version.clone())];
         self.add("build", "The release that this node runs", Info::new(version));
         let why = ready.err().map(|why| ("why", why.to_string()));
-        let help = "Whether this node can serve, or why not";
+        let help = "Whether this node can serve requests, and if not, why";
         let is_ready = why.is_none();
         self.labelled("ready", help, vec![(why.into_iter().collect(), is_ready.into())]);
-        self.show("sealed", "Whether this node cannot use keys", me.sealed);
-        self.show("leader", "Whether this node leads", me.role == NodeRole::Leader);
-        self.show("term", "The newest term that this node knows", me.term as f64);
-        self.show("log_index", "The last entry of this node's log", me.last_log_index as f64);
-        let help = "The last entry that this node knows a majority to have";
+        self.show("sealed", "Whether this node is sealed", me.sealed);
+        self.show("leader", "Whether this node is the Raft leader", me.role == NodeRole::Leader);
+        self.show("term", "The latest Raft term known to this node", me.term as f64);
+        self.show(
+            "log_index",
+            "Index of the last entry in this node's Raft log",
+            me.last_log_index as f64,
+        );
+        let help = "Index of the last entry that this node knows to be committed";
         self.show("commit_index", help, me.commit_index as f64);
-        self.show("applied_index", "The last entry in this node's state", me.applied_index as f64);
+        self.show(
+            "applied_index",
+            "Index of the last entry applied to this node's state",
+            me.applied_index as f64,
+        );
         if let Some(over_ms) = me.certificate_over_ms {
-            let help = "When this node's certificate expires, since the Unix epoch";
+            let help = "Expiry time of this node's certificate, in seconds since the Unix epoch";
             self.show("certificate_expires_timestamp_seconds", help, seconds(over_ms));
         }
     }
@@ -89,12 +97,12 @@ impl ClusterHealth {
 
     fn add_cluster(&self, now: &mut ScrapeGauges, reports: &MemberReports, quorum: bool) {
         let survivable = if quorum { failures_survivable(reports) } else { 0 };
-        let help = "How many more nodes may fail while the others go on serving";
+        let help = "Number of additional nodes that can fail without loss of quorum";
         now.show("failures_survivable", help, survivable);
         let me = self.ctx.replica().member_id().0;
         let mine = reports.iter().find(|(member, _)| member.member == me);
         if let (Some((_, Ok(mine))), Some(most_ms)) = (mine, majority_clock(reports)) {
-            let help = "How far this node's clock is from those of a majority";
+            let help = "Difference between this node's clock and the majority's";
             let difference_ms = skew(mine.wall_ms, most_ms).unsigned_abs();
             now.show("clock_difference_seconds", help, seconds(difference_ms));
         }
@@ -102,7 +110,7 @@ impl ClusterHealth {
             let kind = alarm.kind.as_str().to_owned();
             (vec![("kind", kind), ("node", node.to_string())], 1)
         });
-        let help = "What a person should look after, anywhere in the cluster; node 0 is all of it";
+        let help = "Active alarms across the cluster; node 0 means the whole cluster";
         now.labelled("alarm", help, alarms.collect());
     }
 
@@ -112,7 +120,7 @@ impl ClusterHealth {
         let state = State(&*state);
         let oldest = state.due_rotations(time.at_ms, 1);
         let late_ms = oldest.first().map_or(0, |(due_ms, _)| time.at_ms.saturating_sub(*due_ms));
-        let help = "For how long the oldest rotation by schedule has been due";
+        let help = "How long the oldest scheduled rotation has been overdue";
         now.show("rotation_overdue_seconds", help, seconds(late_ms));
         let near_limit = metrics.near_limit.lock().scan_next_page(|after| {
             let keys = state.keys(after, PAGE).into_iter();
@@ -121,14 +129,14 @@ impl ClusterHealth {
             };
             keys.map(|key| (key.id, is_near(&key))).collect()
         });
-        let help = "Keys with nearly as many versions as a key can have";
+        let help = "Keys that are close to the limit on versions";
         now.show("keys_near_version_limit", help, near_limit);
         let open = metrics.approvals.lock().scan_next_page(|after| {
             let requests = state.approvals(after, PAGE).into_iter();
             let now_ms = time.approvals_ms();
             requests.map(|it| (it.id, !it.state_at(&state, now_ms).is_over())).collect()
         });
-        now.show("approvals_open", "Requests that wait for others to agree", open);
+        now.show("approvals_open", "Open approval requests", open);
     }
 }
 

@@ -86,20 +86,22 @@ impl ClusterHealth {
         if let Some((_, ahead_ms)) = self.time_jump() {
             let hours = ahead_ms / HOUR_MS;
             let text = format!(
-                "the clocks of most nodes are {hours} h ahead of cluster time; tokens and roles may end early"
+                "the clocks of most nodes are {hours} h ahead of cluster time; tokens and roles may expire early"
             );
-            let next = "compare the clocks with the real time now, and put them right; if they are, an Administrator says so, and a Manager agrees: `AcceptTime`";
+            let next = "check the nodes' clocks now and correct them if they are wrong; if they are right, an \
+                 Administrator must accept the time, with a Manager's approval: `AcceptTime`";
             found.push((AlarmKind::TimeHeld, text, next.to_owned()));
         }
         let since_ms = self.ctx.clock.wall_ms().saturating_sub(DELIVERY_STUCK_MS);
         let failing_deliveries = State(&*self.ctx.replica().state())
             .failing_deliveries(since_ms, MAX_STUCK_RECIPIENTS_COUNTED);
         if !failing_deliveries.is_empty() {
-            let text = format!(
-                "{} recipients could not be told of events for an hour",
-                failing_deliveries.len()
-            );
-            let next = "see which: `ListSubscriptions`; for mail, check notice.smtp in the configuration of the nodes";
+            let count = failing_deliveries.len();
+            let recipients = if count == 1 { "recipient" } else { "recipients" };
+            let text =
+                format!("notifications to {count} {recipients} have been failing for an hour");
+            let next = "list the affected subscriptions: `ListSubscriptions`; for email, check notice.smtp in \
+                 the nodes' configuration";
             found.push((AlarmKind::NoticesStuck, text, next.to_owned()));
         }
         let now_ms = self.ctx.local().now.at_ms;
@@ -119,7 +121,8 @@ impl ClusterHealth {
             (now_ms, has_unsatisfiable_policy(&State(&*snapshot), now.rights_ms()))
         });
         let text = "an approval policy has too few approvers with a role and a valid credential";
-        let next = "see which: `ListApprovalPolicies`; add approvers and accept them: `AcceptApprovers`; if too few remain for that, custodians recover the request";
+        let next = "find the policy: `ListApprovalPolicies`; add approvers and accept them: `AcceptApprovers`; \
+             if too few approvers remain to approve that, the custodians can recover the request";
         is_found.then(|| (AlarmKind::PolicyUnsatisfiable, text.to_owned(), next.to_owned()))
     }
 
@@ -128,9 +131,11 @@ impl ClusterHealth {
             HeldDeletionCounts::of(&State(&*self.ctx.replica().state()), MAX_HELD_KEYS_COUNTED)?;
         let more = if keys == MAX_HELD_KEYS_COUNTED { " or more" } else { "" };
         let text = format!(
-            "a restore waits for confirmation, with deletions on hold (destroyed keys: {keys}{more}, closed instances: {instances})"
+            "a restore is awaiting confirmation, and deletions are on hold (destroyed keys: {keys}{more}, closed \
+             instances: {instances})"
         );
-        let next = "restore the keys and reopen the instances that are still needed; then an Administrator confirms: `ConfirmRestore`";
+        let next = "restore the keys and reopen the instances that are still needed; then have an \
+             Administrator confirm the restore: `ConfirmRestore`";
         Some((AlarmKind::RestoreUnconfirmed, text, next.to_owned()))
     }
 
@@ -139,21 +144,23 @@ impl ClusterHealth {
         let since_ms = self.ctx.clock.wall_ms().saturating_sub(PROVEN_WITHIN_MS);
         let unproven = self.ctx.view.load().seal()?.unproven_since(since_ms);
         let indexes: Vec<String> = unproven.iter().map(u8::to_string).collect();
-        let which = match &indexes[..] {
+        let (which, has) = match &indexes[..] {
             [] => return None,
-            [one] => format!("share {one}"),
-            all => format!("shares {}", all.join(", ")),
+            [one] => (format!("share {one}"), "has"),
+            all => (format!("shares {}", all.join(", ")), "have"),
         };
-        let text = format!("nobody has shown {which} for 180 days; it may be lost");
-        let next = "let each custodian show that the share is there: `Drill`";
+        let text = format!("{which} {has} not been verified for 180 days and may be lost");
+        let next = "have each custodian verify their share: `Drill`";
         Some((AlarmKind::ShareUnproven, text, next.to_owned()))
     }
 
     fn recovery(&self) -> Option<(AlarmKind, String, String)> {
         let due = rfc3339(self.ctx.view.load().seal()?.delayed_recovery()?.1)?;
-        let text = format!("custodians are recovering authority; it takes effect at {due}");
+        let text = format!(
+            "the custodians have started an access recovery, which will take effect at {due}"
+        );
         let next =
-            "ask the custodians why; if it is not wanted, a Manager stops it: `StopRecovery`";
+            "ask the custodians why; a Manager can stop an unwanted recovery: `StopRecovery`";
         Some((AlarmKind::Recovery, text, next.to_owned()))
     }
 
@@ -163,13 +170,15 @@ impl ClusterHealth {
             point.view.seal()?.renewal.as_ref().filter(|it| !it.waits_for_custodians())?;
         let next = match renewal.next_key() {
             Some(_) => {
-                "the nodes have lost the new key in restarts; custodians give it back with the valid shares: `SubmitShare`"
+                "the nodes lost the new wrapping key when they restarted; have the custodians submit the currently \
+                 valid shares to recover it: `SubmitShare`"
             }
             None => {
-                "unseal the cluster if it is sealed; otherwise the logs of the nodes name what cannot be rewrapped"
+                "unseal the cluster if it is sealed; otherwise check the nodes' logs for records that cannot be \
+                 rewrapped"
             }
         };
-        let text = "the move to the new wrapping key has made no progress for a minute";
+        let text = "the switch to the new wrapping key has made no progress for a minute";
         let is_stuck = point.now.unscaled_ms > renewal.moved_ms.saturating_add(STUCK_MS);
         is_stuck.then(|| (AlarmKind::RenewalStuck, text.to_owned(), next.to_owned()))
     }

@@ -55,7 +55,7 @@ impl NodeApplyObserver {
         if self.key_use.seal.follow(seal) {
             self.key_use.unwrapped.clear(view.index());
             tracing::warn!(
-                "the node has missed the new wrapping key, so it is sealed; custodians unseal it"
+                "this node is sealed because it did not receive the new wrapping key; the custodians must unseal it"
             );
         }
         self.ceremonies.follow(seal);

@@ -204,7 +204,7 @@ impl SealPeerReply {
 
 /// Returns the error for a peer message that cannot be decoded or does not match the request.
 pub fn unexpected() -> ApiError {
-    ApiError::no_quorum("a member answered in another way than this release understands")
+    ApiError::no_quorum("a member sent a response that this release does not understand")
         .with_next("run the same release on all nodes")
 }
 
@@ -225,7 +225,7 @@ impl From<SerializedApiError> for ApiError {
             .reason
             .and_then(|text| Reason::ALL.iter().copied().find(|reason| reason.as_str() == text));
         let Some(reason) = reason else {
-            return Self::alarm("the collector of the ceremony has found a broken invariant");
+            return Self::alarm("the node collecting the shares detected an internal error");
         };
         let error = Self::new(reason, wire.message, wire.next);
         wire.metadata.into_iter().fold(error, |error, (name, value)| error.with(&name, value))
@@ -236,8 +236,8 @@ impl From<SerializedApiError> for ApiError {
 pub(crate) fn share_handover_error(
     error: conclave_crypto::seal::handover::HandoverError,
 ) -> ApiError {
-    tracing::error!(%error, "a hand-over between members failed");
-    ApiError::no_quorum(format!("the collector cannot be given the share: {error}"))
+    tracing::error!(%error, "a key handover between members failed");
+    ApiError::no_quorum(format!("cannot forward the share to the collecting node: {error}"))
         .with_next("check that all nodes run the same release, then submit the share again")
 }
 

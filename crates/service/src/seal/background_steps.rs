@@ -65,7 +65,7 @@ impl CeremonyCoordinator {
                     }
                     Ok(()) => POLL_INTERVAL,
                     Err(error) => {
-                        tracing::debug!(%error, "a renewal or a recovery has to wait");
+                        tracing::debug!(%error, "a renewal or recovery step failed and will be retried");
                         STEP_RETRY_DELAY
                     }
                 };
@@ -130,8 +130,8 @@ impl CeremonyCoordinator {
                 Some(renewal::rewrap(seal.keyspace.0, place, &secret, old, new))
             });
             let moved = moved.ok_or_else(ApiError::sealed)?.map_err(|error| {
-                tracing::error!(?place, %error, "the rewrap cannot go on");
-                ApiError::alarm("a wrapped secret does not open in its place")
+                tracing::error!(?place, %error, "the rewrap cannot continue");
+                ApiError::alarm("a stored secret cannot be unwrapped")
             })?;
             wrapped.insert(holder.key.into(), moved);
         }

@@ -45,12 +45,12 @@ impl CeremonyCoordinator {
         });
         match tokio::time::timeout(timeout, task).await {
             Ok(Ok(opened)) => opened,
-            Ok(Err(_)) => Err(ApiError::alarm("the ceremony has ended unexpectedly")),
+            Ok(Err(_)) => Err(ApiError::alarm("the ceremony task exited unexpectedly")),
             // Only the caller's deadline has passed; the task continues.
-            Err(_) => {
-                Err(ApiError::outcome_unknown("there are enough shares, the ceremony goes on")
-                    .with_next("see `Status` for what has come of it"))
-            }
+            Err(_) => Err(ApiError::outcome_unknown(
+                "enough shares were submitted, and the ceremony is still in progress",
+            )
+            .with_next("check the result with `Status`")),
         }
     }
 
@@ -72,7 +72,7 @@ impl CeremonyCoordinator {
         };
         drop(root);
         let encoded = wrapping_keys_codec::encode(&keys.iter().collect::<Vec<_>>())
-            .ok_or_else(|| ApiError::alarm("the wrapping keys are not in order"))?;
+            .ok_or_else(|| ApiError::alarm("the wrapping keys are out of order"))?;
         let fact = self.signed_unseal_command(seal, &collection, &keys);
         drop(collection);
         // Unseal this node first, so that the custodians' work is not lost if the hand-over fails.
@@ -126,7 +126,7 @@ impl CeremonyCoordinator {
         match self.propose_unseal_command(&fact, deadline.remaining()).await {
             Ok(outcome) => recorded(outcome),
             Err(error) => {
-                tracing::warn!(%error, "the unseal is not recorded yet");
+                tracing::warn!(%error, "the unseal has not been recorded yet");
                 tokio::spawn(self.clone().record_later(fact));
                 Ok(())
             }
@@ -137,7 +137,10 @@ impl CeremonyCoordinator {
         while self.is_running(fact.ceremony) {
             tokio::time::sleep(UNSEAL_RECORD_RETRY_DELAY).await;
             if let Ok(outcome) = self.propose_unseal_command(&fact, RECORD_TIMEOUT).await {
-                tracing::info!(recorded = recorded(outcome).is_ok(), "the unseal is recorded");
+                tracing::info!(
+                    recorded = recorded(outcome).is_ok(),
+                    "the unseal has been recorded"
+                );
                 return;
             }
         }
@@ -170,19 +173,19 @@ pub(super) fn recover(
     let root =
         root_key_shares::recover(keyspace_id, epoch, seal.threshold, shares, &seal.check_value);
     let root = root.map_err(|_| {
-        ApiError::alarm("shares that fit their commitments do not give the root key")
+        ApiError::alarm("the shares match their commitments but do not reconstruct the root key")
     })?;
     let root = EpochRootKey { key: root, keyspace_id, epoch };
     let keys: Result<Vec<_>, _> = seal.wrapping_keys.iter().map(|key| root.open(key)).collect();
     let keys =
-        keys.map_err(|_| ApiError::alarm("a wrapping key does not open under the root key"))?;
+        keys.map_err(|_| ApiError::alarm("a wrapping key cannot be unwrapped with the root key"))?;
     // The command key must unwrap too. If it does not, the state was forged and then restored here.
     let is_made_up = seal.command_key.as_ref().zip(keys.last()).is_some_and(|(key, newest)| {
         command_signing_key::CommandSigner::unwrap(key, keyspace_id, newest).is_err()
     });
     if is_made_up {
         return Err(ApiError::alarm(
-            "the command key in the state does not open with these shares",
+            "the stored command signing key cannot be unwrapped with these shares",
         ));
     }
     Ok((root, keys))
@@ -198,5 +201,6 @@ fn recorded(outcome: Outcome) -> Result<(), ApiError> {
 
 fn sealed_meanwhile() -> ApiError {
     ApiError::from(Refusal::CeremonyOver)
-        .with_next("the cluster was sealed meanwhile, or has a new wrapping key; submit the shares again to unseal it")
+        .with_next("the cluster was sealed or its wrapping key changed during the ceremony; submit the shares again to \
+             unseal it")
 }

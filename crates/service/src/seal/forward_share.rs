@@ -34,7 +34,9 @@ impl CeremonyCoordinator {
         share: &Share,
     ) -> Result<ForwardShareOutcome, ApiError> {
         let Some(member) = self.member(collector) else {
-            return Ok(ForwardShareOutcome::Lost("the collector is no longer a member".to_owned()));
+            return Ok(ForwardShareOutcome::Lost(
+                "the node that collected the shares is no longer a member".to_owned(),
+            ));
         };
         let context = handover_context(
             HandoverPurpose::Share,
@@ -98,7 +100,7 @@ impl CeremonyCoordinator {
             self.ctx.replica().send_seal_message(MemberId(member.member), ask, timeout).await;
         let Ok(answer) = answer else {
             let id = member.node_id;
-            return Ok(Err(format!("node {id} collected the shares and does not answer")));
+            return Ok(Err(format!("node {id} collected the shares and is not responding")));
         };
         match SealPeerReply::decode(&answer) {
             Some(SealPeerReply::NotCollecting) => Ok(Err(lost(member))),

@@ -107,7 +107,7 @@ impl CeremonyCoordinator {
         let missing = missing.join(" and ");
         Err(ApiError::new(
             Reason::NotInitialized,
-            format!("a new cluster begins when all of its nodes run; missing: {missing}"),
+            format!("all nodes must be running to initialize a new cluster; missing: {missing}"),
             format!("start {missing}, then initialize again: `Init`"),
         ))
     }
@@ -126,8 +126,7 @@ impl CeremonyCoordinator {
         while Some(State(&*replica.state()).machine().feature_level()) < supported {
             if patience.is_over() {
                 let error = "the nodes have not agreed on the feature level of the new cluster yet";
-                let next =
-                    "check that all nodes run and reach each other, then initialize again: `Init`";
+                let next = "check that all nodes are running and can reach each other, then initialize again: `Init`";
                 return Err(ApiError::no_quorum(error).with_next(next));
             }
             tokio::time::sleep(FEATURE_LEVEL_POLL_INTERVAL).await;
@@ -155,8 +154,8 @@ impl CeremonyCoordinator {
             &TOKEN_TTL_S,
         )?;
         if request.admin_never_expires && !self.ctx.config.development {
-            let sentence = "only a node with development.enabled makes a credential that never \
-                            expires; give admin_ttl_s instead";
+            let sentence = "a credential that never expires requires a node with development.enabled; set \
+                 admin_ttl_s instead";
             return Err(ApiError::field("admin_never_expires", sentence));
         }
         let ttl_ms = (!request.admin_never_expires).then_some(ttl_s * 1_000);
@@ -219,7 +218,7 @@ impl CeremonyCoordinator {
 fn init_unknown(error: ProposeError) -> ApiError {
     match error {
         ProposeError::Unknown => ApiError::outcome_unknown(error.to_string()).with_next(
-            "run init again: until the first unseal that is safe, and older shares stop working",
+            "run init again: this is safe until the first unseal, and it invalidates any shares issued earlier",
         ),
         ProposeError::Unavailable(unavailable) => unavailable.into(),
     }

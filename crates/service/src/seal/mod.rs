@@ -191,6 +191,7 @@ pub fn handover_context(
 
 /// Returns the error for a share that may or may not have been recorded.
 fn share_unknown(message: String) -> ApiError {
-    ApiError::outcome_unknown(message)
-        .with_next("submit the share again; a share that was recorded is named as repeated")
+    ApiError::outcome_unknown(message).with_next(
+        "submit the share again; if it was already recorded, it will be reported as a duplicate",
+    )
 }

@@ -47,7 +47,7 @@ impl CeremonyCoordinator {
                 return Ok(());
             }
         }
-        Err(ApiError::no_quorum("no node that answers has the next wrapping key"))
+        Err(ApiError::no_quorum("no reachable node has the next wrapping key"))
     }
 
     /// Serves a peer's request for the next wrapping key, after verifying that the peer is unsealed.
@@ -74,7 +74,7 @@ impl CeremonyCoordinator {
             Some(pack(seal.keyspace.0, keys.key(seal.wrapping_generation())?, keys.next(next)?))
         });
         let packed = packed.ok_or_else(ApiError::sealed)?;
-        tracing::info!(node = member.node_id, "a member gets the next wrapping key");
+        tracing::info!(node = member.node_id, "sending the next wrapping key to a member");
         handover::seal_to(&offer.public_key, &context, &packed)
             .map(SealPeerReply::WrappingKeys)
             .map_err(failed)

@@ -51,7 +51,8 @@ impl CeremonyCoordinator {
                 Err(error) => {
                     let text = error.to_string();
                     if refused.as_ref() != Some(&text) {
-                        tracing::warn!(%error, "the node did not get the wrapping keys, and stays sealed; it asks again, or custodians unseal it");
+                        tracing::warn!(%error, "this node did not receive the wrapping keys and remains sealed; \
+                             it will retry, or the custodians can unseal it");
                     }
                     refused = Some(text);
                     tokio::time::sleep(READMISSION_REFUSAL_BACKOFF).await;
@@ -136,13 +137,13 @@ impl CeremonyCoordinator {
     ) -> Result<SealPeerReply, ApiError> {
         let per_day = self.ctx.config.readmissions_per_day;
         if per_day == 0 {
-            return Err(readmission_refused("seal.readmission is off on the node that was asked"));
+            return Err(readmission_refused("seal.readmission is disabled on the peer"));
         }
         let point = self.ctx.barrier(CATCH_UP_TIMEOUT).await?.point;
         let seal = point.view.seal().ok_or_else(ApiError::not_initialized)?;
         let members = self.ctx.replica().members();
         let member = members.iter().find(|member| member.member == from.member.0 && member.voter);
-        let member = member.ok_or_else(|| readmission_refused("the node has no vote"))?;
+        let member = member.ok_or_else(|| readmission_refused("the node is not a voter"))?;
         offer.verify(&member.node_key, &context(seal, from.member)).map_err(failed)?;
         let readmit = ReadmitMember {
             member: from.member,
@@ -158,9 +159,9 @@ impl CeremonyCoordinator {
             self.record_readmission(readmit).await?;
         }
         let keys = self.key_use.seal.encoded(seal_generation, seal.keyspace);
-        let keys = keys.ok_or_else(|| ApiError::no_quorum("the node that was asked is sealed"))?;
+        let keys = keys.ok_or_else(|| ApiError::no_quorum("the peer is sealed"))?;
         let sealed = self.seal_keys(offer, &context(seal, from.member), &keys)?;
-        tracing::info!(node = member.node_id, "a member that has restarted gets the wrapping keys");
+        tracing::info!(node = member.node_id, "sending the wrapping keys to a restarted member");
         Ok(SealPeerReply::WrappingKeys(sealed))
     }
 }
@@ -177,5 +178,9 @@ fn context(seal: &SealRecord, receiver: MemberId) -> HandoverContext {
 }
 
 fn readmission_refused(why: &'static str) -> ApiError {
-    ApiError::new(Reason::Sealed, why, "custodians unseal the node: conclave operator unseal")
+    ApiError::new(
+        Reason::Sealed,
+        why,
+        "have the custodians unseal the node: conclave operator unseal",
+    )
 }

@@ -119,7 +119,8 @@ impl CeremonyCoordinator {
         let command = Command::StageRenewal(command);
         let applied = self.mutations.propose_own(Caller::Custodian, command, timeout).await;
         let applied = applied.map_err(|error| {
-            let next = "the shares that you have are still valid; see `Status`, and give them again if it asks for them";
+            let next = "your current shares are still valid; check `Status`, and submit them again if the \
+                 ceremony still needs them";
             ApiError::outcome_unknown(error.to_string()).with_next(next)
         })?;
         match applied.outcome {
@@ -163,7 +164,7 @@ impl CeremonyCoordinator {
         plan: &RekeyParams,
         keys: &[WrappingKey],
     ) -> Result<(EpochRootKey, NextRootKeyMetadata, Vec<v1::DealtShare>), ApiError> {
-        let broken = || ApiError::alarm("the new shares do not give the new root key");
+        let broken = || ApiError::alarm("the new shares do not reconstruct the new root key");
         let (keyspace_id, epoch) = (seal.keyspace.0, seal.next_epoch());
         let numbers = ShamirParams::allowing_single_share(plan.shares, plan.threshold)
             .map_err(|_| broken())?;
@@ -193,7 +194,7 @@ fn excluded(seal: &SealRecord, given: &[u32]) -> Result<BTreeSet<u8>, ApiError> 
     let index = |at: &u32| u8::try_from(*at).ok().filter(|at| (1..=shares).contains(at));
     let all: Option<BTreeSet<u8>> = given.iter().map(index).collect();
     let allowed =
-        format!("indexes run from 1 to {shares}, and at most {spare} shares can be left out");
+        format!("share indexes range from 1 to {shares}, and at most {spare} can be excluded");
     all.filter(|all| all.len() <= spare.into()).ok_or_else(|| ApiError::field("excluded", allowed))
 }
 

@@ -52,7 +52,7 @@ impl CeremonyCoordinator {
     pub(super) async fn turn(&self, deadline: &Deadline) -> Result<ShareLockGuard, ApiError> {
         let turn = self.turn.clone().lock_owned();
         tokio::time::timeout(deadline.remaining(), turn).await.map_err(|_| {
-            ApiError::no_quorum("another share is being worked on; this one was not looked at")
+            ApiError::no_quorum("another share is being processed; this share was not checked")
                 .with_next("submit the share again")
         })
     }

@@ -32,7 +32,7 @@ pub(super) fn check_recipients(recipients: &[String], shares: u8) -> Result<(), 
     if recipients.len() != usize::from(shares) {
         let given = recipients.len();
         let sentence =
-            format!("one recipient a share is needed: {shares}, not {given}; or none at all");
+            format!("specify one recipient per share ({shares}, not {given}), or no recipients");
         return Err(ApiError::field("recipients", sentence));
     }
     let check = |recipient: &String| {

@@ -59,7 +59,7 @@ impl CeremonyCoordinator {
         let applied = self.mutations.propose_for(call, Caller::Custodian, command).await.map_err(
             |error| match error {
                 ProposeError::Unknown => ApiError::outcome_unknown(error.to_string())
-                    .with_next("do it again: a share is never counted twice"),
+                    .with_next("retry: a share is never counted twice"),
                 ProposeError::Unavailable(unavailable) => unavailable.into(),
             },
         )?;
@@ -128,7 +128,9 @@ impl CeremonyCoordinator {
 fn intent(given: Option<v1::submit_proof_request::Intent>) -> Result<CustodianIntent, ApiError> {
     use v1::submit_proof_request::Intent as Given;
     Ok(
-        match given.ok_or_else(|| ApiError::field("intent", "say what the share has signed for"))? {
+        match given
+            .ok_or_else(|| ApiError::field("intent", "specify the action that the share signed"))?
+        {
             Given::Cancel(id) => CustodianIntent::Cancel(validate::ceremony("cancel", &id)?),
             Given::NewShare(id) => CustodianIntent::NewShare(validate::ceremony("new_share", &id)?),
             Given::SignRecovery(id) => {
@@ -144,7 +146,7 @@ fn intent(given: Option<v1::submit_proof_request::Intent>) -> Result<CustodianIn
                 let hash = token
                     .sha256
                     .try_into()
-                    .map_err(|_| ApiError::field("sha256", "32 bytes are needed"))?;
+                    .map_err(|_| ApiError::field("sha256", "must be 32 bytes long"))?;
                 CustodianIntent::StartRecovery(RecoveryGoal::Admin {
                     token: validate::token_id(&token.id)?,
                     hash,
@@ -159,6 +161,7 @@ fn confirmed(seal: Option<&Arc<SealRecord>>) -> Result<Arc<SealRecord>, ApiError
 }
 
 fn over() -> ApiError {
-    let message = "the share has signed a challenge of another node, one that is too old, or one that was used before";
-    ApiError::new(Reason::CeremonyExpired, message, "do it again, with a new challenge")
+    let message =
+        "the signed challenge was issued by another node, has expired, or has already been used";
+    ApiError::new(Reason::CeremonyExpired, message, "retry with a new challenge")
 }

@@ -34,16 +34,15 @@ pub(super) fn wrong(index: u8) -> ApiError {
 }
 
 fn wrong_share(index: u8, message: String) -> ApiError {
-    let next = "compare it with the original, or take the share of another custodian";
+    let next = "compare the share with the original, or use another custodian's share";
     ApiError::new(Reason::ShareWrong, message, next).with("index", index.to_string())
 }
 
 /// Checks that a share's header names this keyspace, and the current epoch or that of a rekey in progress.
 pub(super) fn check_header(seal: &SealRecord, header: &ShareHeader) -> Result<(), ApiError> {
     if header.keyspace8 != ShareHeader::short_keyspace(seal.keyspace.0) {
-        let message = "the share belongs to another keyspace than this cluster's";
-        let next =
-            "check that you are calling the right cluster, and use the share that it has dealt";
+        let message = "the share belongs to a different keyspace than this cluster's";
+        let next = "check that you are connected to the right cluster, and use a share that this cluster issued";
         return Err(ApiError::new(Reason::ShareOtherKeyspace, message, next)
             .with("given", hex8(header.keyspace8))
             .with("expected", hex8(ShareHeader::short_keyspace(seal.keyspace.0))));
@@ -54,10 +53,12 @@ pub(super) fn check_header(seal: &SealRecord, header: &ShareHeader) -> Result<()
     let next = seal.renewal.as_ref().and_then(Renewal::next_epoch).map(|next| next.epoch);
     if header.epoch > seal.epoch && Some(header.epoch) != next {
         let (given, current) = (header.epoch, seal.epoch);
-        let message = format!("the share is of epoch {given}; the cluster is at epoch {current}");
+        let message =
+            format!("the share is from epoch {given}, but the cluster is at epoch {current}");
         let next = match given < seal.next_epoch() {
             true => {
-                "destroy it: the rekey that dealt it was cancelled, has expired, or has dealt other shares since"
+                "destroy this share: the rekey that issued it was cancelled, has expired, or has since issued other \
+                 shares"
             }
             false => "check the first line of the share, and whether this is the right cluster",
         };

@@ -181,8 +181,9 @@ impl CeremonyCoordinator {
                 .judge(call, Action::Seal)
                 .is_ok_and(|who| who.caller().principal() == renewal.by)
             {
-                let message = "this rekey has no recipients, so it takes shares only with the login of the Administrator who started it";
-                let next = "give the share at that Administrator's terminal";
+                let message = "this rekey has no recipients, so shares must be submitted with the credentials of the \
+                     Administrator who started it";
+                let next = "submit the share at that Administrator's terminal";
                 return Err(ApiError::new(Reason::PermissionDenied, message, next));
             }
         }
@@ -206,14 +207,14 @@ impl CeremonyCoordinator {
             return ShareRoute::Here { replaces: None, restarted: String::new() };
         };
         let replace = |why: &str| {
-            let restarted = format!("{why}; the shares given before must be given again");
+            let restarted = format!("{why}; the shares submitted earlier must be submitted again");
             ShareRoute::Here { replaces: Some(running.id), restarted }
         };
         if point.now.rights_ms() >= running.expires_at_ms {
-            return replace("the ceremony before this one has expired");
+            return replace("the previous ceremony has expired");
         }
         if running.renewal != renewal {
-            return replace("the ceremony before this one was for something else");
+            return replace("the previous ceremony had a different purpose");
         }
         if let Some((_, why)) = lost.filter(|(ceremony, _)| *ceremony == running.id) {
             return replace(why);
@@ -276,8 +277,8 @@ fn over() -> ApiError {
 
 fn too_many(pause: Duration) -> ApiError {
     let message = format!(
-        "the share is not good, and this address has sent too many bad ones to be told why: \
-         {BAD_SHARES_PER_SECOND} a second are explained"
+        "the share is invalid; the reason is withheld because this address has submitted more than \
+         {BAD_SHARES_PER_SECOND} invalid shares per second"
     );
     let next = "compare the share with the original, wait, then submit it again";
     ApiError::new(Reason::RateLimited, message, next).with_retry_after(pause)

@@ -46,7 +46,7 @@ impl CeremonyCoordinator {
             if report.is_err() {
                 return Some((
                     member.node_id,
-                    "it did not answer the node that collected the shares".to_owned(),
+                    "the node did not respond to the node that collected the shares".to_owned(),
                 ));
             }
             let handed = self.hand_over(&member, seal, ceremony, encoded);
@@ -56,7 +56,7 @@ impl CeremonyCoordinator {
                     return None;
                 }
                 Ok(Err(error)) => error.message().to_owned(),
-                Err(_) => "it did not take the keys in time".to_owned(),
+                Err(_) => "the node did not accept the wrapping keys in time".to_owned(),
             };
             tracing::warn!(node = member.node_id, error = why, "member stays sealed");
             Some((member.node_id, why))
@@ -167,7 +167,7 @@ impl CeremonyCoordinator {
             .seal
             .open(seal_generation, seal.keyspace, keys)
             .map_err(|_| ApiError::from(Refusal::CeremonyOver))?;
-        tracing::info!(%ceremony, generation = seal_generation, "unsealed by a hand-over");
+        tracing::info!(%ceremony, generation = seal_generation, "unsealed by a key handover");
         Ok(SealPeerReply::Opened)
     }
 
@@ -201,7 +201,7 @@ pub(super) fn check_keys(
     seal: &SealRecord,
     keys: &[WrappingKey],
 ) -> Result<(), ApiError> {
-    let wrong = || ApiError::alarm("the wrapping keys that were handed over are not the cluster's");
+    let wrong = || ApiError::alarm("the wrapping keys received do not belong to this cluster");
     let expected = seal.wrapping_keys.iter().map(|key| key.generation);
     // The oldest key may have been retired while the keys were in transit.
     let oldest = expected.clone().next().unwrap_or_default();

@@ -41,7 +41,7 @@ impl FsDisk {
         let root = root.into();
         let name = root.display().to_string();
         match DirBuilder::new().mode(DIRECTORY_MODE).create(&root) {
-            Ok(()) => sync_parent(&root).map_err(OpenError::directory(&name, "make it durable"))?,
+            Ok(()) => sync_parent(&root).map_err(OpenError::directory(&name, "sync it to disk"))?,
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
             Err(error) => return Err(OpenError::directory(&name, "create it")(error)),
         }

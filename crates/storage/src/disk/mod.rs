@@ -83,7 +83,7 @@ pub(crate) fn retry_while_disk_full<T, E: Into<io::Error>>(
         match act().map_err(Into::into) {
             Err(error) if is_full(&error) && disk.wait_for_space() => {
                 if !std::mem::replace(&mut is_waiting, true) {
-                    tracing::warn!(%error, "a write waits until there is room on the disk");
+                    tracing::warn!(%error, "the disk is full; writes are blocked until space is available");
                 }
             }
             done => return done,
@@ -168,7 +168,7 @@ fn lower_thread_priority() {
         REFUSED.call_once(|| {
             tracing::warn!(
                 %error,
-                "work in the background has the priority of everything else: allow setpriority(2)"
+                "cannot lower the priority of background work: allow setpriority(2)"
             );
         });
     }

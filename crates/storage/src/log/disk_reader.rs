@@ -58,7 +58,7 @@ impl DiskEntryReader {
         let mut bytes = vec![0; place.length as usize];
         file.read(place.at, &mut bytes)?;
         if crc32fast::hash(&bytes) != place.check {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "it is damaged"));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "the record is damaged"));
         }
         Ok(Some(bytes.into()))
     }

@@ -73,7 +73,9 @@ pub type LogDurableCallback = Box<dyn FnOnce(Result<(), LogFailure>) + Send>;
 pub enum LogFailure {
     /// A commit failed. Whether its data reached the disk is unknown until the log is reopened, so the commit is never
     /// retried.
-    #[error("{LOG_DIRECTORY}: {0}. The node must stop; after a restart the log says what was kept")]
+    #[error(
+        "{LOG_DIRECTORY}: {0}. The node must stop; it will recover the log from disk when it restarts"
+    )]
     Failed(
         /// Description of the failure.
         Arc<str>,
@@ -89,7 +91,7 @@ pub enum LogFailure {
         found: u64,
     },
     /// The file was closed by [`LogFile::close`].
-    #[error("{LOG_DIRECTORY}: closed; open it again")]
+    #[error("{LOG_DIRECTORY}: the log is closed; open it again")]
     Closed,
 }
 
@@ -339,5 +341,5 @@ fn waiter() -> (LogDurableCallback, oneshot::Receiver<Result<(), LogFailure>>) {
 }
 
 async fn outcome(waiting: oneshot::Receiver<Result<(), LogFailure>>) -> Result<(), LogFailure> {
-    waiting.await.unwrap_or_else(|_| Err(LogFailure::Failed("the log writer has ended".into())))
+    waiting.await.unwrap_or_else(|_| Err(LogFailure::Failed("the log writer has exited".into())))
 }

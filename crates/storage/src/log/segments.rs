@@ -80,7 +80,7 @@ impl LogSegments {
             None => {
                 let number = full.last().map_or(1, |full: &ClosedLogSegment| full.number + 1);
                 begin(&*disk, number, options)
-                    .map_err(OpenError::file(&name(number), "begin it"))?
+                    .map_err(OpenError::file(&name(number), "initialize it"))?
             }
         };
         let standing = LogMetadata { marks: loaded.meta.clone(), purged: loaded.purged };
@@ -130,7 +130,7 @@ impl LogSegments {
             let number = self.full[0].number;
             if let Err(error) = self.disk.remove(&name(number)) {
                 // This only wastes space. Keep the later segments too, or the next startup would find a gap.
-                return tracing::warn!(%error, number, "a segment of the log stays");
+                return tracing::warn!(%error, number, "cannot remove a purged Raft log segment");
             }
             self.full.remove(0);
         }
@@ -172,7 +172,7 @@ fn numbers(disk: &dyn Disk) -> Result<Vec<u64>, OpenError> {
     numbers.filter(is_row).ok_or_else(|| {
         let found = names.join(", ");
         let what = format!(
-            "{LOG_DIRECTORY}: a segment of the log is missing, or something else lies there; found: {found}"
+            "{LOG_DIRECTORY}: a log segment is missing, or the directory contains an unexpected file; found: {found}"
         );
         OpenError::Damaged { what, lost: DataLossKind::Word }
     })
@@ -216,9 +216,9 @@ fn read(
             tracing::warn!(
                 segment = name,
                 at = frames.end,
-                "the last write of the log was cut off"
+                "discarded an incomplete last write to the Raft log"
             );
-            file.set_len(frames.end as u64).map_err(failed("cut its end off"))?;
+            file.set_len(frames.end as u64).map_err(failed("truncate it"))?;
             file.sync_data().map_err(failed("sync it"))?;
         }
         LogSegmentTail::Torn | LogSegmentTail::Damaged(_) => {

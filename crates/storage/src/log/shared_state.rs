@@ -293,7 +293,7 @@ impl SharedLogState {
     /// Called when the writer exits. Drops queued operations so that no caller hangs, even after a runtime shutdown.
     pub(super) fn ended(&self) {
         let known = self.lock().refusing.clone();
-        let ended = || LogFailure::Failed("the log writer has ended".into());
+        let ended = || LogFailure::Failed("the log writer has exited".into());
         drop(self.refuse(known.unwrap_or_else(ended)));
     }
 }

@@ -15,7 +15,7 @@ pub enum SnapshotError {
         source: io::Error,
     },
     /// The bytes are not a complete, undamaged snapshot.
-    #[error("{file}: refused at byte {offset}: {what}. Take or send the snapshot again")]
+    #[error("{file}: invalid snapshot at byte {offset}: {what}. Take or send the snapshot again")]
     Damaged {
         /// The snapshot's file.
         file: String,
@@ -38,7 +38,7 @@ pub enum SnapshotError {
     },
     /// The export held its read transaction for too long.
     #[error(
-        "the export took longer than {limit_ms} ms, for which one read transaction may live. Try again on a less busy node or disk"
+        "the export exceeded the {limit_ms} ms limit for a read transaction. Retry on a less busy node or disk"
     )]
     TooSlow {
         /// The time limit, in milliseconds.
@@ -46,7 +46,7 @@ pub enum SnapshotError {
     },
     /// A record does not fit into a frame.
     #[error(
-        "a record in table `{table}` is longer than a snapshot frame may be ({limit} bytes). No command stores such a record; report it"
+        "a record in table `{table}` exceeds the snapshot frame limit ({limit} bytes). This is a bug; please report it"
     )]
     RecordTooLong {
         /// Name of the table.

@@ -56,7 +56,7 @@ impl SnapshotReader {
         let header = self.source.take(format::HEADER_BYTES)?;
         let (magic, version) = header.split_at(format::MAGIC.len());
         if magic != format::MAGIC {
-            return Err(self.source.damaged("it does not begin like a snapshot"));
+            return Err(self.source.damaged("the file has no valid snapshot header"));
         }
         let found = u32::from_le_bytes(version.try_into().expect("the header has 4 bytes left"));
         if found > format::VERSION {
@@ -73,7 +73,7 @@ impl SnapshotReader {
         let length = u32::from_le_bytes(length.try_into().expect("half of 8 bytes")) as usize;
         let crc = u32::from_le_bytes(crc.try_into().expect("half of 8 bytes"));
         if length > MAX_FRAME_BYTES {
-            return Err(self.source.damaged("a frame longer than any may be"));
+            return Err(self.source.damaged("a frame that exceeds the size limit"));
         }
         let payload = self.source.take(length)?;
         if crc32fast::hash(&payload) != crc {
@@ -105,7 +105,7 @@ impl SnapshotReader {
 
     fn trailer(&mut self, records: u64, digest: [u8; 32]) -> Result<(), SnapshotError> {
         if records != self.records {
-            return Err(self.source.damaged("a trailer that counts other records"));
+            return Err(self.source.damaged("a trailer whose record count does not match"));
         }
         if self.hasher.finalize() != digest {
             return Err(self.source.damaged("a trailer whose digest does not match"));
@@ -187,7 +187,7 @@ impl SnapshotFileReader {
     fn take(&mut self, count: usize) -> Result<Vec<u8>, SnapshotError> {
         let left = self.length - self.offset;
         if (count as u64) > left {
-            return Err(self.damaged("it ends too early"));
+            return Err(self.damaged("unexpected end of file"));
         }
         if self.buffer.len() - self.used < count {
             self.refill(count.max(SNAPSHOT_CHUNK_BYTES).min(left as usize))?;

@@ -48,7 +48,9 @@ impl StateFile {
         snapshot: &mut SnapshotReader,
     ) -> Result<StagedStateFile, SnapshotError> {
         let Some(building) = self.shared.building.try_take() else {
-            return Err(SnapshotError::Build("another one is being built".to_owned()));
+            return Err(SnapshotError::Build(
+                "another state file is already being built".to_owned(),
+            ));
         };
         let disk = &self.shared.disk;
         let file =
@@ -76,7 +78,7 @@ impl StateFile {
         let _writing = self.shared.writing.take();
         let _turn = self.turn();
         let database = file.finish(&*self.shared.disk, STATE_FILE).unwrap_or_else(|error| {
-            self.shared.stop("the new file cannot be put in place", &error.into())
+            self.shared.stop("cannot install the new state file", &error.into())
         });
         self.set_current(CurrentStateVersion::of(Arc::new(database), &self.shared.fatal));
     }

@@ -167,7 +167,7 @@ impl StateFile {
     fn turn(&self) -> StateLockGuard {
         let turn = self.shared.turns.take();
         if self.shared.stopped.load(Ordering::Acquire) {
-            self.shared.fatal.stop(&format!("{STATE_FILE}: something could not be written before"));
+            self.shared.fatal.stop(&format!("{STATE_FILE}: an earlier write failed"));
         }
         turn
     }

@@ -31,7 +31,7 @@ impl OnDiskState {
     pub(super) fn new(database: Arc<Database>, fatal: FatalHook) -> Self {
         let transaction = database
             .begin_read()
-            .unwrap_or_else(|error| stop(&fatal, "no read transaction begins", &error.into()));
+            .unwrap_or_else(|error| stop(&fatal, "cannot begin a read transaction", &error.into()));
         let tables = array::from_fn(|_| OnceLock::new());
         Self { tables, transaction, fatal, _database: database }
     }

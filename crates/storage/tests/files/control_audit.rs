@@ -332,27 +332,27 @@ fn a_copy_proves_what_happened() {
                 fs::rename(at.join(LAST), at.join(SECOND)).unwrap();
                 fs::rename(at.join("aside"), at.join(LAST)).unwrap();
             },
-            "does not go on where",
+            "does not continue from",
         ),
         (
             "shortened",
             |at| edit(at, SECOND, |bytes| bytes.truncate(bytes.len() - 50)),
-            "ends within a record",
+            "ends in the middle of a record",
         ),
         (
             "cut off",
             |at| edit(at, LAST, |bytes| bytes.truncate(bytes.len() - 1)),
-            "the end was cut off: there was a record 29",
+            "the log is truncated: record 29 is known to have existed",
         ),
         (
             "without its end",
             |at| fs::remove_file(at.join(LAST)).unwrap(),
-            "the end was cut off: there was a record 29",
+            "the log is truncated: record 29 is known to have existed",
         ),
         (
             "uses cut off",
             |at| edit(at, USES, |bytes| bytes.truncate(bytes.len() - 120)),
-            "uses-01-0000000001, record 2: the end was cut off: there was a record 2",
+            "uses-01-0000000001, record 2: the log is truncated: record 2 is known to have existed",
         ),
         (
             "uses written anew",
@@ -361,12 +361,12 @@ fn a_copy_proves_what_happened() {
                 open(&disk).uses.all()[0].append(&[sized(1), sized(2), sized(4)]).unwrap();
                 fs::write(at.join(USES), disk.content(&path(USES)).unwrap()).unwrap();
             },
-            "uses-01-0000000001, record 2: it is not the record that was there before",
+            "uses-01-0000000001, record 2: the record does not match its known hash",
         ),
         (
             "uses of another node",
             |at| edit(at, USES, |bytes| bytes[12] ^= 1),
-            "check does not match",
+            "checksum does not match",
         ),
     ];
     for (what, tamper, expected) in cases {

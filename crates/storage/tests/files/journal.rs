@@ -436,7 +436,7 @@ fn a_copy_that_somebody_has_worked_on_is_told_from_a_whole_one() {
                 fs::rename(at.join(&names[2]), at.join(&names[1])).unwrap();
                 fs::rename(at.join("aside"), at.join(&names[2])).unwrap();
             },
-            "another segment",
+            "a different segment",
         ),
         (
             "edited",
@@ -446,7 +446,7 @@ fn a_copy_that_somebody_has_worked_on_is_told_from_a_whole_one() {
         (
             "shortened",
             |at, names| edit(&at.join(&names[1]), |bytes| bytes.truncate(HEADER + RECORD)),
-            "does not go on where",
+            "does not continue from",
         ),
         (
             "reordered",
@@ -459,12 +459,12 @@ fn a_copy_that_somebody_has_worked_on_is_told_from_a_whole_one() {
                 let last = at.join(names.last().unwrap());
                 edit(&last, |bytes| bytes.truncate(bytes.len() - RECORD));
             },
-            "the end was cut off",
+            "the log is truncated",
         ),
         (
             "without its end",
             |at, names| fs::remove_file(at.join(names.last().unwrap())).unwrap(),
-            "the end was cut off",
+            "the log is truncated",
         ),
     ];
     for (what, tamper, expected) in cases {

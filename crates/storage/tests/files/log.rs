@@ -298,7 +298,7 @@ fn a_damaged_or_missing_segment_is_found_at_open() {
         ("header", |disk, name| disk.tamper(name, |bytes| bytes[20] ^= 1), "its header is damaged"),
         ("format", |disk, name| disk.tamper(name, |bytes| bytes[9] ^= 1), "its header is damaged"),
         ("end", |disk, name| disk.tamper(name, |bytes| bytes.truncate(8_192)), "is missing"),
-        ("file", |disk, name| disk.remove(name).unwrap(), "a segment of the log is missing"),
+        ("file", |disk, name| disk.remove(name).unwrap(), "a log segment is missing"),
     ];
     for (what, damage, expected) in cases {
         run(async {
@@ -381,7 +381,7 @@ fn rot_of_an_old_entry_ends_the_node() {
         let read = catch_unwind(AssertUnwindSafe(|| log.entries(0..1, usize::MAX)));
         assert!(read.is_err());
         let why = fatal.reason().unwrap();
-        assert!(why.contains("entry 0 cannot be read: it is damaged"), "{why}");
+        assert!(why.contains("entry 0 cannot be read: the record is damaged"), "{why}");
         assert_eq!(log.entries(15..16, usize::MAX).len(), 1, "in memory");
     });
 }

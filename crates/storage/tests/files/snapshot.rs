@@ -212,7 +212,7 @@ fn well_formed_frames_that_do_not_belong_together_are_refused() {
     for (frames, count, digest, expected) in [
         ([b, a], 2, None, "an item out of order"),
         ([a, a], 2, None, "an item out of order"),
-        ([a, b], 3, None, "a trailer that counts other records"),
+        ([a, b], 3, None, "a trailer whose record count does not match"),
         ([a, b], 2, other, "a trailer whose digest does not match"),
     ] {
         let error = forge(frames, count, digest).unwrap_err().to_string();

@@ -197,7 +197,7 @@ fn a_sync_that_is_given_up_ends_all_commits() {
     commit_batch(&state, 1);
     drop(state.begin_sync());
     assert!(catch_unwind(AssertUnwindSafe(|| commit_batch(&state, 2))).is_err());
-    assert!(fatal.reason().unwrap().contains("could not be written"));
+    assert!(fatal.reason().unwrap().contains("an earlier write failed"));
 }
 
 #[test]

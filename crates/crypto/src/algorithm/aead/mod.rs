@@ -25,14 +25,14 @@ pub struct AeadKey {
 pub enum EncryptError {
     /// The plaintext exceeds the limit for one call.
     #[error(
-        "{found} bytes are to be encrypted, one call takes {MAX_PLAINTEXT}; encrypt larger data under a data key"
+        "the plaintext is {found} bytes, but the limit is {MAX_PLAINTEXT}; encrypt larger data with a data key"
     )]
     PlaintextTooLarge {
         /// The length of the plaintext, in bytes.
         found: usize,
     },
     /// The associated data exceeds the limit for one call.
-    #[error("the associated data has {found} bytes, allowed are {MAX_ASSOCIATED_DATA}")]
+    #[error("the associated data is {found} bytes, but the limit is {MAX_ASSOCIATED_DATA}")]
     AssociatedDataTooLarge {
         /// The length of the associated data, in bytes.
         found: usize,
@@ -43,7 +43,7 @@ pub enum EncryptError {
 /// one error, so that it cannot serve as an oracle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the ciphertext or its associated data is not what was encrypted; check that both are complete and unchanged"
+    "the ciphertext or its associated data failed authentication; check that both are complete and unchanged"
 )]
 pub struct DecryptError;
 

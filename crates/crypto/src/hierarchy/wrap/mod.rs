@@ -50,9 +50,7 @@ pub struct WrappingKeyContext {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WrapError {
     /// Key and context name different generations of the wrapping key.
-    #[error(
-        "wrapping key generation {key} was used where generation {context} belongs; use the key of that generation"
-    )]
+    #[error("wrapping key generation {key} was used, but generation {context} is required")]
     Generation {
         /// The generation of the key.
         key: u32,
@@ -60,7 +58,7 @@ pub enum WrapError {
         context: u32,
     },
     /// Key material and context name different algorithms.
-    #[error("material for {material} was to be wrapped as material for {context}")]
+    #[error("cannot wrap {material} key material as {context} key material")]
     Algorithm {
         /// The algorithm of the material.
         material: Algorithm,
@@ -69,7 +67,7 @@ pub enum WrapError {
     },
     /// The wrapped bytes are not authentic in this context.
     #[error(
-        "the wrapped key does not open in its place; it was damaged, moved, or wrapped by another key"
+        "the wrapped key cannot be unwrapped; it is damaged, belongs to another record, or was wrapped by another key"
     )]
     NotAuthentic,
 }

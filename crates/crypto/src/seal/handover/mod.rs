@@ -73,19 +73,20 @@ pub struct SignedHandoverPublicKey {
 pub enum HandoverError {
     /// The offer does not have a valid signature of the node for this context.
     #[error(
-        "the hand-over key is not signed by the node it is said to belong to, for this ceremony and seal generation"
+        "the handover key is not signed by the expected node for this ceremony and seal generation"
     )]
     Offer,
     /// The receiver's public key is not usable.
-    #[error("the hand-over key is not a valid X25519 public key")]
+    #[error("the handover key is not a valid X25519 public key")]
     PublicKey,
     /// The message failed authenticated decryption.
     #[error(
-        "the sealed message does not open; it was damaged, or made for another key, ceremony, member, purpose or seal generation"
+        "the handover message cannot be decrypted; it is damaged, or was encrypted for another key, ceremony, \
+         member, purpose or seal generation"
     )]
     NotAuthentic,
     /// The message was decrypted, but its content has an unexpected format.
-    #[error("the sealed message does not hold what was expected; the sender runs another version")]
+    #[error("the handover message has unexpected contents; the sender runs a different version")]
     Content,
 }
 

@@ -38,7 +38,7 @@ pub enum ReconstructRootKeyError {
     Combine(#[from] CombineError),
     /// The combined secret does not match the root key's check value.
     #[error(
-        "the shares combine, but not to the root key of this epoch; at least one of them is wrong"
+        "the shares do not reconstruct the root key of this epoch; at least one share is wrong"
     )]
     CheckValue,
 }

@@ -18,11 +18,11 @@ pub struct ShamirParams {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ShamirParamsError {
     /// The number of shares is zero.
-    #[error("there must be 1 to 255 shares")]
+    #[error("the number of shares must be between 1 and 255")]
     NoShares,
     /// The threshold is zero or greater than the number of shares.
     #[error(
-        "{threshold} of {shares} shares cannot be needed; the threshold lies between 2 and the number of shares"
+        "a threshold of {threshold} is invalid; the threshold must be between 2 and the number of shares ({shares})"
     )]
     Threshold {
         /// The requested threshold.
@@ -32,7 +32,8 @@ pub enum ShamirParamsError {
     },
     /// The threshold is 1, so a single share would reveal the whole key.
     #[error(
-        "with a threshold of 1 each share alone opens the cluster; ask for at least 2, or allow a single share explicitly"
+        "with a threshold of 1, any single share can unseal the cluster; use a threshold of at least 2, or allow a \
+         single share explicitly"
     )]
     SingleShare,
 }
@@ -41,7 +42,7 @@ pub enum ShamirParamsError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CombineError {
     /// Fewer shares than the threshold.
-    #[error("{have} shares were given, {needed} are needed")]
+    #[error("too few shares: {have} given, {needed} required")]
     TooFew {
         /// The number of shares provided.
         have: usize,
@@ -49,10 +50,10 @@ pub enum CombineError {
         needed: u8,
     },
     /// The shares have different lengths.
-    #[error("the shares have different lengths; they do not belong together")]
+    #[error("the shares have different lengths, so they are not from the same set")]
     Lengths,
     /// Two shares have the same index.
-    #[error("share {index} was given twice; give another one")]
+    #[error("share {index} was submitted twice; submit a different share")]
     Repeated {
         /// The duplicate index.
         index: u8,

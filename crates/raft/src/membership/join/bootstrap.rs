@@ -45,17 +45,18 @@ pub(crate) async fn form_cluster(
             let is_first = !std::mem::replace(&mut has_asked, true);
             if is_first && local.config.join_secret.is_some() {
                 tracing::info!(
-                    "the node shows its join token. If it is not let in within seconds, that is used up or too \
-                     old: conclave operator members add {} --token-out FILE makes another",
+                    "joining the cluster with the join token. If this node is not admitted within seconds, the \
+                     token has been used or has expired; create another: conclave operator members add {} \
+                     --token-out FILE",
                     own.member.node_id
                 );
             } else if is_first {
                 tracing::warn!(
                     peer,
                     member = format!("{:016x}", own.member.member),
-                    "NOT_A_MEMBER: the data directory is new, but the cluster has started already. If \
-                     the original data directory still exists, put it back, never a copy. Otherwise an Operator \
-                     lets the node begin anew: conclave operator members add {} --member {:016x}",
+                    "NOT_A_MEMBER: the data directory is new, but the cluster has already started. If the original \
+                     data directory still exists, put it back (never a copy). Otherwise an Operator must let the \
+                     node rejoin as a new member: conclave operator members add {} --member {:016x}",
                     own.member.node_id,
                     own.member.member
                 );
@@ -81,7 +82,7 @@ pub(crate) async fn form_cluster(
                     let silent: Vec<_> = silent.collect();
                     tracing::warn!(
                         ?silent,
-                        "this node waits until all others answer: start the silent ones"
+                        "waiting for all other nodes to respond: start any that are not running"
                     );
                 }
                 tokio::time::sleep(HELLO_PAUSE).await;
@@ -134,7 +135,7 @@ pub(crate) async fn initialize(
         Ok(()) => Ok(()),
         // A peer's vote arrived first, so this member is already initialized.
         Err(error) if error.api_error().is_some() => {
-            tracing::warn!(%error, "the cluster was initialized already");
+            tracing::warn!(%error, "the cluster is already initialized");
             Ok(())
         }
         Err(error) => Err(io_error(error.to_string()).into()),

@@ -31,7 +31,11 @@ pub(super) async fn introduce(
         match transport.call(peer.clone(), request, HELLO_TIMEOUT).await {
             Ok(PeerResponse::Hello(answer)) => manager.meet(peer.node_id, *answer),
             Ok(other) => {
-                tracing::warn!(peer = peer.node_id, ?other, "an introduction was not answered");
+                tracing::warn!(
+                    peer = peer.node_id,
+                    ?other,
+                    "a peer sent an unexpected handshake response"
+                );
                 None
             }
             Err(error) => {
@@ -91,12 +95,16 @@ impl PeerTracker {
     /// Validates and records a peer's response to an introduction. `node_id` comes from the peer's certificate.
     fn meet(&self, node_id: u32, answer: HelloResponse) -> Option<(u32, HelloResponse)> {
         if answer.member.node_id != node_id {
-            tracing::warn!(node_id, said = answer.member.node_id, "a peer gives another node id");
+            tracing::warn!(
+                node_id,
+                said = answer.member.node_id,
+                "a peer reported a node ID that differs from its certificate"
+            );
             return None;
         }
         // Record the peer's member id: peers do not introduce themselves again to a member that restarts during bootstrap.
         if let Err(error) = self.introduce_first(node_id, answer.member.member) {
-            tracing::warn!(node_id, %error, "a peer's answer was not taken");
+            tracing::warn!(node_id, %error, "rejected a peer's handshake response");
             return None;
         }
         let own = self.local.cluster_id();
@@ -122,7 +130,7 @@ impl PeerTracker {
         let TransportError::Lost(why) = error else { return };
         let mut told = self.nodes.rejections.lock();
         if told.insert(node, why.clone()).as_ref() != Some(why) {
-            tracing::warn!(node, why, "another node does not accept this one");
+            tracing::warn!(node, why, "a peer rejected this node");
         }
     }
 }

@@ -46,7 +46,9 @@ const DISPUTE_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum JoinError {
     /// After Raft had started, peers reported that this data directory is an old copy.
-    #[error("OLD_DATA_DIRECTORY: the node starts again, and waits")]
+    #[error(
+        "OLD_DATA_DIRECTORY: peers report that the data directory is outdated; the node will restart and wait"
+    )]
     Disputed,
     /// The peers belong to another cluster.
     #[error(
@@ -63,21 +65,21 @@ pub(crate) enum JoinError {
     },
     /// The data directory belongs to a cluster but its Raft log is new, so the original log was lost.
     #[error(
-        "LOST_LOG: the data directory belongs to a cluster, but its log is gone: this member would \
-         forget what it has voted and acknowledged"
+        "LOST_LOG: the data directory belongs to a cluster, but its Raft log is missing: this member has lost its \
+         votes and the entries that it acknowledged"
     )]
     LostLog,
     /// The state lacks entries that the log no longer has.
-    #[error("STATE_DAMAGED: the log begins after the end of the state")]
+    #[error("STATE_DAMAGED: entries are missing between the state and the start of the Raft log")]
     OldState,
     /// Two nodes presented the same member id.
     #[error(
-        "SAME_MEMBER: two nodes came with the same member id: a data directory was copied. Empty the \
-         data directory of one of them and start both again"
+        "SAME_MEMBER: two nodes have the same member ID because a data directory was copied. Empty the data \
+         directory of one of them and restart both"
     )]
     SameMember,
     /// Storage or consensus failed.
-    #[error("the member cannot take part: {0}")]
+    #[error("this member cannot join the cluster: {0}")]
     Io(#[from] io::Error),
 }
 
@@ -173,8 +175,8 @@ pub(crate) async fn ask_majority(manager: &PeerTracker) -> Result<BTreeSet<u64>,
             {
                 tracing::warn!(
                     peer,
-                    "NOT_A_MEMBER: another member has taken the place of this one. To let the node begin \
-                     anew, {LOST_NODE}"
+                    "NOT_A_MEMBER: this member has been replaced by another. To rejoin as a new member, {}",
+                    LOST_NODE.replace("NODE", &own.member.node_id.to_string())
                 );
             }
             let agreeing = answered.values().filter(|answer| answer.knows_caller);
@@ -249,7 +251,7 @@ pub(crate) async fn keep_introducing(
         for (peer, _) in &turned {
             manager.validator.report_suspect(
                 *peer,
-                "has begun to say that the data directory of this node is an old copy",
+                "has started to report this node's data directory as outdated",
             );
         }
         if manager.is_disputed(&own, &others).await? || manager.majority_reports(&turned, |_| true)

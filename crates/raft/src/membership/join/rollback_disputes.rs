@@ -75,7 +75,7 @@ impl PeerTracker {
             answer.members.iter().flatten().any(|member| member.member == rejoin_id)
         };
         if !now.by.is_empty() && self.majority_reports(answers, is_let_in) {
-            let why = "an Operator lets this node begin anew";
+            let why = "an Operator has allowed this node to rejoin as a new member";
             self.local.deps.fatal.raise_lost(DataLossKind::Place(rejoin_id), why);
         }
         if now != before {
@@ -126,13 +126,14 @@ impl PeerTracker {
         let by: Vec<String> = ids.iter().map(|node| format!("node {node}")).collect();
         let (by, own) = (by.join(" and "), self.local.config.member.node_id);
         let text = format!(
-            "according to {by}, the data directory of the node is an old copy. The node waits: it neither votes nor \
-             stores changes"
+            "according to {by}, this node's data directory is outdated or was rolled back. The node will not vote \
+             or store changes until this is resolved"
         );
         let next = format!(
-            "if you have the newest data directory, stop the node, put that in its place, and start the node; if it is \
-             lost, let the node begin anew: conclave operator members add {own} --member {:016x}; if this one is the \
-             newest, write refuse = {ids:?} under [peer] in the configuration of node {own}, and reload that node",
+            "if you have the latest data directory, stop the node, put that directory in place and start the node; \
+             if it is lost, let the node rejoin as a new member: conclave operator members add {own} --member \
+             {:016x}; if the current directory is the latest, set refuse = {ids:?} under [peer] in the \
+             configuration of node {own} and reload that node",
             record.rejoin_id
         );
         let is_known = |alarm: &Alarm| alarm.kind == AlarmKind::OldData && alarm.text == text;

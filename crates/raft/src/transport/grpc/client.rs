@@ -183,7 +183,9 @@ impl PeerTransport for GrpcTransport {
                 this.call_short(&to, &pending.request, timeout).await
             };
             let asked = tokio::time::timeout(timeout, asked);
-            return Box::pin(async move { asked.await.map_err(|_| lost("no answer in time"))? });
+            return Box::pin(async move {
+                asked.await.map_err(|_| lost("timed out waiting for a response"))?
+            });
         }
         if is_short(&request) {
             return self.call_short(&to, &request, timeout);
@@ -194,7 +196,7 @@ impl PeerTransport for GrpcTransport {
             let asked = client.call(with_header(frame(&request), &header));
             let answer = tokio::time::timeout(timeout, asked)
                 .await
-                .map_err(|_| TransportError::Lost("no answer in time".to_owned()))?
+                .map_err(|_| TransportError::Lost("timed out waiting for a response".to_owned()))?
                 .map_err(failure)?;
             unframe(&answer.get_ref().body).map_err(failure)
         })
@@ -244,10 +246,11 @@ impl PeerTransport for GrpcTransport {
                         // number of records. If the peer dies or hangs, the connection fails.
                         Ok(Err(_)) => {
                             let sent = tokio::time::timeout(SNAPSHOT_INSTALL_TIMEOUT, &mut sending).await;
-                            let sent = sent.map_err(|_| lost("the snapshot was not confirmed"))?;
+                            let sent = sent.map_err(|_| lost("timed out waiting for the peer to confirm the \
+                                 snapshot"))?;
                             return snapshot_answer(&sent.map_err(failure)?.get_ref().body);
                         }
-                        Err(_) => return Err(lost("the snapshot does not move")),
+                        Err(_) => return Err(lost("the snapshot transfer has stalled")),
                     },
                 }
             }
@@ -284,7 +287,7 @@ async fn open_append(
     let opening = client.append(with_header(frames, &header));
     let opened = tokio::time::timeout(idle.max(CONNECT_TIMEOUT), opening)
         .await
-        .map_err(|_| not_sent("the stream could not be opened in time"))?
+        .map_err(|_| not_sent("timed out opening the stream"))?
         .map_err(failure)?;
     Ok(answers(opened.into_inner(), outstanding, idle))
 }
@@ -336,7 +339,7 @@ fn answers(
                 Ok(Ok(None)) => return None,
                 Ok(Err(status)) => return Some((Err(failure(status)), None)),
                 Err(_) if waited_for => {
-                    return Some((Err(lost("no answer to an append in time")), None));
+                    return Some((Err(lost("timed out waiting for an append response")), None));
                 }
                 // No request is outstanding, so silence on the stream is not an error.
                 Err(_) => {}

@@ -87,7 +87,7 @@ pub(super) fn open(
                     is_refused: error.kind() == io::ErrorKind::ConnectionRefused,
                 }),
                 Err(_) => Err(ConnectError {
-                    why: format!("{}: no connection in time", to.address),
+                    why: format!("{}: connection timed out", to.address),
                     is_refused: false,
                 }),
             };
@@ -127,9 +127,9 @@ pub(super) async fn connect(
     let shown = tls.shown(stream.get_ref().1.peer_certificates(), cluster);
     match shown.filter(|shown| shown.node_id == to.node_id) {
         Some(shown) if revocation.accepts(shown) => Ok(stream),
-        Some(_) => Err(io::Error::other("the certificate there was revoked")),
+        Some(_) => Err(io::Error::other("the peer's certificate has been revoked")),
         None => Err(io::Error::other(format!(
-            "the certificate there names {}, not node {} of cluster {cluster:?}",
+            "the peer's certificate names {}, not node {} of cluster {cluster:?}",
             shown.map_or("no node of this cluster".to_owned(), |it| format!("node {}", it.node_id)),
             to.node_id
         ))),

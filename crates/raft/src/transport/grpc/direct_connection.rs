@@ -156,7 +156,9 @@ async fn answer_one(
     let PeerRequestWithHeader { header, request } = receive(stream).await?;
     let caller = from.caller(header, handler).map_err(io::Error::other)?;
     if !is_barrier_request(&request) {
-        return Err(io::Error::other("the question is not one of a barrier round"));
+        return Err(io::Error::other(
+            "only read barrier requests are allowed on a direct connection",
+        ));
     }
     let answer = handler.call(caller.header, request).await.map_err(io::Error::other)?;
     send(stream, &answer).await
@@ -174,7 +176,7 @@ async fn receive<T: Encodable>(stream: &mut (impl AsyncRead + Unpin)) -> io::Res
     let length = usize::from(stream.read_u16().await?);
     if length > FRAME_BYTES {
         return Err(io::Error::other(format!(
-            "a frame has {length} bytes, allowed are {FRAME_BYTES}"
+            "a frame is {length} bytes, but the limit is {FRAME_BYTES}"
         )));
     }
     let mut body = vec![0; length];

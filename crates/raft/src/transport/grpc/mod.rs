@@ -27,7 +27,7 @@ fn put_header(metadata: &mut MetadataMap, header: &PeerHeader) {
 }
 
 fn take_header(metadata: &MetadataMap) -> Result<PeerHeader, Status> {
-    let missing = || Status::invalid_argument("the call does not say who calls");
+    let missing = || Status::invalid_argument("the request has no valid peer header");
     let bytes = metadata.get_bin(HEADER).ok_or_else(missing)?;
     let bytes = bytes.to_bytes().map_err(|_| missing())?;
     codec::decode(&bytes).map_err(|error| Status::invalid_argument(error.to_string()))

@@ -93,7 +93,9 @@ impl PeerConnectionPermit {
     /// Another snapshot from this peer is already being received.
     pub(super) fn state(&self) -> Result<OwnedSemaphorePermit, Status> {
         let turn = self.allowance.states.clone().try_acquire_owned();
-        turn.map_err(|_| Status::resource_exhausted("a state of this node is arriving already"))
+        turn.map_err(|_| {
+            Status::resource_exhausted("a snapshot from the calling node is already being received")
+        })
     }
 }
 
@@ -102,7 +104,7 @@ impl MemoryBudget for PeerConnectionPermit {
         let before = self.allowance.waiting.fetch_add(bytes, Ordering::Relaxed);
         if before + bytes > MAX_BYTES_PER_PEER {
             self.release(bytes);
-            return Err(Status::resource_exhausted("this node has sent too much at once"));
+            return Err(Status::resource_exhausted("the calling node has too much data in flight"));
         }
         Ok(())
     }

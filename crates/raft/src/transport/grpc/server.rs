@@ -163,7 +163,9 @@ async fn accept(
                     // The receiver is gone only when the node stops.
                     let _ = ready.send(Ok(stream)).await;
                 }
-                Ok(Ok(None)) => tracing::warn!(%from, "a peer's certificate names no member"),
+                Ok(Ok(None)) => {
+                    tracing::warn!(%from, "a peer's certificate does not identify a member")
+                }
                 Ok(Err(error)) => tracing::warn!(%from, %error, "a peer connection was refused"),
                 Err(_) => tracing::warn!(%from, "a peer connection did not finish its handshake"),
             }
@@ -192,7 +194,8 @@ impl PeerAcceptor {
         let is_welcome = |shown: &PeerCertIdentity| !self.handler.refuses(shown);
         let Some(shown) = shown.filter(is_welcome) else { return Ok(None) };
         let visit = self.allowances.connect(shown.node_id, is_direct(&stream));
-        let visit = visit.ok_or_else(|| io::Error::other("its node has too many connections"))?;
+        let visit =
+            visit.ok_or_else(|| io::Error::other("the peer has too many open connections"))?;
         Ok(Some(InboundPeerTlsStream { stream, from: InboundPeer { shown, visit } }))
     }
 }
@@ -235,8 +238,8 @@ impl InboundPeer {
             let (shown, claimed) = (shown.node_id, header.node_id);
             tracing::warn!(claimed, shown, "a peer claims to be another node");
             return Err(Status::permission_denied(format!(
-                "the certificate names node {shown}, but the caller says it is node {claimed}; \
-                 start the node with the certificate of its own node id"
+                "the certificate names node {shown}, but the caller claims to be node {claimed}; start the node \
+                 with the certificate for its own node ID"
             )));
         }
         let caller = VerifiedPeerCaller { header, shown, visit, handler: handler.clone() };
@@ -328,7 +331,7 @@ impl VerifiedPeerCaller {
 fn caller<T>(call: &Call<T>, handler: &Arc<dyn PeerHandler>) -> Result<VerifiedPeerCaller, Status> {
     let header = take_header(call.metadata())?;
     let from = call.extensions().get::<InboundPeer>();
-    from.ok_or_else(|| Status::permission_denied("no certificate was shown"))?
+    from.ok_or_else(|| Status::permission_denied("no certificate was presented"))?
         .caller(header, handler)
 }
 
@@ -400,7 +403,8 @@ impl Peer for PeerGrpcService {
         let _turn = from.visit.state()?;
         let mut frames = call.into_inner();
         let first = frames.message().await?;
-        let first = first.ok_or_else(|| Status::invalid_argument("an empty snapshot stream"))?;
+        let first =
+            first.ok_or_else(|| Status::invalid_argument("the snapshot stream is empty"))?;
         let head = unframe(&first.body)?;
         let header = from.header.clone();
         let chunks = frames

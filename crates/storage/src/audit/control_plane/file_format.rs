@@ -21,7 +21,7 @@ const MAX_RECORD_BYTES: usize = 64 * 1024;
 /// Bytes read per batch in a sequential read: a few thousand records.
 pub(super) const READ_BYTES: usize = 1024 * 1024;
 /// Error message for a truncated file.
-pub(super) const SHORT: &str = "the file ends within a record";
+pub(super) const SHORT: &str = "the file ends in the middle of a record";
 
 /// Returns the encoded file header.
 pub(super) fn header() -> Vec<u8> {
@@ -33,10 +33,10 @@ pub(super) fn check_header(bytes: &[u8]) -> Result<(), String> {
     match bytes.strip_prefix(MAGIC).and_then(|rest| rest.first_chunk()) {
         Some(format) if u32::from_le_bytes(*format) == FORMAT => Ok(()),
         Some(format) => Err(format!(
-            "its format is {}, this release knows {FORMAT}",
+            "the file has format {}, but this release supports format {FORMAT}",
             u32::from_le_bytes(*format)
         )),
-        None => Err("it does not begin like a file of changes".to_owned()),
+        None => Err("the file has no valid change record header".to_owned()),
     }
 }
 
@@ -67,11 +67,10 @@ pub(super) fn read(bytes: &[u8]) -> Result<(AuditRecord, usize, [u8; 32]), &'sta
     let all = bytes_of(bytes).ok_or(SHORT)?;
     let (content, behind) = bytes[LENGTH_BYTES..all].split_at(all - 2 * LENGTH_BYTES);
     if behind != &bytes[..LENGTH_BYTES] {
-        return Err("a record with two lengths");
+        return Err("a record's length fields disagree");
     }
-    let (body, hash) =
-        content.split_last_chunk::<HASH_BYTES>().ok_or("a record that is too short")?;
-    let record = codec::decode::<AuditRecord>(body).map_err(|_| "a record that is damaged")?;
+    let (body, hash) = content.split_last_chunk::<HASH_BYTES>().ok_or("a record is too short")?;
+    let record = codec::decode::<AuditRecord>(body).map_err(|_| "a record is damaged")?;
     Ok((record, all, *hash))
 }
 
@@ -79,7 +78,7 @@ pub(super) fn read(bytes: &[u8]) -> Result<(AuditRecord, usize, [u8; 32]), &'sta
 pub(super) fn read_checked(bytes: &[u8]) -> Result<(AuditRecord, usize), &'static str> {
     let (record, all, hash) = read(bytes)?;
     if record.hash() != hash {
-        return Err("a record whose hash does not match");
+        return Err("a record's hash does not match");
     }
     Ok((record, all))
 }
@@ -137,7 +136,7 @@ impl<'a> AuditChainReader<'a> {
         }
         let (record, length) = read_checked(&self.bytes[self.whole..])?;
         if record.seq != self.next || self.head.is_some_and(|head| head != record.prev) {
-            return Err("a record that does not go on where the one before it ends".to_owned());
+            return Err("a record does not continue from the previous record".to_owned());
         }
         self.whole += length;
         self.next += 1;

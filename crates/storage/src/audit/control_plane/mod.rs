@@ -107,7 +107,7 @@ impl ControlAuditFiles {
                     files.all.insert(*first, file);
                     files.open = open;
                 }
-                None => set_aside(&*disk, *first, "it is damaged")?,
+                None => set_aside(&*disk, *first, "the file is damaged")?,
             }
         }
         Ok(Self { disk, fatal, writes: Mutex::default(), files: Mutex::new(files) })
@@ -158,7 +158,7 @@ impl ControlAuditFiles {
         let last = self.files().all.last_key_value().map(|(first, file)| (*first, *file));
         match last {
             Some((first, last)) if record.seq == last.end && record.prev != last.head => {
-                self.quarantine_file(first, "the cluster has another past")?;
+                self.quarantine_file(first, "the file diverges from the cluster's history")?;
                 Ok(false)
             }
             _ => Ok(true),
@@ -172,7 +172,10 @@ impl ControlAuditFiles {
             let last = self.files().all.last_key_value().map(|(first, file)| (*first, file.end));
             match last {
                 Some((first, end)) if end > number => {
-                    self.quarantine_file(first, "the cluster does not have so many records")?;
+                    self.quarantine_file(
+                        first,
+                        "the file contains records that the cluster does not have",
+                    )?;
                 }
                 _ => return Ok(()),
             }
@@ -195,7 +198,7 @@ impl ControlAuditFiles {
     /// An I/O error, or `records` are not the missing ones.
     pub fn fill(&self, gap: &AuditGap, records: &[AuditRecord]) -> io::Result<()> {
         if !gap.ends_with(records) {
-            let wrong = "these are not the records that are missing";
+            let wrong = "these records do not fill the gap in the audit log";
             return Err(io::Error::new(io::ErrorKind::InvalidData, wrong));
         }
         let _turn = self.turn();
@@ -222,7 +225,7 @@ impl ControlAuditFiles {
             files.given_up = files.given_up.max(first.unwrap_or_default());
             drop(files);
             match self.disk.remove(&name) {
-                Ok(()) => tracing::info!(file = name, "old audit records are removed"),
+                Ok(()) => tracing::info!(file = name, "removed old audit records"),
                 Err(error) => {
                     tracing::warn!(file = name, %error, "old audit records cannot be removed");
                 }
@@ -246,7 +249,8 @@ impl ControlAuditFiles {
     pub(crate) fn lose(&self, name: &str) -> io::Result<()> {
         let name = name.strip_prefix(AUDIT_DIRECTORY).and_then(|name| name.strip_prefix('/'));
         let _turn = self.turn();
-        name.and_then(parse).map_or(Ok(()), |first| self.quarantine_file(first, "it has changed"))
+        name.and_then(parse)
+            .map_or(Ok(()), |first| self.quarantine_file(first, "the file was modified"))
     }
 
     fn quarantine_file(&self, first: u64, why: &str) -> io::Result<()> {
@@ -279,7 +283,7 @@ impl ControlAuditFiles {
         match self.read_file(first, file, from) {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 // The file's records can be backfilled from other members.
-                tracing::error!(%error, "a file of audit records is damaged");
+                tracing::error!(%error, "an audit log file is damaged");
                 self.lose(&name(first))?;
                 Err(io::Error::new(io::ErrorKind::WouldBlock, error))
             }
@@ -465,7 +469,7 @@ fn recover_newest_file(
             file = name(first),
             whole,
             cut_off = bytes.len() - whole,
-            "the end of a file of audit records is cut off: the state has what was there"
+            "truncated the incomplete end of an audit log file; its records will be copied again from the state"
         );
         file.set_len(whole as u64)?;
         file.sync_data()?;
@@ -480,7 +484,7 @@ fn set_aside(disk: &dyn Disk, first: u64, why: &str) -> io::Result<()> {
         tracing::error!(
             file = name,
             why,
-            "a file of audit records now has a name that ends with .aside"
+            "quarantined an audit log file by renaming it to *.aside"
         );
         disk.rename(&name, &format!("{name}.aside"))?;
     }

@@ -71,7 +71,7 @@ pub(crate) fn check(
     let next = end.map_or(0, |(next, _)| next);
     if let Some(((_, seq), _)) = anchors.range((None, next)..=(None, u64::MAX)).next() {
         let segment = files.pop().map_or_else(|| "changes-…".to_owned(), |(_, name)| name);
-        let reason = format!("the end was cut off: there was a record {seq}");
+        let reason = format!("the log is truncated: record {seq} is known to have existed");
         return Err(AuditVerifyError::Chain { segment, record: next, reason });
     }
     Ok(changes)

@@ -240,11 +240,11 @@ impl SegmentDirectory {
                 Ok(()) => tracing::info!(
                     segment = name(id),
                     keep_bytes = self.config.keep_bytes,
-                    "the oldest segment of the journal of uses is removed: audit.keep_mib is reached"
+                    "removed the oldest segment of use records: audit.keep_mib was reached"
                 ),
                 Err(error) => tracing::warn!(
                     segment = name(id), %error,
-                    "the oldest segment of the journal of uses cannot be removed"
+                    "cannot remove the oldest segment of use records"
                 ),
             }
         }

@@ -134,10 +134,10 @@ fn look(directory: &SegmentDirectory, id: SegmentId) -> Result<JournalResumePoin
             segment = name(id),
             whole,
             cut_off = bytes.len() - whole,
-            "the last write into the journal of uses was cut off; no answer of it has left, or the \
-             machine has crashed"
+            "discarded an incomplete last write of use records; either its responses were never sent, or the \
+             machine crashed"
         );
-        file.set_len(whole as u64).map_err(OpenError::file(&name(id), "cut its end off"))?;
+        file.set_len(whole as u64).map_err(OpenError::file(&name(id), "truncate it"))?;
     }
     // A killed process may have left records that are written but not synced.
     file.sync_data().map_err(OpenError::file(&name(id), "sync it"))?;
@@ -163,9 +163,8 @@ fn damaged(id: SegmentId, offset: usize, what: &str) {
         segment = name(id),
         offset,
         what,
-        "a segment of the journal of uses is damaged, by a crash of the machine (then \
-         only what was younger than a moment is lost) or otherwise: it is kept as it is, and the \
-         journal goes on in a new one"
+        "a segment of use records is damaged; if the machine crashed, only the most recent records are lost. The \
+         segment is kept unchanged, and the audit log continues in a new segment"
     );
 }
 

@@ -102,7 +102,7 @@ impl AuditSegmentHeader {
 
     /// Reads a header of any format up to [`FORMAT`].
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, AuditSegmentHeaderError> {
-        let short = AuditSegmentHeaderError::Damaged("a header that is cut off");
+        let short = AuditSegmentHeaderError::Damaged("the header is truncated");
         let mut rest = bytes;
         let mut take = |count| {
             let (taken, left) = rest.split_at_checked(count)?;
@@ -110,7 +110,7 @@ impl AuditSegmentHeader {
             Some(taken)
         };
         if take(MAGIC.len()).ok_or(short)? != MAGIC {
-            return Err(AuditSegmentHeaderError::Damaged("it does not begin like a segment"));
+            return Err(AuditSegmentHeaderError::Damaged("the file has no valid segment header"));
         }
         let mut small = || take(4).map(le).ok_or(short);
         let format = small()? as u32;
@@ -127,7 +127,7 @@ impl AuditSegmentHeader {
             _ => (last, None, check(&bytes[..FIELDS_BYTES], &last) == first),
         };
         if !is_whole {
-            return Err(AuditSegmentHeaderError::Damaged("a header whose check does not match"));
+            return Err(AuditSegmentHeaderError::Damaged("the header's checksum does not match"));
         }
         // Check the version only after the checksum, so that a flipped bit is not mistaken for a newer format.
         if format > FORMAT {

@@ -33,7 +33,7 @@ impl Anchor {
     /// A description of the mismatch.
     pub fn check(&self, hash: &[u8; LINK_BYTES]) -> Result<(), String> {
         let is_it = hash.starts_with(&self.hash);
-        is_it.then_some(()).ok_or_else(|| "it is not the record that was there before".to_owned())
+        is_it.then_some(()).ok_or_else(|| "the record does not match its known hash".to_owned())
     }
 }
 
@@ -123,7 +123,7 @@ pub(crate) fn verify_in(
     let segments: BTreeMap<SegmentId, String> =
         names.filter_map(|name| parse(name).map(|id| (id, name.clone()))).collect();
     if segments.is_empty() && changes.files == 0 {
-        let none = "there is no file `changes-…` or `uses-…` in it";
+        let none = "the directory contains no `changes-…` or `uses-…` files";
         return Err(io::Error::new(io::ErrorKind::NotFound, none).into());
     }
     let (mut members, mut begun_ms) = (BTreeSet::new(), u64::MAX);
@@ -137,7 +137,7 @@ pub(crate) fn verify_in(
         }
     }
     if changes.files == 0 && needs_changes {
-        let reason = "there are no changes that would prove the uses".to_owned();
+        let reason = "the change records needed to verify the use records are missing".to_owned();
         return Err(AuditVerifyError::Chain {
             segment: "changes-…".to_owned(), record: 0, reason
         });
@@ -166,7 +166,7 @@ pub(crate) fn verify_in(
             None if anchor.at_ms > begun_ms => (format!("uses-{:02}-…", chain.worker), 0),
             _ => continue,
         };
-        let reason = format!("the end was cut off: there was a record {seq}");
+        let reason = format!("the log is truncated: record {seq} is known to have existed");
         return Err(AuditVerifyError::Chain { segment, record, reason });
     }
     // Detect a member that wrote records on this node after the oldest segment was created, yet has no segments.
@@ -175,7 +175,7 @@ pub(crate) fn verify_in(
         is_unknown && end.records > 0 && *at_ms > begun_ms.saturating_add(MAX_COPY_DURATION_MS)
     };
     if let Some((_, end)) = changes.journals.iter().find(is_other) {
-        let reason = format!("all that member {} has written is missing", end.member);
+        let reason = format!("all records written by member {} are missing", end.member);
         return Err(AuditVerifyError::Chain {
             segment: format!("uses-{:02}-…", end.worker),
             record: 0,
@@ -197,9 +197,9 @@ pub fn contradiction(ends: &[(u64, WorkerAuditLogHead)]) -> Option<AuditVerifyEr
     };
     let (_, end) = ends.iter().find(is_other)?;
     Some(AuditVerifyError::Chain {
-        segment: format!("uses of thread {} of node {}", end.worker, end.node),
+        segment: format!("use records of thread {} on node {}", end.worker, end.node),
         record: end.records,
-        reason: "the cluster has written down another record in this place before".to_owned(),
+        reason: "the cluster previously recorded a different record at this position".to_owned(),
     })
 }
 
@@ -230,19 +230,22 @@ fn segment(
     let next = before.as_ref().map_or(0, |before| before.end.next_seq);
     let header = AuditSegmentHeader::decode(bytes).map_err(|error| match error {
         AuditSegmentHeaderError::Newer(format) => {
-            broken(next, &format!("format {format} is of a newer release"))
+            broken(next, &format!("format {format} requires a newer release"))
         }
         AuditSegmentHeaderError::Damaged(what) => broken(next, what),
     })?;
     if (header.worker, header.number) != id {
-        return Err(broken(next, "it is another segment, put in this place"));
+        return Err(broken(next, "the file contains a different segment than its name indicates"));
     }
     if let Some(PreviousSegment { id: last, name, end }) = before {
         if id.1 != last.1 + 1 {
             return Err(broken(next, &format!("a segment is missing after {name}")));
         }
         if header.position != end {
-            return Err(broken(next, &format!("it does not go on where {name} ends")));
+            return Err(broken(
+                next,
+                &format!("the segment does not continue from the end of {name}"),
+            ));
         }
     }
     let chain = Some(JournalId { node: header.node, worker: header.worker });
@@ -250,7 +253,9 @@ fn segment(
     while at < bytes.len() {
         let frame = match read_frame(&bytes[at - LINK_BYTES..]) {
             Ok(frame) if frame.seq == position.next_seq => frame,
-            Ok(_) => return Err(broken(position.next_seq, "a record with another number")),
+            Ok(_) => {
+                return Err(broken(position.next_seq, "a record has an unexpected sequence number"));
+            }
             // A torn last record: the node was writing or was killed. The next segment's header reveals any missing
             // records; after the last segment, only an anchor can.
             Err(_) if last_beyond(bytes, at).is_none() => break,

@@ -211,10 +211,13 @@ impl WorkerAuditJournal {
         match result {
             Err(error) if !was_blocked => tracing::error!(
                 segment = segment(), %error,
-                "the journal of uses cannot be written: the node serves nobody"
+                "cannot write use records to the audit log: the node is rejecting requests"
             ),
             Ok(()) if was_blocked => {
-                tracing::warn!(segment = segment(), "the journal of uses can be written again");
+                tracing::warn!(
+                    segment = segment(),
+                    "use records can be written to the audit log again"
+                );
             }
             _ => {}
         }

@@ -89,10 +89,8 @@ impl InFlightRequest {
     /// Abandons the request after a timeout. If it is still queued, it is withdrawn and will never be sent.
     fn given_up(&self) -> TransportError {
         match self.asked.lock().waiting.remove(&self.number) {
-            Some(ResponseWaiter { sent: false, .. }) => {
-                not_sent("the stream could not be opened in time")
-            }
-            _ => lost("no answer in time"),
+            Some(ResponseWaiter { sent: false, .. }) => not_sent("timed out opening the stream"),
+            _ => lost("timed out waiting for a response"),
         }
     }
 }
