@@ -8,7 +8,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} does not answer"
+          summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} is unreachable"
           runbook: docs/operations/monitoring.md#alerts
 
       # The other reasons not to be ready have alerts of their own.
@@ -36,7 +36,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "Cluster {{ $labels.cluster }} serves, but no more when one more node fails"
+          summary: "Cluster {{ $labels.cluster }} is available but cannot tolerate another node failure"
           runbook: docs/operations/monitoring.md#alerts
 
       - alert: ConclaveJournalBlocked
@@ -44,7 +44,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} cannot write its journal of uses"
+          summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} cannot write use records to its audit log"
           runbook: docs/errors/AUDIT_BLOCKED.md#what-to-do
 
       - alert: ConclaveDisk
@@ -52,7 +52,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }}: {{ $labels.kind }}"
+          summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} has the alarm {{ $labels.kind }}"
           runbook: docs/operations.md#when-a-disk-hangs-or-is-full
 
       - alert: ConclaveCertificateExpires
@@ -60,7 +60,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }}: {{ $labels.kind }}"
+          summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} has the alarm {{ $labels.kind }}"
           runbook: docs/operations/rotate-certificates.md#the-certificate-of-a-node
 
       - alert: ConclaveClockDiffers
@@ -68,7 +68,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The clock of node {{ $labels.node }} of cluster {{ $labels.cluster }} differs from the others"
+          summary: "The clock of node {{ $labels.node }} of cluster {{ $labels.cluster }} differs from the other nodes' clocks"
           runbook: docs/operations.md#clocks
 
       # By cluster time. Each rotation is due for a moment before it runs.
@@ -77,7 +77,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Keys of cluster {{ $labels.cluster }} are not rotated as their schedules say"
+          summary: "Scheduled key rotations are overdue in cluster {{ $labels.cluster }}"
           runbook: docs/operations/monitoring.md#alerts
 
       - alert: ConclaveBackupMissing
@@ -97,5 +97,5 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }}: {{ $labels.kind }}"
+          summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} has the alarm {{ $labels.kind }}"
           runbook: docs/operations.md#alarms

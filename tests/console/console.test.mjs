@@ -48,7 +48,7 @@ for (const javaScriptEnabled of [true, false]) {
         await signIn(page, mary);
         await page.goto(`${here}/console/keys/new`);
         await page.getByLabel("Name").fill(name);
-        await press(page, "Create the key");
+        await press(page, "Create key");
         await said(page, "The key was created.");
         use(name);
         // Nodes report uses every few seconds.
@@ -66,7 +66,7 @@ for (const javaScriptEnabled of [true, false]) {
         await state(page, `${name} Enabled`);
         await confirm(page, name, "Request deletion");
         await state(page, `${name} Pending deletion`);
-        await press(page, "Cancel the deletion");
+        await press(page, "Cancel deletion");
         await state(page, `${name} Disabled`);
         await confirm(page, name, "Request deletion");
         await confirm(page, name, "Delete immediately");
@@ -79,19 +79,19 @@ for (const javaScriptEnabled of [true, false]) {
         await signIn(wants, mary);
         await signIn(agrees, max);
         await open(wants, name, "vault");
-        await wants.getByText("2 people must agree").first().waitFor();
+        await wants.getByText("requires 2 approvals").first().waitFor();
         await press(wants, "Request deletion…");
         await wants.getByLabel(`Type ${name} to confirm`).fill(name);
         await wants.getByLabel("Reason").fill("<i>moved</i> to CHG-7");
-        await press(wants, "Ask for it: Request deletion");
-        await said(wants, "Others must agree to this first.");
+        await press(wants, "Submit for approval");
+        await said(wants, "This change requires approval.");
         assert.equal(await wants.getByRole("button", { name: "Approve" }).count(), 0, "nobody agrees with themselves");
         await agrees.goto(`${here}/console`);
         await press(agrees, new RegExp(`^Delete .*${name}`));
         await agrees.getByText("<i>moved</i> to CHG-7").waitFor();
-        await agrees.getByRole("heading", { name: "Who has used it in the last 30 days" }).waitFor();
+        await agrees.getByRole("heading", { name: "Key usage in the last 30 days" }).waitFor();
         await press(agrees, "Approve");
-        await said(agrees, "You have approved it.");
+        await said(agrees, "You approved the request.");
         await open(wants, name, "vault&state=destroyed");
         await press(wants, "Restore");
         await state(wants, `${name} Enabled`);
@@ -119,7 +119,7 @@ test("whoever goes back and sends a form again is told that nothing has changed"
         // As an old page has it that the browser has kept.
         await page.locator("main form input[name=request_id]").first().evaluate((it, old) => { it.value = old; }, form);
         await press(page, "Rotate");
-        await said(page, "This form was sent before");
+        await said(page, "This form was already submitted, so");
         assert.equal(cli("key", "show", id).key.primary_version, 2);
     }
 });
@@ -167,7 +167,7 @@ test("a certificate signs in, and its session works nowhere else", async () => {
     const clientCertificates = [1, 2].map((node) => ({ origin: tls(node), certPath: pki("admin.pem"), keyPath: pki("admin.key") }));
     const page = await visitor({ clientCertificates, ignoreHTTPSErrors: true });
     await page.goto(`${origin}/console/keys`);
-    await press(page, "Go on as admin");
+    await press(page, "Continue as admin");
     await page.getByRole("heading", { name: "Keys" }).waitFor();
     const [cookie] = await page.context().cookies();
     assert.deepEqual([cookie.name, cookie.httpOnly, cookie.secure, cookie.sameSite], ["__Host-conclave", true, true, "Strict"]);
@@ -217,7 +217,7 @@ test("forms of another site, and of another person, change nothing", async () =>
     const other = await page.context().newPage();
     await other.goto(`http://127.0.0.1:${evil.address().port}/`);
     await other.getByRole("button", { name: "Win" }).click();
-    await other.getByText("does not come from a page of this console").waitFor();
+    await other.getByText("was submitted from another site").waitFor();
     evil.close();
 
     // A form that was made for mary, sent by whoever has signed in since.
@@ -227,7 +227,7 @@ test("forms of another site, and of another person, change nothing", async () =>
     await administrator.getByLabel("Type target to confirm").fill("target");
     await administrator.locator("main form input[name=session]").evaluate((it, session) => { it.value = session; }, form.session);
     await press(administrator, "Disable");
-    await administrator.getByRole("alert").filter({ hasText: "made for another session" }).waitFor();
+    await administrator.getByRole("alert").filter({ hasText: "belongs to another session" }).waitFor();
     assert.equal(cli("key", "show", "target").key.state, "Enabled");
 });
 
@@ -237,7 +237,7 @@ test("people see only what their roles allow", async () => {
     const places = await reader.getByRole("navigation").getByRole("link").allTextContents();
     assert.deepEqual(places, ["Overview", "Keys", "Approvals", "Instances", "Cluster"]);
     await open(reader, "target");
-    assert.equal(await reader.getByRole("list", { name: "What you can do" }).count(), 0);
+    assert.equal(await reader.getByRole("list", { name: "Key actions" }).count(), 0);
     for (const path of ["/access", "/audit"]) {
         const answer = await reader.goto(`${here}/console${path}`);
         assert.equal(answer.status(), 403);
@@ -254,7 +254,7 @@ test("while the cluster is sealed, the console says who has to do what", async (
     await picture(page, "sealed-light");
     const unseal = (share) => cli("operator", "unseal", "--share-file", pki(`../shares/share-${share}.txt`));
     unseal(1);
-    await page.getByText("1 of 3 shares are there").waitFor();
+    await page.getByText("1 of 3 shares submitted").waitFor();
     await picture(page, "unsealing-light");
     unseal(2);
     unseal(3);

@@ -22,7 +22,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, node: 2, kind: disk_full}
             exp_annotations:
-              summary: "Node 2 of cluster c: disk_full"
+              summary: "Node 2 of cluster c has the alarm disk_full"
               runbook: docs/operations.md#when-a-disk-hangs-or-is-full
       - alertname: ConclaveNotReady
         eval_time: 9m
@@ -36,14 +36,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: c, instance: three, why: audit_blocked}
             exp_annotations:
-              summary: "three of cluster c cannot write its journal of uses"
+              summary: "three of cluster c cannot write use records to its audit log"
               runbook: docs/errors/AUDIT_BLOCKED.md#what-to-do
       - alertname: ConclaveAlarm
         eval_time: 9m
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, node: 0, kind: time_held}
             exp_annotations:
-              summary: "Node 0 of cluster c: time_held"
+              summary: "Node 0 of cluster c has the alarm time_held"
               runbook: docs/operations.md#alarms
 
   - name: a missing backup has an alert of its own

@@ -6,21 +6,21 @@ use std::time::Duration;
 /// What to measure, and where to write the report.
 #[derive(Debug, clap::Args)]
 pub struct BenchArgs {
-    /// Folder of a running `conclave dev` on this machine; gives the addresses, the token and the CPU time of
-    /// the nodes
+    /// Directory of a `conclave dev` cluster running on this machine; provides the node addresses and the token,
+    /// and enables CPU measurements
     #[arg(long, value_name = "DEVDIR")]
     pub dir: Option<PathBuf>,
-    /// Seconds for each measurement in each of the five rounds
+    /// Duration of each measurement in each of the five rounds, in seconds
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]
     pub seconds: u64,
     /// Measure only these rows and their baselines
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub only: Vec<String>,
-    /// Measure instead what commands and ticks cost with this many keys, compared with a thousand keys. The
-    /// keys are created and not deleted afterwards
+    /// Run the scaling benchmark instead: compare the cost of commands and timer ticks with N keys and with 1,000
+    /// keys. The keys that it creates are not deleted afterwards
     #[arg(long, value_name = "N", conflicts_with = "only", value_parser = clap::value_parser!(u64).range(2_000..=10_000_000))]
     pub keys: Option<u64>,
-    /// File for the report with all rounds, as JSON
+    /// Write the full report, including every round, to this file as JSON
     #[arg(long, value_name = "FILE")]
     pub json: Option<PathBuf>,
 }

@@ -29,5 +29,5 @@ pub(crate) async fn post(
 
 fn failed(path: &str, why: &dyn std::fmt::Display) -> Error {
     let text = format!("{path}: {why}");
-    Error::new(Reason::Other("INTERNAL".into()), text, "see the log of the server")
+    Error::new(Reason::Other("INTERNAL".into()), text, "check the server's log")
 }

@@ -97,7 +97,7 @@ pub async fn run(
     progress: impl Fn(&str),
 ) -> Result<GrowthReport, Error> {
     let target = TargetCluster::find(options).await?;
-    progress("getting ready");
+    progress("preparing");
     let wires = ClusterConnections::open(&target).await?;
     let bench = GrowthBench { target: &target, wires: &wires, span: options.span };
     progress("loading a thousand keys");
@@ -105,7 +105,7 @@ pub async fn run(
     let first = bench.load(FEW, after(FAR)).await?;
     let first_per_s = per_s(FEW, begun);
     let lifecycle = bench.lifecycle(&first);
-    progress("filling what is bounded");
+    progress("warming up until bounded tables are full");
     bench.wear(&lifecycle).await?;
     progress("measuring with a thousand keys");
     let few = bench.side(&lifecycle, first_per_s).await?;
@@ -125,7 +125,7 @@ pub async fn run(
     let lifecycle = bench.lifecycle(&some);
     progress("measuring with all keys");
     let many = bench.side(&lifecycle, loaded_per_s).await?;
-    progress("commands to keys all over");
+    progress("measuring commands spread across all keys");
     let others: Vec<String> = spread.into_iter().filter(|id| !some.contains(id)).collect();
     let all_over = match others.len() > load::MAX_IN_FLIGHT {
         true => Some(bench.busy(&bench.lifecycle(&others), options.span * 3).await?),
@@ -243,8 +243,9 @@ impl<'a> GrowthBench<'a> {
             }
         };
         tokio::time::timeout(TICKS_TIMEOUT, ticked).await.map_err(|_| {
-            let text = format!("no tick came to key {key} within {} s", TICKS_TIMEOUT.as_secs());
-            Error::new(Reason::DeadlineExceeded, text, "see `conclave status` for the leader")
+            let text =
+                format!("the timer of key {key} did not fire within {} s", TICKS_TIMEOUT.as_secs());
+            Error::new(Reason::DeadlineExceeded, text, "check the leader with `conclave status`")
         })?
     }
 }

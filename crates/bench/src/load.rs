@@ -123,7 +123,11 @@ pub(crate) async fn measure_blocking(
         Ok::<_, Error>(timed)
     });
     let timed = timed.await.map_err(|error| {
-        Error::new(Reason::Interrupted, format!("the measuring thread: {error}"), "try again")
+        Error::new(
+            Reason::Interrupted,
+            format!("the measurement thread failed: {error}"),
+            "try again",
+        )
     })??;
     Ok(timed.sample(meter.end()))
 }

@@ -15,7 +15,7 @@ use conclave_client::{Error, Reason};
 struct Args {
     #[command(flatten)]
     bench: BenchArgs,
-    /// Addresses of the nodes of any other cluster
+    /// Node addresses of the cluster to measure, if --dir is not used
     #[arg(
         long,
         env = "CONCLAVE_ADDR",
@@ -28,7 +28,7 @@ struct Args {
     /// File with the API token to authenticate with
     #[arg(long, env = "CONCLAVE_TOKEN_FILE", value_name = "FILE", hide_env_values = true)]
     token_file: Option<PathBuf>,
-    /// CA certificate that the nodes' certificates are verified with
+    /// CA certificate for verifying the nodes' certificates
     #[arg(long, env = "CONCLAVE_CA_CERT", value_name = "FILE", hide_env_values = true)]
     ca_cert: Option<PathBuf>,
 }
@@ -83,6 +83,6 @@ async fn run(args: Args) -> Result<String, Error> {
 }
 
 fn local(what: &str, error: &std::io::Error) -> Error {
-    let next = "check the path, its permissions and the space left";
-    Error::new(Reason::LocalFile, format!("{what} cannot be written: {error}"), next)
+    let next = "check the path, its permissions and the free disk space";
+    Error::new(Reason::LocalFile, format!("cannot write {what}: {error}"), next)
 }

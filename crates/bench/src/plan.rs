@@ -225,9 +225,12 @@ pub(crate) fn chosen(only: &[String]) -> Result<Vec<MeasurementSpec>, Error> {
     let known = |name: &String| ROWS.iter().any(|row| row.name == name.as_str());
     if let Some(unknown) = only.iter().find(|name| !known(name)) {
         let names: Vec<_> = ROWS.iter().map(|row| row.name).collect();
-        let message =
-            format!("--only {unknown}: there is no such row; allowed: {}", names.join(" "));
-        return Err(Error::new(Reason::InvalidArgument, message, "give one of these, or none"));
+        let message = format!("--only {unknown}: unknown row; valid rows: {}", names.join(" "));
+        return Err(Error::new(
+            Reason::InvalidArgument,
+            message,
+            "pass one of these rows, or omit --only",
+        ));
     }
     let wanted =
         ROWS.iter().filter(|row| only.is_empty() || only.iter().any(|name| name == row.name));

@@ -37,7 +37,7 @@ pub(crate) async fn run(
     span: Duration,
     progress: impl Fn(&str),
 ) -> Result<BenchReport, Error> {
-    progress("getting ready");
+    progress("preparing");
     let wires = ClusterConnections::open(target).await?;
     let bench = BenchRunner::prepare(target, &wires, measured).await?;
     let have_echo = wires.have_echo().await;
@@ -158,6 +158,6 @@ impl<'a> BenchRunner<'a> {
 }
 
 fn while_measured(measurement: &MeasurementSpec, mut error: Error) -> Error {
-    error.message = format!("{} cannot be measured: {}", measurement.name, error.message);
+    error.message = format!("cannot measure {}: {}", measurement.name, error.message);
     error
 }

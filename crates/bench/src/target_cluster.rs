@@ -75,8 +75,8 @@ impl TargetCluster {
         };
         let (leaders, followers) = (in_state(NodeState::Leader), in_state(NodeState::Follower));
         let leader = leaders.into_iter().next().ok_or_else(|| {
-            let text = "the cluster has no leader that can be reached";
-            Error::new(Reason::NoQuorum, text, "see `conclave status`")
+            let text = "the cluster has no reachable leader";
+            Error::new(Reason::NoQuorum, text, "run `conclave status`")
         })?;
         Ok(Self { leader, followers, ca_cert, token_file, pids, disk, client })
     }
@@ -86,7 +86,7 @@ fn dev(folder: &Path) -> Result<DevClusterFile, Error> {
     let path = folder.join("dev.json");
     let refused = |why: String| {
         let text = format!("{}: {why}", path.display());
-        let next = "give the folder of a running `conclave dev` with --dir";
+        let next = "pass the directory of a running `conclave dev` cluster with --dir";
         Error::new(Reason::LocalFile, text, next)
     };
     let text = std::fs::read_to_string(&path).map_err(|error| refused(error.to_string()))?;
@@ -95,8 +95,8 @@ fn dev(folder: &Path) -> Result<DevClusterFile, Error> {
 
 fn needed(path: &Option<PathBuf>, how: &str) -> Result<PathBuf, Error> {
     path.clone().filter(|path| !path.as_os_str().is_empty()).ok_or_else(|| {
-        let next = format!("give {how}");
-        Error::new(Reason::InvalidArgument, "a file that is needed was not given", next)
+        let next = format!("pass {how}");
+        Error::new(Reason::InvalidArgument, "a required file was not specified", next)
     })
 }
 

@@ -55,8 +55,12 @@ impl ClusterConnections {
         let ca = Certificate::from_pem(read(&target.ca_cert)?);
         let bearer = format!("Bearer {}", read(&target.token_file)?.trim());
         let bearer = bearer.parse().map_err(|_| {
-            let text = format!("{} holds no token", target.token_file.display());
-            Error::new(Reason::LocalFile, text, "give a file with a token")
+            let text = format!("{} does not contain a valid token", target.token_file.display());
+            Error::new(
+                Reason::LocalFile,
+                text,
+                "pass a file that contains an API token with --token-file",
+            )
         })?;
         let leader = several(&target.leader, &ca).await?;
         let mut all = vec![leader[0].clone()];
@@ -103,11 +107,11 @@ impl ClusterConnections {
 
 async fn several(addr: &str, ca: &Certificate) -> Result<Vec<Channel>, Error> {
     let unreachable = |error: &dyn std::error::Error| {
-        let mut text = format!("{addr} cannot be reached: {error}");
+        let mut text = format!("cannot connect to {addr}: {error}");
         if let Some(cause) = error.source() {
             text.push_str(&format!(": {cause}"));
         }
-        Error::new(Reason::Unreachable, text, "see `conclave status`")
+        Error::new(Reason::Unreachable, text, "run `conclave status`")
     };
     let mut channels = Vec::new();
     for _ in 0..CONNECTIONS {
@@ -122,7 +126,7 @@ async fn several(addr: &str, ca: &Certificate) -> Result<Vec<Channel>, Error> {
 
 fn read(path: &Path) -> Result<String, Error> {
     std::fs::read_to_string(path).map_err(|error| {
-        let text = format!("{} cannot be read: {error}", path.display());
+        let text = format!("cannot read {}: {error}", path.display());
         Error::new(Reason::LocalFile, text, "check the path and its permissions")
     })
 }
@@ -270,8 +274,8 @@ impl BenchWorkload for KeyToggleWorkload<'_> {
     async fn call(&self, slot: usize) -> Result<(), Error> {
         let rested = self.keys.borrow_mut().pop_front();
         let mut key = rested.ok_or_else(|| {
-            let text = "there are fewer keys than calls at a time";
-            Error::new(Reason::Other("INTERNAL".into()), text, "report it")
+            let text = "the benchmark has fewer keys than concurrent requests";
+            Error::new(Reason::Other("INTERNAL".into()), text, "report this as a bug")
         })?;
         let done = self.toggle(&key, slot).await;
         key.enabled ^= done.is_ok();
@@ -311,7 +315,7 @@ async fn key(client: &Client, alias: &str) -> Result<v1::Key, Error> {
         found => found?,
     };
     found.key.ok_or_else(|| {
-        let text = "the node answered without the key";
-        Error::new(Reason::Other("INTERNAL".into()), text, "look into the node's log")
+        let text = "the node's response does not contain the key";
+        Error::new(Reason::Other("INTERNAL".into()), text, "check the node's log")
     })
 }

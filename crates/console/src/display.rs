@@ -139,15 +139,15 @@ impl KeyStateLabel {
     pub(crate) fn meaning(self) -> &'static str {
         match self.0 {
             KeyState::Unspecified => "",
-            KeyState::Enabled => "It encrypts and decrypts.",
-            KeyState::Disabled => "It neither encrypts nor decrypts until somebody enables it.",
-            KeyState::Deactivated => "It has expired: it decrypts, but encrypts nothing new.",
+            KeyState::Enabled => "This key can encrypt and decrypt.",
+            KeyState::Disabled => "This key cannot encrypt or decrypt until it is enabled.",
+            KeyState::Deactivated => "This key has expired. It can decrypt but not encrypt.",
             KeyState::PendingDeletion => {
-                "It neither encrypts nor decrypts. It is destroyed when its grace period is over, \
-                 unless somebody cancels that."
+                "This key cannot encrypt or decrypt. It will be destroyed at the end of its grace \
+                 period unless the deletion is cancelled."
             }
             KeyState::Destroyed => {
-                "It is destroyed. Nothing can be decrypted with it unless it is restored."
+                "This key has been destroyed. It cannot decrypt unless it is restored."
             }
         }
     }

@@ -33,17 +33,25 @@ impl PageError {
     }
 
     pub(crate) fn nothing_here() -> PageError {
-        PageError::new(StatusCode::NOT_FOUND, "There is nothing here, or you may not see it.", "")
+        PageError::new(
+            StatusCode::NOT_FOUND,
+            "This page does not exist, or you do not have permission to view it.",
+            "",
+        )
     }
 
     pub(crate) fn foreign() -> PageError {
-        let message = "This form does not come from a page of this console. Nothing was changed.";
-        PageError::new(StatusCode::FORBIDDEN, message, "Open the page here, and fill it in again.")
+        let message = "This form was submitted from another site. Nothing was changed.";
+        PageError::new(
+            StatusCode::FORBIDDEN,
+            message,
+            "Open the form in the console and try again.",
+        )
     }
 
     pub(crate) fn other_session() -> PageError {
-        let message = "This form was made for another session. Nothing was changed.";
-        PageError::new(StatusCode::FORBIDDEN, message, "Check who is signed in, and send it again.")
+        let message = "This form belongs to another session. Nothing was changed.";
+        PageError::new(StatusCode::FORBIDDEN, message, "Check who is signed in and try again.")
     }
 
     pub(crate) fn wrong_name(name: &str) -> PageError {
@@ -59,8 +67,12 @@ impl PageError {
 impl From<CallError> for PageError {
     fn from(error: CallError) -> PageError {
         if error.reason() == Some(Reason::RequestIdReused) {
-            let message = "This form was sent before with something else in it.";
-            return PageError::new(StatusCode::CONFLICT, message, "Check it, and send it again.");
+            let message = "This form was already submitted with different values.";
+            return PageError::new(
+                StatusCode::CONFLICT,
+                message,
+                "Check the values and try again.",
+            );
         }
         let http = match error.code() {
             Code::InvalidArgument | Code::OutOfRange => StatusCode::BAD_REQUEST,

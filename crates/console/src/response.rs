@@ -48,7 +48,7 @@ impl ConsoleResponse {
     }
 
     pub(crate) fn too_long() -> ConsoleResponse {
-        let text = "The form is too long. Go back, and shorten the texts in it.";
+        let text = "The form is too large. Go back and shorten its values.";
         let kind = "text/plain; charset=utf-8";
         ConsoleResponse::new(StatusCode::PAYLOAD_TOO_LARGE, kind, text.to_owned())
     }

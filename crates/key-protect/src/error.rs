@@ -73,17 +73,17 @@ impl RestError {
     pub(crate) fn because(name: &str) -> Self {
         let known = parse_reason(name).map(of_reason);
         let (status, code) = known.unwrap_or((StatusCode::CONFLICT, "REQUEST_ERR"));
-        Self::new(status, code, format!("Conclave has refused it: {name}"))
+        Self::new(status, code, format!("Conclave rejected the request: {name}"))
     }
 
     /// Creates the error for a Key Protect feature that Conclave does not implement.
     pub(crate) fn absent(what: &str) -> Self {
-        let message = format!("Conclave does not have {what}; see docs/key-protect.md");
+        let message = format!("Conclave does not support {what}; see docs/clients/key-protect.md");
         Self::new(StatusCode::NOT_IMPLEMENTED, "NOT_IMPLEMENTED_ERR", message)
     }
 
     pub(crate) fn no_such_path(method: &str) -> Self {
-        let message = format!("there is nothing at this path for {method}");
+        let message = format!("no {method} endpoint exists at this path");
         Self::new(StatusCode::NOT_FOUND, "PATH_NOT_FOUND_ERR", message)
     }
 
@@ -156,7 +156,7 @@ impl From<CallError> for RestError {
 }
 
 fn too_long() -> RestError {
-    let message = format!("the body has more than {MAX_MESSAGE} bytes");
+    let message = format!("the request body exceeds the limit of {MAX_MESSAGE} bytes");
     RestError::new(StatusCode::PAYLOAD_TOO_LARGE, "BAD_BODY_ERR", message)
 }
 

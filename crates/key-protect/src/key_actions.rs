@@ -38,7 +38,7 @@ pub(crate) async fn act(asked: &RestRequest, key: &str, action: &str) -> RestRes
             }
         }
         other => {
-            return Err(RestError::query("action", &format!("there is no action {other:?}")));
+            return Err(RestError::query("action", &format!("unknown action {other:?}")));
         }
     }
     Ok(response::nothing(StatusCode::NO_CONTENT))
@@ -112,11 +112,12 @@ async fn rewrap(asked: &RestRequest, key: &str) -> RestResult {
 /// Returns the ciphertext and the associated data from the request body.
 fn given(asked: &RestRequest) -> Result<(Vec<u8>, Vec<u8>), RestError> {
     if asked.body.is_empty() {
-        return Err(RestError::bad("NO_BODY_ERR", "a body with a ciphertext is needed"));
+        return Err(RestError::bad("NO_BODY_ERR", "a request body with a ciphertext is required"));
     }
     let body = asked.object()?;
     let ciphertext = body.bytes("ciphertext")?;
-    let ciphertext = ciphertext.ok_or_else(|| RestError::field("ciphertext", "it is missing"))?;
+    let ciphertext =
+        ciphertext.ok_or_else(|| RestError::field("ciphertext", "a value is required"))?;
     Ok((ciphertext, associated_data(&body)?))
 }
 
@@ -125,7 +126,8 @@ fn associated_data(body: &JsonObject) -> Result<Vec<u8>, RestError> {
     let mut bytes = Vec::new();
     for text in body.texts("aad")? {
         let length = u8::try_from(text.len());
-        let length = length.map_err(|_| RestError::field("aad", "each has at most 255 bytes"))?;
+        let length =
+            length.map_err(|_| RestError::field("aad", "each item must be at most 255 bytes"))?;
         bytes.push(length);
         bytes.extend_from_slice(text.as_bytes());
     }

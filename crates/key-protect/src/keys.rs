@@ -20,7 +20,7 @@ const LIST_KEYS_PAGE_SIZE: u32 = 200;
 pub(crate) async fn create(asked: &RestRequest, overrides: bool) -> RestResult {
     let new = asked.resource()?;
     check_instance(asked).await?;
-    let name = new.text("name")?.ok_or_else(|| RestError::field("name", "a name is needed"))?;
+    let name = new.text("name")?.ok_or_else(|| RestError::field("name", "a name is required"))?;
     let is_secret = new.flag("extractable")?.unwrap_or(true);
     let policies = if overrides { KeyPolicies::read(&new)? } else { KeyPolicies::default() };
     let mut labels = BTreeMap::from([(key_json::NAME.to_owned(), name.to_owned())]);
@@ -28,7 +28,7 @@ pub(crate) async fn create(asked: &RestRequest, overrides: bool) -> RestResult {
     if !tags.is_empty() {
         labels.insert(key_json::TAGS.to_owned(), tags.join(","));
     }
-    let wrong_date = |_| RestError::field("expirationDate", "a date and a time are needed");
+    let wrong_date = |_| RestError::field("expirationDate", "must be an RFC 3339 timestamp");
     let expires_at = new.text("expirationDate")?.map(str::parse::<Timestamp>);
     let expires_at = expires_at.transpose().map_err(wrong_date)?;
     let mut aliases = new.texts("aliases")?.into_iter();
@@ -38,7 +38,7 @@ pub(crate) async fn create(asked: &RestRequest, overrides: bool) -> RestResult {
     let ring = asked.ring().unwrap_or_default().to_owned();
     let made = match imported(&new)? {
         Some(_) if policies.rotate_every_s.is_some_and(|seconds| seconds > 0) => {
-            let sentence = "a key with a payload of its own does not rotate by itself";
+            let sentence = "imported keys cannot be rotated automatically";
             return Err(RestError::field("rotation", sentence));
         }
         Some(material) => {
@@ -91,7 +91,7 @@ async fn check_instance(asked: &RestRequest) -> Result<(), RestError> {
     let found = asked.caller.call::<rpc::GetInstance>(v1::GetInstanceRequest { instance }).await?;
     let policy = found.instance.and_then(|instance| instance.deletion_policy);
     if policy.is_some_and(|policy| policy.grace_s > 0) {
-        let sentence = "its keys would not be deleted as in Key Protect; create an instance with --preset soft-delete";
+        let sentence = "this instance has a deletion grace period, which the Key Protect API does not support; create an instance with --preset soft-delete";
         return Err(RestError::header("Bluemix-Instance", sentence));
     }
     Ok(())
@@ -197,8 +197,7 @@ async fn ordered(
     })
     .await?;
     if found.len() > MAX_PAGE_SIZE {
-        let message =
-            format!("There are more than {MAX_PAGE_SIZE} keys: ask for fewer by state or key ring");
+        let message = format!("More than {MAX_PAGE_SIZE} keys match: filter by state or key ring");
         return Err(RestError::bad("KEY_SEARCH_TOO_BROAD", &message));
     }
     wanted.order(&mut found);
@@ -209,7 +208,7 @@ pub(crate) async fn change(asked: &RestRequest, key: &str) -> RestResult {
     let change = asked.object()?;
     let ring = change.text("keyRingID")?;
     let ring =
-        ring.ok_or_else(|| RestError::field("keyRingID", "say to which key ring it goes"))?;
+        ring.ok_or_else(|| RestError::field("keyRingID", "the target key ring is required"))?;
     let key = asked.key(key).await?.id;
     let request = v1::UpdateKeyRequest { key, ring: ring.to_owned(), ..Default::default() };
     let changed = asked.caller.change::<rpc::UpdateKey>(request).await?.key.unwrap_or_default();
@@ -230,13 +229,14 @@ pub(crate) async fn delete(asked: &RestRequest, key: &str) -> RestResult {
     let force = asked.is_set("force")?;
     let key = asked.key(key).await?;
     if key.deletion_policy.as_ref().is_some_and(|policy| policy.grace_s > 0) {
-        let message = "the key has a grace period, which Key Protect does not know; delete it with `conclave key delete`";
+        let message = "the key has a deletion grace period, which the Key Protect API does not support; delete it with `conclave key delete`";
         return Err(RestError::conflict("KEY_ACTION_INVALID_STATE_ERR", message));
     }
     if key.dual_auth && key_json::state(&key) != 5 {
         // Check registrations here: the first authorizer may have set `force`, but this caller has not.
         if !force && !key.registrations.is_empty() {
-            let message = "the key protects resources";
+            let message =
+                "the key protects registered resources; use force=true to delete it anyway";
             return Err(RestError::conflict("PROTECTED_RESOURCE_ERR", message));
         }
         policies::approve_deletion(asked, &key.id).await?;
@@ -278,7 +278,7 @@ pub(crate) fn imported(new: &JsonObject) -> Result<Option<Material>, RestError> 
         return Ok(Some(Material::Plain(payload)));
     };
     if new.text("encryptionAlgorithm")?.is_some_and(|name| name != "RSAES_OAEP_SHA_256") {
-        return Err(RestError::field("encryptionAlgorithm", "RSAES_OAEP_SHA_256 is needed"));
+        return Err(RestError::field("encryptionAlgorithm", "must be RSAES_OAEP_SHA_256"));
     }
     Ok(Some(Material::Wrapped(v1::WrappedMaterial {
         params: String::new(),

@@ -38,7 +38,7 @@ impl KeyProtect {
         token_exchange::unpack(&mut parts.headers);
         let is_login = token_exchange::PATHS.contains(&parts.uri.path());
         if !is_login && !parts.headers.contains_key(request::INSTANCE) {
-            let sentence = "say which instance: its id or name";
+            let sentence = "must be the ID or name of an instance";
             return Err(RestError::header("Bluemix-Instance", sentence));
         }
         route(&RestRequest::read(parts, body, client, self.clock.clone()).await?).await
@@ -122,9 +122,7 @@ async fn route(asked: &RestRequest) -> RestResult {
         ("POST", ["import_token"]) => subresources::make_import_token(asked).await,
         ("GET", ["import_token"]) => subresources::import_token(asked).await,
         (_, ["kmip_adapters", ..]) => Err(RestError::absent("KMIP adapters")),
-        (_, ["instance", "allowed_ip_port"]) => {
-            Err(RestError::absent("a port for allowed addresses"))
-        }
+        (_, ["instance", "allowed_ip_port"]) => Err(RestError::absent("the allowed IP port")),
         _ => Err(RestError::no_such_path(method)),
     }
 }
@@ -138,6 +136,6 @@ fn about(method: &Method, path: &str) -> &'static str {
         "DELETE" if path.ends_with("/purge") => "Key could not be purged",
         "DELETE" if is_key => "Key could not be deleted",
         _ if is_key => "Key could not be retrieved",
-        _ => "The request could not be carried out",
+        _ => "The request could not be completed",
     }
 }

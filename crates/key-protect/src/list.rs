@@ -90,7 +90,8 @@ impl KeyListQuery {
     ) -> Result<Self, RestError> {
         let mut wanted = Self::default();
         let clauses = filter.unwrap_or_default().split_whitespace().map(|clause| {
-            let wrong = || RestError::query("filter", "name=value is needed, separated by blanks");
+            let wrong =
+                || RestError::query("filter", "must be name=value pairs separated by spaces");
             clause.split_once('=').ok_or_else(wrong)
         });
         let given = [("state", states), ("extractable", extractable)].into_iter();
@@ -99,7 +100,7 @@ impl KeyListQuery {
         for clause in given.chain(clauses) {
             let (name, value) = clause?;
             if matches!(name, "state" | "extractable") && !once.insert(name) {
-                return Err(RestError::query(name, "it is given twice"));
+                return Err(RestError::query(name, "specified more than once"));
             }
             wanted.add(name, value)?;
         }
@@ -111,10 +112,13 @@ impl KeyListQuery {
         for name in sort.unwrap_or_default().split(',').filter(|name| !name.is_empty()) {
             let (down, name) = name.strip_prefix('-').map_or((false, name), |name| (true, name));
             if !sorted.insert(name) {
-                return Err(RestError::query("sort", &format!("{name:?} is given twice")));
+                return Err(RestError::query(
+                    "sort",
+                    &format!("{name:?} is specified more than once"),
+                ));
             }
             let property = KeyProperty::named(name);
-            let wrong = || RestError::query("sort", &format!("keys are not sorted by {name:?}"));
+            let wrong = || RestError::query("sort", &format!("keys cannot be sorted by {name:?}"));
             wanted.sort.push((down, property.ok_or_else(wrong)?));
         }
         Ok(wanted)
@@ -126,11 +130,11 @@ impl KeyListQuery {
             ("state", _) => {
                 for number in value.split(',') {
                     let number = number.parse().ok().filter(|number| *number <= 5 && *number != 4);
-                    self.states.push(number.ok_or_else(|| wrong("0, 1, 2, 3 and 5 are states"))?);
+                    self.states.push(number.ok_or_else(|| wrong("must be 0, 1, 2, 3 or 5"))?);
                 }
             }
             ("extractable", _) => {
-                let value = value.parse().map_err(|_| wrong("true or false is needed"))?;
+                let value = value.parse().map_err(|_| wrong("must be true or false"))?;
                 self.tests.push(KeyPropertyFilter::Extractable(value));
             }
             (_, Some(KeyProperty::Date(of))) if value == "none" => {
@@ -143,11 +147,11 @@ impl KeyListQuery {
                     names.iter().find_map(|(prefix, it)| Some((*it, value.strip_prefix(prefix)?)));
                 let (compare, date) = found.unwrap_or((u64::eq, value));
                 let date: Result<Timestamp, _> = date.trim_matches('"').parse();
-                let date = date.map_err(|_| wrong("a date in quotes is needed"))?;
+                let date = date.map_err(|_| wrong("must be a date in quotes"))?;
                 self.tests.push(KeyPropertyFilter::Date(of, Some((compare, millis(&date)))));
             }
             _ => {
-                return Err(RestError::query("filter", &format!("there is no property {name:?}")));
+                return Err(RestError::query("filter", &format!("unknown property {name:?}")));
             }
         }
         Ok(())

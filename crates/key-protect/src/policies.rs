@@ -82,11 +82,14 @@ pub(crate) async fn set_for_key(asked: &RestRequest, key: &str) -> RestResult {
     if let (Some(only), [resource]) = (only, &resources[..])
         && resource.get(only).is_none()
     {
-        let message = "the body has another policy than the query";
+        let message = "the policy in the body does not match the `policy` query parameter";
         return Err(RestError::bad("BODY_QUERY_PARAM_MISMATCH_ERR", message));
     }
     if resources.is_empty() || only.is_some() && resources.len() > 1 {
-        return Err(RestError::bad("NUM_COLLECTION_RESOURCE_ERR", "one policy is needed"));
+        return Err(RestError::bad(
+            "NUM_COLLECTION_RESOURCE_ERR",
+            "exactly one policy is required",
+        ));
     }
     let key = asked.key(key).await?;
     for resource in &resources {
@@ -104,7 +107,7 @@ pub(crate) async fn set_for_key(asked: &RestRequest, key: &str) -> RestResult {
                 require_dual_auth(asked, format!("key:{}", key.id)).await?
             }
             Some(false) if key.dual_auth => {
-                let message = "dual authorization of a key cannot be taken back";
+                let message = "dual authorization cannot be disabled once it is enabled for a key";
                 return Err(RestError::conflict("DUAL_AUTH_PERMANENT_ERR", message));
             }
             _ => {}
@@ -164,7 +167,7 @@ pub(crate) async fn set_for_instance(asked: &RestRequest) -> RestResult {
     for resource in asked.resources()? {
         let kind = resource.text("policy_type")?.unwrap_or_default().to_owned();
         let data = resource.object("policy_data")?;
-        let data = data.ok_or_else(|| RestError::field("policy_data", "it is missing"))?;
+        let data = data.ok_or_else(|| RestError::field("policy_data", "a value is required"))?;
         let enabled = data.flag("enabled")?.unwrap_or_default();
         let attributes = data.object("attributes")?.unwrap_or_default();
         let network = attributes.text("allowed_network")?;
@@ -173,13 +176,12 @@ pub(crate) async fn set_for_instance(asked: &RestRequest) -> RestResult {
             "allowedNetwork" | "allowedIP" | "metrics" | "keyCreateImportAccess" | "rotation" => {
                 let is_open = kind == "allowedNetwork" && network == Some("public-and-private");
                 if enabled && !is_open {
-                    let sentence = format!(
-                        "Conclave does not enforce {kind} as asked for, so it is not stored"
-                    );
+                    let sentence =
+                        format!("Conclave cannot enforce this {kind} policy, so it was not stored");
                     return Err(RestError::field("policy_type", &sentence));
                 }
             }
-            _ => return Err(RestError::field("policy_type", "there is no such policy")),
+            _ => return Err(RestError::field("policy_type", "unknown policy type")),
         }
     }
     for enabled in wanted {
@@ -192,7 +194,7 @@ pub(crate) async fn set_for_instance(asked: &RestRequest) -> RestResult {
                 asked.caller.change::<rpc::RemoveApprovalPolicy>(request).await?;
             }
             Some(_) => {
-                let sentence = "the instance has an approval policy that says more; change it with `conclave policy set`";
+                let sentence = "the instance has an approval policy that this API cannot represent; change it with `conclave policy set`";
                 return Err(RestError::field("policy_type", sentence));
             }
         }

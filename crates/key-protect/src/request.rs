@@ -118,7 +118,7 @@ impl RestRequest {
         match self.query(name) {
             None | Some("false") => Ok(false),
             Some("true") => Ok(true),
-            Some(_) => Err(RestError::query(name, "true or false is needed")),
+            Some(_) => Err(RestError::query(name, "must be true or false")),
         }
     }
 
@@ -131,7 +131,7 @@ impl RestRequest {
     ) -> Result<usize, RestError> {
         let Some(given) = self.query(name) else { return Ok(default) };
         let given = given.parse().ok().filter(|number| *number <= most);
-        given.ok_or_else(|| RestError::query(name, &format!("a number up to {most} is needed")))
+        given.ok_or_else(|| RestError::query(name, &format!("must be an integer from 0 to {most}")))
     }
 
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
@@ -166,7 +166,7 @@ impl RestRequest {
         let mut all = self.resources()?;
         match (all.pop(), all.is_empty()) {
             (Some(one), true) => Ok(one),
-            (None, _) => Err(RestError::bad("BAD_BODY_ERR", "one resource is needed")),
+            (None, _) => Err(RestError::bad("BAD_BODY_ERR", "exactly one resource is required")),
             (Some(_), false) => {
                 let message = "Only creation of one key per request is supported";
                 Err(RestError::bad("BAD_BODY_ERR", message))
@@ -183,7 +183,7 @@ impl RestRequest {
         };
         let total = body.get("metadata").and_then(|it| it.get("collectionTotal"));
         if total.and_then(Value::as_u64).is_some_and(|total| total != resources.len() as u64) {
-            let message = "collectionTotal is not the number of resources";
+            let message = "collectionTotal does not match the number of resources";
             return Err(RestError::bad("COLLECTION_TOTAL_MISMATCH_ERR", message));
         }
         let objects = resources.into_iter().map(|resource| match resource {
@@ -211,12 +211,12 @@ impl JsonObject {
         needed: &str,
         convert: fn(&'a Value) -> Option<T>,
     ) -> Result<Option<T>, RestError> {
-        let wrong = || RestError::field(name, &format!("{needed} is needed"));
+        let wrong = || RestError::field(name, &format!("must be {needed}"));
         self.get(name).map(|value| convert(value).ok_or_else(wrong)).transpose()
     }
 
     pub(crate) fn text(&self, name: &str) -> Result<Option<&str>, RestError> {
-        self.typed(name, "a text", Value::as_str)
+        self.typed(name, "a string", Value::as_str)
     }
 
     pub(crate) fn flag(&self, name: &str) -> Result<Option<bool>, RestError> {
@@ -224,12 +224,12 @@ impl JsonObject {
     }
 
     pub(crate) fn number(&self, name: &str) -> Result<Option<u64>, RestError> {
-        self.typed(name, "a whole number", Value::as_u64)
+        self.typed(name, "a non-negative integer", Value::as_u64)
     }
 
     pub(crate) fn texts(&self, name: &str) -> Result<Vec<String>, RestError> {
         let texts = |value: &Value| serde_json::from_value(value.clone()).ok();
-        Ok(self.typed(name, "a list of texts", texts)?.unwrap_or_default())
+        Ok(self.typed(name, "an array of strings", texts)?.unwrap_or_default())
     }
 
     pub(crate) fn object(&self, name: &str) -> Result<Option<Self>, RestError> {

@@ -57,7 +57,7 @@ pub(crate) async fn login(asked: &RestRequest) -> RestResult {
 fn unknown() -> RestError {
     RestError::bad(
         "BXNIM0415E",
-        "Provided API key could not be found. Give a valid Conclave token as the API key",
+        "Provided API key could not be found. Use a valid Conclave token as the API key",
     )
 }
 

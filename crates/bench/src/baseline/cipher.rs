@@ -9,7 +9,7 @@ use crate::workloads::PAYLOAD;
 /// Returns a closure that encrypts the same payload with the same algorithm as the Encrypt benchmark.
 pub(crate) fn cipher() -> impl FnMut() -> Result<(), Error> + Send + 'static {
     let failed = |_| {
-        let text = "the cipher does not encrypt";
+        let text = "encryption failed in the cipher baseline";
         Error::new(Reason::Other("INTERNAL".into()), text, "check the machine")
     };
     let key = UnboundKey::new(&AES_256_GCM_SIV, &[7; 32]).map(LessSafeKey::new).map_err(failed);

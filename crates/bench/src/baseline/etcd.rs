@@ -130,7 +130,9 @@ impl EtcdBaseline {
                 }
             }
         };
-        timeout(START, stored).await.map_err(|_| failed("it does not go on".to_owned()))?;
+        timeout(START, stored)
+            .await
+            .map_err(|_| failed("writes did not resume after the leader was killed".to_owned()))?;
         let pause = begun.elapsed();
         self.nodes[dead] = self.plan.spawn(dead)?;
         Ok(pause)
@@ -148,7 +150,7 @@ impl EtcdBaseline {
                 sleep(LEADER_POLL_INTERVAL).await;
             }
         };
-        let late = |_| failed(format!("it had no leader within {} s", START.as_secs()));
+        let late = |_| failed(format!("no leader was elected within {} s", START.as_secs()));
         timeout(START, found).await.map_err(late)
     }
 
@@ -255,10 +257,10 @@ where
 }
 
 fn not_started(error: std::io::Error) -> Error {
-    failed(format!("it cannot be started: {error}"))
+    failed(format!("failed to start: {error}"))
 }
 
 fn failed(why: String) -> Error {
-    let next = "see that it runs by itself, or leave its rows away with --only";
+    let next = "check that the program runs on its own, or exclude its rows with --only";
     Error::new(Reason::LocalFile, format!("{PROGRAM}: {why}"), next)
 }

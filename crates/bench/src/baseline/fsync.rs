@@ -21,6 +21,6 @@ pub(crate) fn probe(
 }
 
 fn failed(error: &std::io::Error) -> Error {
-    let text = format!("the probe file cannot be written: {error}");
-    Error::new(Reason::LocalFile, text, "check the disk of the cluster's folder")
+    let text = format!("cannot write the fsync probe file: {error}");
+    Error::new(Reason::LocalFile, text, "check the disk that holds the cluster's directory")
 }

@@ -181,7 +181,9 @@ async fn until_done(
             }
         }
     };
-    timeout(START, done).await.map_err(|_| failed(&format!("{path} is not done")))
+    timeout(START, done)
+        .await
+        .map_err(|_| failed(&format!("the request to {path} did not succeed in time")))
 }
 
 /// Waits until the server accepts connections, then opens `CONNECTIONS` of them.
@@ -196,7 +198,7 @@ async fn several(address: SocketAddr, ca: &Path) -> Result<Vec<Channel>, Error> 
             sleep(RETRY_INTERVAL).await;
         }
     };
-    let late = |_| failed(&"it does not answer");
+    let late = |_| failed(&"no response");
     let (first, pem) = timeout(START, connected).await.map_err(late)?;
     let mut channels = vec![first];
     while channels.len() < CONNECTIONS {
@@ -213,6 +215,6 @@ async fn connect(address: &str, ca: Vec<u8>) -> Result<Channel, Error> {
 }
 
 fn failed(why: &dyn std::fmt::Display) -> Error {
-    let next = "see that it runs by itself, or leave its rows away with --only";
+    let next = "check that the program runs on its own, or exclude its rows with --only";
     Error::new(Reason::LocalFile, format!("{PROGRAM}: {why}"), next)
 }

@@ -23,7 +23,7 @@ pub fn of_report(report: &BenchReport) -> String {
             some(row.idle_percent),
         ]
     });
-    let header = ["ROW", "VALUE", "UNIT", "BASELINE", "RATIO", "AIM", "CPU US/CALL", "IDLE %"];
+    let header = ["ROW", "VALUE", "UNIT", "BASELINE", "RATIO", "TARGET", "CPU US/CALL", "IDLE %"];
     let head = head(&report.machine, &report.commit);
     format!("{head}; medians of {ROUNDS} rounds\n\n{}", table(header, rows))
 }
@@ -42,7 +42,7 @@ pub fn of_growth(growth: &GrowthReport) -> String {
         ]
     });
     let (head, loaded) = (head(&growth.machine, &growth.commit), figure(growth.loaded_per_s));
-    let table = table(["ROW", "UNIT", "FEW", "MANY", "RATIO", "AIM"], rows);
+    let table = table(["ROW", "UNIT", "FEW", "MANY", "RATIO", "TARGET"], rows);
     format!("{head}; {} keys, loaded at {loaded}/s\n\n{table}", growth.keys)
 }
 

@@ -89,7 +89,9 @@ fn day(text: &str) -> Result<Option<Timestamp>, ConsoleError> {
         return Ok(None);
     }
     let at = format!("{text}T00:00:00Z").parse::<jiff::Timestamp>();
-    let at = at.map_err(|_| PageError::field("A day is written like 2030-12-31."))?;
+    let at = at.map_err(|_| {
+        PageError::field("Invalid date. Use the format YYYY-MM-DD, such as 2030-12-31.")
+    })?;
     Ok(Some(Timestamp { seconds: at.as_second(), nanos: 0 }))
 }
 

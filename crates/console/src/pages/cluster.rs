@@ -56,18 +56,18 @@ impl HealthSummary {
         let voters = status.nodes.iter().filter(|node| node.voter);
         let silent = voters.clone().filter(|node| node.state() == NodeState::Unreachable).count();
         let sentence = match (cluster.quorum, cluster.failures_survivable) {
-            (false, _) => "Too few nodes answer: nothing can be changed now.".to_owned(),
-            (true, 0) => "Everything works, but the cluster survives no failure.".to_owned(),
-            (true, 1) => "Everything works. The cluster survives the failure of 1 node.".to_owned(),
+            (false, _) => "No quorum: too few nodes are reachable to accept changes.".to_owned(),
+            (true, 0) => "The cluster is available but cannot tolerate a node failure.".to_owned(),
+            (true, 1) => "The cluster is available and can tolerate 1 node failure.".to_owned(),
             (true, n) => {
-                format!("Everything works. The cluster survives the failure of {n} nodes.")
+                format!("The cluster is available and can tolerate {n} node failures.")
             }
         };
         let sentence = match (cluster.quorum, silent) {
             (true, 1..) => format!(
-                "{silent} of {} nodes do not answer. {}",
+                "{silent} of {} nodes {} unreachable. {sentence}",
                 voters.count(),
-                sentence.replace("Everything works. ", "")
+                if silent == 1 { "is" } else { "are" }
             ),
             _ => sentence,
         };
@@ -98,7 +98,7 @@ fn node(node: &v1::NodeStatus, newest: Option<u64>) -> NodeRow {
         id: node.id,
         address: node.api.clone(),
         state: match state {
-            NodeState::Unreachable => "does not answer",
+            NodeState::Unreachable => "unreachable",
             NodeState::Leader => "leader",
             NodeState::Follower => "follower",
             NodeState::Candidate => "candidate",

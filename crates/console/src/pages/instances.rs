@@ -46,7 +46,7 @@ fn keys(instance: &v1::Instance) -> u64 {
 
 fn preset(instance: &v1::Instance) -> String {
     let preset = instance.deletion_policy.as_ref().map(|policy| policy.preset.clone());
-    preset.filter(|name| !name.is_empty()).unwrap_or_else(|| "own windows".to_owned())
+    preset.filter(|name| !name.is_empty()).unwrap_or_else(|| "custom".to_owned())
 }
 
 pub(super) async fn list(visit: &ConsoleRequest) -> PageResult {
@@ -71,9 +71,9 @@ pub(super) async fn show(visit: &ConsoleRequest, name: &str) -> PageResult {
     let approvals = approvals.policy.map(|policy| {
         let actions: Vec<_> = policy.actions.iter().map(|action| words(action)).collect();
         let actions = match policy.preset.as_str() {
-            "dual-delete" => "the deletion of keys".to_owned(),
+            "dual-delete" => "deleting keys".to_owned(),
             "dual-destructive" => {
-                "everything that destroys keys, or weakens what protects them".to_owned()
+                "any action that destroys keys or weakens their protection".to_owned()
             }
             _ => actions.join(", "),
         };
@@ -121,52 +121,44 @@ fn windows() -> [DeletionSettingSpec; 9] {
     [
         (
             "Grace period",
-            "Time from the request for a deletion until the key is destroyed. Until then the request can be cancelled.",
+            "Time between a deletion request and the key's destruction. The deletion can be cancelled during this time.",
             |policy| span(policy.grace_s),
         ),
         ("Delete immediately", "Whether the rest of the grace period can be skipped.", |policy| {
             yes(policy.delete_now)
         }),
-        (
-            "Restore window",
-            "Time after its destruction in which a key can be restored.",
-            |policy| span(policy.restore_window_s),
-        ),
-        (
-            "Purge floor",
-            "Time after its destruction before which nobody can purge a key.",
-            |policy| span(policy.purge_floor_s),
-        ),
-        (
-            "Automatic purge",
-            "Time after its destruction until the key is purged: nothing is left of it.",
-            |policy| match policy.auto_purge_s {
-                0 => "at once".to_owned(),
+        ("Restore window", "How long a destroyed key can be restored.", |policy| {
+            span(policy.restore_window_s)
+        }),
+        ("Purge floor", "Minimum time before a destroyed key can be purged.", |policy| {
+            span(policy.purge_floor_s)
+        }),
+        ("Automatic purge", "Time until a destroyed key is permanently removed.", |policy| {
+            match policy.auto_purge_s {
+                0 => "immediately".to_owned(),
                 seconds => span(seconds),
-            },
-        ),
-        ("Restored as", "The state in which a restored key comes back.", |policy| {
+            }
+        }),
+        ("Restored as", "The state of a key after it is restored.", |policy| {
             match policy.restore_to() {
                 v1::RestoreTo::Enabled => "enabled",
-                _ => "as it was",
+                _ => "previous state",
             }
             .to_owned()
         }),
         (
             "Rotated while disabled",
-            "Whether the schedule of rotations goes on while a key is disabled.",
+            "Whether scheduled rotation continues while a key is disabled.",
             |policy| yes(policy.rotate_while_disabled),
         ),
         (
-            "Pause between rotations",
-            "How long a rotation by hand has to wait after the last one.",
+            "Rotation cooldown",
+            "Minimum time between a rotation and the next manual rotation.",
             |policy| span(policy.rotate_cooldown_s),
         ),
-        (
-            "Pause before a restore",
-            "How long after its destruction a key cannot be restored yet.",
-            |policy| span(policy.restore_cooldown_s),
-        ),
+        ("Restore cooldown", "Minimum time before a destroyed key can be restored.", |policy| {
+            span(policy.restore_cooldown_s)
+        }),
     ]
 }
 

@@ -34,7 +34,7 @@ const KEY_ACTIONS: [KeyActionSpec; 8] = [
         action: "EnableKey",
         allowed: "Enable",
         is_dangerous: false,
-        what: "It encrypts and decrypts again.",
+        what: "The key will be able to encrypt and decrypt again.",
         said: "enabled",
     },
     KeyActionSpec {
@@ -43,16 +43,16 @@ const KEY_ACTIONS: [KeyActionSpec; 8] = [
         action: "RotateKey",
         allowed: "Rotate",
         is_dangerous: false,
-        what: "New data is encrypted under a new version. Older versions still decrypt.",
+        what: "New data will be encrypted with a new key version. Older versions will still decrypt.",
         said: "rotated",
     },
     KeyActionSpec {
         code: "cancel-deletion",
-        title: "Cancel the deletion",
+        title: "Cancel deletion",
         action: "CancelDeletion",
         allowed: "CancelDeletion",
         is_dangerous: false,
-        what: "It stays. Nothing is encrypted or decrypted with it until somebody enables it.",
+        what: "The key will not be destroyed. It will stay unusable until it is enabled.",
         said: "cancelled",
     },
     KeyActionSpec {
@@ -61,7 +61,7 @@ const KEY_ACTIONS: [KeyActionSpec; 8] = [
         action: "RestoreKey",
         allowed: "Restore",
         is_dangerous: false,
-        what: "What it has encrypted can be decrypted again.",
+        what: "The key will be restored, so that data encrypted with it can be decrypted again.",
         said: "restored",
     },
     KeyActionSpec {
@@ -70,7 +70,7 @@ const KEY_ACTIONS: [KeyActionSpec; 8] = [
         action: "DisableKey",
         allowed: "Disable",
         is_dangerous: true,
-        what: "Once the key is disabled, no node encrypts or decrypts with it.",
+        what: "The key will stop working immediately on every node.",
         said: "disabled",
     },
     KeyActionSpec {
@@ -79,7 +79,7 @@ const KEY_ACTIONS: [KeyActionSpec; 8] = [
         action: "DeleteKey",
         allowed: "Delete",
         is_dangerous: true,
-        what: "Nothing is encrypted or decrypted with it any more.",
+        what: "The key will stop working immediately.",
         said: "deleted",
     },
     KeyActionSpec {
@@ -88,7 +88,7 @@ const KEY_ACTIONS: [KeyActionSpec; 8] = [
         action: "DeleteKey",
         allowed: "DeleteNow",
         is_dangerous: true,
-        what: "It is destroyed now, without the rest of its grace period.",
+        what: "The rest of the grace period will be skipped.",
         said: "destroyed",
     },
     KeyActionSpec {
@@ -97,7 +97,7 @@ const KEY_ACTIONS: [KeyActionSpec; 8] = [
         action: "PurgeKey",
         allowed: "Purge",
         is_dangerous: true,
-        what: "Nothing is left of it. What it has encrypted can never be decrypted again.",
+        what: "The key will be permanently removed. Data encrypted with it can never be decrypted again.",
         said: "purged",
     },
 ];
@@ -168,16 +168,18 @@ fn way_back(
 ) -> (String, Option<HtmlTime>) {
     let policy = key.deletion_policy.clone().unwrap_or_default();
     let restore = match policy.restore_window_s {
-        0 => "Then it cannot be restored.".to_owned(),
+        0 => "Once destroyed, the key cannot be restored.".to_owned(),
         _ if key.expires_at.is_some() => {
-            "Then it can be restored only as long as it has not expired.".to_owned()
+            "Once destroyed, the key can be restored only if it has not expired.".to_owned()
         }
-        window => format!("Then it can be restored for {}.", span(window)),
+        window => format!("Once destroyed, the key can be restored for {}.", span(window)),
     };
     match deed.code {
-        "disable" => ("You can enable it again at any time.".to_owned(), None),
+        "disable" => ("You can enable the key again at any time.".to_owned(), None),
         "delete" if policy.grace_s > 0 => (restore, destroys),
-        "delete" | "delete-now" => (format!("It is destroyed at once. {restore}"), None),
+        "delete" | "delete-now" => {
+            (format!("The key will be destroyed immediately. {restore}"), None)
+        }
         _ => (String::new(), None),
     }
 }

@@ -133,7 +133,7 @@ pub(super) async fn create(visit: &ConsoleRequest) -> PageResult {
     let days = match visit.form("rotate_days") {
         "" => 0,
         days => days.parse::<u64>().ok().filter(|days| *days <= 3_650).ok_or_else(|| {
-            PageError::field("A key is rotated every so many days: a number up to 3650.")
+            PageError::field("The rotation interval must be a whole number of days, at most 3650.")
         })?,
     };
     let request = v1::CreateKeyRequest {

@@ -95,7 +95,7 @@ fn of_node(node: &v1::NodeStatus, now_ms: u64) -> Option<UpcomingEventRow> {
         at,
         from_now: at.from(now_ms),
         href: "/console/cluster".to_owned(),
-        name: format!("node {}", node.id),
-        what: "Its certificate expires.",
+        name: format!("The certificate of node {}", node.id),
+        what: "will expire on",
     })
 }

@@ -125,7 +125,8 @@ pub(super) fn describe_for_mail(
     let said = selected(events).into_iter().map(|(event, left_out)| {
         let mut said = say(state, point, event);
         if left_out > 0 {
-            let more = format!("{left_out} events before this are left out.");
+            let events = if left_out == 1 { "event was" } else { "events were" };
+            let more = format!("{left_out} earlier {events} omitted.");
             said.meaning = format!("{} {more}", said.meaning).trim_start().to_owned();
         }
         (event.seq, said)
@@ -168,7 +169,7 @@ fn thing(event: &EventRecord) -> Option<Uuid> {
 /// Builds the description for a test notification.
 pub(super) fn test(name: &str, now_ms: u64) -> EventDescription {
     EventDescription::new("test", now_ms, format!("this is a test of the subscription {name}"))
-        .meaning("Nothing has happened.")
+        .meaning("No action is required.")
 }
 
 fn by_whom(name: Option<&str>) -> String {
@@ -200,7 +201,7 @@ impl KeyDisplayNames {
             Some(alias) if is_default => (format!("the key {alias}"), alias.clone()),
             Some(alias) => {
                 let place = instance.as_deref().unwrap_or_default();
-                (format!("the key {alias} of the instance {place}"), id.to_string())
+                (format!("the key {alias} in instance {place}"), id.to_string())
             }
             None => (format!("the key {id}"), id.to_string()),
         };
@@ -225,26 +226,26 @@ fn of_key(
         }
         EventKind::VersionDisabled { version } => {
             said(format!("version {version} of {full} was disabled{by}"))
-                .meaning("What it has encrypted cannot be decrypted until it is enabled again.")
+                .meaning("Data encrypted with this version cannot be decrypted until the version is enabled again.")
                 .command(format!("conclave key version-enable {short} {version}"))
                 .fact("version", *version)
         }
         EventKind::MaterialErased => said(format!("the material of {full} was erased"))
-            .meaning("The key cannot be restored any more."),
+            .meaning("The key can no longer be restored."),
         EventKind::DeletionHeld => said(format!("{full} was not destroyed"))
-            .meaning("A registered resource still needs it, so its deletion was cancelled.")
+            .meaning("The deletion was cancelled because a registered resource still needs the key.")
             .command(format!("conclave key impact {short}")),
         EventKind::VersionsNearLimit { versions } => {
             said(format!("{full} has {versions} of {VERSIONS_PER_KEY} versions"))
-                .meaning("With the last one it can no longer be rotated. Create another key, and encrypt new data with that.")
+                .meaning("At the limit, the key can no longer be rotated. Create a new key for new data.")
                 .command("conclave key create")
                 .fact("versions", *versions)
         }
-        EventKind::RotationStopped => said(format!("{full} is not rotated any more"))
-            .meaning("It has as many versions as a key can have, so its schedule has ended. Create another key, and encrypt new data with that.")
+        EventKind::RotationStopped => said(format!("scheduled rotation of {full} has stopped"))
+            .meaning("The key has reached the maximum number of versions. Create a new key for new data.")
             .command("conclave key create"),
-        EventKind::ExpiresSoon { at_ms } => said(format!("{full} expires on {}", day(*at_ms)))
-            .meaning("From then on it decrypts, but encrypts nothing new. Create another key before that.")
+        EventKind::ExpiresSoon { at_ms } => said(format!("{full} will expire on {}", day(*at_ms)))
+            .meaning("After that, the key will decrypt but not encrypt. Create a new key before then.")
             .command("conclave key create")
             .fact("expires_at", time(*at_ms)),
         EventKind::UsageLimit { version, limit, left, rotates } => {
@@ -252,9 +253,9 @@ fn of_key(
             let said = said(format!("version {version} of {full} has reached {part}its limit of {limit} encryptions"));
             let said = said.fact("version", *version).fact("limit", *limit).fact("left", *left);
             match rotates {
-                true => said.meaning("At the limit the key gets a new version by itself."),
+                true => said.meaning("The key is rotated automatically at the limit."),
                 false => said
-                    .meaning("At the limit the key only decrypts, until it has a new version or a higher limit.")
+                    .meaning("At the limit, the key can only decrypt until it is rotated or the limit is raised.")
                     .command(format!("conclave key show {short}")),
             }
         }
@@ -279,28 +280,27 @@ fn changed(
     match change {
         (None, _) => said(format!("{full} was created{by}")),
         (_, None) => said(format!("{full} was purged{by}"))
-            .meaning("What it has encrypted can never be decrypted again."),
+            .meaning("Data encrypted with this key can never be decrypted again."),
         (Some(PendingDeletion), Some(to @ (Enabled | Disabled | Deactivated))) => {
             said(format!("the deletion of {full} was cancelled{by}"))
-                .meaning(format!("It is {to}."))
+                .meaning(format!("The key is now {to}."))
         }
         (Some(Destroyed), Some(to @ (Enabled | Disabled | Deactivated))) => {
-            said(format!("{full} was restored{by}")).meaning(format!("It is {to}."))
+            said(format!("{full} was restored{by}")).meaning(format!("The key is now {to}."))
         }
-        (_, Some(Enabled)) => {
-            said(format!("{full} was enabled{by}")).meaning("It encrypts and decrypts again.")
-        }
+        (_, Some(Enabled)) => said(format!("{full} was enabled{by}"))
+            .meaning("The key can encrypt and decrypt again."),
         (_, Some(Disabled)) => said(format!("{full} was disabled{by}"))
-            .meaning("It neither encrypts nor decrypts until somebody enables it again.")
+            .meaning("The key cannot encrypt or decrypt until it is enabled again.")
             .command(format!("conclave key enable {short}"))
             .command(format!("conclave key impact {short}")),
         (_, Some(Deactivated)) => said(format!("{full} has expired"))
-            .meaning("It still decrypts, but encrypts nothing new."),
+            .meaning("The key can still decrypt but can no longer encrypt."),
         (_, Some(PendingDeletion)) => {
             let until = times.destroys_at_ms.map(|at| format!(" on {}", minute(at)));
             let until = until.unwrap_or_default();
             said(format!("the deletion of {full} was requested{by}"))
-                .meaning(format!("It neither encrypts nor decrypts, and is destroyed{until} unless that is cancelled."))
+                .meaning(format!("The key cannot encrypt or decrypt, and will be destroyed{until} unless the deletion is cancelled."))
                 .command(format!("conclave key cancel-deletion {short}"))
                 .command(format!("conclave key impact {short}"))
         }
@@ -308,9 +308,9 @@ fn changed(
             let said = said(format!("{full} was destroyed{by}"));
             match times.restore_until_ms.filter(|until| *until > event.at_ms) {
                 Some(until) => said
-                    .meaning(format!("It can be restored until {}.", minute(until)))
+                    .meaning(format!("The key can be restored until {}.", minute(until)))
                     .command(format!("conclave key restore {short}")),
-                None => said.meaning("It cannot be restored."),
+                None => said.meaning("The key cannot be restored."),
             }
         }
     }
@@ -323,7 +323,7 @@ fn of_cluster(state: &State<'_>, event: &EventRecord, by: &str) -> EventDescript
         EventKind::ApprovalWaits { approval } => {
             let record = state.approval(*approval);
             let (headline, meaning) = record.as_ref().map_or_else(
-                || ("a command waits for your approval".to_owned(), String::new()),
+                || ("a request needs your approval".to_owned(), String::new()),
                 |record| waiting(state, event, record),
             );
             said(headline)
@@ -335,19 +335,21 @@ fn of_cluster(state: &State<'_>, event: &EventRecord, by: &str) -> EventDescript
                 .fact("command", record.map(|record| record.name))
         }
         EventKind::Sealed => said(format!("the cluster was sealed{by}"))
-            .meaning("No key can be used until its custodians unseal it.")
+            .meaning("No keys can be used until the custodians unseal the cluster.")
             .command("conclave operator unseal"),
         EventKind::Unsealed => said("custodians have unsealed the cluster".to_owned()),
-        EventKind::AlarmRaised { alarm } => said(format!("there is an alarm for {}", about(alarm)))
-            .meaning("The status tells what is wrong, and what to do.")
+        EventKind::AlarmRaised { alarm } => said(format!("alarm raised for {}", about(alarm)))
+            .meaning("The cluster status shows the cause and the next step.")
             .command("conclave status")
             .fact("node", alarm.node)
             .fact("alarm", alarm.kind.clone()),
-        EventKind::AlarmOver { alarm } => said(format!("the alarm for {} is over", about(alarm)))
+        EventKind::AlarmOver { alarm } => said(format!("alarm cleared for {}", about(alarm)))
             .fact("node", alarm.node)
             .fact("alarm", alarm.kind.clone()),
         EventKind::Rekey { epoch: None } => said(format!("a rekey was started{by}"))
-            .meaning("Custodians are asked for their shares. See who is to get the new ones.")
+            .meaning(
+                "Custodians will be asked for their shares. Check who will receive the new shares.",
+            )
             .command("conclave operator rekey status"),
         EventKind::Rekey { epoch: Some(epoch) } => {
             said(format!("only the shares of epoch {epoch} are valid now")).fact("epoch", *epoch)
@@ -369,15 +371,20 @@ fn recovery(
         said.fact("recovery_id", goal.id().to_string()).fact("stage", stage)
     };
     let what = match goal {
-        RecoveryGoal::Admin { .. } => "makes somebody an Administrator for an hour".to_owned(),
+        RecoveryGoal::Admin { .. } => {
+            "grant a principal the Administrator role for one hour".to_owned()
+        }
         RecoveryGoal::Approval(id) => {
-            format!("stands in for the missing approvals of request {id}")
+            format!("replace the missing approvals of request {id}")
         }
     };
     match news {
         CustodianRecoveryStatus::Begun { due_at_ms } => {
             said("custodians have started a recovery of authority", "begun")
-                .meaning(format!("On {} it {what}, unless a Manager stops it.", minute(due_at_ms)))
+                .meaning(format!(
+                    "On {} the recovery will {what}, unless a Manager stops it.",
+                    minute(due_at_ms)
+                ))
                 .command("conclave operator recover status")
                 .command("conclave operator recover stop")
                 .fact("due_at", time(due_at_ms))
@@ -386,16 +393,16 @@ fn recovery(
             said(&format!("the recovery of authority was stopped{by}"), "stopped")
         }
         CustodianRecoveryStatus::Done => said("the recovery of authority has taken effect", "done")
-            .meaning(format!("It {what}.")),
+            .meaning(format!("Its purpose was to {what}.")),
     }
 }
 
 fn waiting(state: &State<'_>, event: &EventRecord, record: &ApprovalRecord) -> (String, String) {
     let on = event.key.map(|id| format!(" for {}", KeyDisplayNames::of(state, event, id).full));
     let who = name_of(state, record.requested_by);
-    let headline = format!("{}{} waits for your approval", record.name, on.unwrap_or_default());
+    let headline = format!("{}{} needs your approval", record.name, on.unwrap_or_default());
     let meaning = format!(
-        "{who} has asked for it. Without approval it lapses on {}.",
+        "Requested by {who}. The request will expire on {} unless it is approved.",
         minute(record.expires_at_ms)
     );
     (headline, meaning)
@@ -436,7 +443,7 @@ pub(super) fn mail(
     let mut text = String::new();
     if has_missed {
         text.push_str(&wrapped(
-            "Before this, some notices were lost: they could not be sent in time. The audit records tell what has happened:",
+            "Some earlier notifications were dropped because they could not be delivered in time. See the audit log for the missed events:",
         ));
         text.push_str("\n    conclave audit list\n\n");
     }
@@ -458,15 +465,16 @@ pub(super) fn mail(
     text.push_str("-- \n");
     let (why, command) = match to {
         MailRecipient::Principal(name) => (
-            "because of your roles there. An Administrator can change your address".to_owned(),
+            "because of your roles in this cluster. An Administrator can change your address"
+                .to_owned(),
             format!("principal update {name} --email ADDRESS"),
         ),
         MailRecipient::Subscription(name) => (
-            format!("because of the subscription {name}. To end it"),
+            format!("because of the subscription {name}. To unsubscribe"),
             format!("notify remove {name}"),
         ),
     };
-    text.push_str(&wrapped(&format!("Conclave, cluster {cluster}. You get this {why}:")));
+    text.push_str(&wrapped(&format!("Conclave, cluster {cluster}. You received this mail {why}:")));
     text.push_str(&format!("    conclave {command}\n"));
     text
 }
@@ -521,7 +529,7 @@ fn day(at_ms: u64) -> String {
 
 fn shown(form: &str, at_ms: u64) -> String {
     let at = i64::try_from(at_ms).ok().and_then(|at| Timestamp::from_millisecond(at).ok());
-    at.map_or_else(|| "a day beyond all calendars".to_owned(), |at| at.strftime(form).to_string())
+    at.map_or_else(|| "(date out of range)".to_owned(), |at| at.strftime(form).to_string())
 }
 
 #[cfg(test)]

@@ -356,7 +356,7 @@ impl NotifierState {
                 let why = shortened(&why);
                 let before = told.place.failing.take();
                 if before.as_ref().is_none_or(|before| before.why != why) {
-                    tracing::warn!(recipient = told.name, why, "cannot be told of events");
+                    tracing::warn!(recipient = told.name, why, "notification delivery failed");
                 }
                 let since_ms = before.map_or(now_ms, |before| before.since_ms);
                 told.place.failing = Some(OngoingDeliveryFailure { since_ms, why });

@@ -26,7 +26,7 @@ const WEBHOOK_TIME_SLICE: Duration = Duration::from_secs(5);
 /// clients to wait ten minutes for the reply.
 const MAIL_TIMEOUT: Duration = Duration::from_secs(660);
 /// The error message for a delivery that timed out.
-const NO_ANSWER: &str = "it does not answer";
+const NO_ANSWER: &str = "the receiver did not respond in time";
 
 /// Builds the mail or webhook requests for a recipient's events.
 pub struct NotificationBuilder<'a> {
@@ -140,7 +140,7 @@ impl NotificationBuilder<'_> {
                 )?;
                 let webhook = opened.ok().as_ref().and_then(Webhook::split);
                 let webhook = webhook.ok_or_else(|| {
-                    ApiError::alarm("a wrapped webhook does not open in its place")
+                    ApiError::alarm("the stored webhook URL and secret cannot be decrypted")
                 })?;
                 let messages = said.into_iter().map(|(seq, said)| WebhookEventMessage {
                     next: seq + 1,
@@ -165,7 +165,8 @@ impl OutgoingNotification {
     /// Returns a description of the delivery failure.
     pub async fn send(self, ctx: &NodeContext, next: &mut u64) -> Result<(), String> {
         let transport = ctx.config.notices.0.as_ref();
-        let transport = transport.ok_or_else(|| "this node sends nothing".to_owned())?;
+        let transport = transport
+            .ok_or_else(|| "this node is not configured to send notifications".to_owned())?;
         let no_answer = |_| NO_ANSWER.to_owned();
         match self.by {
             NotificationPayload::Mail(mail, after) => {
