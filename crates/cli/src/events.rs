@@ -16,13 +16,13 @@ use serde_json::{Value, json};
 /// Verbs of `notify`.
 #[derive(Debug, Subcommand)]
 pub enum NotifySubcommand {
-    /// Subscribe a webhook or a mail address to events that you may know yourself
+    /// Subscribe a webhook or an email address to the events that you have permission to see
     Add(AddSubscriptionArgs),
-    /// List your subscriptions, and how many events wait for each; an Administrator sees all
+    /// List your subscriptions and their pending events; an Administrator sees all subscriptions
     List,
     /// Remove a subscription
     Remove(SubscriptionNameArg),
-    /// Send a message to a subscription now
+    /// Send a test notification to a subscription
     Test(SubscriptionNameArg),
 }
 
@@ -32,16 +32,16 @@ pub enum NotifySubcommand {
 pub struct AddSubscriptionArgs {
     /// Name of the subscription: 1 to 64 characters of a-z 0-9 . _ @ -
     name: String,
-    /// URL of the webhook; the configuration of the nodes must allow it (notice.allow)
+    /// Webhook URL; must be allowed by notice.allow in the nodes' configuration
     #[arg(long, value_name = "URL", requires = "secret_file")]
     webhook: Option<String>,
-    /// File with the secret that signs the messages: whsec_ and 24 to 64 random bytes in base64
+    /// File containing the webhook signing secret: whsec_ followed by 24 to 64 random bytes in base64
     #[arg(long, value_name = "FILE", requires = "webhook", conflicts_with = "email")]
     secret_file: Option<PathBuf>,
-    /// Mail address
+    /// Email address
     #[arg(long, value_name = "ADDRESS")]
     email: Option<String>,
-    /// Only these events, such as key.state_changed,approval.waits [default: all]
+    /// Subscribe only to these events, such as key.state_changed,approval.waits [default: all]
     #[arg(long, value_name = "EVENT", value_delimiter = ',')]
     events: Vec<String>,
 }
@@ -74,7 +74,7 @@ pub(crate) async fn run(verb: NotifySubcommand, globals: &GlobalArgs) -> CliResu
     let json = change_json!(answer, "subscription": answer.subscription.as_ref().map(shown_json));
     let text = match &answer.subscription {
         Some(subscription) => list_text(std::slice::from_ref(subscription)),
-        None => "the subscription is removed".to_owned(),
+        None => "subscription removed".to_owned(),
     };
     Ok(CommandOutput::new(json, text))
 }
@@ -99,9 +99,10 @@ fn request(
 fn tested(name: &str, answer: &v1::TestSubscriptionAnswer) -> CommandOutput {
     let json = json!({"arrived": answer.why_not.is_empty(), "why_not": text_json(&answer.why_not)});
     match answer.why_not.is_empty() {
-        true => CommandOutput::new(json, format!("the message to {name} has arrived")),
+        true => CommandOutput::new(json, format!("test notification delivered to {name}")),
         false => {
-            let text = format!("the message to {name} has not arrived: {}", answer.why_not);
+            let text =
+                format!("test notification could not be delivered to {name}: {}", answer.why_not);
             CommandOutput::new(json, text).with_code(exit::REFUSED)
         }
     }
@@ -141,7 +142,7 @@ fn list_text(subscriptions: &[v1::Subscription]) -> String {
             state.to_owned(),
         ]
     });
-    table::table(["NAME", "OWNER", "TO", "EVENTS", "WAITING", "MISSED SOME", "STATE"], rows)
+    table::table(["NAME", "OWNER", "TO", "EVENTS", "PENDING", "LAST MISSED", "STATE"], rows)
 }
 
 #[cfg(test)]
@@ -167,7 +168,7 @@ mod tests {
         assert_eq!(shown_json(&subscription), expected);
         assert_eq!(
             list_text(&[subscription]),
-            "NAME  OWNER  TO             EVENTS  WAITING  MISSED SOME  STATE\n\
+            "NAME  OWNER  TO             EVENTS  PENDING  LAST MISSED  STATE\n\
              hook  app    hooks.example  all     3                     it answers 500\n"
         );
     }

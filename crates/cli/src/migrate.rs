@@ -11,11 +11,11 @@ use crate::offline::{OfflineRunner, OfflineTask};
 /// Verbs of `migrate`.
 #[derive(Debug, Subcommand)]
 pub enum MigrateSubcommand {
-    /// Convert a data directory of format 1 into the first node of a cluster
+    /// Convert a format 1 data directory into the first node of a new cluster
     ///
     /// Stop all old nodes and run this with --dry-run on each. Convert the node with the highest term and, within that
     /// term, the highest log index. Then start it, unseal it with the same shares, and let the other nodes join it. The
-    /// old directory is only read.
+    /// old directory is not modified.
     Data {
         /// The data directory of a stopped node, in format 1
         #[arg(long, value_name = "OLD")]
@@ -23,7 +23,7 @@ pub enum MigrateSubcommand {
         /// The data directory to create; it must not exist, or be empty
         #[arg(long, value_name = "NEW", required_unless_present = "dry_run")]
         data_dir: Option<PathBuf>,
-        /// Verify the old directory and show where its log ends; write nothing
+        /// Verify the old directory and show its last log position, without writing anything
         #[arg(long)]
         dry_run: bool,
         /// Continue without the last write to the old log if that write is incomplete, as after a crash
@@ -45,6 +45,6 @@ pub(crate) fn interruption() -> Error {
     Error::new(
         Reason::Interrupted,
         "interrupted; the old directory is unchanged",
-        "run the same command again; it removes what this run has left",
+        "run the same command again; it will clean up the files left by this run",
     )
 }

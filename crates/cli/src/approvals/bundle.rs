@@ -81,7 +81,7 @@ impl NameResolver for OfflineNameResolver {
 
 /// The error for a node of an older release, which does not return the statement that approvers sign.
 pub(super) fn missing_statement_error() -> Error {
-    let text = "the node does not say what approvers agree to";
+    let text = "the node did not return the statement that approvers sign";
     Error::new(Reason::ApprovalDenied, text, "upgrade all nodes, then try again")
 }
 
@@ -118,8 +118,8 @@ pub(super) fn write(approval: &v1::Approval, path: &Path) -> Result<(), CliError
 pub(super) fn verify(bundle: &Path, trust: &Path) -> CliResult {
     let path = bundle;
     let damaged = || {
-        let text = format!("{} is not a bundle of signed approvals", path.display());
-        CliError::usage(text, "write one: conclave approval show ID --bundle FILE")
+        let text = format!("{} is not a valid approval bundle", path.display());
+        CliError::usage(text, "create one: conclave approval show ID --bundle FILE")
     };
     let bundle: ApprovalBundle =
         serde_json::from_slice(&output_file::read(path)?).map_err(|_| damaged())?;
@@ -129,19 +129,25 @@ pub(super) fn verify(bundle: &Path, trust: &Path) -> CliResult {
     for signature in &signatures {
         let name = known.get(&signature.key).ok_or_else(|| {
             let key = ed25519_key_file::to_openssh(&signature.key);
-            let text = format!("nobody in {} has the key {key}", trust.display());
-            refused(text, "if you know and trust its holder, add the line: NAME ssh-ed25519 AAAA…")
+            let text = format!("the signing key {key} is not listed in {}", trust.display());
+            refused(text, "if you trust the key's owner, add a line with their name and this key")
         })?;
         if !signature.is_of(&statement) {
-            let text = format!("the signature of {name} is not one of this command");
+            let text = format!("the signature of {name} does not match the command in the bundle");
             return Err(refused(text, "do not trust this bundle"));
         }
         approvers.insert(name.clone());
     }
     let needed = usize::from(statement.quorum.get());
     if approvers.len() < needed {
-        let text = format!("{} of {needed} needed principals have signed", approvers.len());
-        return Err(refused(text, "wait for the others, then write the bundle again"));
+        let text = format!(
+            "the bundle is signed by only {} of {needed} required approvers",
+            approvers.len()
+        );
+        return Err(refused(
+            text,
+            "wait for the remaining approvals, then create the bundle again",
+        ));
     }
     let command = command(&statement).ok_or_else(damaged)?;
     let name = codec::decode::<Command>(&statement.command).map_err(|_| damaged())?.name();
@@ -199,8 +205,12 @@ fn trusted(path: &Path) -> Result<BTreeMap<[u8; 32], String>, CliError> {
             Some((ed25519_key_file::of_openssh(rest.trim())?, name.to_owned()))
         });
         let (key, name) = found.ok_or_else(|| {
-            let text = format!("line {number} of {} names no Ed25519 key", path.display());
-            CliError::usage(text, "write: NAME ssh-ed25519 AAAA…, as the .pub file has it")
+            let text =
+                format!("line {number} of {} is not a valid Ed25519 key entry", path.display());
+            CliError::usage(
+                text,
+                "use the format NAME ssh-ed25519 AAAA…, with the key from the .pub file",
+            )
         })?;
         known.insert(key, name);
     }

@@ -27,44 +27,44 @@ const STATES: [&str; 8] =
 /// Verbs of `approval`.
 #[derive(Debug, Subcommand)]
 pub enum ApprovalSubcommand {
-    /// List the requests for approvals that you may see; those that are over stay for 30 days
+    /// List the approval requests that you can view; closed requests are kept for 30 days
     List {
-        /// Only those in this state
+        /// List only requests in this state
         #[arg(long, value_parser = PossibleValuesParser::new(STATES))]
         state: Option<String>,
     },
-    /// Show a command that waits for approvals
+    /// Show an approval request
     Show {
-        /// Id of the approval request
+        /// ID of the approval request
         id: String,
         /// Also write the signed approvals to this file, for `approval verify`
         #[arg(long, value_name = "FILE")]
         bundle: Option<PathBuf>,
-        /// Fail unless the request is to decrypt this file
+        /// Fail unless the request is for decrypting this file
         #[arg(long, value_name = "FILE")]
         ciphertext: Option<PathBuf>,
     },
-    /// Show a command and approve it after confirmation; it is carried out when enough principals have agreed
+    /// Review and approve a request; its command is executed once it has enough approvals
     Approve {
-        /// Id of the approval request
+        /// ID of the approval request
         id: String,
-        /// Sign the approval with this Ed25519 private key, as OpenSSH or PEM; its public half is one of your
+        /// Sign the approval with this Ed25519 private key (OpenSSH or PEM format); the public key must be one of your
         /// credentials
         #[arg(long, value_name = "FILE")]
         sign_key: Option<PathBuf>,
-        /// Do not ask for confirmation; without a terminal there is no question anyway
+        /// Do not ask for confirmation (implied without a terminal)
         #[arg(long)]
         yes: bool,
     },
-    /// Reject a command: nobody can approve this request any more
+    /// Reject a request, so that it can no longer be approved
     Reject(ApprovalIdArg),
-    /// Withdraw a request, your own or one that you could have made
+    /// Withdraw a request that you made, or that you have permission to make
     Withdraw(ApprovalIdArg),
-    /// Verify signed approvals, without a cluster: enough people whom you trust have signed exactly this command
+    /// Verify offline that enough trusted approvers signed the exact command in a bundle
     Verify {
-        /// File that `approval show --bundle` has written
+        /// Bundle file written by `approval show --bundle`
         bundle: PathBuf,
-        /// File with the keys of the people whom you trust: NAME ssh-ed25519 KEY, one a line
+        /// File of trusted public keys, one per line: NAME ssh-ed25519 KEY
         #[arg(long, value_name = "FILE")]
         trust: PathBuf,
     },
@@ -76,7 +76,7 @@ const USE: &str = "UseKey";
 /// What a verb is about.
 #[derive(Debug, Args)]
 pub struct ApprovalIdArg {
-    /// Id of the approval request
+    /// ID of the approval request
     id: String,
 }
 
@@ -132,8 +132,8 @@ async fn check_ciphertext(approval: &v1::Approval, path: &Path) -> Result<(), Cl
     match codec::decode(&statement.command) {
         Ok(Command::UseKey(command)) if command.purpose == purpose => Ok(()),
         _ => {
-            let text = format!("this request is not to decrypt {}", path.display());
-            let next = "ask whoever has made the request what it is for, or reject it";
+            let text = format!("request {} is not for decrypting {}", approval.id, path.display());
+            let next = "ask the requester what the request is for, or reject it";
             Err(Error::new(Reason::ApprovalDenied, text, next).into())
         }
     }
@@ -167,7 +167,10 @@ async fn approve(
         None => {
             let approval = client.get_approval(&id).await?.approval.unwrap_or_default();
             question
-                .ask(&format!("{}\nYou approve this request.", detailed_text(&approval)))
+                .ask(&format!(
+                    "{}\nYou are about to approve this request.",
+                    detailed_text(&approval)
+                ))
                 .await?;
             None
         }
@@ -187,16 +190,18 @@ async fn sign(
     let approval = client.get_approval(id).await?.approval.unwrap_or_default();
     let statement = bundle::statement(&approval).ok_or_else(bundle::missing_statement_error)?;
     if id.parse() != Ok(statement.approval.0) {
-        let text = format!("the node answers with another request than {id}");
+        let text = format!("the node returned a different approval request instead of {id}");
         return Err(Error::new(Reason::ApprovalDenied, text, "do not trust this node").into());
     }
     let command = bundle::command(&statement).ok_or_else(|| {
         let text =
-            format!("this program cannot read the command of request {id}, so it does not sign it");
-        Error::new(Reason::ApprovalDenied, text, "use the release of conclave that the nodes run")
+            format!("cannot sign request {id}: this version of conclave cannot decode its command");
+        Error::new(Reason::ApprovalDenied, text, "use the same version as the nodes")
     })?;
     let command = output::escape_hidden_chars(&command);
-    question.ask(&format!("{}\nYou sign: {command}", detailed_text(&approval))).await?;
+    question
+        .ask(&format!("{}\nYou are about to sign: {command}", detailed_text(&approval)))
+        .await?;
     let signature = pair.sign(&statement.message()).as_ref().to_vec();
     Ok(v1::Signature { key: pair.public_key().as_ref().to_vec(), signature })
 }
@@ -214,8 +219,8 @@ pub(crate) async fn show_waiting(id: &str, globals: &GlobalArgs) -> CliResult {
     let approval = globals.client()?.get_approval(id).await?.approval.unwrap_or_default();
     if globals.reason.as_deref().is_some_and(|given| given.trim() != approval.reason) {
         output::warn(
-            "the request does not have your --reason: it already had a reason or an approval, or not all nodes \
-             are upgraded. To change the reason, withdraw the request and run the command again",
+            "your --reason was not recorded: the request already had a reason or an approval, or some nodes \
+             have not been upgraded. To change the reason, withdraw the request and run the command again",
         );
     }
     let next = next(&approval);
@@ -286,11 +291,11 @@ fn text(approval: &v1::Approval) -> String {
     let note = if votes(approval) < agreed.len() { " (not all of them count)" } else { "" };
     let exactly = bundle::statement(approval).filter(|_| approval.signed);
     let granted = (approval.state == "granted")
-        .then(|| format!("{} runs the same command again: it works once", approval.requested_by));
+        .then(|| format!("{} can now run the same command again, once", approval.requested_by));
     table::fields(&[
         ("request", approval.id.clone()),
         ("command", approval.description.clone()),
-        ("exactly", exactly.as_ref().and_then(bundle::command).unwrap_or_default()),
+        ("to sign", exactly.as_ref().and_then(bundle::command).unwrap_or_default()),
         ("requester", approval.requested_by.clone()),
         (
             "reason",
@@ -300,10 +305,10 @@ fn text(approval: &v1::Approval) -> String {
         ("instance", approval.instance.clone()),
         ("aliases", approval.key_aliases.join(", ")),
         ("state", approval.state.clone()),
-        ("because", approval.failure.clone()),
+        ("error", approval.failure.clone()),
         ("next", granted.unwrap_or_default()),
         (
-            "agreed",
+            "approvals",
             format!("{} of {}: {}{note}", votes(approval), approval.needed, agreed.join(", ")),
         ),
         (
@@ -333,7 +338,7 @@ fn list_text(approvals: &[v1::Approval]) -> String {
             approval.description.clone(),
         ]
     });
-    table::table(["REQUEST", "STATE", "AGREED", "REQUESTED BY", "COMMAND"], rows)
+    table::table(["REQUEST", "STATE", "APPROVALS", "REQUESTED BY", "COMMAND"], rows)
 }
 
 #[cfg(test)]
@@ -390,7 +395,7 @@ mod tests {
             text(&example()),
             "request    a1\ncommand    delete key orders\nrequester  wendy\nreason     CHG-7\n\
              target     key:k1\ninstance   shop\naliases    orders, sales\nstate      open\n\
-             agreed     2 of 3: wendy, mary\nrole       Manager\nexpires    2026-11-28T10:00:00Z\n"
+             approvals  2 of 3: wendy, mary\nrole       Manager\nexpires    2026-11-28T10:00:00Z\n"
         );
     }
 }

@@ -21,13 +21,14 @@ use crate::io::value_formats::{counted, parse_time, time_json};
 /// Arguments of `audit export`.
 #[derive(Debug, Args)]
 pub struct ExportArgs {
-    /// The folder to make
+    /// Directory to create for the export
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
-    /// Only records from then on: a time, or a duration such as 30d; otherwise all
+    /// Export only records since this time (`2027-03-01`, `2027-03-01 12:00` in UTC, or RFC 3339) or this long ago
+    /// (`30d`, `12h`) [default: all records]
     #[arg(long, value_name = "WHEN", value_parser = parse_since)]
     from: Option<SinceArg>,
-    /// Only records from before this time
+    /// Export only records before this time (`2027-03-01`, `2027-03-01 12:00` in UTC, or RFC 3339)
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     to: Option<Timestamp>,
 }
@@ -99,7 +100,7 @@ pub(super) async fn run(args: ExportArgs, globals: &GlobalArgs) -> CliResult {
     // The temporary directory was renamed to `out`, so disable its cleanup.
     let _ = folder.keep();
     if !missing.is_empty() {
-        output::warn(&format!("uses are missing of {}", nodes_text(&missing)));
+        output::warn(&format!("use records could not be fetched from {}", nodes_text(&missing)));
     }
     super::warn_damaged(&damaged);
     let json = json!({
@@ -109,7 +110,7 @@ pub(super) async fn run(args: ExportArgs, globals: &GlobalArgs) -> CliResult {
         "missing_nodes": missing,
         "damaged_nodes": damaged,
     });
-    let text = format!("{} in {}", counted(records, "record"), out.display());
+    let text = format!("exported {} to {}", counted(records, "record"), out.display());
     Ok(CommandOutput::new(json, text))
 }
 

@@ -28,24 +28,23 @@ const PAGE: usize = 1_000;
 /// Verbs of `audit`.
 #[derive(Debug, Subcommand)]
 pub enum AuditSubcommand {
-    /// List what was done or refused, the newest first: changes of the cluster, and uses of keys on all nodes
+    /// List audit records, newest first: cluster changes and key uses on all nodes, including refused requests
     List(ListArgs),
-    /// Print the newest records, the newest last; with -o json one JSON value on each line
+    /// Print the latest records, oldest first; with -o json, print one JSON object per line
     Tail(tail::TailArgs),
-    /// Write all records into files: one for the changes of the cluster, one for each thread of a node that uses keys
+    /// Export records to a directory: one file of change records, and one file of use records per node thread
     ///
-    /// Each line is one record in JSON. `conclave audit verify` checks the folder.
+    /// Each line is one JSON record. Check the export with `conclave audit verify`.
     Export(export::ExportArgs),
-    /// Check a copy of the folder `audit` of a node, or an export: whether anything in it was changed, left out or cut off
+    /// Check an export, or a copy of a node's `audit` directory, for modified, missing or truncated records
     ///
-    /// Exit code 1: it is broken; 2: there is nothing to check. Needs no cluster.
+    /// Exits with 1 if verification fails, and with 2 if there is nothing to verify. Does not require a cluster.
     Verify {
-        /// The folder
+        /// Directory to verify
         #[arg(value_name = "DIR")]
         folder: PathBuf,
-        /// Records that `audit tail -o json` has printed and somebody has kept elsewhere; without them, what was
-        /// cut off at the end
-        /// is not missed
+        /// Output of `audit tail -o json` that was stored elsewhere; without it, records removed from the end of the
+        /// log cannot be detected
         #[arg(long, value_name = "FILE")]
         anchors: Option<PathBuf>,
     },
@@ -54,13 +53,13 @@ pub enum AuditSubcommand {
 /// Which records are wanted.
 #[derive(Debug, Args)]
 struct AuditFilterArgs {
-    /// Only what this principal did
+    /// Show only records of this principal
     #[arg(long, value_name = "NAME")]
     principal: Option<String>,
-    /// Only what was done with this key
+    /// Show only records for this key
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
-    /// Only this command or operation, such as DisableKey or Decrypt
+    /// Show only this command or operation, such as DisableKey or Decrypt
     #[arg(long, value_name = "NAME")]
     action: Option<String>,
 }
@@ -87,12 +86,12 @@ impl AuditFilterArgs {
 /// Arguments of `audit list`.
 #[derive(Debug, Args)]
 pub struct ListArgs {
-    /// How far back to look: a duration such as 7d, or a time
+    /// How far back to look: a duration (`7d`, `12h`) or a time (`2027-03-01`, `2027-03-01 12:00` in UTC, or RFC 3339)
     #[arg(long, value_name = "WHEN", value_parser = parse_since, default_value = "7d")]
     since: SinceArg,
     #[command(flatten)]
     filter: AuditFilterArgs,
-    /// List about so many, and say how far back they reach
+    /// Approximate maximum number of records to list
     #[arg(long, value_name = "N", default_value_t = 1_000)]
     limit: usize,
 }
@@ -108,7 +107,7 @@ fn parse_since(text: &str) -> Result<SinceArg, String> {
     match parse_time(text) {
         Ok(time) => Ok(SinceArg::At(time)),
         Err(_) => parse_seconds(text).map(SinceArg::Ago).map_err(|_| {
-            format!("`{text}` is neither: write 7d, or a time like 2026-12-31T00:00:00Z")
+            format!("`{text}` is not a duration or a time; use, for example, 7d or 2027-03-01")
         }),
     }
 }
@@ -190,7 +189,7 @@ fn warn_damaged(nodes: &[u32]) {
     if !nodes.is_empty() {
         let nodes = nodes_text(nodes);
         output::warn(&format!(
-            "{nodes}: damaged records are left out; `conclave audit verify` shows where, in a copy of the folder `audit` of the node"
+            "{nodes}: damaged records were skipped; to locate them, run `conclave audit verify` on a copy of the node's `audit` directory"
         ));
     }
 }
@@ -242,20 +241,23 @@ fn text(
 ) -> String {
     let rows = records.iter().map(line);
     let mut text = match records {
-        [] => "nothing was found\n".to_owned(),
+        [] => "no matching records\n".to_owned(),
         _ => table::table(
             ["TIME", "PRINCIPAL", "ACTION", "ABOUT", "OUTCOME", "NODE", "SOURCE"],
             rows,
         ),
     };
     let back_to = time_or_empty(Some(back_to));
-    text.push_str(&format!("\nThis is all since {back_to}"));
+    text.push_str(&format!("\nShowing all matching records since {back_to}"));
     if let Some(kept_since) = time_text(kept_since) {
-        text.push_str(&format!(", but records from before {kept_since} had to make room"));
+        text.push_str(&format!(
+            ", but some records before {kept_since} were deleted to free space"
+        ));
     }
     match missing {
         [] => text.push_str(".\n"),
-        nodes => text.push_str(&format!(". Uses are missing of {}.\n", nodes_text(nodes))),
+        nodes => text
+            .push_str(&format!(". Use records could not be fetched from {}.\n", nodes_text(nodes))),
     }
     text
 }
@@ -341,8 +343,8 @@ mod tests {
             "TIME                  PRINCIPAL  ACTION      ABOUT           OUTCOME                             NODE  SOURCE\n\
              2026-11-21T10:00:00Z  ann        DisableKey  shop/till (k1)  refused KEY_STATE, approved by bob        192.0.2.7\n\
              \n\
-             This is all since 2026-11-21T09:58:20Z, but records from before \
-             2026-11-21T09:58:21Z had to make room. Uses are missing of node 2.\n"
+             Showing all matching records since 2026-11-21T09:58:20Z, but some records before \
+             2026-11-21T09:58:21Z were deleted to free space. Use records could not be fetched from node 2.\n"
         );
     }
 }

@@ -20,10 +20,10 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub struct TailArgs {
     #[command(flatten)]
     filter: AuditFilterArgs,
-    /// How many
+    /// Number of records to print
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=PAGE as i64))]
     lines: u32,
-    /// Go on with new records as they come, until Ctrl-C
+    /// Keep printing new records until interrupted with Ctrl-C
     #[arg(long, short)]
     pub(super) follow: bool,
 }
@@ -76,7 +76,7 @@ async fn next(
             Err(error) if error.is_unavailable() => {
                 if !std::mem::replace(&mut is_waiting, true) {
                     output::warn(&format!(
-                        "{}; it goes on when the cluster answers",
+                        "{}; retrying until the cluster is available",
                         error.message
                     ));
                 }
@@ -90,7 +90,7 @@ async fn next(
 /// Warns about nodes whose audit records are missing, but only when that set of nodes changes.
 fn warn_missing_nodes(known: &mut Vec<u32>, missing: Vec<u32>) {
     if missing != *known && !missing.is_empty() {
-        output::warn(&format!("uses are missing of {}", nodes_text(&missing)));
+        output::warn(&format!("use records could not be fetched from {}", nodes_text(&missing)));
     }
     *known = missing;
 }

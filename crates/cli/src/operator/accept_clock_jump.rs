@@ -12,11 +12,11 @@ pub(super) async fn accept(yes: bool, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let status = client.status(None).await?;
     if status.short_form {
-        let message = "only an Administrator can say that the clocks are right";
+        let message = "accepting a clock jump requires the Administrator role";
         return Err(Error::new(
             Reason::PermissionDenied,
             message,
-            "use their credential: `token_file`",
+            "use an Administrator's credential: `token_file`",
         )
         .into());
     }
@@ -26,7 +26,7 @@ pub(super) async fn accept(yes: bool, globals: &GlobalArgs) -> CliResult {
         let json = json!({"cluster_time": time_json(now), "log_index": null, "replayed": false});
         return Ok(CommandOutput::new(
             json,
-            "cluster time follows the clocks: there is nothing to accept",
+            "cluster time is in sync with the nodes' clocks; there is no clock jump to accept",
         ));
     };
     let ahead = i64::try_from(ahead_s).unwrap_or(i64::MAX);
@@ -34,12 +34,12 @@ pub(super) async fn accept(yes: bool, globals: &GlobalArgs) -> CliResult {
         .map(|at| prost_types::Timestamp { seconds: at.seconds.saturating_add(ahead), nanos: 0 });
     let (now, then) = (time_or_empty(now), time_or_empty(then));
     let impact = format!(
-        "When a Manager has agreed, cluster time goes from {now} to {then}. Keys that are due by then are destroyed at once."
+        "Once a Manager approves, cluster time will advance from {now} to {then}. Keys that are due for destruction by then will be destroyed immediately."
     );
     question.ask(&impact).await?;
     let request = v1::AcceptTimeRequest { request_id: globals.request_id(), ahead_s };
     let answer = client.accept_time(request).await?;
     let json = change_json!(answer, "cluster_time": time_json(answer.cluster_time));
     let at = time_or_empty(answer.cluster_time);
-    Ok(CommandOutput::new(json, format!("cluster time goes on from {at}")))
+    Ok(CommandOutput::new(json, format!("cluster time resumed at {at}")))
 }

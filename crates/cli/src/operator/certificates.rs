@@ -14,7 +14,7 @@ use serde_json::json;
 /// Arguments of `operator revoke-certificate`.
 #[derive(Debug, Args)]
 pub struct RevokeArgs {
-    /// The certificate (PEM)
+    /// Certificate to revoke (PEM file)
     file: PathBuf,
     /// Do not ask for confirmation
     #[arg(long)]
@@ -27,7 +27,10 @@ pub(super) async fn reload(globals: &GlobalArgs) -> CliResult {
     for client in globals.client_per_node()? {
         let answer = client.reload().await?;
         let expires = time_or_empty(answer.certificate_expires_at);
-        text.push_str(&format!("node {}: the certificate expires {expires}\n", answer.node));
+        text.push_str(&format!(
+            "node {}: reloaded; the certificate expires {expires}\n",
+            answer.node
+        ));
         nodes.push(json!({
             "id": answer.node,
             "certificate_expires_at": time_json(answer.certificate_expires_at),
@@ -40,8 +43,9 @@ pub(super) async fn revoke(args: &RevokeArgs, globals: &GlobalArgs) -> CliResult
     let question = ConfirmationPrompt::new(args.yes, "operator revoke-certificate")?;
     let certificate = certificate::read(&args.file)?;
     let whose = certificate.names.join(", ");
-    let impact =
-        format!("The certificate of {whose} is refused for good, on open connections too.");
+    let impact = format!(
+        "The certificate of {whose} will be revoked permanently, including on open connections."
+    );
     question.ask(&impact).await?;
     let request = v1::RevokeCertificateRequest {
         request_id: globals.request_id(),
@@ -50,5 +54,5 @@ pub(super) async fn revoke(args: &RevokeArgs, globals: &GlobalArgs) -> CliResult
     };
     let answer = globals.client()?.revoke_certificate(request).await?;
     let json = change_json!(answer);
-    Ok(CommandOutput::new(json, format!("the certificate of {whose} is refused")))
+    Ok(CommandOutput::new(json, format!("revoked the certificate of {whose}")))
 }

@@ -13,14 +13,15 @@ pub(super) async fn run(yes: bool, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let alarms = client.status(None).await?.cluster.unwrap_or_default().alarms;
     let waiting = alarms.iter().find(|alarm| alarm.kind == AlarmKind::RestoreUnconfirmed.as_str());
-    let held = waiting.map_or("the status shows no deletion on hold", |alarm| &alarm.text);
+    let held = waiting.map_or("no deletions are reported as on hold", |alarm| &alarm.text);
     let impact = format!(
-        "Now {held}. After the confirmation, destroyed keys and closed instances get their full windows again, and \
-         will then be erased and purged. Restore or reopen those that are still needed."
+        "Current status: {held}.\nAfter you confirm, the restore windows of destroyed keys and closed instances will \
+         start over. When they expire, the keys will be erased and the instances purged. Restore or reopen any that \
+         you still need."
     );
     question.ask(&impact).await?;
     let request = v1::ConfirmRestoreRequest { request_id: globals.request_id() };
     let answer = client.confirm_restore(request).await?;
     let json = change_json!(answer);
-    Ok(CommandOutput::new(json, "the restore is confirmed: all deletion timers run"))
+    Ok(CommandOutput::new(json, "restore confirmed; all deletion timers are running"))
 }

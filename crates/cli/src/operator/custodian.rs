@@ -89,7 +89,11 @@ pub(super) async fn seal(client: &Client) -> Result<v1::SealStatus, Error> {
     let status = client.status(None).await?;
     let seal = status.seal.filter(|_| status.cluster.is_some_and(|cluster| cluster.quorum));
     seal.ok_or_else(|| {
-        Error::new(Reason::NoQuorum, "too few nodes answer", "see which are missing: `Status`")
+        Error::new(
+            Reason::NoQuorum,
+            "the cluster has no quorum",
+            "see which nodes are down: `Status`",
+        )
     })
 }
 
@@ -106,7 +110,7 @@ pub(super) async fn follow(
                 None => return Ok(seal),
             },
             Err(error) if error.reason.is_unavailable() => {
-                "waiting for the nodes to answer".to_owned()
+                "waiting for the cluster to become available".to_owned()
             }
             Err(error) => return Err(error.into()),
         };
@@ -124,8 +128,8 @@ pub(super) fn id(text: &str) -> Result<CeremonyId, CliError> {
 }
 
 fn not_understood() -> CliError {
-    let text = "this program does not understand the answer of the node";
-    Error::new(Reason::FeatureLevel, text, "use the release that the node runs").into()
+    let text = "this version of conclave cannot parse the node's response";
+    Error::new(Reason::FeatureLevel, text, "use the same version as the node").into()
 }
 
 fn wire(intent: CustodianIntent) -> Wire {

@@ -24,13 +24,13 @@ use zeroize::Zeroizing;
 /// Verbs of `operator recover`.
 #[derive(Debug, Subcommand)]
 pub enum RecoverSubcommand {
-    /// A custodian starts a recovery. The share signs this, and is not sent
+    /// Start a recovery. Your share signs the request locally and is not sent
     Start(StartArgs),
-    /// Another custodian signs for it; with the last one needed the public delay of 24 hours begins
+    /// Sign a recovery with your share; it takes effect 24 hours after the threshold is reached
     Prove(ProveShareArgs),
-    /// Show the recoveries that are under way
+    /// Show the recoveries in progress
     Status,
-    /// Stop it: as a Manager, or with as many shares as it takes to unseal
+    /// Stop a recovery, either as a Manager or with as many shares as an unseal requires
     Stop(StopArgs),
 }
 
@@ -38,10 +38,10 @@ pub enum RecoverSubcommand {
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("goal").required(true).args(["admin", "approval"]))]
 pub struct StartArgs {
-    /// After the delay, the token in --token-out is that of an Administrator, for one hour
+    /// Recover Administrator access: after the delay, the token in --token-out will be valid for one hour
     #[arg(long)]
     admin: bool,
-    /// File for that token (0600); it is written now
+    /// File to write the recovery token to (mode 0600); the file is written immediately
     #[arg(
         long,
         value_name = "FILE",
@@ -49,7 +49,7 @@ pub struct StartArgs {
         conflicts_with = "approval"
     )]
     token_out: PathBuf,
-    /// After the delay, this request is carried out without its missing approvals
+    /// ID of an approval request to execute after the delay, without its missing approvals
     #[arg(long, value_name = "ID")]
     approval: Option<Uuid>,
     #[command(flatten)]
@@ -59,7 +59,7 @@ pub struct StartArgs {
 /// Arguments of `recover prove`.
 #[derive(Debug, Args)]
 pub struct ProveShareArgs {
-    /// Id of the recovery, as whoever has started it has told you [default: the only one]
+    /// Recovery ID that you got from the custodian who started it [default: the only recovery in progress]
     #[arg(long, value_name = "ID")]
     id: Option<Uuid>,
     #[command(flatten)]
@@ -97,7 +97,7 @@ pub(super) async fn run(
             let request = v1::StopRecoveryRequest { request_id: globals.request_id(), id };
             (
                 json!({"id": globals.client()?.stop_recovery(request).await?.id}),
-                "stopped\n".to_owned(),
+                "recovery stopped\n".to_owned(),
             )
         }
         RecoverSubcommand::Status => (json!({}), String::new()),
@@ -108,7 +108,7 @@ pub(super) async fn run(
         now => Some(now?),
     };
     if now.as_ref().is_some_and(|now| now.recoveries.is_empty()) {
-        text.push_str("no recovery is under way\n");
+        text.push_str("no recovery is in progress\n");
     }
     Ok(seal::answer(now.as_ref(), json, &text))
 }
@@ -132,10 +132,10 @@ async fn start(
     let path = path.transpose()?;
     // Compute the id locally, so that a malicious node cannot get the other custodians to sign for its own token.
     let id = goal.id().to_string();
-    let mut text = format!("read this id to the other custodians: {id}\n");
+    let mut text = format!("read this ID to the other custodians: {id}\n");
     if let Some(path) = &path {
         text.push_str(&format!(
-            "keep {} safe: it becomes valid 24 hours after enough custodians have signed, and works for one hour\n",
+            "keep {} safe: the token will become valid 24 hours after enough custodians have signed, and will expire one hour later\n",
             path.display()
         ));
     }
@@ -146,7 +146,11 @@ async fn start(
 fn new_token() -> Result<(RecoveryGoal, Token), CliError> {
     let mut secret = Box::new(Zeroizing::new([0; SECRET_LEN]));
     aws_lc_rs::rand::fill(&mut secret[..]).map_err(|_| {
-        Error::new(Reason::LocalFile, "this machine gives no random numbers", "use another machine")
+        Error::new(
+            Reason::LocalFile,
+            "the system random number generator failed",
+            "use another machine",
+        )
     })?;
     let mut hash = [0; 32];
     hash.copy_from_slice(digest(&SHA256, &secret[..]).as_ref());
@@ -165,13 +169,13 @@ async fn sign(
     let (needed, recovery) = (now.threshold as usize, chosen(now, args.id)?);
     let id = custodian::id(&recovery.id)?;
     let (intent, word, have) = match is_for {
-        true => (CustodianIntent::Recover(id), "for", recovery.signed.len()),
+        true => (CustodianIntent::Recover(id), "in favor of", recovery.signed.len()),
         false => (CustodianIntent::StopRecovery(id), "against", recovery.against.len()),
     };
-    output::note(&format!("You sign {word} the {}", seal::goal(&recovery)));
+    output::note(&format!("You are signing {word} {}", seal::goal(&recovery)));
     for share in args.given.read().await?.into_iter().take(needed.saturating_sub(have).max(1)) {
         let index = custodian.sign(share, Some(intent)).await?.index;
-        output::note(&format!("share {index} has signed; the share itself stayed on this machine"));
+        output::note(&format!("signed with share {index}; the share did not leave this machine"));
     }
     Ok(recovery.id)
 }
@@ -179,10 +183,14 @@ async fn sign(
 fn chosen(now: v1::SealStatus, id: Option<Uuid>) -> Result<v1::Recovery, CliError> {
     let mut named =
         now.recoveries.into_iter().filter(|it| id.is_none_or(|id| id.to_string() == it.id));
-    let see = "see which there are: conclave operator recover status";
+    let see = "list the recoveries: conclave operator recover status";
     match (named.next(), named.next()) {
         (Some(only), None) => Ok(only),
-        (None, _) => Err(Error::new(Reason::NotFound, "no such recovery is under way", see).into()),
-        _ => Err(CliError::usage("several recoveries are under way", format!("give --id; {see}"))),
+        (None, _) => {
+            Err(Error::new(Reason::NotFound, "no matching recovery is in progress", see).into())
+        }
+        _ => {
+            Err(CliError::usage("several recoveries are in progress", format!("pass --id; {see}")))
+        }
     }
 }

@@ -48,7 +48,7 @@ pub(super) async fn run(globals: &GlobalArgs) -> CliResult {
         };
         [node.clone(), level(finding).to_owned(), finding.what.clone(), text]
     });
-    let text = table::table(["NODE", "LEVEL", "WHAT", "FOUND"], rows);
+    let text = table::table(["NODE", "LEVEL", "CHECK", "RESULT"], rows);
     let is_bad = found.iter().any(|(_, finding)| finding.level() == v1::FindingLevel::Error);
     let answer = CommandOutput::new(json!({"findings": json}), text);
     Ok(answer.with_code(if is_bad { exit::REFUSED } else { exit::DONE }))

@@ -26,24 +26,24 @@ pub struct InitArgs {
     #[arg(long, value_name = "T", default_value_t = 3,
         value_parser = clap::value_parser!(u32).range(1..=MAX_SHARES as i64))]
     threshold: u32,
-    /// age recipient (`age1…`) to encrypt a share for; give one for each share, in order. The files
+    /// age recipient (`age1…`) to encrypt a share to; repeat once per share, in order. The files
     /// `share-N.age` are written to --shares-dir, or to the current directory
     #[arg(long = "recipient", value_name = "AGE")]
     recipients: Vec<String>,
-    /// Directory for the shares, one file (0600) for each. Without this option and without --recipient they
-    /// are shown on the terminal, one by one
+    /// Directory to write the shares to, one file each (mode 0600). Without this option or --recipient, the
+    /// shares are shown on the terminal one at a time
     #[arg(long, value_name = "DIR")]
     shares_dir: Option<PathBuf>,
-    /// File for the first administrator's token (0600); without this option it is shown on the terminal
+    /// File to write the first administrator's token to (mode 0600) [default: show the token on the terminal]
     #[arg(long, value_name = "FILE")]
     token_out: Option<PathBuf>,
-    /// Lifetime of the first administrator's token
+    /// Lifetime of the first administrator's token, such as `12h` or `30d`
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "24h")]
     admin_ttl: Duration,
-    /// Also show each share as a QR code, on the terminal
+    /// Also show each share as a QR code on the terminal
     #[arg(long)]
     qr: bool,
-    /// Allow --threshold 1, with which any single share unseals the cluster
+    /// Allow --threshold 1, which lets any single share unseal the cluster
     #[arg(long)]
     allow_single_share: bool,
 }
@@ -76,37 +76,44 @@ pub(super) async fn run(args: InitArgs, globals: &GlobalArgs) -> CliResult {
 fn check(args: &InitArgs, terminal: bool) -> Result<(), CliError> {
     if args.threshold > args.shares {
         return Err(CliError::usage(
-            format!("--threshold {} is more than --shares {}", args.threshold, args.shares),
+            format!("--threshold {} is greater than --shares {}", args.threshold, args.shares),
             "choose a threshold between 2 and the number of shares",
         ));
     }
     if args.threshold == 1 && !args.allow_single_share {
         return Err(CliError::usage(
-            "with --threshold 1 any single share unseals the cluster",
-            "choose at least 2, or add --allow-single-share",
+            "--threshold 1 would let any single share unseal the cluster",
+            "choose a threshold of at least 2, or add --allow-single-share",
         ));
     }
     let recipients = args.recipients.len();
     if recipients != 0 && recipients as u64 != u64::from(args.shares) {
         return Err(CliError::usage(
-            format!("{recipients} recipients were given for {} shares", args.shares),
-            "give one --recipient for each share",
+            format!(
+                "got {} for {}",
+                counted(recipients as u64, "recipient"),
+                counted(args.shares.into(), "share")
+            ),
+            "pass one --recipient per share",
         ));
     }
     let to_terminal = args.shares_dir.is_none() && args.recipients.is_empty();
     if to_terminal && !terminal {
         return Err(CliError::usage(
             "shares are shown only on a terminal, never in a pipe, a redirected file or JSON",
-            "give --shares-dir DIR, or one --recipient for each share",
+            "pass --shares-dir DIR, or one --recipient per share",
         ));
     }
     if args.qr && !to_terminal {
-        return Err(CliError::usage("--qr needs shares shown on a terminal", "leave out --qr"));
+        return Err(CliError::usage(
+            "--qr cannot be used when shares are written to files",
+            "omit --qr",
+        ));
     }
     if args.token_out.is_none() && !terminal {
         return Err(CliError::usage(
             "the administrator's token is shown only on a terminal, never in a pipe or JSON",
-            "give --token-out FILE",
+            "pass --token-out FILE",
         ));
     }
     Ok(())
@@ -151,7 +158,7 @@ fn summary(answer: &v1::InitAnswer, shares: &[String], token: Option<&Path>) -> 
         text.push_str(&format!("shares: {}\n", shares.join(", ")));
     }
     let expiry = time_text(answer.admin_expires_at);
-    let expiry = expiry.map(|time| format!(", until {time}")).unwrap_or_default();
+    let expiry = expiry.map(|time| format!(" (expires {time})")).unwrap_or_default();
     match token {
         Some(path) => {
             text.push_str(&format!("token of principal admin: {}{expiry}\n", path.display()));
@@ -162,7 +169,7 @@ fn summary(answer: &v1::InitAnswer, shares: &[String], token: Option<&Path>) -> 
     }
     let needed = counted(answer.threshold.into(), "share");
     text.push_str(&format!(
-        "next: give {needed} to `conclave operator unseal`; this confirms the new shares\n"
+        "next: submit {needed} with `conclave operator unseal`; this confirms the new shares\n"
     ));
     text
 }
@@ -173,7 +180,7 @@ fn shares_not_saved_error(failure: CliError) -> CliError {
     Error::new(
         error.reason.clone(),
         format!("the shares or the token could not be saved: {}", error.message),
-        "run `conclave operator init` again; it invalidates these shares and this token",
+        "run `conclave operator init` again; this invalidates the unsaved shares and token",
     )
     .into()
 }
@@ -181,8 +188,8 @@ fn shares_not_saved_error(failure: CliError) -> CliError {
 fn wrong_count(found: usize) -> CliError {
     Error::new(
         Reason::Other("INTERNAL".into()),
-        format!("the node returned {found} shares, not the number that was requested"),
-        "run `conclave operator init` again, and report this",
+        format!("the node returned the wrong number of shares ({found})"),
+        "run `conclave operator init` again, and report this as a bug",
     )
     .into()
 }

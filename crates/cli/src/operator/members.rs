@@ -17,39 +17,39 @@ use zeroize::Zeroizing;
 /// Verbs of `operator members`.
 #[derive(Debug, Subcommand)]
 pub enum MembersSubcommand {
-    /// List the nodes that take part
+    /// List the cluster members
     List,
-    /// Let a new node take part, or one that has lost its data
+    /// Add a new node, or let a node that lost its data rejoin as a new member
     Add {
-        /// Number of the node, as in its configuration
+        /// Node ID, as set in the node's configuration
         #[arg(value_name = "NODE")]
         node: u32,
         /// For a new node: write a join token to this file (mode 0600), for `cluster.join_token_file` in its
-        /// configuration. Without this, lets a node in that waits because it has lost its data
+        /// configuration. Omit this option to admit a node that lost its data and is waiting to rejoin
         #[arg(long, value_name = "FILE")]
         token_out: Option<PathBuf>,
-        /// Let nobody else in than the member that the node's own log names
+        /// Admit the node only if it has this member ID, which the node prints in its log
         #[arg(long, value_name = "ID", conflicts_with = "token_out")]
         member: Option<String>,
     },
-    /// Give a node a vote, once it has caught up
+    /// Promote a learner to voter once it has caught up
     Promote {
-        /// Number of the node
+        /// Node ID
         #[arg(value_name = "NODE")]
         node: u32,
     },
-    /// Remove a node for good: its certificates are refused, and its number is never used again
+    /// Permanently remove a node: its certificates will be rejected and its ID cannot be reused
     Remove {
-        /// Number of the node
+        /// Node ID
         #[arg(value_name = "NODE")]
         node: u32,
         /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
     },
-    /// Let another node lead
+    /// Transfer leadership to another node
     TransferLeader {
-        /// Number of the node that is to lead [default: one that can]
+        /// ID of the node to become leader [default: any eligible node]
         #[arg(value_name = "NODE")]
         node: Option<u32>,
     },
@@ -75,8 +75,8 @@ pub(super) async fn run(verb: MembersSubcommand, globals: &GlobalArgs) -> CliRes
             let question = ConfirmationPrompt::new(yes, "operator members remove")?;
             question
                 .ask(&format!(
-                    "Node {node} is removed for good: its certificates are refused, and no other node can have its \
-                     number."
+                    "Node {node} will be removed permanently. Its certificates will be rejected, and its node ID \
+                     cannot be reused."
                 ))
                 .await?;
             change(node, v1::MemberChange::Removed, globals, &client).await
@@ -93,7 +93,7 @@ async fn add(node: u32, member_id: String, globals: &GlobalArgs, client: &Client
     let member = json!({"id": answer.node, "member_id": answer.member_id});
     let json = change_json!(answer, "member": member);
     let text = format!(
-        "node {node} catches up as member {}, and votes then if it did before; see `conclave status`",
+        "node {node} will catch up as member {} and, if it was a voter, become a voter again; see `conclave status`",
         answer.member_id
     );
     Ok(CommandOutput::new(json, text))
@@ -112,8 +112,8 @@ async fn invite(node: u32, path: PathBuf, globals: &GlobalArgs, client: &Client)
     let member = json!({"id": node, "token_file": file, "token_expires_at": expiry});
     let json = change_json!(answer, "member": member);
     let text = format!(
-        "{} holds a join token for node {node}, good once and until {}.\nIn the configuration of node {node}, set \
-         cluster.join and cluster.join_token_file; then start it.",
+        "Wrote a single-use join token for node {node} to {} (expires {}).\nSet cluster.join and \
+         cluster.join_token_file in the configuration of node {node}, then start the node.",
         path.display(),
         time_or_empty(answer.expires_at),
     );
@@ -136,10 +136,12 @@ async fn change(
             let node = answer.node;
             let waits = match to {
                 v1::MemberChange::Removed => {
-                    format!("Node {node} is removed as soon as a majority of the others answers.")
+                    format!(
+                        "Node {node} will be removed once a majority of the other nodes is reachable."
+                    )
                 }
-                v1::MemberChange::Leader => format!("Node {node} does not lead yet."),
-                _ => format!("Node {node} gets its vote as soon as it has caught up."),
+                v1::MemberChange::Leader => format!("Node {node} is not the leader yet."),
+                _ => format!("Node {node} will become a voter once it has caught up."),
             };
             format!("{waits}\n\n{table}")
         }

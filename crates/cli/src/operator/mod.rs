@@ -35,42 +35,42 @@ pub enum OperatorSubcommand {
     Init(init::InitArgs),
     /// Submit shares of the root key until the cluster is unsealed
     Unseal(unseal::UnsealArgs),
-    /// Prove that a share is there and readable, without sending it
+    /// Check that a share is intact and valid, without sending it to the cluster
     Drill {
-        /// File with the share; `-`: stdin. Without this option you type it on the terminal; it is not shown
+        /// File containing the share, or `-` for stdin [default: prompt for the share, with input hidden]
         #[arg(long, value_name = "FILE")]
         share_file: Option<PathBuf>,
     },
-    /// Replace the root key and its shares: for other custodians, another threshold, or a lost share
+    /// Replace the root key and its shares, to change custodians or the threshold, or after a share is lost
     #[command(subcommand)]
     Rekey(rekey_and_rotate::RekeySubcommand),
-    /// Replace the key that wraps all key material; the shares stay
+    /// Replace the key that wraps all key material; the shares do not change
     #[command(subcommand)]
     RotateWrappingKey(rekey_and_rotate::RotateWrappingKeySubcommand),
-    /// Let custodians stand in for an Administrator or for approvers who are gone, after a public delay
+    /// Use shares to regain Administrator access or override missing approvals, after a 24-hour delay
     #[command(subcommand)]
     Recover(custodian_recovery::RecoverSubcommand),
-    /// Seal the cluster: every node removes the keys from its memory
+    /// Seal the cluster: every node erases all keys from memory
     Seal {
         /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
     },
-    /// Change which nodes take part
+    /// List, add, promote and remove cluster members, or transfer leadership
     #[command(subcommand)]
     Members(members::MembersSubcommand),
-    /// Save and check backups, and begin a new cluster from one
+    /// Save, schedule, verify and restore backups
     #[command(subcommand)]
     Snapshot(snapshot::SnapshotSubcommand),
-    /// Begin a new cluster with the only data directory that is left, when most nodes are lost for good
+    /// Create a new cluster from a surviving node's data directory after quorum is permanently lost
     RecoverQuorum(snapshot::RecoverQuorumArgs),
-    /// Let each node in --addr look at its machine and at the others, and say what to do
+    /// Run host and peer checks on each node in --addr, and suggest fixes
     Diagnose,
-    /// Let each node in --addr read its certificate and the trusted authorities again
+    /// Reload the TLS certificate and trusted CAs on each node in --addr
     Reload,
-    /// Refuse a certificate that was stolen or lost
+    /// Permanently revoke a lost or stolen certificate
     RevokeCertificate(certificates::RevokeArgs),
-    /// Put cluster time forward to the clocks of the nodes: keys that are due by then are destroyed
+    /// Accept a clock jump: advance cluster time to the nodes' clocks, destroying any keys that are due by then
     AcceptTime {
         /// Do not ask for confirmation
         #[arg(long)]
@@ -116,26 +116,26 @@ pub(crate) async fn run(
 pub(crate) fn interruption(verb: &OperatorSubcommand) -> Option<Error> {
     let (message, next) = match verb {
         OperatorSubcommand::Init(_) => (
-            "interrupted; shares may have been created that nobody has saved",
-            "run `conclave operator init` again: it invalidates all earlier shares, unless a \
-             first unseal has confirmed them",
+            "interrupted; shares may have been created but not saved",
+            "run `conclave operator init` again; this invalidates all earlier shares, unless a \
+             first unseal has already confirmed them",
         ),
         OperatorSubcommand::Unseal(_) => (
             "interrupted; a share that was already sent may have been counted",
-            "check `conclave status`, and give the share again: it is never counted twice",
+            "check `conclave status`, then submit the share again; a share is never counted twice",
         ),
         OperatorSubcommand::RecoverQuorum(_) => (
-            "interrupted; the data directory may be half made ready",
-            "run `conclave operator recover-quorum` again before the node is started",
+            "interrupted; the data directory may be only partly recovered",
+            "run `conclave operator recover-quorum` again before starting the node",
         ),
         OperatorSubcommand::Rekey(_)
         | OperatorSubcommand::RotateWrappingKey(_)
         | OperatorSubcommand::Recover(_) => (
-            "interrupted; what was already sent may have been counted, and the ceremony goes on",
-            "`conclave status` says how far it is and what to do; a share is never counted twice",
+            "interrupted; the ceremony continues, and a share that was already used may have been counted",
+            "run `conclave status` to see the progress and the next step; a share is never counted twice",
         ),
         OperatorSubcommand::Drill { .. } => (
-            "interrupted; the drill may not have been counted",
+            "interrupted; the drill may not have been recorded",
             "run `conclave operator drill` again",
         ),
         OperatorSubcommand::Seal { .. }
@@ -152,8 +152,13 @@ pub(crate) fn interruption(verb: &OperatorSubcommand) -> Option<Error> {
 
 /// Returns the error for a replayed request whose secret (`what`) was returned only in the first response.
 fn shown_once(what: &str) -> Error {
-    let text = format!("this request has already made the {what}, which is shown only once");
-    Error::new(Reason::AlreadyExists, text, "make another one: leave out --request-id")
+    let text =
+        format!("the {what} was already created with this request ID and cannot be shown again");
+    Error::new(
+        Reason::AlreadyExists,
+        text,
+        "to create a new one, run the command without --request-id",
+    )
 }
 
 /// Formats the seal state of each member as text: `node 1 unsealed, node 2 unreachable`.

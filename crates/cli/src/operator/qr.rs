@@ -10,7 +10,7 @@ use crate::error::CliError;
 pub(super) fn render(text: &str) -> Result<String, CliError> {
     let code = QrCode::new(text.as_bytes()).map_err(|error| {
         let reason = Reason::Other("INTERNAL".into());
-        Error::new(reason, format!("cannot create a QR code: {error}"), "leave out --qr")
+        Error::new(reason, format!("cannot create a QR code: {error}"), "omit --qr")
     })?;
     Ok(code
         .render::<Dense1x2>()

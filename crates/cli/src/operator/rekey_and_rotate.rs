@@ -25,50 +25,50 @@ const NEW_SHARES: &str = "new-shares";
 /// Verbs of `operator rekey`.
 #[derive(Debug, Subcommand)]
 pub enum RekeySubcommand {
-    /// An Administrator says which shares there are to be
+    /// Start a rekey and choose the new share count, threshold and recipients (Administrator)
     Start(StartRekeyArgs),
-    /// A custodian gives an old share; whoever gives the last one gets the new shares, to hand them out
+    /// Submit an old share; the custodian who submits the last one receives the new shares to distribute
     Share(SubmitRekeyShareArgs),
-    /// A new custodian proves that the new share has arrived; with the last proof the old shares stop working
+    /// Verify a new share; once all new shares are verified, the old shares stop working
     Prove(ShareInputArgs),
-    /// Switch to the new shares though not all are proven. An Administrator asks, and a Manager must agree
+    /// Switch to the new shares before all are verified (Administrator, with a Manager's approval)
     Finish,
-    /// Show how far it is, and what comes next
+    /// Show the ceremony's progress and the next step
     Status(StatusArgs),
-    /// Cancel it; the old shares stay valid. An old share signs this, and is not sent
+    /// Cancel the rekey; the old shares remain valid. An old share signs the request locally and is not sent
     Cancel(CancelArgs),
 }
 
 /// Verbs of `operator rotate-wrapping-key`.
 #[derive(Debug, Subcommand)]
 pub enum RotateWrappingKeySubcommand {
-    /// An Administrator asks the custodians for their shares
+    /// Start a wrapping key rotation, for which custodians then submit their shares (Administrator)
     Start,
-    /// A custodian gives a share; after the last one the nodes rewrap everything in the background
+    /// Submit a share; once the threshold is reached, the nodes rewrap all key material in the background
     Share(SubmitShareArgs),
-    /// Show how far it is, and what comes next
+    /// Show the ceremony's progress and the next step
     Status(StatusArgs),
-    /// Cancel it while shares are missing. A share signs this, and is not sent
+    /// Cancel the rotation before the threshold is reached. A share signs the request locally and is not sent
     Cancel(CancelArgs),
 }
 
 /// Arguments of `rekey start`.
 #[derive(Debug, Args)]
 pub struct StartRekeyArgs {
-    /// Number of new shares [default: one for each recipient, or as many as now]
+    /// Number of new shares [default: one per recipient, or the current number]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=MAX_SHARES as i64))]
     shares: Option<u32>,
-    /// Number of new shares needed to unseal [default: as now]
+    /// Number of new shares needed to unseal [default: the current threshold]
     #[arg(long, value_name = "T", value_parser = clap::value_parser!(u32).range(1..=MAX_SHARES as i64))]
     threshold: Option<u32>,
-    /// age recipient (`age1…`) to encrypt a new share for; give one for each share, in order. Without recipients the
-    /// custodians must give their old shares at your terminal
+    /// age recipient (`age1…`) to encrypt a new share to; repeat once per share, in order. Without recipients,
+    /// custodians must submit their old shares at your terminal
     #[arg(long = "recipient", value_name = "AGE")]
     recipients: Vec<String>,
-    /// Index of an old share that is lost or stolen: it can neither take part nor cancel. May be given several times
+    /// Index of a lost or stolen old share, which then cannot be submitted or used to cancel the rekey. Can be repeated
     #[arg(long, value_name = "INDEX")]
     exclude: Vec<u32>,
-    /// Allow --threshold 1, with which any single share unseals the cluster
+    /// Allow --threshold 1, which lets any single share unseal the cluster
     #[arg(long)]
     allow_single_share: bool,
     /// Do not ask for confirmation
@@ -81,7 +81,7 @@ pub struct StartRekeyArgs {
 pub struct SubmitShareArgs {
     #[command(flatten)]
     given: ShareInputArgs,
-    /// Send nothing unless the ceremony has this id, which the Administrator has told you
+    /// Ceremony ID that you got from the Administrator; your share is sent only if the ID matches
     #[arg(long, value_name = "ID")]
     id: Option<Uuid>,
 }
@@ -91,14 +91,14 @@ pub struct SubmitShareArgs {
 pub struct SubmitRekeyShareArgs {
     #[command(flatten)]
     share: SubmitShareArgs,
-    /// Directory for the new shares, one file (0600) for each. Without this option encrypted shares go to ./new-shares,
-    /// and others are shown on the terminal, one by one
+    /// Directory to write the new shares to, one file each (mode 0600). By default, encrypted shares are written to
+    /// ./new-shares and unencrypted shares are shown on the terminal one at a time
     #[arg(long, value_name = "DIR")]
     shares_dir: Option<PathBuf>,
-    /// Also show each new share as a QR code, on the terminal
+    /// Also show each new share as a QR code on the terminal
     #[arg(long, conflicts_with = "shares_dir")]
     qr: bool,
-    /// New shares were dealt and are lost: deal others. All proofs begin again
+    /// Replace new shares that were issued but lost; verification starts over
     #[arg(long)]
     again: bool,
 }
@@ -106,7 +106,7 @@ pub struct SubmitRekeyShareArgs {
 /// Arguments of `status`.
 #[derive(Debug, Args)]
 pub struct StatusArgs {
-    /// Stay, and show the progress, until it is over
+    /// Wait and show progress until the ceremony finishes
     #[arg(long)]
     wait: bool,
 }
@@ -116,7 +116,7 @@ pub struct StatusArgs {
 pub struct CancelArgs {
     #[command(flatten)]
     given: ShareInputArgs,
-    /// Without a share: an Administrator asks, and a Manager must agree
+    /// Cancel without a share (Administrator, with a Manager's approval)
     #[arg(long, conflicts_with = "share_files")]
     by_approval: bool,
 }
@@ -175,7 +175,7 @@ struct RenewalCeremonyRunner<'a> {
 impl RenewalCeremonyRunner<'_> {
     async fn start_rekey(&self, args: StartRekeyArgs) -> CliResult {
         let question = ConfirmationPrompt::new(args.yes, "operator rekey start")?;
-        question.ask("The cluster gets a new root key and new shares. The present shares stop working when all new ones are proven.").await?;
+        question.ask("The cluster will get a new root key and new shares. The current shares will stop working once all new shares are verified.").await?;
         let request = v1::RekeyRequest {
             request_id: self.globals.request_id(),
             shares: args.shares.unwrap_or(args.recipients.len().try_into().unwrap_or(u32::MAX)),
@@ -192,10 +192,10 @@ impl RenewalCeremonyRunner<'_> {
         args.share.given.check()?;
         let renewal = self.running(args.share.id).await?;
         if renewal.epoch != 0 && !args.again {
-            let next = "each new custodian runs: conclave operator rekey prove; if the new shares are lost: conclave operator rekey share --again";
+            let next = "each new custodian runs: conclave operator rekey prove; if the new shares were lost: conclave operator rekey share --again";
             return Err(Error::new(
                 Reason::AlreadyExists,
-                "the new shares are already dealt, so your old share is not needed",
+                "the new shares have already been issued, so your old share is not needed",
                 next,
             )
             .into());
@@ -205,7 +205,7 @@ impl RenewalCeremonyRunner<'_> {
         let dir = args.shares_dir.as_deref().or((!is_plain).then_some(Path::new(NEW_SHARES)));
         if dir.is_none() && !share_output::can_show(self.globals) {
             let text = "new shares are shown only on a terminal, never in a pipe, a redirected file or JSON";
-            return Err(CliError::usage(text, "give --shares-dir DIR"));
+            return Err(CliError::usage(text, "pass --shares-dir DIR"));
         }
         let ending = if is_plain { "txt" } else { "age" };
         let files = dir.map(|dir| ShareFiles::create(dir, renewal.shares, ending)).transpose()?;
@@ -213,7 +213,7 @@ impl RenewalCeremonyRunner<'_> {
         let answer = give(&client, &renewal, &args.share.given).await?;
         let paths = share_output::hand_out(files, &answer.new_shares, args.qr).await.map_err(|failure| {
             let text = format!("the new shares could not be saved: {}", failure.error().message);
-            let next = "the old shares are still valid; give them once more: conclave operator rekey share --again";
+            let next = "the old shares are still valid; submit them again: conclave operator rekey share --again";
             Error::new(failure.error().reason.clone(), text, next)
         })?;
         let text = if paths.is_empty() {
@@ -233,7 +233,7 @@ impl RenewalCeremonyRunner<'_> {
         for share in given.read().await? {
             let index = self.custodian.sign(share, Some(intent)).await?.index;
             output::note(&format!(
-                "new share {index} is proven; the share itself stayed on this machine"
+                "new share {index} verified; the share did not leave this machine"
             ));
             proven.push(index);
         }
@@ -247,9 +247,9 @@ impl RenewalCeremonyRunner<'_> {
         }
         let intent = CustodianIntent::Cancel(custodian::id(&renewal.id)?);
         self.custodian.sign(args.given.read_one().await?, Some(intent)).await?;
-        let mut text = "cancelled; the shares from before stay valid\n".to_owned();
+        let mut text = "cancelled; the existing shares remain valid\n".to_owned();
         if renewal.epoch != 0 {
-            text.push_str(&format!("next: destroy the new shares, of epoch {}\n", renewal.epoch));
+            text.push_str(&format!("next: destroy the new shares (epoch {})\n", renewal.epoch));
         }
         Ok(self.done(json!({"cancelled": renewal.id}), &text).await)
     }
@@ -274,7 +274,7 @@ impl RenewalCeremonyRunner<'_> {
                     .await?;
         }
         let none = if now.renewal.is_none() {
-            "no rekey and no rotation of the wrapping key is under way\n"
+            "no rekey or wrapping key rotation is in progress\n"
         } else {
             ""
         };
@@ -284,22 +284,23 @@ impl RenewalCeremonyRunner<'_> {
     /// Returns the running rekey or rotation (per `kind`). Fails unless it awaits custodians and matches `id`.
     async fn running(&self, id: Option<Uuid>) -> Result<v1::Renewal, CliError> {
         let verb = seal::verb(self.kind);
+        let name = if self.kind == REKEY { "rekey" } else { "wrapping key rotation" };
         let renewal = self.custodian.seal().await?.renewal.filter(|it| it.kind == self.kind);
         let (reason, text, next) = match renewal {
             None => (
                 Reason::NotFound,
-                "no such ceremony is under way".to_owned(),
-                format!("an Administrator starts one: {verb} start"),
+                format!("no {name} is in progress"),
+                format!("an Administrator can start one: {verb} start"),
             ),
             Some(it) if id.is_some_and(|id| id.to_string() != it.id) => (
                 Reason::NotFound,
-                format!("the ceremony under way has another id: {}", it.id),
-                "nothing was sent; ask the Administrator why".to_owned(),
+                format!("the {name} in progress has a different ID: {}", it.id),
+                "your share was not sent; check the ID with the Administrator".to_owned(),
             ),
             Some(it) if it.expires_at.is_none() => (
                 Reason::AlreadyExists,
-                "the custodians have done their part".to_owned(),
-                format!("nothing is needed; to watch the rest: {verb} status --wait"),
+                format!("the {name} needs no more shares and can no longer be cancelled"),
+                format!("no action is needed; to follow its progress: {verb} status --wait"),
             ),
             Some(it) => return Ok(it),
         };
@@ -307,10 +308,11 @@ impl RenewalCeremonyRunner<'_> {
     }
 
     async fn proving(&self) -> Result<v1::Renewal, CliError> {
-        let next = "custodians give their old shares first: conclave operator rekey share";
+        let next = "custodians must first submit their old shares: conclave operator rekey share";
         let dealt = Some(self.running(None).await?).filter(|it| it.epoch != 0);
-        Ok(dealt
-            .ok_or_else(|| Error::new(Reason::TooEarly, "no new shares are dealt yet", next))?)
+        Ok(dealt.ok_or_else(|| {
+            Error::new(Reason::TooEarly, "the new shares have not been issued yet", next)
+        })?)
     }
 
     /// Builds the output of a completed step, followed by the ceremony's progress if a node can report it.
@@ -325,7 +327,7 @@ async fn give(
     renewal: &v1::Renewal,
     given: &ShareInputArgs,
 ) -> Result<v1::SubmitShareAnswer, CliError> {
-    output::note(&format!("You give your share for the {}", seal::plan(renewal)));
+    output::note(&format!("You are submitting your share for {}", seal::plan(renewal)));
     let mut answer = v1::SubmitShareAnswer::default();
     for share in given.read().await? {
         answer = client.submit_share_for(renewal.id.clone(), share.encode().to_string()).await?;

@@ -24,8 +24,8 @@ fn impact(status: &v1::StatusAnswer) -> String {
     let nodes = counted(status.nodes.len() as u64, "node");
     let shares = status.seal.as_ref().map_or(0, |seal| seal.threshold);
     format!(
-        "All keys are removed from the memory of {nodes}: nothing can be encrypted or decrypted \
-         until `conclave operator unseal` has been given {}.",
+        "All keys will be erased from memory on {nodes}. Encryption and decryption will fail \
+         until custodians submit {} with `conclave operator unseal`.",
         counted(shares.into(), "share"),
     )
 }

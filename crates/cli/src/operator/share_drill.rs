@@ -20,7 +20,7 @@ pub(super) async fn run(
     let share = ShareInputArgs { share_files: Vec::from_iter(share_file) }.read_one().await?;
     let v1::DrillAnswer { index, epoch, .. } = custodian.sign(share, None).await?;
     let text = format!(
-        "share {index} of epoch {epoch} is good\nThe share was not sent: it signed a challenge on this machine.\n"
+        "share {index} of epoch {epoch} is valid\nThe share was not sent; it was only used to sign a challenge on this machine.\n"
     );
     Ok(CommandOutput::new(json!({ "index": index, "good": true, "epoch": epoch }), text))
 }

@@ -80,7 +80,7 @@ async fn show(shares: &[DealtShare], with_qr: bool) -> Result<(), CliError> {
         );
         prompt::line(&call).await?;
         let heading =
-            format!("Share {} of {}, only for its custodian:\n\n", share.index, shares.len());
+            format!("Share {} of {} (for its custodian only):\n\n", share.index, shares.len());
         let mut page = Zeroizing::new(heading);
         page.push_str(&share.text);
         page.push('\n');
@@ -90,7 +90,8 @@ async fn show(shares: &[DealtShare], with_qr: bool) -> Result<(), CliError> {
         }
         let _shown = ClearScreenGuard;
         print(&page)?;
-        prompt::line("Written down and checked? Press Enter to clear the screen. ").await?;
+        prompt::line("Write the share down and check it, then press Enter to clear the screen. ")
+            .await?;
     }
     Ok(())
 }

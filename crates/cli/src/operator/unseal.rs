@@ -19,10 +19,11 @@ use serde_json::json;
 pub struct UnsealArgs {
     #[command(flatten)]
     given: ShareInputArgs,
-    /// Stay, and show each share that other custodians give, until the ceremony is over
+    /// Wait for the other custodians and show progress until the ceremony finishes
     #[arg(long)]
     wait: bool,
-    /// Cancel the unseal that is under way: the nodes forget its shares. Your share signs this, and is not sent
+    /// Cancel the unseal in progress and discard the submitted shares. Your share signs the request locally and is not
+    /// sent
     #[arg(long, conflicts_with = "wait")]
     cancel: bool,
 }
@@ -65,12 +66,12 @@ fn running(seal: &v1::SealStatus) -> Option<&v1::Ceremony> {
 
 async fn cancel(custodian: &CustodianClient, given: &ShareInputArgs) -> CliResult {
     let seal = custodian.seal().await?;
-    let none = || Error::new(Reason::NotFound, "no unseal is under way", "nothing is needed");
+    let none = || Error::new(Reason::NotFound, "no unseal is in progress", "no action is needed");
     let id = &running(&seal).ok_or_else(none)?.id;
     custodian
         .sign(given.read_one().await?, Some(CustodianIntent::Cancel(custodian::id(id)?)))
         .await?;
-    let text = "the unseal is cancelled, and its shares are forgotten\nnext: to begin again, all give their shares: conclave operator unseal\n";
+    let text = "unseal cancelled; the submitted shares were discarded\nnext: to start over, each custodian runs: conclave operator unseal\n";
     Ok(CommandOutput::new(json!({"cancelled": id}), text))
 }
 
@@ -87,19 +88,22 @@ async fn wait(
     let seal = custodian::follow(client, |seal| running(seal).filter(has_it).map(text)).await?;
     let why = match running(&seal) {
         Some(it) if it.collector_lost => {
-            format!("node {} collected the shares and has lost them", it.collector)
+            format!(
+                "the submitted shares were lost on node {}, which was collecting them",
+                it.collector
+            )
         }
-        Some(_) => "the ceremony has started again without your share".to_owned(),
+        Some(_) => "the ceremony restarted without your share".to_owned(),
         None if seal.sealed_nodes == 0 => {
             let (have, members) = (mine.needed, Vec::new());
             return Ok(v1::SubmitShareAnswer { have, node_unsealed: true, members, ..mine });
         }
         None => format!(
-            "the ceremony is over, with {} still sealed",
+            "the ceremony finished with {} still sealed",
             counted(seal.sealed_nodes.into(), "node")
         ),
     };
-    Err(Error::new(Reason::CeremonyExpired, why, "give your share again: `SubmitShare`").into())
+    Err(Error::new(Reason::CeremonyExpired, why, "submit your share again: `SubmitShare`").into())
 }
 
 fn answer_json(answer: &v1::SubmitShareAnswer) -> serde_json::Value {
@@ -122,7 +126,7 @@ fn answer_text(answer: &v1::SubmitShareAnswer) -> String {
     if answer.accepted && answer.have < answer.needed {
         let missing = counted((answer.needed - answer.have).into(), "more share");
         text.push_str(&format!(
-            "next: give {missing}, from other custodians: conclave operator unseal\n"
+            "next: submit {missing} from other custodians: conclave operator unseal\n"
         ));
         return text;
     }
@@ -133,10 +137,10 @@ fn answer_text(answer: &v1::SubmitShareAnswer) -> String {
         }
         text.push_str(&match member.sealed {
             Some(false) => continue,
-            Some(true) => format!("next: node {id} is still sealed: give the shares again\n"),
+            Some(true) => format!("next: node {id} is still sealed; submit the shares again\n"),
             None => format!(
-                "next: node {id} could not be reached: when it is back, see `conclave status`, and \
-                 give the shares again if it is sealed\n"
+                "next: node {id} is unreachable; when it is back, check `conclave status` and \
+                 submit the shares again if it is sealed\n"
             ),
         });
     }
@@ -146,7 +150,7 @@ fn answer_text(answer: &v1::SubmitShareAnswer) -> String {
 /// Reports the result of one share submission on stderr.
 pub(super) fn report(answer: &v1::SubmitShareAnswer) {
     if !answer.restarted.is_empty() {
-        output::warn(&format!("the ceremony started again: {}", answer.restarted));
+        output::warn(&format!("the ceremony restarted: {}", answer.restarted));
     }
     let word = if answer.accepted { "accepted" } else { "valid, but no node is sealed" };
     output::note(&format!("share {} {word}: {} of {}", answer.index, answer.have, answer.needed));
@@ -182,14 +186,14 @@ mod tests {
         assert_eq!(
             text(1, &closed),
             "this node is sealed\nnode 1 sealed, node 2 sealed, node 3 unreachable\n\
-             next: give 2 more shares, from other custodians: conclave operator unseal\n"
+             next: submit 2 more shares from other custodians: conclave operator unseal\n"
         );
         let open = [member(1, Some(false)), member(2, Some(true)), member(3, None)];
         assert_eq!(
             text(3, &open),
             "this node is unsealed\nnode 1 unsealed, node 2 sealed, node 3 unreachable\n\
-             next: node 2 is still sealed: give the shares again\n\
-             next: node 3 could not be reached: when it is back, see `conclave status`, and give the \
+             next: node 2 is still sealed; submit the shares again\n\
+             next: node 3 is unreachable; when it is back, check `conclave status` and submit the \
              shares again if it is sealed\n"
         );
         let all = [member(1, Some(false)), member(2, Some(false))];

@@ -52,7 +52,8 @@ impl ClusterCa {
     pub(super) fn read(dir: &Path) -> Result<Self, Error> {
         let cert_path = dir.join("ca.pem");
         let pem = read(&cert_path)?;
-        let unusable = || unusable(&cert_path, "it is not the authority of a Conclave cluster");
+        let unusable =
+            || unusable(&cert_path, "it is not the CA certificate of a Conclave cluster");
         let section =
             Pem::iter_from_buffer(&pem).next().and_then(Result::ok).ok_or_else(unusable)?;
         let parsed = section.parse_x509().map_err(|_| unusable())?;
@@ -68,9 +69,9 @@ impl ClusterCa {
         let key = std::str::from_utf8(&key_pem)
             .ok()
             .and_then(|text| KeyPair::from_pem(text).ok())
-            .ok_or_else(|| self::unusable(&key_path, "it is not a private key in PEM form"))?;
+            .ok_or_else(|| self::unusable(&key_path, "it is not a private key in PEM format"))?;
         if parsed.public_key().subject_public_key.data.as_ref() != key.public_key_raw() {
-            return Err(self::unusable(&key_path, "it is not the key of ca.pem"));
+            return Err(self::unusable(&key_path, "the key does not match ca.pem"));
         }
         let der = section.contents.clone().into();
         let issuer = Issuer::from_ca_cert_der(&der, key).map_err(|error| internal(&error))?;
@@ -87,7 +88,11 @@ pub(super) fn params(cluster: &str, name: &str, days: u32) -> Result<Certificate
     params.distinguished_name.push(DnType::CommonName, name);
     let epoch = rcgen::date_time_ymd(1970, 1, 1);
     let now = Duration::try_from(Timestamp::now().as_duration()).map_err(|_| {
-        Error::new(Reason::InvalidArgument, "the clock is before 1970", "set the clock")
+        Error::new(
+            Reason::InvalidArgument,
+            "the system clock is set before 1970",
+            "correct the clock",
+        )
     })?;
     params.not_before = epoch + now.saturating_sub(DAY);
     params.not_after = epoch + now + DAY * days;
@@ -122,7 +127,7 @@ fn read(path: &Path) -> Result<Vec<u8>, Error> {
         Error::new(
             Reason::LocalFile,
             format!("{} cannot be read: {error}", path.display()),
-            "create a certificate authority first: conclave pki init",
+            "create a CA first: conclave pki init",
         )
     })
 }
@@ -131,6 +136,6 @@ fn unusable(path: &Path, why: &str) -> Error {
     Error::new(
         Reason::InvalidArgument,
         format!("{} is not usable: {why}", path.display()),
-        "give the directory that `conclave pki init` wrote",
+        "set --dir to the directory created by `conclave pki init`",
     )
 }

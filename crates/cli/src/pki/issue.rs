@@ -10,6 +10,7 @@ use rcgen::{ExtendedKeyUsagePurpose, KeyUsagePurpose, SanType};
 
 use super::authority::{self, ClusterCa};
 use super::{CertFiles, internal, write_pair};
+use crate::io::value_formats::counted;
 
 /// The holder of a certificate to be issued.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,7 +59,7 @@ impl CertificateSubject {
     fn names(&self, cluster: &str) -> Result<(String, CertName), Error> {
         let cluster = cluster.to_owned();
         match self {
-            Self::Node { id: 0, .. } => Err(wrong("node ids start from 1")),
+            Self::Node { id: 0, .. } => Err(wrong("node IDs start from 1")),
             Self::Node { hosts, .. } if hosts.is_empty() => {
                 Err(wrong("a node needs at least one host"))
             }
@@ -83,7 +84,8 @@ fn check_end(authority: &ClusterCa, days: u32) -> Result<(), Error> {
     if i64::from(days) <= left_days {
         return Ok(());
     }
-    Err(wrong(&format!("the authority is valid for only {} more days", left_days.max(0))))
+    let left = counted(left_days.max(0).unsigned_abs(), "more day");
+    Err(wrong(&format!("the certificate would outlive the CA, which is valid for only {left}")))
 }
 
 fn checked_name(name: &str) -> Result<(), Error> {

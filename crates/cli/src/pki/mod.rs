@@ -29,9 +29,9 @@ pub const DEFAULT_DAYS: u32 = 365;
 /// Verbs of `pki`.
 #[derive(Debug, Subcommand)]
 pub enum PkiSubcommand {
-    /// Create the certificate authority of a cluster: ca.pem and ca.key
+    /// Create a cluster's certificate authority (CA): ca.pem and ca.key
     Init {
-        /// Directory for the files (0700, files 0600)
+        /// Directory to write the files to (mode 0700; the files get mode 0600)
         #[arg(long)]
         dir: PathBuf,
         /// Name of the cluster
@@ -61,10 +61,10 @@ pub struct IssueArgs {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 struct SubjectArgs {
-    /// Issue the certificate for the node with this id
+    /// Issue the certificate for the node with this ID
     #[arg(long, value_name = "N", requires = "hosts", value_parser = clap::value_parser!(u64).range(1..))]
     node: Option<u64>,
-    /// Issue the certificate for an operator, who may initialise the cluster
+    /// Issue the certificate for an operator, who can initialize the cluster
     #[arg(long, value_name = "NAME")]
     operator: Option<String>,
     /// Issue the certificate for a principal
@@ -115,8 +115,8 @@ fn subject(args: SubjectArgs, hosts: Vec<String>) -> Result<CertificateSubject, 
         (_, _, Some(name)) => Ok(CertificateSubject::Principal(name)),
         // clap requires one of the three.
         (None, None, None) => Err(CliError::usage(
-            "the certificate needs a holder",
-            "give --node N, --operator NAME or --principal NAME",
+            "no certificate subject was specified",
+            "pass --node N, --operator NAME or --principal NAME",
         )),
     }
 }
@@ -156,7 +156,7 @@ fn write_pair(
 /// Converts an `rcgen` error into an internal error: it indicates a bug in Conclave, not bad input.
 fn internal(error: &rcgen::Error) -> Error {
     let reason = Reason::Other("INTERNAL".into());
-    Error::new(reason, format!("cannot create the certificate: {error}"), "report this")
+    Error::new(reason, format!("cannot create the certificate: {error}"), "report this as a bug")
 }
 
 #[cfg(test)]

@@ -125,9 +125,9 @@ fn a_foreign_authority_or_key_is_refused() {
     init(two.path(), "two").unwrap();
     std::fs::copy(two.path().join("ca.key"), one.path().join("ca.key")).unwrap();
     let error = issue(one.path(), &node(1), 1).unwrap_err();
-    assert!(error.message.contains("not the key of ca.pem"), "{}", error.message);
+    assert!(error.message.contains("does not match ca.pem"), "{}", error.message);
     issue(two.path(), &node(1), 1).unwrap();
     std::fs::copy(two.path().join("node-1.pem"), one.path().join("ca.pem")).unwrap();
     let error = issue(one.path(), &node(2), 1).unwrap_err();
-    assert!(error.message.contains("not the authority"), "{}", error.message);
+    assert!(error.message.contains("not the CA certificate"), "{}", error.message);
 }

@@ -15,8 +15,8 @@ pub(crate) use json::state;
 /// Arguments of `status`.
 #[derive(Debug, Args)]
 pub struct StatusArgs {
-    /// Wait until each node has applied this log index, at most --timeout, and show the digest of its state
-    /// at exactly that index
+    /// Wait up to --timeout for each node to apply this log index, and show each node's state digest at exactly
+    /// that index
     #[arg(long, value_name = "N")]
     at_index: Option<u64>,
 }

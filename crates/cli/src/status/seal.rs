@@ -12,7 +12,7 @@ pub(crate) const ROTATE: &str = "rotate";
 /// Builds a command's output from its own result (`json`, `text`) and the current seal status `now`.
 pub(crate) fn answer(now: Option<&v1::SealStatus>, mut json: Value, text: &str) -> CommandOutput {
     json["seal"] = now.map(|now| seal_json(now, now.shares > 0)).into();
-    let now = now.map_or_else(|| "next: see how far it is: conclave status".to_owned(), seal_text);
+    let now = now.map_or_else(|| "next: check the progress: conclave status".to_owned(), seal_text);
     CommandOutput::new(json, format!("{text}{now}\n"))
 }
 
@@ -36,24 +36,24 @@ pub(crate) fn ceremony_text(ceremony: &v1::Ceremony) -> String {
     let v1::Ceremony { kind, collector, accepted, needed, .. } = ceremony;
     if ceremony.collector_lost {
         return format!(
-            "node {collector} collected the shares of the {kind} ceremony and has lost them: all custodians give theirs again"
+            "the shares for the {kind} ceremony were lost on node {collector}; all custodians must submit theirs again"
         );
     }
     let (so_far, expiry) =
         (so_far(accepted, *needed, "accepted"), time_or_empty(ceremony.expires_at));
-    format!("{kind} ceremony on node {collector}: {so_far}, until {expiry}")
+    format!("{kind} ceremony on node {collector}: {so_far}, expires {expiry}")
 }
 
 /// Describes the rekey or wrapping-key rotation that a custodian agrees to by submitting a share.
 pub(crate) fn plan(renewal: &v1::Renewal) -> String {
     let v1::Renewal { id, shares, threshold, recipients, .. } = renewal;
     if renewal.kind != REKEY {
-        return format!("rotation {id}: a new wrapping key, the same shares");
+        return format!("wrapping key rotation {id} (the shares will not change)");
     }
     let mut text =
-        format!("rekey {id}: {}, {threshold} needed", counted((*shares).into(), "new share"));
+        format!("rekey {id}: {}, threshold {threshold}", counted((*shares).into(), "new share"));
     if recipients.is_empty() {
-        text.push_str(", handed out at the Administrator's terminal");
+        text.push_str(", to be distributed at the Administrator's terminal");
     }
     for index in &renewal.excluded {
         text.push_str(&format!("\n  old share {index} is excluded"));
@@ -70,23 +70,24 @@ pub(crate) fn progress(seal: &v1::SealStatus, renewal: &v1::Renewal) -> String {
         ("collecting", _) => {
             let mine =
                 seal.ceremony.as_ref().filter(|it| it.kind == renewal.kind && !it.collector_lost);
-            let given = so_far(mine.map_or(&[], |it| &it.accepted), seal.threshold, "shares given");
+            let given =
+                so_far(mine.map_or(&[], |it| &it.accepted), seal.threshold, "shares submitted");
             return format!("{given}; the ceremony expires at {expiry}");
         }
         ("proving", _) => {
             let proven = so_far(
                 &renewal.proven,
                 renewal.shares,
-                &format!("shares of epoch {} proven", renewal.epoch),
+                &format!("new shares (epoch {}) verified", renewal.epoch),
             );
             return format!(
                 "{proven}; the old shares are still valid; the ceremony expires at {expiry}"
             );
         }
         (_, Some(v1::RewrapProgress { done, total })) => {
-            format!("{done} of {total} key versions are rewrapped")
+            format!("{done} of {total} key versions rewrapped")
         }
-        _ => "the nodes are moving to the new wrapping key".to_owned(),
+        _ => "the nodes are switching to the new wrapping key".to_owned(),
     };
     if renewal.kind == REKEY {
         format!("only the new shares are valid now; {nodes}")
@@ -98,14 +99,14 @@ pub(crate) fn progress(seal: &v1::SealStatus, renewal: &v1::Renewal) -> String {
 fn next(renewal: &v1::Renewal) -> String {
     let verb = verb(&renewal.kind);
     match renewal.stage.as_str() {
-        "collecting" => format!("custodians give their shares: {verb} share --id {}", renewal.id),
+        "collecting" => format!("custodians submit their shares: {verb} share --id {}", renewal.id),
         "proving" => format!(
-            "each new custodian runs: {verb} prove\n  if the new shares are lost: {verb} share --again"
+            "each new custodian runs: {verb} prove\n  if the new shares were lost: {verb} share --again"
         ),
         _ if renewal.kind == REKEY => format!(
-            "wait for the end ({verb} status --wait), make a backup, then destroy the old shares"
+            "wait for completion ({verb} status --wait), take a backup, then destroy the old shares"
         ),
-        _ => format!("wait for the end: {verb} status --wait"),
+        _ => format!("wait for completion: {verb} status --wait"),
     }
 }
 
@@ -119,27 +120,27 @@ pub(crate) fn goal(recovery: &v1::Recovery) -> String {
     let v1::Recovery { id, approval, started_by, .. } = recovery;
     match approval.is_empty() {
         true => format!(
-            "recovery {id}: it makes the holder of share {started_by} an Administrator for one hour"
+            "recovery {id}: the holder of share {started_by} will become an Administrator for one hour"
         ),
         false => format!(
-            "recovery {id}: it carries out request {approval} without its missing approvals"
+            "recovery {id}: approval request {approval} will be executed without its missing approvals"
         ),
     }
 }
 
 fn recovery_text(recovery: &v1::Recovery, needed: u32) -> String {
     let mut text =
-        format!("{}\n  {}", goal(recovery), so_far(&recovery.signed, needed, "shares signed"));
+        format!("{}\n  {}", goal(recovery), so_far(&recovery.signed, needed, "custodians signed"));
     if !recovery.against.is_empty() {
-        text.push_str(&format!(", {}", so_far(&recovery.against, needed, "against it")));
+        text.push_str(&format!(", {}", so_far(&recovery.against, needed, "objected")));
     }
     text + &match recovery.due_at {
         Some(_) => format!(
-            "; it takes effect at {}\n  next: wait; or a Manager stops it: conclave operator recover stop",
+            "; the recovery will take effect at {}\n  next: wait; a Manager can stop the recovery with: conclave operator recover stop",
             time_or_empty(recovery.due_at)
         ),
         None => format!(
-            "; the ceremony expires at {}\n  next: other custodians sign: conclave operator recover prove --id ID",
+            "; the ceremony expires at {}\n  next: other custodians sign, using the ID from the custodian who started the recovery: conclave operator recover prove --id ID",
             time_or_empty(recovery.expires_at)
         ),
     }

@@ -39,7 +39,7 @@ fn headline(status: &v1::StatusAnswer, cluster: &v1::ClusterStatus) -> String {
     }
     if status.short_form {
         let seal = if cluster.sealed { "sealed" } else { "unsealed" };
-        return format!("{seal} (a token or certificate with a role is needed to see more)");
+        return format!("{seal} (for details, use a token or certificate that has a role)");
     }
     let (voters, answering) = voters(status);
     let leader = cluster.leader.map_or("no leader".to_owned(), |id| format!("leader {id}"));
@@ -58,31 +58,30 @@ fn not_started_headline(status: &v1::StatusAnswer, waits_for: &[u32]) -> String 
     });
     let missing = missing.collect::<Vec<_>>().join(" and ");
     format!(
-        "NOT STARTED: a new cluster starts when all of its nodes run, and some do not answer. \
-         Nothing is served.\nnext: start {missing}"
+        "NOT STARTED: a new cluster needs all of its nodes to start, and some are unreachable. \
+         Requests cannot be served.\nnext: start {missing}"
     )
 }
 
 /// Returns the headline for a cluster without a quorum: how many voters respond, and which nodes to start.
 fn no_quorum(status: &v1::StatusAnswer) -> String {
     if status.short_form {
-        return "NO QUORUM: too few voters answer, or none of them leads. Nothing is served.\n\
+        return "NO QUORUM: too few voters are reachable, or there is no leader. Requests cannot be served.\n\
                 next: run conclave status with a token or a certificate to see which nodes to start"
             .to_owned();
     }
     let (voters, answering) = voters(status);
     let needed = voters / 2 + 1;
-    let answer = if answering == 1 { "answers" } else { "answer" };
     if answering >= needed {
         return format!(
-            "NO QUORUM: {answering} of {voters} voters {answer}, but none of them leads. Nothing is \
+            "NO QUORUM: {answering} of {voters} voters reachable, but there is no leader. Requests cannot be \
              served.\nnext: try again in a few seconds; if that does not help, check that the \
-             nodes reach each other's peer addresses"
+             nodes can reach each other's peer addresses"
         );
     }
     let silent = status.nodes.iter().filter(|node| node.voter && is_silent(node)).map(named);
     format!(
-        "NO QUORUM: {answering} of {voters} voters {answer}, {needed} needed. Nothing is served.\n\
+        "NO QUORUM: {answering} of {voters} voters reachable, {needed} needed. Requests cannot be served.\n\
          next: start {}",
         some_of(needed - answering, &silent.collect::<Vec<_>>()),
     )
@@ -263,22 +262,22 @@ pub(super) mod tests {
         let table = [
             (
                 "axx",
-                "NO QUORUM: 1 of 3 voters answers, 2 needed. Nothing is served.\n\
+                "NO QUORUM: 1 of 3 voters reachable, 2 needed. Requests cannot be served.\n\
                  next: start node 2 (h2) or node 3 (h3)\n",
             ),
             (
                 "ax",
-                "NO QUORUM: 1 of 2 voters answers, 2 needed. Nothing is served.\n\
+                "NO QUORUM: 1 of 2 voters reachable, 2 needed. Requests cannot be served.\n\
                  next: start node 2 (h2)\n",
             ),
             (
                 "xxaxx",
-                "NO QUORUM: 1 of 5 voters answers, 3 needed. Nothing is served.\n\
+                "NO QUORUM: 1 of 5 voters reachable, 3 needed. Requests cannot be served.\n\
                  next: start 2 of node 1 (h1), node 2 (h2), node 4 (h4), node 5 (h5)\n",
             ),
             (
                 "aax",
-                "NO QUORUM: 2 of 3 voters answer, but none of them leads. Nothing is served.\n",
+                "NO QUORUM: 2 of 3 voters reachable, but there is no leader. Requests cannot be served.\n",
             ),
         ];
         for (voters, expected) in table {
@@ -311,7 +310,7 @@ pub(super) mod tests {
     fn a_ceremony_and_each_node_have_a_line() {
         let text = status(&example());
         assert!(
-            text.contains("unseal ceremony on node 2: 2 of 3 accepted (shares 1, 4), until 2026")
+            text.contains("unseal ceremony on node 2: 2 of 3 accepted (shares 1, 4), expires 2026")
         );
         assert!(text.contains("\nalarm node_sealed, node 3: the node is sealed (since 2026"));
         assert!(text.contains("\n  next: unseal it\n"));

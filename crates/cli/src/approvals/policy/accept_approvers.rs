@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 /// Where approvers are accepted.
 #[derive(Debug, Args)]
 pub struct InstanceOrKeyArg {
-    /// instance:I or key:K, by id or name
+    /// instance:INSTANCE or key:KEY, by ID or name
     scope: String,
 }
 
@@ -19,10 +19,10 @@ pub struct InstanceOrKeyArg {
 pub struct AcceptApproversArgs {
     #[command(flatten)]
     place: InstanceOrKeyArg,
-    /// Principals, by id or name
+    /// Principals, by ID or name
     #[arg(required = true, value_name = "PRINCIPAL")]
     principals: Vec<String>,
-    /// Accept only these lines of `policy unaccepted` [default: all of the principals']
+    /// Accept only the entries with these indexes in `policy unaccepted` [default: all entries of the principals]
     #[arg(long, value_name = "INDEX,…", value_delimiter = ',')]
     only: Vec<u64>,
 }

@@ -18,21 +18,21 @@ pub enum PolicySubcommand {
     List,
     /// Show the approval policy of the cluster, an instance or a key
     Show(ScopeArg),
-    /// Set an approval policy: on the cluster for everything in it, on an instance for it and its new keys, on a key for
-    /// good
+    /// Set an approval policy on the cluster (covers everything), an instance (covers it and its new keys) or a key
+    /// (permanent)
     Set(SetArgs),
-    /// Remove the approval policy of the cluster or an instance; its approvers must agree
+    /// Remove the approval policy of the cluster or an instance; requires approval under that policy
     Remove(ScopeArg),
-    /// List the roles and credentials that cannot approve in an instance or for a key, because they are newer than its policy
+    /// List roles and credentials that cannot be used to approve for an instance or key because they are newer than its policy
     Unaccepted(accept_approvers::InstanceOrKeyArg),
-    /// Let principals approve with roles and credentials that are newer than the policy; its approvers must agree
+    /// Allow principals to approve with roles and credentials that are newer than the policy; requires approval under that policy
     Accept(accept_approvers::AcceptApproversArgs),
 }
 
 /// Where a policy is.
 #[derive(Debug, Args)]
 pub struct ScopeArg {
-    /// cluster, instance:I or key:K, by id or name
+    /// cluster, instance:INSTANCE or key:KEY, by ID or name
     scope: String,
 }
 
@@ -40,28 +40,28 @@ pub struct ScopeArg {
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("what").required(true).args(["preset", "operations"]))]
 pub struct SetArgs {
-    /// cluster, instance:I or key:K, by id or name
+    /// cluster, instance:INSTANCE or key:KEY, by ID or name
     scope: String,
-    /// dual-delete: deletion of keys takes two; dual-destructive: everything that destroys keys, or weakens
-    /// what protects them
+    /// dual-delete: deleting a key requires two people; dual-destructive: so does every action that destroys keys
+    /// or weakens their protection
     #[arg(long, value_parser = ["dual-delete", "dual-destructive"])]
     preset: Option<String>,
-    /// Actions that take approvals, for example DeleteKey,PurgeKey
+    /// Actions that require approval, for example DeleteKey,PurgeKey
     #[arg(long, value_name = "ACTION,…", value_delimiter = ',', requires = "approvers")]
     operations: Vec<String>,
-    /// How many principals must agree, whoever requests it included
+    /// Number of principals who must approve, including the requester
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(2..=8))]
     approvers: Option<u32>,
-    /// The role that approvers need [default: Manager]
+    /// Role that approvers must have [default: Manager]
     #[arg(long)]
     role: Option<String>,
-    /// How long a command waits for approvals, 1h to 90d [default: 7d]
+    /// Time until an approval request expires, such as `12h` or `30d`; from 1h to 90d [default: 7d]
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
     ttl: Option<u64>,
-    /// Require a signature for each approval; the request itself does not count as one then
+    /// Require each approval to be signed; making the request then does not count as an approval
     #[arg(long)]
     signed: bool,
-    /// Give the policy of an instance to its existing keys too; they keep it permanently
+    /// Also apply an instance's policy to its existing keys; this cannot be undone
     #[arg(long)]
     existing_keys: bool,
     /// Do not ask for confirmation
@@ -115,7 +115,9 @@ async fn list(client: &Client) -> CliResult {
 async fn set(args: SetArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
     if args.scope.starts_with("key:") || args.existing_keys {
         let question = ConfirmationPrompt::new(args.yes, "policy set")?;
-        question.ask("A key keeps its approval policy for good: nobody can remove it.").await?;
+        question
+            .ask("An approval policy on a key is permanent: it cannot be removed later.")
+            .await?;
     }
     let request = v1::SetApprovalPolicyRequest {
         request_id: globals.request_id(),

@@ -23,28 +23,29 @@ pub enum SnapshotSubcommand {
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
     },
-    /// Show of which cluster a backup is, from when, and which shares open it
+    /// Show a backup's cluster, its creation time and the shares needed to unseal it
     Inspect(BackupFileArg),
-    /// Check every byte of a backup; needs neither shares nor a cluster
+    /// Verify the integrity of a whole backup; requires no shares or running cluster
     Verify(BackupFileArg),
-    /// Show, set or end the schedule by which each unsealed node makes backups by itself
+    /// Show, set or disable the schedule for automatic backups on each unsealed node
     ///
-    /// To its newest backup a node adds every change within seconds.
+    /// Each node also appends every change to its latest backup within seconds.
     Schedule(schedule::ScheduleArgs),
-    /// Make the data directory of a new cluster from a backup
+    /// Restore a backup into the data directory of a new cluster
     ///
-    /// Start the node on it, unseal it with the shares of the backup, and let other nodes join it.
+    /// Afterwards, start the node, unseal it with the shares that were valid for the backup, and add the other nodes.
     Restore {
-        /// The backup
+        /// Backup file
         file: PathBuf,
-        /// Data directory of the node, as in its configuration: there must be none, or an empty one
+        /// Data directory from the node's configuration; must be empty or not exist
         #[arg(long, value_name = "DIR")]
         data_dir: PathBuf,
-        /// File `ledger` from the data directory of an old node: the revocations and protections after the backup. May be
-        /// given several times
+        /// Revocation ledger (the file `ledger` in an old node's data directory), used to reapply revocations and
+        /// protections made after the backup. Can be repeated
         #[arg(long = "ledger", value_name = "FILE")]
         ledgers: Vec<PathBuf>,
-        /// Accept that nothing is known of what happened to keys after this time: all of them come back Disabled
+        /// Accept that key changes after this time are unknown; all keys will be restored as Disabled. TIME is
+        /// `2027-03-01`, `2027-03-01 12:00` (UTC) or RFC 3339
         #[arg(long, value_name = "TIME", value_parser = parse_time)]
         accept_ledger_as_of: Option<prost_types::Timestamp>,
     },
@@ -53,18 +54,18 @@ pub enum SnapshotSubcommand {
 /// The backup that a verb is about.
 #[derive(Debug, Args)]
 pub struct BackupFileArg {
-    /// The backup
+    /// Backup file
     file: PathBuf,
 }
 
 /// Arguments of `operator recover-quorum`.
 #[derive(Debug, Args)]
 pub struct RecoverQuorumArgs {
-    /// Data directory of the node that is left; the node must not run
+    /// Data directory of the surviving node, which must be stopped
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
-    /// File `ledger` of a lost node: the revocations and protections that this node has missed. May be given several
-    /// times. Without one, all keys come back Disabled
+    /// Revocation ledger (the file `ledger`) of a lost node, used to apply revocations and protections that this node
+    /// missed. Can be repeated. Without a ledger, all keys will be recovered as Disabled
     #[arg(long = "ledger", value_name = "FILE")]
     ledgers: Vec<PathBuf>,
     /// Do not ask for confirmation
@@ -115,7 +116,7 @@ async fn save(out: &Path, globals: &GlobalArgs, offline: OfflineRunner) -> CliRe
         }});
         let made_at = time_or_empty(made_at);
         let text =
-            format!("{path} holds the cluster as of {made_at} (log index {})", last.log_index);
+            format!("saved backup to {path} (state as of {made_at}, log index {})", last.log_index);
         return Ok(CommandOutput::new(json, text));
     }
     let nobody =

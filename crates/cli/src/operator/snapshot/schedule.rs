@@ -15,19 +15,19 @@ use serde_json::json;
 /// Arguments of `operator snapshot schedule`.
 #[derive(Debug, Args)]
 pub struct ScheduleArgs {
-    /// Make no more backups; files that are there stay
+    /// Disable automatic backups; existing backup files are kept
     #[arg(value_parser = ["off"], conflicts_with_all = ["every", "keep", "to"])]
     off: Option<String>,
-    /// Time from one backup to the next, 1m to 365d
+    /// Interval between backups, such as `12h` or `1h30m`; from 1m to 365d
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds, default_value = "6h", requires = "to")]
     every: u64,
-    /// How many backups each node keeps; it deletes older ones
+    /// Number of backups that each node keeps; older backups are deleted
     #[arg(long, value_name = "N", default_value_t = 28, requires = "to")]
     keep: u32,
-    /// Absolute path of a folder on the host of each node
+    /// Absolute path of the backup directory on each node's host
     #[arg(long, value_name = "DIR")]
     to: Option<String>,
-    /// Do not ask before backups are deleted; without a terminal there is no question anyway
+    /// Do not ask for confirmation before backups are deleted (implied without a terminal)
     #[arg(long)]
     yes: bool,
 }
@@ -58,9 +58,9 @@ pub(super) async fn run(args: ScheduleArgs, globals: &GlobalArgs) -> CliResult {
     let newest = answer.newest.as_ref().map(backup_json);
     let json = change_json!(answer, "schedule": schedule, "newest": newest);
     let mut text = match answer.schedule {
-        None => "nodes make no backups by themselves\n".to_owned(),
+        None => "automatic backups are disabled\n".to_owned(),
         Some(v1::BackupSchedule { every_s, keep, folder }) => format!(
-            "each unsealed node makes a backup every {} in {folder}, and keeps {keep}\n",
+            "each unsealed node writes a backup to {folder} every {} and keeps the latest {keep}\n",
             seconds_text(every_s)
         ),
     };
