@@ -92,7 +92,7 @@ impl BackupWriter<'_> {
                     self.alarms.clear(AlarmKind::BackupFails);
                 }
                 Err(error) => {
-                    tracing::warn!(%error, folder = schedule.folder, "a backup cannot be written");
+                    tracing::warn!(%error, folder = schedule.folder, "cannot write the backup");
                     self.raise(&error);
                     failed = Some((schedule, Instant::now()));
                 }
@@ -150,7 +150,7 @@ impl BackupWriter<'_> {
         });
         let file = file.await?;
         let path = Path::new(&schedule.folder).join(&name).display().to_string();
-        tracing::info!(file = path, "a backup is written");
+        tracing::info!(file = path, "backup written");
         let (state_bytes, schedule) = (file.length(), schedule.clone());
         let written = WrittenBackup { file: path, end };
         Ok(CurrentBackupFile { schedule, begun_ms, file, state_bytes, written })
@@ -168,7 +168,7 @@ impl BackupWriter<'_> {
             .in_thread(move || {
                 // Appending to a deleted file would succeed but lose the data.
                 if !Path::new(&path).try_exists().map_err(text)? {
-                    return Err(format!("{path} is gone"));
+                    return Err(format!("{path} was deleted or moved"));
                 }
                 file.append(&bytes).and_then(|()| file.sync()).map_err(text)?;
                 Ok(file)
@@ -189,7 +189,7 @@ impl BackupWriter<'_> {
             Ok(ended) => ended,
             Err(_) => {
                 self.raise(&format!(
-                    "it takes more than {} minutes",
+                    "a write has been in progress for more than {} minutes",
                     SLOW_WRITE_THRESHOLD.as_secs() / 60
                 ));
                 result.await
@@ -200,7 +200,7 @@ impl BackupWriter<'_> {
 
     fn raise(&self, why: &str) {
         let text = format!("the node cannot write its backup: {why}");
-        let next = "make room, or put the folder right; the node tries again each minute";
+        let next = "check the backup directory's path, permissions and free space; the node retries every minute";
         self.alarms.raise(AlarmKind::BackupFails, text, next, SystemClock.wall_ms());
     }
 }
@@ -237,7 +237,7 @@ fn spawn<T: Send + 'static>(
 }
 
 fn outcome<T>(received: Result<Result<T, String>, oneshot::error::RecvError>) -> Result<T, String> {
-    received.unwrap_or_else(|_| Err("the thread has ended unexpectedly".to_owned()))
+    received.unwrap_or_else(|_| Err("the backup thread exited unexpectedly".to_owned()))
 }
 
 /// Lists the files that the first backup under `schedule` would delete. Creates nothing, not even the folder.
@@ -265,7 +265,7 @@ fn open_folder(folder: &str, data_dir: &Path) -> Result<FsDisk, String> {
     let place = places.map(Path::canonicalize).find_map(Result::ok);
     let data_dir = data_dir.canonicalize().map_err(text)?;
     match place.is_some_and(|place| place.starts_with(data_dir)) {
-        true => Err(format!("{folder} is in the data directory of the node")),
+        true => Err(format!("{folder} is inside the node's data directory")),
         false => FsDisk::open(folder).map_err(text),
     }
 }
@@ -278,7 +278,7 @@ fn copy(whole: &FullBackup, disk: &FsDisk, name: &str) -> Result<AppendOnlyFile,
     let needed = whole.length() + 2 * RESERVE_BYTES.min(size / RESERVE_PART);
     if free < needed {
         let mib = |bytes: u64| bytes.div_ceil(1 << 20);
-        return Err(format!("it needs {} MiB there, and {} are free", mib(needed), mib(free)));
+        return Err(format!("{} MiB are required, but {} MiB are free", mib(needed), mib(free)));
     }
     let mut file = AppendOnlyFile::replace(disk, name, "").map_err(text)?;
     while file.length() < whole.length() {

@@ -21,6 +21,7 @@ mod migrate;
 mod node;
 mod offline;
 mod outbound_client;
+mod plural;
 mod process;
 mod restore;
 mod tls;
@@ -39,7 +40,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 static ALLOCATOR: allocator::ZeroizingAllocator<mimalloc::MiMalloc> =
     allocator::ZeroizingAllocator(mimalloc::MiMalloc);
 
-/// Distributed key management: keys live in a replicated cluster, the root key only in shares.
+/// Distributed key management: a replicated cluster whose root key is split into shares.
 #[derive(Parser)]
 #[command(name = "conclave", version)]
 struct ConclaveArgs {
@@ -90,7 +91,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> Result<T, ExitError> {
     let runtime = runtime.map_err(|error| {
         ExitError::refused(
             format!("cannot start the runtime: {error}"),
-            "free memory or descriptors",
+            "free memory or file descriptors",
         )
     })?;
     Ok(runtime.block_on(future))

@@ -31,7 +31,7 @@ pub fn run(work: OfflineTask) -> Pin<Box<dyn Future<Output = OfflineResult>>> {
                     Error::new(
                         Reason::ShareDamaged,
                         error.to_string(),
-                        "compare it with the original",
+                        "compare the share with the original",
                     )
                 })?;
                 let signature = sign(keyspace, epoch, &share, &message);

@@ -46,12 +46,15 @@ pub fn keys(issuer: String) -> Pin<Box<dyn Future<Output = Result<String, String
         let found: OidcDiscoveryDocument =
             serde_json::from_str(&answer).map_err(|error| format!("{about}: {error}"))?;
         if found.issuer != issuer {
-            return Err(format!("{about} speaks for another issuer, {:?}", found.issuer));
+            return Err(format!("{about} names a different issuer, {:?}", found.issuer));
         }
         // Plain HTTP is only allowed on loopback, and a remote issuer must not direct the node to a local service.
         let is_here = issuer.starts_with("http://");
         if !is_safe_url(&found.jwks_uri) || found.jwks_uri.starts_with("http://") && !is_here {
-            return Err(format!("{about} names keys at {:?}, which is not https", found.jwks_uri));
+            return Err(format!(
+                "{about} has jwks_uri {:?}, which is not an https URL",
+                found.jwks_uri
+            ));
         }
         get(&client, &found.jwks_uri).await
     })
@@ -74,7 +77,7 @@ async fn get(client: &HttpsClient<Empty<Bytes>>, url: &str) -> Result<String, St
     let uri: Uri = url.parse().map_err(|error: http::uri::InvalidUri| failed(&error))?;
     let answer = client.get(uri).await.map_err(|error| failed(&error))?;
     if answer.status() != StatusCode::OK {
-        return Err(format!("{url} answers {}", answer.status()));
+        return Err(format!("{url} returned HTTP {}", answer.status()));
     }
     let body = Limited::new(answer.into_body(), MAX_RESPONSE_BYTES).collect().await;
     let body = body.map_err(|error| failed(&*error))?.to_bytes();
@@ -112,6 +115,6 @@ pub async fn connector_builder() -> Result<HttpsConnectorBuilder<WantsProtocols2
     // Loading the authorities reads files.
     let builder = tokio::task::spawn_blocking(load).await.map_err(|error| error.to_string())?;
     let builder =
-        builder.map_err(|error| format!("the trusted authorities of this machine: {error}"))?;
+        builder.map_err(|error| format!("cannot load the system's trusted CAs: {error}"))?;
     Ok(builder.https_or_http().enable_http1())
 }

@@ -56,7 +56,7 @@ impl NodeAuditLogs {
         let journals = files.uses.clone();
         let (running, stopped) = oneshot::channel();
         let syncing = sync(journals.clone(), stopped).map_err(|error| {
-            let problem = format!("cannot start the thread of the journal of uses: {error}");
+            let problem = format!("cannot start the audit log sync thread: {error}");
             ExitError::refused(problem, "free memory, threads or file descriptors")
         })?;
         Ok(Self { files, journals, running, syncing })
@@ -79,7 +79,7 @@ impl NodeAuditLogs {
     pub fn stop(self) {
         drop(self.running);
         if self.syncing.join().is_err() {
-            tracing::error!("the thread that syncs the journal of uses has panicked");
+            tracing::error!("the audit log sync thread panicked");
         }
         self.journals.sync();
     }

@@ -20,6 +20,8 @@ use serde::Deserialize;
 use serde_json::json;
 use uuid::Uuid;
 
+use crate::plural::counted;
+
 /// The name of the manifest file in an audit export.
 const EXPORT_MANIFEST_FILE: &str = "export.json";
 /// Allowed clock skew between nodes: a key use may be timestamped after an export's end, but its anchor before it.
@@ -98,15 +100,21 @@ pub fn check(directory: &Path, anchors: Option<&Path>) -> OfflineResult {
                 "incomplete_nodes": left_out,
             });
             let mut text = format!(
-                "whole: {changes} changes and {uses} uses in {files} files, with {anchors} anchors\n"
+                "Audit log intact: {} verified.\n{} and {} in {}; {} matched.\n",
+                counted(changes + uses, "record"),
+                counted(changes, "change record"),
+                counted(uses, "use record"),
+                counted(files, "file"),
+                counted(anchors, "anchor"),
             );
             for node in left_out {
-                text.push_str(&format!("uses of node {node} are missing: it has not given all\n"));
+                text.push_str(&format!("Warning: the export lacks use records of node {node}.\n"));
             }
             Ok((json, text))
         }
         Err(AuditVerifyError::Chain { segment, record, reason }) => {
-            let text = format!("broken: {segment}, record {record}: {reason}\n");
+            let text =
+                format!("Audit log verification failed: {segment}, record {record}: {reason}\n");
             let first_break = json!({"segment": segment, "record": record, "reason": reason});
             Ok((json!({"ok": false, "first_break": first_break}), text))
         }
@@ -139,20 +147,23 @@ fn exported(
             text => text?,
         };
         if text.lines().count() as u64 != *count {
-            return Err(broken(0, format!("there were {count} records in it")));
+            return Err(broken(0, format!("the record count differs from the manifest's {count}")));
         }
         let mut last: Option<AuditSearchRecord> = None;
         for line in text.lines() {
             let next = last.as_ref().map_or(0, |last| last.seq + 1);
             let record = read(line).map_err(|what| broken(next, what))?;
             if record.recompute_hash() != Some(record.hash) {
-                return Err(broken(record.seq, "a record whose hash does not match".to_owned()));
+                return Err(broken(
+                    record.seq,
+                    "the record's hash does not match its contents".to_owned(),
+                ));
             }
             let goes_on = |last: &AuditSearchRecord| {
                 (last.chain, last.seq + 1, last.hash) == (record.chain, record.seq, record.prev)
             };
             if !last.as_ref().is_none_or(goes_on) {
-                let what = "a record that does not go on where the one before it ends";
+                let what = "the record does not link to the previous record";
                 return Err(broken(next, what.to_owned()));
             }
             if let Some(anchor) = anchors.get(&(record.chain, record.seq)) {
@@ -187,7 +198,7 @@ fn exported(
             anchor.at_ms + MAX_CLOCK_SKEW_MS < if is_kept { to_ms } else { newest_ms }
         };
         if let Some(((_, seq), _)) = anchors.range(after).find(is_missing) {
-            let reason = format!("the end was cut off: there was a record {seq}");
+            let reason = format!("the log is truncated: record {seq} is missing");
             return Err(broken(last.seq + 1, reason));
         }
     }
@@ -203,7 +214,7 @@ fn exported(
         let before = *first.entry((end.member, chain)).or_insert(end.records);
         if !is_left_out && before < end.records && at_ms + MAX_CLOCK_SKEW_MS < newest_ms {
             let segment = format!("uses-node-{}-thread-{}.jsonl", end.node, end.worker);
-            let reason = format!("there was a record {before}, and the file is missing");
+            let reason = format!("the file is missing, but record {before} is known to exist");
             return Err(AuditVerifyError::Chain { segment, record: before, reason });
         }
     }
@@ -226,7 +237,7 @@ fn kept(file: &Path) -> Result<Anchors, Error> {
 fn read(line: &str) -> Result<AuditSearchRecord, String> {
     let line: ExportedAuditRecord =
         serde_json::from_str(line).map_err(|error| error.to_string())?;
-    let at: Timestamp = line.at.parse().map_err(|_| "`at` is no time")?;
+    let at: Timestamp = line.at.parse().map_err(|_| "`at` is not a valid timestamp")?;
     let source = line.about.as_ref().and_then(|about| about.get(AuditFacts::SOURCE));
     if line.source.is_some() && line.source.as_ref() != source {
         return Err("`source` differs from `about.source`".to_owned());
@@ -246,7 +257,7 @@ fn read(line: &str) -> Result<AuditSearchRecord, String> {
         verdict: AuditOutcome::ALL
             .into_iter()
             .find(|verdict| verdict.as_str() == line.verdict)
-            .ok_or("`verdict` is none of ok, refused, failed")?,
+            .ok_or("`verdict` must be ok, refused or failed")?,
         reason: line.reason,
         request: line.request_id.map(RequestId),
         bytes: line.bytes,
@@ -257,18 +268,18 @@ fn read(line: &str) -> Result<AuditSearchRecord, String> {
 
 fn end(end: ExportedChainHead) -> Result<WorkerAuditLogHead, String> {
     let ExportedChainHead { member, node, thread: worker, records, hash } = end;
-    let member = member.parse().map_err(|_| "`member` is no number")?;
+    let member = member.parse().map_err(|_| "`member` is not a number")?;
     Ok(WorkerAuditLogHead { member, node, worker, records, link: hex("hash", &hash)? })
 }
 
 fn hex<const N: usize>(field: &str, text: &str) -> Result<[u8; N], String> {
     let bytes = data_encoding::HEXLOWER.decode(text.as_bytes()).ok();
     let bytes = bytes.and_then(|bytes| bytes.try_into().ok());
-    bytes.ok_or_else(|| format!("`{field}` has no {} hex digits", 2 * N))
+    bytes.ok_or_else(|| format!("`{field}` must be {} hex digits", 2 * N))
 }
 
 fn unusable(path: &Path, why: &str) -> Error {
-    let next = "give a copy of the folder `audit` of a node or what `conclave audit export` has written, and anchors as \
-                `conclave audit tail -o json` prints them";
+    let next = "pass a copy of a node's `audit` directory or the output of `conclave audit \
+     export`; anchors must be in the format of `conclave audit tail -o json`";
     Error::new(Reason::LocalFile, format!("{}: {why}", path.display()), next)
 }

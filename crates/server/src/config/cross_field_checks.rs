@@ -44,8 +44,13 @@ fn election(config: &Config) -> Option<ConfigError> {
 fn refuses_itself(config: &Config) -> Option<ConfigError> {
     let id = config.node.id;
     config.peer.refuse.contains(&id).then(|| {
-        let allowed = "the numbers of other nodes";
-        ConfigError::value("peer.refuse", &format!("[{id}]"), "this node itself", allowed)
+        let allowed = "the IDs of other nodes";
+        ConfigError::value(
+            "peer.refuse",
+            &format!("[{id}]"),
+            "contains this node's own ID",
+            allowed,
+        )
     })
 }
 
@@ -53,13 +58,13 @@ fn sinks(config: &Config) -> Option<ConfigError> {
     let mut names = BTreeSet::new();
     let twice = config.audit.sinks.iter().find(|sink| !names.insert(&sink.name))?;
     let value = format!("{{name = \"{}\", …}}", twice.name);
-    Some(ConfigError::value("audit.sinks", &value, "the name appears twice", "each name once"))
+    Some(ConfigError::value("audit.sinks", &value, "the name appears twice", "unique names"))
 }
 
 fn smtp(config: &Config) -> Option<ConfigError> {
     let smtp = &config.notice.smtp;
     if smtp.host.is_some() && smtp.from.is_none() {
-        let allowed = "the address that mails come from, such as \"conclave@example.org\"";
+        let allowed = "the sender address, such as \"conclave@example.org\"";
         return Some(ConfigError::missing("notice.smtp.from", allowed));
     }
     if smtp.user.is_some() != smtp.password_file.is_some() {
@@ -67,11 +72,11 @@ fn smtp(config: &Config) -> Option<ConfigError> {
             Some(_) => "notice.smtp.password_file",
             None => "notice.smtp.user",
         };
-        return Some(ConfigError::missing(missing, "user and password file, or neither"));
+        return Some(ConfigError::missing(missing, "both user and password_file, or neither"));
     }
     let is_open = smtp.tls == SmtpTls::None && smtp.user.is_some();
     is_open.then(|| {
-        let problem = "everybody on the way could read the password";
+        let problem = "the password would be sent unencrypted";
         ConfigError::value("notice.smtp.tls", "\"none\"", problem, "\"starttls\" or \"tls\"")
     })
 }
@@ -101,7 +106,7 @@ fn listeners(config: &Config) -> Vec<ConfigError> {
                 field,
                 &format!("\"{address}\""),
                 &format!("the same as {other}"),
-                "an address of its own",
+                "a different address for each listener",
             ));
         }
     }
@@ -117,19 +122,19 @@ fn members(config: &Config) -> Vec<ConfigError> {
     for member in members {
         let value = format!("{{id = {}, …}}", member.id);
         if !ids.insert(member.id) {
-            errors.push(ConfigError::value(FIELD, &value, "the id appears twice", "each id once"));
+            errors.push(ConfigError::value(FIELD, &value, "the ID appears twice", "unique IDs"));
         }
         for address in [&member.peer, &member.api] {
             if !addresses.insert(address) {
                 let problem = format!("the address \"{address}\" appears twice");
-                errors.push(ConfigError::value(FIELD, &value, &problem, "each address once"));
+                errors.push(ConfigError::value(FIELD, &value, &problem, "unique addresses"));
             }
         }
     }
     if !members.is_empty() && config.own_entry().is_none() {
         errors.push(ConfigError::value(
             FIELD,
-            &format!("ids {:?}", ids.iter().collect::<Vec<_>>()),
+            &format!("IDs {:?}", ids.iter().collect::<Vec<_>>()),
             &format!("node.id = {} is not among them", config.node.id),
             "a list that includes this node, the same on all nodes",
         ));
@@ -143,8 +148,8 @@ fn join(config: &Config) -> Option<ConfigError> {
         ConfigError::value(
             "cluster.join",
             &format!("\"{address}\""),
-            "cluster.initial_members is set, too",
-            "one of them: cluster.join for a node that joins a running cluster",
+            "cluster.initial_members is also set",
+            "only one of the two; use cluster.join to join a running cluster",
         )
     })
 }
@@ -156,7 +161,7 @@ fn unreachable(field: &str, listen: &str, used: &str) -> Option<ConfigError> {
         ConfigError::missing(
             field,
             &format!(
-                "\"HOST:PORT\" that others can reach; \"{listen}\" (where the node listens) only means \"this machine\""
+                "\"HOST:PORT\" that other hosts can reach; the listen address \"{listen}\" is a wildcard"
             ),
         )
     })

@@ -39,8 +39,8 @@ impl ConfigError {
                 format!("rename it to \"{name}\" or remove it"),
             ),
             None => (
-                format!("known here: {}", quoted.join(", ")),
-                "remove it or use a known name".to_owned(),
+                format!("valid fields: {}", quoted.join(", ")),
+                "remove the field or correct its name".to_owned(),
             ),
         };
         Self { message: format!("unknown field \"{field}\"{origin}; {hint}"), next }

@@ -19,8 +19,8 @@ pub fn environment() -> impl Iterator<Item = (String, String)> {
 pub fn read(file: &Path) -> Result<String, ConfigErrors> {
     std::fs::read_to_string(file).map_err(|error| {
         ConfigErrors::one(
-            format!("{}: the configuration cannot be read: {error}", file.display()),
-            "give the path of a readable TOML file with --config",
+            format!("{}: cannot read the configuration: {error}", file.display()),
+            "pass the path of a readable TOML file with --config",
         )
     })
 }
@@ -32,7 +32,7 @@ pub fn table(
 ) -> Result<Table, ConfigErrors> {
     let mut table: Table = text.parse().map_err(|error: toml::de::Error| {
         ConfigErrors::one(
-            format!("not TOML: {}", error.to_string().trim_end()),
+            format!("invalid TOML: {}", error.to_string().trim_end()),
             "correct the line; compare with deploy/conclave.example.toml",
         )
     })?;

@@ -320,7 +320,7 @@ impl TryFrom<String> for AuditSinkAddress {
         }
         match conclave_service::request::validate::is_safe_url(&text) {
             true => Ok(Self::Web(text)),
-            false => Err("no place that records can be sent to"),
+            false => Err("not a supported sink URL"),
         }
     }
 }

@@ -106,14 +106,15 @@ impl ValueKind {
     /// Describes the allowed values, for error messages.
     pub fn allowed(self) -> String {
         match self {
-            Self::ClusterName => "1 to 63 characters of a-z 0-9 -, the first not -".to_owned(),
-            Self::Path => "a path, not empty".to_owned(),
+            Self::ClusterName => "1 to 63 characters of a-z 0-9 -, not starting with -".to_owned(),
+            Self::Path => "a non-empty path".to_owned(),
             Self::Listen => "\"IP:PORT\", such as \"0.0.0.0:7400\"".to_owned(),
             Self::Loopback => {
                 "a loopback address \"IP:PORT\", such as \"127.0.0.1:7402\"".to_owned()
             }
             Self::HostPort => {
-                "\"HOST:PORT\" that others can reach, such as \"kms-1.example.org:7400\"".to_owned()
+                "\"HOST:PORT\" that other hosts can reach, such as \"kms-1.example.org:7400\""
+                    .to_owned()
             }
             Self::Number(least, most) => format!("an integer from {least} to {most}"),
             Self::Flag => "true or false".to_owned(),
@@ -121,7 +122,7 @@ impl ValueKind {
             Self::Members => {
                 format!("a list of 1 to {MAX_INITIAL_MEMBERS} members: [{MEMBER_FORM}, …]")
             }
-            Self::Sinks => format!("a list of places: [{SINK_FORM}, …]"),
+            Self::Sinks => format!("a list of sinks: [{SINK_FORM}, …]"),
             Self::SinkAddress => "file:///PATH, syslog+unix:///PATH, syslog+tcp://HOST:PORT, \
                  syslog+tls://HOST:PORT or https://…"
                 .to_owned(),
@@ -129,17 +130,17 @@ impl ValueKind {
                 "a list of operator names, as in their certificates: [\"alice\", \"bob\"]"
                     .to_owned()
             }
-            Self::NodeIds => "a list of node ids: [1, 2]".to_owned(),
+            Self::NodeIds => "a list of node IDs: [1, 2]".to_owned(),
             Self::Places => {
-                "a list of networks and names of hosts: [\"10.0.0.0/8\", \"hooks.example.org\"]"
+                "a list of networks and host names: [\"10.0.0.0/8\", \"hooks.example.org\"]"
                     .to_owned()
             }
             Self::Networks => {
                 "a list of networks and addresses: [\"10.0.0.0/8\", \"192.0.2.7\"]".to_owned()
             }
-            Self::Host => "the name or address of a host, such as \"mail.example.org\"".to_owned(),
-            Self::Mail => "a mail address, such as \"conclave@example.org\"".to_owned(),
-            Self::Text => "a text, not empty".to_owned(),
+            Self::Host => "a host name or IP address, such as \"mail.example.org\"".to_owned(),
+            Self::Mail => "an email address, such as \"conclave@example.org\"".to_owned(),
+            Self::Text => "a non-empty string".to_owned(),
         }
     }
 
@@ -191,7 +192,7 @@ impl ValueKind {
             (Self::Members, Value::Array(_)) => Some("too many members"),
             (Self::NodeIds, Value::Array(list)) => {
                 let is_id = |id| Self::NODE_ID.check(name, id).is_empty();
-                (!list.iter().all(is_id)).then_some("not a list of node ids")
+                (!list.iter().all(is_id)).then_some("not a list of node IDs")
             }
             (Self::Places, Value::Array(list)) => {
                 (!all_texts(list, |text| AllowedDestination::try_from(text.to_owned()).is_ok()))
@@ -202,7 +203,7 @@ impl ValueKind {
                     .then_some("not a list of networks and addresses")
             }
             (_, Value::String(text)) => self.text_problem(text),
-            _ => Some("not of the right type"),
+            _ => Some("wrong type"),
         };
         let error =
             |problem| ConfigError::value(name, &value.to_string(), problem, &self.allowed());
@@ -216,8 +217,8 @@ impl ValueKind {
             }
             Self::Path | Self::Text => text.is_empty().then_some("empty"),
             Self::Host => host_port_problem(&format!("{text}:1")).map(|_| "not a host"),
-            Self::Mail => names::mail(text).is_err().then_some("not a mail address"),
-            Self::Listen => listen_address(text).is_none().then_some("not an address to listen on"),
+            Self::Mail => names::mail(text).is_err().then_some("not an email address"),
+            Self::Listen => listen_address(text).is_none().then_some("not a valid listen address"),
             Self::Loopback => {
                 let loopback =
                     listen_address(text).is_some_and(|address| address.ip().is_loopback());
@@ -226,7 +227,7 @@ impl ValueKind {
             Self::HostPort => host_port_problem(text),
             Self::OneOf(words) => (!words.contains(&text)).then_some("not a known value"),
             Self::SinkAddress => AuditSinkAddress::try_from(text.to_owned()).err(),
-            _ => Some("not of the right type"),
+            _ => Some("wrong type"),
         }
     }
 }
@@ -239,7 +240,7 @@ fn check_table(
     form: &str,
 ) -> Vec<ConfigError> {
     let Value::Table(table) = element else {
-        return vec![ConfigError::value(name, &element.to_string(), "not of the right type", form)];
+        return vec![ConfigError::value(name, &element.to_string(), "wrong type", form)];
     };
     let known: Vec<&str> = fields.iter().map(|field| field.name.as_str()).collect();
     let mut errors: Vec<ConfigError> = table
@@ -269,18 +270,20 @@ fn listen_address(text: &str) -> Option<SocketAddr> {
 
 pub(super) fn host_port_problem(text: &str) -> Option<&'static str> {
     let Some((host, port)) = text.rsplit_once(':') else {
-        return Some("without a port");
+        return Some("the port is missing");
     };
     if !port.parse::<u16>().is_ok_and(|port| port != 0) {
-        return Some("without a port from 1 to 65535");
+        return Some("the port must be from 1 to 65535");
     }
     let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
     match bare.parse::<IpAddr>() {
-        Ok(ip) if ip.is_unspecified() => Some("an address that only means \"this machine\""),
+        Ok(ip) if ip.is_unspecified() => Some("a wildcard address"),
         Ok(ip) if ip.is_ipv6() && bare == host => Some("an IPv6 address without [ ]"),
         Ok(_) => None,
-        Err(_) if host.is_empty() || !host.chars().all(plain) => Some("without a host"),
+        Err(_) if host.is_empty() || !host.chars().all(plain) => {
+            Some("the host is missing or invalid")
+        }
         Err(_) => None,
     }
 }

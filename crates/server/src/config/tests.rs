@@ -156,7 +156,8 @@ fn an_unknown_field_is_refused_with_the_nearest_name() {
         ("node.datadir = 1", "unknown field \"node.datadir\"; did you mean \"node.data_dir\"?"),
         (
             "cluster.seed = \"kms-1:7400\"",
-            "unknown field \"cluster.seed\"; known here: \"cluster.name\", \"cluster.initial_members\", \"cluster.join\", \"cluster.join_token_file\", \"cluster.operators\"",
+            "unknown field \"cluster.seed\"; valid fields: \"cluster.name\", \
+             \"cluster.initial_members\", \"cluster.join\", \"cluster.join_token_file\", \"cluster.operators\"",
         ),
     ];
     for (line, expected) in table {
@@ -188,24 +189,24 @@ fn a_bad_value_is_refused_with_field_value_and_what_is_allowed() {
         ),
         (
             "cluster.initial_members = 3",
-            "cluster.initial_members = 3: not of the right type; allowed: a list of 1 to 9",
+            "cluster.initial_members = 3: wrong type; allowed: a list of 1 to 9",
         ),
         (
             "cluster.initial_members = [3]",
-            "cluster.initial_members[0] = 3: not of the right type; allowed: {id = 1",
+            "cluster.initial_members[0] = 3: wrong type; allowed: {id = 1",
         ),
         ("node.id = 0", "node.id = 0: out of range; allowed: an integer from 1 to 4294967295"),
-        ("node.id = \"1\"", "node.id = \"1\": not of the right type; allowed: an integer"),
-        ("node.data_dir = \"\"", "node.data_dir = \"\": empty; allowed: a path"),
+        ("node.id = \"1\"", "node.id = \"1\": wrong type; allowed: an integer"),
+        ("node.data_dir = \"\"", "node.data_dir = \"\": empty; allowed: a non-empty path"),
         (
             "api.listen = \"localhost\"",
-            "api.listen = \"localhost\": not an address to listen on; allowed: \"IP:PORT\"",
+            "api.listen = \"localhost\": not a valid listen address; allowed: \"IP:PORT\"",
         ),
-        ("api.listen = \"0.0.0.0:0\"", "api.listen = \"0.0.0.0:0\": not an address to listen on"),
-        ("api.advertise = \"kms-1\"", "api.advertise = \"kms-1\": without a port"),
+        ("api.listen = \"0.0.0.0:0\"", "api.listen = \"0.0.0.0:0\": not a valid listen address"),
+        ("api.advertise = \"kms-1\"", "api.advertise = \"kms-1\": the port is missing"),
         (
             "api.advertise = \"0.0.0.0:7400\"",
-            "api.advertise = \"0.0.0.0:7400\": an address that only means",
+            "api.advertise = \"0.0.0.0:7400\": a wildcard address",
         ),
         (
             "api.advertise = \"::1:7400\"",
@@ -216,12 +217,15 @@ fn a_bad_value_is_refused_with_field_value_and_what_is_allowed() {
             "api.advertise = \"other:7400\": differs from this node's entry",
         ),
         ("api.workers = 0", "api.workers = 0: out of range; allowed: an integer from 1 to 64"),
-        ("peer.listen = 7401", "peer.listen = 7401: not of the right type; allowed: \"IP:PORT\""),
+        ("peer.listen = 7401", "peer.listen = 7401: wrong type; allowed: \"IP:PORT\""),
         (
             "peer.listen = \"0.0.0.0:7400\"",
             "peer.listen = \"0.0.0.0:7400\": the same as api.listen",
         ),
-        ("peer.advertise = \":7401\"", "peer.advertise = \":7401\": without a host"),
+        (
+            "peer.advertise = \":7401\"",
+            "peer.advertise = \":7401\": the host is missing or invalid",
+        ),
         (
             "local.listen = \"0.0.0.0:7402\"",
             "local.listen = \"0.0.0.0:7402\": not a loopback address",
@@ -236,7 +240,7 @@ fn a_bad_value_is_refused_with_field_value_and_what_is_allowed() {
         ),
         (
             r#"audit.sinks = [{name = "siem", to = "udp://h:1"}]"#,
-            r#"audit.sinks[0].to = "udp://h:1": no place that records can be sent to; allowed: file:///PATH"#,
+            r#"audit.sinks[0].to = "udp://h:1": not a supported sink URL; allowed: file:///PATH"#,
         ),
         (r#"audit.sinks = [{to = "file:///x"}]"#, r#"missing field "audit.sinks[0].name""#),
         (
@@ -251,10 +255,7 @@ fn a_bad_value_is_refused_with_field_value_and_what_is_allowed() {
             "raft.heartbeat_ms = 600",
             "raft.election_ms = 1500: less than three times raft.heartbeat_ms; allowed: at least 1800",
         ),
-        (
-            "development.enabled = 1",
-            "development.enabled = 1: not of the right type; allowed: true or false",
-        ),
+        ("development.enabled = 1", "development.enabled = 1: wrong type; allowed: true or false"),
         (
             "development.clock_rate = 60",
             "development.clock_rate = 60: only a development cluster can run its clock faster than real time; allowed: 1, or development.enabled = true",
@@ -277,16 +278,16 @@ fn members_are_checked_one_by_one_and_together() {
         ("{ id = 1, peer = \"a:1\" }", "missing field \"cluster.initial_members[0].api\""),
         (
             "{ id = 1, peer = \"a\", api = \"a:2\" }",
-            "cluster.initial_members[0].peer = \"a\": without a port",
+            "cluster.initial_members[0].peer = \"a\": the port is missing",
         ),
-        (&format!("{one}, {one}"), "cluster.initial_members = {id = 1, …}: the id appears twice"),
+        (&format!("{one}, {one}"), "cluster.initial_members = {id = 1, …}: the ID appears twice"),
         (
             &format!("{one}, {{ id = 2, peer = \"a:1\", api = \"b:2\" }}"),
             "cluster.initial_members = {id = 2, …}: the address \"a:1\" appears twice",
         ),
         (
             "{ id = 4, peer = \"a:1\", api = \"a:2\" }",
-            "cluster.initial_members = ids [4]: node.id = 1 is not among them",
+            "cluster.initial_members = IDs [4]: node.id = 1 is not among them",
         ),
     ];
     for (members, expected) in table {
@@ -319,10 +320,10 @@ fn a_file_that_cannot_be_read_or_parsed_is_named() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("node.toml");
     let error = Config::load(&file).unwrap_err().to_string();
-    assert!(error.contains("node.toml: the configuration cannot be read"), "{error}");
+    assert!(error.contains("node.toml: cannot read the configuration"), "{error}");
     std::fs::write(&file, "[cluster\n").unwrap();
     let error = Config::load(&file).unwrap_err().to_string();
-    assert!(error.contains("node.toml: not TOML"), "{error}");
+    assert!(error.contains("node.toml: invalid TOML"), "{error}");
     std::fs::write(&file, GOOD.replace("[node]", "[nod]")).unwrap();
     let error = Config::load(&file).unwrap_err().to_string();
     assert!(

@@ -106,7 +106,7 @@ fn is_missing(dir: &Path, stem: &str) -> Result<bool, ExitError> {
         std::fs::remove_file(path).map_err(|error| {
             ExitError::refused(
                 format!("{}: cannot be removed: {error}", path.display()),
-                "remove it, or give another folder with --dir",
+                "remove the file, or choose another directory with --dir",
             )
         })?;
     }

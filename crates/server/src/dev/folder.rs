@@ -35,17 +35,20 @@ impl DevClusterFolder {
         if !is_ours && fs::read_dir(&root).map_err(failed)?.next().is_some() {
             return Err(ExitError::refused(
                 format!(
-                    "{}: the folder is not empty and was not made by `conclave dev`",
+                    "{}: the directory is not empty and was not created by `conclave dev`",
                     root.display()
                 ),
-                "give a new or empty folder with --dir",
+                "choose a new or empty directory with --dir",
             ));
         }
         fs::set_permissions(&root, Permissions::from_mode(PRIVATE_DIRECTORY)).map_err(failed)?;
         let lock = DirectoryLock::acquire(&root).map_err(|error| match error {
             OpenError::Locked { holder, .. } => ExitError::refused(
-                format!("{}: another `conclave dev`{holder} runs in this folder", root.display()),
-                "stop it, or give another folder with --dir",
+                format!(
+                    "{}: another `conclave dev`{holder} is running in this directory",
+                    root.display()
+                ),
+                "stop that process, or choose another directory with --dir",
             ),
             other => ExitError::data_dir(&other),
         })?;
@@ -161,7 +164,7 @@ fn make_private(path: &Path) -> io::Result<()> {
 fn cannot_be_used(path: &Path, error: &io::Error) -> ExitError {
     ExitError::refused(
         format!("{}: cannot be used: {error}", path.display()),
-        "check the path, its permissions and the space left, or give another folder with --dir",
+        "check the path, its permissions and free disk space, or choose another directory with --dir",
     )
 }
 
@@ -194,7 +197,7 @@ mod tests {
         let parent = tempfile::tempdir().unwrap();
         fs::write(parent.path().join("thesis.txt"), "years").unwrap();
         let text = DevClusterFolder::open(parent.path()).err().unwrap().to_string();
-        assert!(text.contains("was not made by `conclave dev`"), "{text}");
+        assert!(text.contains("was not created by `conclave dev`"), "{text}");
         assert_eq!(fs::read_dir(parent.path()).unwrap().count(), 1);
     }
 }

@@ -39,10 +39,10 @@ pub async fn open(
     let status = ceremony.wait_for_all_nodes().await?;
     let mut dealt = false;
     if !status.cluster.is_some_and(|cluster| cluster.initialized) {
-        progress.step(&format!("init: creating {SHARES} shares, {THRESHOLD} needed"));
+        progress.step(&format!("initializing: {SHARES} shares, threshold {THRESHOLD}"));
         dealt = ceremony.init().await?;
     }
-    progress.step("unsealing with the shares in the folder");
+    progress.step("unsealing with the saved shares");
     for _ in 0..MAX_UNSEAL_ATTEMPTS {
         match ceremony.unseal().await {
             Ok(()) => {}
@@ -158,7 +158,7 @@ impl DevCeremonyRunner<'_> {
             Error::new(
                 Reason::ShareDamaged,
                 format!("{}: the share cannot be read: {error}", path.display()),
-                "restore it, or give another folder with --dir",
+                "restore the file, or choose another directory with --dir",
             )
         })
     }
@@ -200,7 +200,7 @@ where
     let outcome = timeout(STEP_TIMEOUT, asked).await;
     outcome.unwrap_or_else(|_| {
         Err(last.unwrap_or_else(|| {
-            Error::new(Reason::DeadlineExceeded, "the cluster did not answer", "see the logs")
+            Error::new(Reason::DeadlineExceeded, "the cluster did not respond", "see the logs")
         }))
     })
 }

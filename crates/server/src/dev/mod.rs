@@ -24,6 +24,7 @@ use clap::Args;
 
 use crate::exit;
 use crate::exit_error::ExitError;
+use crate::plural::counted;
 use crate::process::signals::StopSignals;
 use folder::DevClusterFolder;
 use nodes::DevNodeProcesses;
@@ -33,21 +34,21 @@ use progress::StartupProgress;
 /// Arguments of `dev`.
 #[derive(Debug, Args)]
 pub struct DevArgs {
-    /// Folder of the cluster; a later start with the same folder continues with the same cluster
+    /// Directory for the cluster's files; reuse it to restart the same cluster
     #[arg(long, value_name = "DIR", default_value = "./conclave-dev")]
     dir: PathBuf,
-    /// Number of nodes: 1, 3, 5 or 7 [default: 3, or as many as the folder has]
+    /// Number of nodes: 1, 3, 5 or 7 [default: 3, or the existing cluster's size]
     #[arg(long, value_name = "N", value_parser = node_count)]
     nodes: Option<u32>,
-    /// First port P. Node i uses P+10(i-1) for its API and the next two for peers and probes; 0 picks free
-    /// ports [default: 7410, or the ports of the folder]
+    /// First port, P. Node i uses P+10(i-1) for its API and the next two for peers and health probes; 0 picks free
+    /// ports [default: 7410, or the existing cluster's ports]
     #[arg(long, value_name = "PORT")]
     base_port: Option<u16>,
     /// Run cluster time this many times faster than real time; affects deletions, expiry dates and rotations,
-    /// not tokens [default: 1, or the rate of the folder]
+    /// not tokens [default: 1, or the existing cluster's rate]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     clock_rate: Option<u32>,
-    /// Stop after a test that encrypts and decrypts a file; exit code 0 if the result equals the original
+    /// Exit after an encrypt/decrypt smoke test, with code 0 if the test passes
     #[arg(long)]
     exit: bool,
 }
@@ -92,9 +93,9 @@ async fn start_and_smoke_test(
     nodes: &mut DevNodeProcesses,
 ) -> Result<bool, ExitError> {
     let progress = StartupProgress::new();
-    progress.step("certificates and configuration");
+    progress.step("preparing certificates and configuration");
     let clock_rate = certs_and_configs::prepare(folder, layout, clock_rate)?;
-    progress.step(&format!("starting {} nodes", layout.nodes.len()));
+    progress.step(&format!("starting {}", counted(layout.nodes.len() as u64, "node")));
     nodes.start(folder, layout).await?;
     let opened = async {
         let cluster_id = init_and_unseal::open(folder, layout, &progress).await?;

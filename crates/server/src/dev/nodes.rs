@@ -109,7 +109,7 @@ impl DevNodeProcesses {
                 let _ = kill_process(pid, Signal::TERM);
             }
             if timeout(STOP_TIMEOUT, node.child.wait()).await.is_err() {
-                super::say_on_stderr(&format!("node {} did not stop; it is killed", node.id));
+                super::say_on_stderr(&format!("node {} did not stop in time; killing it", node.id));
                 let _ = node.child.kill().await;
             }
         });
@@ -165,7 +165,7 @@ fn spawn(folder: &DevClusterFolder, id: u32) -> Result<DevNodeProcess, ExitError
         }
     }
     let mut child = command.spawn().map_err(failed)?;
-    let gone = || failed(std::io::Error::other("it ended at once"));
+    let gone = || failed(std::io::Error::other("the process exited immediately"));
     let pid = child.id().ok_or_else(gone)?;
     let output = BufReader::new(child.stdout.take().ok_or_else(gone)?).lines();
     Ok(DevNodeProcess { id, pid, child, output, log, said_before })
@@ -173,9 +173,9 @@ fn spawn(folder: &DevClusterFolder, id: u32) -> Result<DevNodeProcess, ExitError
 
 fn how(status: ExitStatus) -> String {
     match (status.code(), status.signal()) {
-        (Some(code), _) => format!("ended with exit code {code}"),
-        (None, Some(signal)) => format!("was ended by signal {signal}"),
-        (None, None) => "ended".to_owned(),
+        (Some(code), _) => format!("exited with code {code}"),
+        (None, Some(signal)) => format!("was killed by signal {signal}"),
+        (None, None) => "exited".to_owned(),
     }
 }
 
@@ -190,7 +190,7 @@ fn tail(log: &Path, from: u64) -> String {
         Ok(String::from_utf8_lossy(&said[start..]).trim().to_owned())
     };
     match read() {
-        Ok(said) if !said.is_empty() => format!("; it said:\n{said}"),
+        Ok(said) if !said.is_empty() => format!("; its log ends with:\n{said}"),
         _ => String::new(),
     }
 }
@@ -201,8 +201,8 @@ mod tests {
 
     #[test]
     fn the_end_of_a_process_is_told() {
-        assert_eq!(how(ExitStatus::from_raw(1 << 8)), "ended with exit code 1");
-        assert_eq!(how(ExitStatus::from_raw(9)), "was ended by signal 9");
+        assert_eq!(how(ExitStatus::from_raw(1 << 8)), "exited with code 1");
+        assert_eq!(how(ExitStatus::from_raw(9)), "was killed by signal 9");
     }
 
     #[test]
@@ -211,7 +211,7 @@ mod tests {
         let log = directory.path().join("log.jsonl");
         assert_eq!(tail(&log, 0), "");
         std::fs::write(&log, "old\nnew\n").unwrap();
-        assert_eq!(tail(&log, 4), "; it said:\nnew");
+        assert_eq!(tail(&log, 4), "; its log ends with:\nnew");
         assert_eq!(tail(&log, 8), "");
     }
 }

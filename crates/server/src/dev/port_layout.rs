@@ -82,7 +82,8 @@ impl DevPortLayout {
                 layout.agrees(folder, nodes, base_port)?;
                 layout.wait_until_free().await;
                 layout.check_free(
-                    "the cluster in this folder uses it: stop that process, or give another folder with --dir",
+                    "the existing cluster requires this port: stop that process, or choose \
+                     another directory with --dir",
                 )?;
                 Ok(layout)
             }
@@ -121,15 +122,14 @@ impl DevPortLayout {
         let layout = Self::at(nodes, base_port).ok_or_else(|| {
             ExitError::usage(
                 format!(
-                    "--base-port {base_port}: {nodes} nodes need ports up to {}",
+                    "--base-port {base_port}: the cluster would need ports up to {}",
                     last_port(nodes, base_port)
                 ),
-                "give a first port that leaves room below 65536",
+                "choose a lower --base-port; the highest port is 65535",
             )
         })?;
-        layout.check_free(
-            "stop that process, or give another first port with --base-port (0 picks free ones)",
-        )?;
+        layout
+            .check_free("stop that process, or choose another --base-port (0 picks free ports)")?;
         Ok(layout)
     }
 
@@ -145,8 +145,8 @@ impl DevPortLayout {
             }
         }
         Err(ExitError::refused(
-            format!("no free ports were found for {nodes} nodes"),
-            "give a first port with --base-port",
+            format!("no free ports were found for a {nodes}-node cluster"),
+            "choose the ports with --base-port",
         ))
     }
 
@@ -162,8 +162,8 @@ impl DevPortLayout {
         let Some(text) = folder.read(&path)? else { return Ok(None) };
         let unusable = || {
             ExitError::refused(
-                format!("{}: the members of the cluster cannot be read from it", path.display()),
-                "restore it, or give another folder with --dir",
+                format!("{}: cannot read cluster.initial_members", path.display()),
+                "restore the file, or choose another directory with --dir",
             )
         };
         let text = String::from_utf8(text).map_err(|_| unusable())?;
@@ -194,15 +194,15 @@ impl DevPortLayout {
         let own = self.nodes.len();
         if let Some(asked) = nodes.filter(|asked| *asked as usize != own) {
             return Err(ExitError::usage(
-                format!("--nodes {asked}: the cluster in {root} has {own} nodes"),
-                "omit --nodes, or give another folder with --dir",
+                format!("--nodes {asked}: {root} holds a {own}-node cluster"),
+                "omit --nodes, or choose another directory with --dir",
             ));
         }
         let port = self.nodes[0].port;
         if let Some(asked) = base_port.filter(|asked| *asked != 0 && *asked != port) {
             return Err(ExitError::refused(
-                format!("--base-port {asked}: the cluster in {root} uses ports from {port} on"),
-                "omit --base-port, or give another folder with --dir",
+                format!("--base-port {asked}: the cluster in {root} has base port {port}"),
+                "omit --base-port, or choose another directory with --dir",
             ));
         }
         Ok(())
@@ -310,14 +310,14 @@ mod tests {
         }
         let other = DevPortLayout::settle(&folder, Some(5), None).await.unwrap_err();
         assert_eq!(other.code, exit::USAGE);
-        assert!(other.to_string().contains("has 3 nodes"), "{other}");
+        assert!(other.to_string().contains("holds a 3-node cluster"), "{other}");
         let other = DevPortLayout::settle(&folder, None, Some(7410)).await.unwrap_err();
-        assert!(other.to_string().contains("uses ports from"), "{other}");
+        assert!(other.to_string().contains("has base port"), "{other}");
         let _taken = TcpListener::bind(first.nodes[2].local()).unwrap();
         let failure = DevPortLayout::settle(&folder, None, None).await.unwrap_err().to_string();
         assert!(failure.contains("(local of node 3) is in use"), "{failure}");
         std::fs::write(folder.config(1), "[cluster]").unwrap();
         let failure = DevPortLayout::settle(&folder, None, None).await.unwrap_err().to_string();
-        assert!(failure.contains("the members of the cluster cannot be read"), "{failure}");
+        assert!(failure.contains("cannot read cluster.initial_members"), "{failure}");
     }
 }

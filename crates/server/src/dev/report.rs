@@ -87,22 +87,22 @@ fn quoted(path: &Path) -> String {
 fn readme(folder: &DevClusterFolder) -> String {
     let root = folder.root().display();
     format!(
-        "A Conclave cluster for development, made by `conclave dev --dir {root}`.\n\
-         Not for real keys: the shares of the root key and an administrator's token are in here.\n\
+        "A Conclave development cluster, created by `conclave dev --dir {root}`.\n\
+         Not for real keys: this directory holds the root key shares and an administrator's token.\n\
          \n\
-         env            variables for a shell:  . {root}/env\n\
-         dev.json       addresses, process ids and paths, for scripts\n\
-         pki/           certificate authority and certificates of nodes, operator and admin\n\
+         env            shell variables:  . {root}/env\n\
+         dev.json       addresses, process IDs and paths, for scripts\n\
+         pki/           the CA, and certificates for the nodes, operator and admin\n\
          shares/        the {SHARES} shares of the root key; any {THRESHOLD} unseal the cluster\n\
          admin.token    token of principal \"admin\"; does not expire\n\
          operator.token token of principal \"{OPERATOR}\", which manages backups and members; expires after a year\n\
          backups/       scheduled backups of all nodes\n\
-         node-N/        configuration, log, process id and data directory of each node\n\
+         node-N/        configuration, log, process ID and data directory of each node\n\
          demo/          a file, its ciphertext under key \"{ALIAS}\", and the decrypted file\n\
          \n\
-         Start the same cluster again:  conclave dev --dir {root}\n\
-         Start one node again:          conclave server --config {root}/node-2/conclave.toml\n\
-         Remove the cluster:            stop it, then delete the folder\n"
+         Restart the cluster:  conclave dev --dir {root}\n\
+         Restart one node:     conclave server --config {root}/node-1/conclave.toml\n\
+         Remove the cluster:   stop it, then delete this directory\n"
     )
 }
 
@@ -120,7 +120,7 @@ pub fn screen(
         failures => format!("{failures} failures"),
     };
     let mut text = format!(
-        "\nA {}-node cluster runs in {root}: unsealed, survives {survives}.\n\n  \
+        "\nA {}-node cluster is running in {root}: unsealed, tolerates {survives}.\n\n  \
          node  API              pid      log\n",
         layout.nodes.len()
     );
@@ -140,10 +140,10 @@ pub fn screen(
         layout.nodes[0].local(),
         folder.token().display(),
     );
-    let verdict = if equal { "equal" } else { "NOT EQUAL: report this" };
+    let verdict = if equal { "passed" } else { "FAILED (the result differs); please report this" };
     let _ = write!(
         text,
-        "\nTest: {root}/demo/plain.txt encrypted with key \"{ALIAS}\" and decrypted: {verdict}.\n\n\
+        "\nSmoke test (encrypt and decrypt {root}/demo/plain.txt with key \"{ALIAS}\"): {verdict}.\n\n\
          Try, in another terminal:\n  \
          . {env}\n  \
          {conclave} status\n  \
@@ -151,7 +151,7 @@ pub fn screen(
          {conclave} encrypt orders FILE --out FILE.enc\n  \
          {conclave} decrypt FILE.enc --out FILE.dec\n  \
          kill -9 {pid}; {conclave} status\n\n\
-         Ctrl-C stops it; the folder keeps everything for the next start.\n",
+         Ctrl-C stops the cluster. Its data is kept for the next start.\n",
         env = quoted(&folder.path("env")),
         pid = nodes.pids().first().copied().unwrap_or_default(),
     );
@@ -172,7 +172,7 @@ pub fn node_ended(folder: &DevClusterFolder, ended: &DevNodeExit) -> String {
     let DevNodeExit { id, pid, how, .. } = ended;
     let conclave = program();
     format!(
-        "node {id} (pid {pid}) {how}. It is not restarted; its log: {}\n\
+        "node {id} (pid {pid}) {how} and will not be restarted. Log: {}\n\
          next: {conclave} server --config {}; if it stays sealed: {conclave} operator unseal \
          --share-file {} (and {} more)",
         folder.log(*id).display(),

@@ -44,8 +44,10 @@ pub async fn run(
     folder.write(&file("cipher.txt"), text.as_bytes())?;
 
     let text = folder.read(&file("cipher.txt"))?.unwrap_or_default();
-    let envelope = ciphertext::bytes_of_text(String::from_utf8_lossy(&text).trim())
-        .map_err(|error| Error::new(Reason::CiphertextInvalid, error.to_string(), "start again"))?;
+    let envelope =
+        ciphertext::bytes_of_text(String::from_utf8_lossy(&text).trim()).map_err(|error| {
+            Error::new(Reason::CiphertextInvalid, error.to_string(), "run `conclave dev` again")
+        })?;
     let decrypted = client.decrypt(envelope, Vec::new(), Some(ALIAS)).await?;
     folder.write(&file("decrypted.txt"), &decrypted.plaintext)?;
 
@@ -58,7 +60,7 @@ async fn key(client: &Client) -> Result<String, Error> {
         Err(error) if error.reason == Reason::NotFound => {
             let request = v1::CreateKeyRequest {
                 alias: ALIAS.to_owned(),
-                description: "the first key, made by `conclave dev`".to_owned(),
+                description: "demo key created by `conclave dev`".to_owned(),
                 ..v1::CreateKeyRequest::default()
             };
             client.create_key(request).await?

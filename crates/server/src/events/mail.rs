@@ -28,7 +28,7 @@ const MAX_SMTP_READ_BYTES: usize = 256 << 10;
 /// Sends one email through the configured mail server.
 pub(super) async fn send(smtp: &SmtpConfig, mail: MailNotification) -> Result<(), String> {
     let wrong = |error: &dyn std::fmt::Display| error.to_string();
-    let host = smtp.host.as_ref().ok_or("the configuration of this node names no mail server")?;
+    let host = smtp.host.as_ref().ok_or("no mail server is configured on this node")?;
     let from = smtp.from.as_deref().unwrap_or_default();
     let message = Message::builder()
         .from(from.parse().map_err(|error| wrong(&error))?)
@@ -39,13 +39,13 @@ pub(super) async fn send(smtp: &SmtpConfig, mail: MailNotification) -> Result<()
         .body(mail.text)
         .map_err(|error| wrong(&error))?;
     let unreachable = |error: String| {
-        tracing::warn!(host, port = smtp.port, error, "the mail server cannot be reached");
-        format!("the mail server: {UNREACHABLE}")
+        tracing::warn!(host, port = smtp.port, error, "cannot reach the mail server");
+        format!("mail server: {UNREACHABLE}")
     };
     let refused = |error: lettre::transport::smtp::Error| match error.status() {
-        Some(_) => format!("the mail server refuses it: {}", with_causes(&error)),
+        Some(_) => format!("the mail server returned an error: {}", with_causes(&error)),
         // The server offers no TLS, or no authentication mechanism that this node supports.
-        None if error.is_client() => format!("the mail server: {}", with_causes(&error)),
+        None if error.is_client() => format!("mail server: {}", with_causes(&error)),
         None => unreachable(with_causes(&error)),
     };
     let greeted = async {
@@ -102,8 +102,10 @@ impl AsyncRead for ReadLimitedStream {
         let before = into.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(context, into))?;
         let read = into.filled().len() - before;
-        self.left =
-            self.left.checked_sub(read).ok_or_else(|| io::Error::other("it says too much"))?;
+        self.left = self
+            .left
+            .checked_sub(read)
+            .ok_or_else(|| io::Error::other("the server's response is too large"))?;
         Poll::Ready(Ok(()))
     }
 }
@@ -155,7 +157,7 @@ mod tests {
         let (to, subject) = ("ann@example.com".to_owned(), "subject".to_owned());
         let mail = MailNotification { to, subject, text: "text".to_owned(), id: "1@x".to_owned() };
         let sent = send(&smtp, mail).await;
-        assert_eq!(sent, Err("the mail server: it cannot be reached".to_owned()));
+        assert_eq!(sent, Err("mail server: the connection failed".to_owned()));
         let said = talk.await.unwrap();
         assert!(said < 64 << 20, "{said} bytes");
     }

@@ -41,7 +41,7 @@ const DNS_LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of concurrent DNS lookups for API callers, since each lookup occupies a thread.
 const MAX_CONCURRENT_LOOKUPS: usize = 4;
 /// A deliberately vague error, so that subscribers cannot probe the network. The node's log has the details.
-const UNREACHABLE: &str = "it cannot be reached";
+const UNREACHABLE: &str = "the connection failed";
 
 /// Builds the notification transport from the node's configuration.
 pub fn of(config: &Config) -> NotificationTransportHandle {
@@ -92,11 +92,11 @@ impl NotificationTransport for SmtpWebhookTransport {
     fn permits_mail(&self, address: &str) -> Result<(), String> {
         let domain = |address: &str| address.rsplit_once('@').map(|(_, it)| it.to_lowercase());
         let own = self.smtp.host.as_ref().and(self.smtp.from.as_deref()).and_then(domain);
-        let own = own.ok_or("the configuration of this node names no mail server")?;
+        let own = own.ok_or("no mail server is configured on this node")?;
         let domain = domain(address).unwrap_or_default();
         match domain == own || self.allowed.names(&domain) {
             true => Ok(()),
-            false => Err(format!("the configuration of this node allows no mail to {domain}")),
+            false => Err(format!("this node's configuration does not allow email to {domain}")),
         }
     }
 
@@ -131,14 +131,14 @@ async fn deliver(allowed: &WebhookAllowlist, post: WebhookRequest) -> Result<(),
         .header("webhook-timestamp", post.sent_s)
         .header("webhook-signature", format!("v1,{}", post.signature))
         .body(Full::<Bytes>::from(post.body))
-        .map_err(|_| "its URL is not valid".to_owned())?;
+        .map_err(|_| "the webhook URL is invalid".to_owned())?;
     // Only the status matters: redirects are not followed, and the response body is not read.
     let answer = client.request(request).await.map_err(|error| {
-        tracing::warn!(host, error = with_causes(&error), "a webhook cannot be reached");
+        tracing::warn!(host, error = with_causes(&error), "cannot reach the webhook");
         UNREACHABLE.to_owned()
     })?;
     let status = answer.status();
-    status.is_success().then_some(()).ok_or_else(|| format!("it answers {status}"))
+    status.is_success().then_some(()).ok_or_else(|| format!("the webhook returned HTTP {status}"))
 }
 
 /// The allowlist of webhook destinations. It acts as the HTTP client's resolver, so the client connects to exactly the
@@ -149,7 +149,7 @@ struct WebhookAllowlist(Arc<[AllowedDestination]>);
 impl WebhookAllowlist {
     fn host_of(&self, url: &str) -> Result<String, String> {
         let uri = url.parse::<Uri>().ok();
-        let host = uri.as_ref().and_then(Uri::host).ok_or("its URL is not valid")?;
+        let host = uri.as_ref().and_then(Uri::host).ok_or("the webhook URL is invalid")?;
         Ok(host.trim_matches(['[', ']']).to_ascii_lowercase())
     }
 
@@ -171,10 +171,10 @@ impl WebhookAllowlist {
     }
 
     fn refusal(&self, host: &str) -> String {
-        let refused = format!("the configuration of this node allows no webhooks at {host}");
+        let refused = format!("this node's configuration does not allow webhooks to {host}");
         match self.names(host) {
             true => format!(
-                "{refused} while that is this machine: only a network allows that, such as 127.0.0.0/8"
+                "{refused}: the name must resolve, and a local address requires a network entry such as 127.0.0.0/8"
             ),
             false => refused,
         }

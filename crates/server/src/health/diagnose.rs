@@ -62,14 +62,13 @@ fn sync(data_dir: &Path) -> DiagnosticFinding {
         Ok(usual) => usual,
         Err(error) => return unreadable(what, &error),
     };
-    let text =
-        format!("the disk takes {:.1} ms to make a write durable", usual.as_secs_f64() * 1e3);
+    let text = format!("disk sync latency is {:.1} ms", usual.as_secs_f64() * 1e3);
     let level = match usual {
         it if it >= SLOW_COMMIT => FindingSeverity::Error,
         it if it >= SYNC_WARNING_LATENCY => FindingSeverity::Warning,
         _ => return ok(what, text),
     };
-    let next = "put the data directory on a faster disk, or on one with less other load";
+    let next = "move the data directory to a faster or less busy disk";
     DiagnosticFinding { what, level, text, next }
 }
 
@@ -87,12 +86,12 @@ fn memory() -> DiagnosticFinding {
     let what = "memory_lock";
     let unlimited = getrlimit(Resource::Memlock).current.is_none() || geteuid().is_root();
     match unlimited {
-        true => ok(what, "memory with keys is kept out of swap".to_owned()),
+        true => ok(what, "key material is kept out of swap".to_owned()),
         false => DiagnosticFinding {
             what,
             level: FindingSeverity::Warning,
-            text: "keys may be swapped out to the disk".to_owned(),
-            next: "set LimitMEMLOCK=infinity for the service, or use no swap",
+            text: "key material may be swapped to disk".to_owned(),
+            next: "set LimitMEMLOCK=infinity for the service, or disable swap",
         },
     }
 }
@@ -103,12 +102,12 @@ fn open_files() -> DiagnosticFinding {
         Some(limit) if limit < OPEN_FILES => DiagnosticFinding {
             what,
             level: FindingSeverity::Warning,
-            text: format!("the node may have {limit} files and connections open"),
+            text: format!("open file limit: {limit}"),
             next: "set LimitNOFILE=65536 for the service",
         },
         limit => {
-            let limit = limit.map_or_else(|| "any number of".to_owned(), |limit| limit.to_string());
-            ok(what, format!("the node may have {limit} files and connections open"))
+            let limit = limit.map_or_else(|| "unlimited".to_owned(), |limit| limit.to_string());
+            ok(what, format!("open file limit: {limit}"))
         }
     }
 }

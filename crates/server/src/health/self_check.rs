@@ -45,15 +45,15 @@ impl CertAndDiskMonitor<'_> {
     /// Raises or clears the alarms for an expired or soon-to-expire certificate.
     pub fn certificate(&self) {
         let Some((ends_s, ends)) = self.tls.expiry() else { return };
-        let next = "issue a new certificate (conclave pki issue), replace the old files, and make \
-                    the node read them: systemctl reload conclave, or SIGHUP";
+        let next = "issue a new certificate (conclave pki issue), replace the old files, and \
+         reload the node (systemctl reload conclave, or SIGHUP)";
         let wrong = certificate(ends_s, SystemClock.wall_ms() / 1_000);
         for kind in [AlarmKind::CertificateExpired, AlarmKind::CertificateExpires] {
             let text = match kind {
                 AlarmKind::CertificateExpired => {
-                    format!("the certificate of the node expired at {ends}")
+                    format!("the node's certificate expired at {ends}")
                 }
-                _ => format!("the certificate of the node expires at {ends}"),
+                _ => format!("the node's certificate will expire at {ends}"),
             };
             self.found(kind, (wrong == Some(kind)).then(|| (text, next.to_owned())));
         }
@@ -70,7 +70,7 @@ impl CertAndDiskMonitor<'_> {
         match self.free_and_size().await {
             Ok((free, size)) => self.found(AlarmKind::DiskNearlyFull, nearly_full(free, size)),
             Err(error) => {
-                tracing::warn!(%error, "the free space of the data directory cannot be read")
+                tracing::warn!(%error, "cannot read the data directory's free disk space")
             }
         }
     }
@@ -117,15 +117,14 @@ fn certificate(ends_s: u64, now_s: u64) -> Option<AlarmKind> {
 
 fn slow(slowest: Duration) -> SelfCheckFinding {
     (slowest >= SLOW_COMMIT).then(|| {
-        let text =
-            format!("the disk took up to {} ms to make a write durable", slowest.as_millis());
-        (text, "put the data directory on a faster disk, or on one with less other load".to_owned())
+        let text = format!("disk sync latency reached {} ms", slowest.as_millis());
+        (text, "move the data directory to a faster or less busy disk".to_owned())
     })
 }
 
 fn full() -> (String, String) {
-    let text = "too little disk space is left; the node cannot be leader until there is more";
-    (text.to_owned(), "free disk space; the node then recovers by itself".to_owned())
+    let text = "the disk is full; the node cannot be leader until space is freed";
+    (text.to_owned(), "free disk space; the node will recover automatically".to_owned())
 }
 
 /// Returns a finding if `free` bytes on a disk of `size` bytes count as nearly full.
@@ -133,7 +132,7 @@ pub fn nearly_full(free: u64, size: u64) -> SelfCheckFinding {
     (free < FREE_BYTES.min(size / FREE_PART)).then(|| {
         let mib = |bytes: u64| bytes / (1024 * 1024);
         let text = format!(
-            "{} of {} MiB are free on the disk of the data directory; a node with a full disk \
+            "{} of {} MiB are free on the data directory's disk; a node with a full disk \
              cannot be leader",
             mib(free),
             mib(size)

@@ -24,7 +24,7 @@ pub async fn accept(listener: &TcpListener, workers: &ApiWorkerPool) {
                 workers.hand_over(AcceptedConnection { stream, source, place });
             }
             Err(error) => {
-                tracing::warn!(%error, "a connection could not be accepted");
+                tracing::warn!(%error, "cannot accept a connection");
                 tokio::time::sleep(ACCEPT_RETRY).await;
             }
         }

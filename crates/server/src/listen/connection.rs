@@ -65,7 +65,7 @@ impl ConnectionHandler {
         let place = Arc::new(place);
         tokio::select! {
             () = self.serve_in(&place, stream, source, drain) => {}
-            () = place.displaced() => tracing::debug!(%source, "the connection was closed to make room for another one"),
+            () = place.displaced() => tracing::debug!(%source, "connection evicted: the connection limit was reached"),
         }
     }
 
@@ -152,7 +152,7 @@ impl ConnectionHandler {
             tokio::select! {
                 ended = connection.as_mut() => {
                     if let Err(error) = ended {
-                        tracing::debug!(error, "a connection ended early");
+                        tracing::debug!(error, "connection closed with an error");
                     }
                     return;
                 }

@@ -33,7 +33,7 @@ pub fn bind(field: &str, address: &str) -> Result<TcpListener, ExitError> {
         ExitError::refused(format!("{field} = \"{address}\": {problem}; allowed: {allowed}"), next)
     };
     let parsed: SocketAddr = address.parse().map_err(|_| {
-        refused("not an address to listen on", "\"IP:PORT\"", &format!("correct {field}"))
+        refused("not a valid listen address", "\"IP:PORT\"", &format!("correct {field}"))
     })?;
     let listener = TcpListener::bind(parsed).and_then(|listener| {
         listener.set_nonblocking(true)?;
@@ -53,7 +53,7 @@ pub fn bind(field: &str, address: &str) -> Result<TcpListener, ExitError> {
         _ => refused(
             &error.to_string(),
             "an address and port that this user may listen on",
-            "choose another",
+            &format!("set another address or port in {field}"),
         ),
     })
 }

@@ -62,7 +62,10 @@ impl ApiWorkerPool {
     pub fn hand_over(&self, accepted: AcceptedConnection) {
         let turn = self.next.fetch_add(1, Ordering::Relaxed) % self.queues.len();
         if self.queues[turn].send(accepted).is_err() {
-            tracing::error!(worker = turn + 1, "a worker has ended; the connection is closed");
+            tracing::error!(
+                worker = turn + 1,
+                "a worker thread has exited; closing the connection"
+            );
         }
     }
 
@@ -81,7 +84,7 @@ impl ApiWorkerPool {
         });
         match joined.await {
             Ok(0) => {}
-            other => tracing::error!(?other, "a worker has panicked"),
+            other => tracing::error!(?other, "a worker thread panicked"),
         }
     }
 }
@@ -111,6 +114,9 @@ async fn work(
     }
     let drained = async { while connections.join_next().await.is_some() {} };
     if tokio::time::timeout(DRAIN_TIMEOUT, drained).await.is_err() {
-        tracing::warn!(open = connections.len(), "calls in flight were cut off");
+        tracing::warn!(
+            open = connections.len(),
+            "drain timed out; in-flight requests were aborted"
+        );
     }
 }

@@ -21,7 +21,7 @@ pub struct ServerArgs {
     /// Check the configuration and the certificates without starting the node
     #[arg(long)]
     check_config: bool,
-    /// End when the process with this id ends, so that `conclave dev` leaves no node behind
+    /// Exit when the process with this ID exits, so that `conclave dev` leaves no node behind
     #[arg(long, value_name = "PID", hide = true)]
     parent_pid: Option<i32>,
     /// For tests only: run with this deliberate bug

@@ -44,7 +44,7 @@ pub async fn find_members(config: &Config, address: &str) -> Result<Vec<InitialM
             }
             Err(error) => {
                 if !std::mem::replace(&mut has_logged, true) {
-                    tracing::warn!(address, %error, "the node in cluster.join does not answer yet");
+                    tracing::warn!(address, %error, "the node in cluster.join is not responding; retrying");
                 }
                 tokio::time::sleep(PAUSE).await;
             }
@@ -61,7 +61,7 @@ pub fn secret(file: Option<&Path>) -> Result<Option<JoinSecret>, ExitError> {
     let refused = |why: &dyn std::fmt::Display| {
         ExitError::refused(
             format!("cluster.join_token_file = \"{}\": {why}", path.display()),
-            "make another token: conclave operator members add NODE --token-out FILE",
+            "create a new token: conclave operator members add NODE --token-out FILE",
         )
     };
     let text = match fs::read_to_string(path) {
@@ -69,7 +69,7 @@ pub fn secret(file: Option<&Path>) -> Result<Option<JoinSecret>, ExitError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => {
             let problem = format!("cluster.join_token_file = \"{}\": {error}", path.display());
-            return Err(ExitError::refused(problem, "let the user that runs the node read it"));
+            return Err(ExitError::refused(problem, "make the file readable by the node's user"));
         }
     };
     let token = Token::parse(&text).map_err(|error| refused(&error))?;

@@ -70,7 +70,7 @@ pub fn run(config: &Arc<Config>) -> Result<u8, ExitError> {
 fn repaired(config: &Config, failure: ExitError) -> ExitError {
     if let Some((lost, what)) = &failure.lost {
         let why_not = repair::restart_for_repair(config, *lost, what);
-        tracing::error!(%why_not, "the node cannot repair this by itself");
+        tracing::error!(%why_not, "automatic repair is not possible");
     }
     failure
 }
@@ -170,7 +170,7 @@ async fn live(
     drop(api);
     tokio::select! {
         () = drain(workers, member.node(), &services) => {}
-        () = stop.asked() => tracing::warn!("second signal to stop: calls in flight are cut off"),
+        () = stop.asked() => tracing::warn!("second stop signal: aborting in-flight requests"),
     }
     let (end, journals_end) = oneshot::channel();
     std::thread::spawn(move || {
@@ -185,7 +185,7 @@ async fn live(
     let stopped = tokio::select! {
         stopped = last_writes => stopped,
         () = tokio::time::sleep(FINAL_WRITES_TIMEOUT) => {
-            tracing::warn!("the last writes took too long: the next start replays the log");
+            tracing::warn!("the final writes timed out; the next start will replay the log");
             Ok(())
         }
     };
@@ -196,7 +196,7 @@ async fn live(
             "start the node again",
         )),
         (Err(error), _) => Err(ExitError::fatal(
-            format!("the node could not make everything durable: {error}"),
+            format!("the node could not flush its data to disk: {error}"),
             "check the disk, then start the node again",
         )),
     }
@@ -238,13 +238,11 @@ fn watch(workers: &ApiWorkerPool, member: &RaftNode) -> std::io::Result<Option<W
 /// completed by a leader that is not about to stop.
 async fn drain(workers: ApiWorkerPool, member: &RaftNode, services: &Services) {
     if let Some(leader) = member.transfer_leadership_away(LEADERSHIP_TRANSFER_TIMEOUT).await {
-        tracing::info!(leader, "leadership handed on");
+        tracing::info!(leader, "leadership transferred");
     }
     workers.stop().await;
     if tokio::time::timeout(FINAL_USAGE_REPORT_TIMEOUT, services.report_uses()).await != Ok(true) {
-        tracing::warn!(
-            "the cluster could not be told of the last uses: they are missing in the counts"
-        );
+        tracing::warn!("cannot report the latest key usage; the usage counts will omit it");
     }
 }
 
@@ -387,7 +385,7 @@ fn refuse_without_members(config: &Config, directory: &DataDir) -> Result<(), Ex
     if is_new && !has_others {
         return Err(ExitError::usage(
             "missing field \"cluster.initial_members\": this node does not belong to a cluster \
-             yet; allowed: the members with which the cluster starts, \
+             yet; allowed: the cluster's initial members, \
              [{id = 1, peer = \"HOST:PORT\", api = \"HOST:PORT\"}, …]",
             "set cluster.initial_members, the same on all nodes; or cluster.join, to join a running cluster",
         ));
@@ -418,9 +416,9 @@ fn ready(config: &Config) {
 fn handle_fatal_error(config: &Config, reason: &str, lost: Option<DataLossKind>) {
     if let Some(lost) = lost {
         let why_not = repair::restart_for_repair(config, lost, reason);
-        tracing::error!(%why_not, "the node cannot repair this by itself: {LOST_NODE}");
+        tracing::error!(%why_not, "automatic repair is not possible: {LOST_NODE}");
     }
-    tracing::error!(reason, code = exit::FATAL, "the node ends");
+    tracing::error!(reason, code = exit::FATAL, "fatal error; the node is exiting");
     std::process::exit(exit::FATAL.into())
 }
 
@@ -434,7 +432,7 @@ fn storage(config: &Config, error: &MemberOpenError) -> ExitError {
         ),
         MemberOpenError::NewerCluster { .. } => ExitError::refused(
             format!("node.data_dir = {path}: {error}"),
-            "install a release that the other nodes run",
+            "install the release that the other nodes run",
         ),
         MemberOpenError::Io(_) => ExitError::refused(
             format!("node.data_dir = {path}: {error}"),
@@ -445,7 +443,7 @@ fn storage(config: &Config, error: &MemberOpenError) -> ExitError {
 
 fn cannot_run(error: &std::io::Error) -> ExitError {
     ExitError::refused(
-        format!("the system refuses a resource that the node needs: {error}"),
+        format!("cannot obtain a system resource: {error}"),
         "free memory, threads or file descriptors",
     )
 }

@@ -44,10 +44,11 @@ impl ReloadableConfig {
             match self.reload() {
                 Ok(()) => tracing::info!(
                     peer.refuse = ?self.refused.load(),
-                    "SIGHUP: certificate, authorities and peer.refuse were read again; other fields count from the next start"
+                    "SIGHUP: reloaded the certificate, CAs and peer.refuse; other settings require a restart"
                 ),
                 Err(errors) => {
-                    tracing::error!(%errors, "SIGHUP: the new files have errors; the node goes on with the old certificate, authorities and peer.refuse");
+                    tracing::error!(%errors, "SIGHUP: reload failed; keeping the previous \
+                     certificate, CAs and peer.refuse");
                 }
             }
             check.certificate();

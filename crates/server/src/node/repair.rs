@@ -49,7 +49,7 @@ pub fn restart_for_repair(config: &Config, lost: DataLossKind, reason: &str) -> 
     let others = config.cluster.initial_members.len() > 1 || config.cluster.join.is_some();
     if lost == DataLossKind::Word && !others {
         return io::Error::other(
-            "the configuration names no other node; if there is one, name it in cluster.join",
+            "no other node is configured; if one exists, set cluster.join to its address",
         );
     }
     if lost != DataLossKind::Trust
@@ -57,7 +57,7 @@ pub fn restart_for_repair(config: &Config, lost: DataLossKind, reason: &str) -> 
     {
         return error;
     }
-    tracing::error!(reason, "the node starts again");
+    tracing::error!(reason, "restarting the node to recover");
     let program = match std::env::current_exe() {
         Ok(program) => program,
         Err(error) => return error,
@@ -109,7 +109,7 @@ pub fn quarantine_damaged_files(data_dir: &Path) -> io::Result<Option<u64>> {
             fs::rename(&from, &to)?;
         }
     }
-    tracing::warn!(directory = %aside.display(), "the files were moved there; they are deleted when the node takes part again");
+    tracing::warn!(directory = %aside.display(), "files quarantined; they will be deleted once the node has rejoined");
     Ok(match lost {
         DataLossKind::Place(member) => Some(member),
         _ => None,
@@ -144,11 +144,11 @@ pub async fn clean_up(data_dir: &Path, member: &RaftNode) {
         let follows = report.role != NodeRole::Candidate && report.leader.is_some();
         if is_member && follows && report.applied_index > 0 {
             match remove(&aside) {
-                Ok(()) => tracing::info!(
-                    "the node takes part again; the files that were put aside are deleted"
-                ),
+                Ok(()) => {
+                    tracing::info!("the node has rejoined the cluster; quarantined files deleted")
+                }
                 Err(error) => {
-                    tracing::warn!(%error, "the files that were put aside cannot be deleted");
+                    tracing::warn!(%error, "cannot delete the quarantined files");
                     break;
                 }
             }

@@ -36,7 +36,7 @@ impl Entropy for SystemEntropy {
     #[expect(clippy::disallowed_methods)]
     fn fill(&self, buffer: &mut [u8]) {
         if let Err(error) = getrandom::fill(buffer) {
-            tracing::error!(%error, "the operating system provides no entropy; the process ends");
+            tracing::error!(%error, "cannot get entropy from the operating system; exiting");
             std::process::exit(crate::exit::FATAL.into());
         }
     }

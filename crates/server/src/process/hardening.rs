@@ -16,12 +16,12 @@ pub fn harden() {
         tracing::warn!(%error, "core dumps cannot be disabled; set LimitCORE=0");
     }
     if let Err(error) = set_dumpable_behavior(DumpableBehavior::NotDumpable) {
-        tracing::warn!(%error, "other processes of this user cannot be kept from tracing this one");
+        tracing::warn!(%error, "cannot block ptrace by this user's other processes");
     }
     lock_memory();
     let files = getrlimit(Resource::Nofile);
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files }) {
-        tracing::warn!(%error, "the limit of open files cannot be raised");
+        tracing::warn!(%error, "cannot raise the open file limit");
     }
 }
 
@@ -37,7 +37,7 @@ fn lock_memory() {
         false => Err(rustix::io::Errno::PERM),
     };
     if let Err(error) = locked {
-        tracing::warn!(%error, "keys may be swapped out; set LimitMEMLOCK=infinity or use no swap");
+        tracing::warn!(%error, "keys may be swapped out; set LimitMEMLOCK=infinity or disable swap");
     }
 }
 
@@ -46,7 +46,7 @@ fn lock_memory() {
 pub fn abort_on_panic() {
     std::panic::set_hook(Box::new(|panic| {
         let location = panic.location().map(ToString::to_string).unwrap_or_default();
-        tracing::error!(location, message = message(panic), "panic; the process ends");
+        tracing::error!(location, message = message(panic), "panic; aborting");
         std::process::abort()
     }));
 }
@@ -55,7 +55,11 @@ pub fn abort_on_panic() {
 pub fn exit_with_parent(parent: i32) -> std::io::Result<()> {
     set_parent_process_death_signal(Some(Signal::KILL))?;
     let is_there = getppid().map(Pid::as_raw_nonzero).is_some_and(|pid| pid.get() == parent);
-    if is_there { Ok(()) } else { Err(std::io::Error::other("the parent has already ended")) }
+    if is_there {
+        Ok(())
+    } else {
+        Err(std::io::Error::other("the parent process has already exited"))
+    }
 }
 
 fn message<'a>(panic: &'a PanicHookInfo<'_>) -> &'a str {

@@ -50,9 +50,9 @@ pub async fn report_status_changes(member: &RaftNode, told: impl Fn(&str)) {
 fn line(report: &NodeReport, quorum: bool) -> String {
     let seal = if report.sealed { "sealed" } else { "unsealed" };
     match (report.role, report.leader) {
-        (NodeRole::Leader, _) if quorum => format!("{seal}; leads"),
-        (_, Some(leader)) if quorum => format!("{seal}; follows node {leader}"),
-        _ => format!("{seal}; has no quorum"),
+        (NodeRole::Leader, _) if quorum => format!("{seal}; leader"),
+        (_, Some(leader)) if quorum => format!("{seal}; following node {leader}"),
+        _ => format!("{seal}; no quorum"),
     }
 }
 
@@ -64,12 +64,12 @@ mod tests {
     fn one_line_says_seal_and_leader() {
         let report = NodeReport { sealed: true, feature_level: Some(1), ..NodeReport::default() };
         let table = [
-            (NodeRole::Candidate, None, true, false, "sealed; has no quorum"),
-            (NodeRole::Follower, Some(2), false, false, "unsealed; has no quorum"),
-            (NodeRole::Leader, Some(1), false, false, "unsealed; has no quorum"),
-            (NodeRole::Follower, Some(2), true, true, "sealed; follows node 2"),
-            (NodeRole::Learner, Some(3), false, true, "unsealed; follows node 3"),
-            (NodeRole::Leader, Some(1), false, true, "unsealed; leads"),
+            (NodeRole::Candidate, None, true, false, "sealed; no quorum"),
+            (NodeRole::Follower, Some(2), false, false, "unsealed; no quorum"),
+            (NodeRole::Leader, Some(1), false, false, "unsealed; no quorum"),
+            (NodeRole::Follower, Some(2), true, true, "sealed; following node 2"),
+            (NodeRole::Learner, Some(3), false, true, "unsealed; following node 3"),
+            (NodeRole::Leader, Some(1), false, true, "unsealed; leader"),
         ];
         for (role, leader, sealed, quorum, expected) in table {
             let report = NodeReport { role, leader, sealed, ..report.clone() };

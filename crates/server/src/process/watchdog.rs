@@ -52,12 +52,15 @@ impl WatchdogProbe {
         let turned = match timeout(patience, &mut turn).await {
             Ok(turned) => turned,
             Err(_) => {
-                tracing::error!(part = self.name, "hangs: no signs of life until it recovers");
+                tracing::error!(
+                    part = self.name,
+                    "component is unresponsive; watchdog pings paused"
+                );
                 turn.await
             }
         };
         if !turned {
-            tracing::error!(part = self.name, "has ended: no more signs of life");
+            tracing::error!(part = self.name, "component has exited; watchdog pings stopped");
             std::future::pending().await
         }
     }

@@ -5,6 +5,7 @@ mod summary;
 
 use crate::node::data_dir::new_cluster_marker::{READY, RESTORE_MARKER_FILE, UNFINISHED};
 use crate::node::repair;
+use crate::plural::counted;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, Write};
 use std::os::unix::fs::FileExt;
@@ -150,9 +151,9 @@ impl OpenedBackup {
     fn dropped(&self) -> Option<String> {
         (self.dropped_bytes > 0).then(|| {
             format!(
-                "the last {} bytes of the backup are an incomplete write and were dropped; its last signed change is \
-                 log index {}, of {}",
-                self.dropped_bytes,
+                "dropped an incomplete write ({}) at the end of the backup; the last signed \
+                 change is log index {}, written {}",
+                counted(self.dropped_bytes, "byte"),
                 self.header.index,
                 time(self.header.at_ms)
             )
@@ -169,7 +170,7 @@ impl OpenedBackup {
         });
         match belongs && self.snapshot.digest() == Some(self.header.digest) {
             true => Ok(()),
-            false => Err(damaged(&name, &"the state in it is not the one that was signed")),
+            false => Err(damaged(&name, &"the backup's contents do not match its signature")),
         }
     }
 
@@ -193,8 +194,8 @@ impl OpenedBackup {
         let BackupHeader { cluster, cluster_name, node, at_ms, index, .. } = &self.header;
         let BackupHeader { epoch, shares, threshold, .. } = &self.header;
         format!(
-            "cluster {cluster_name} ({cluster}) as of {}, log index {index}, made by node {node}\n\
-             opens with {threshold} of {shares} shares of epoch {epoch}\n{}",
+            "cluster {cluster_name} ({cluster}) as of {}, log index {index}, written by node {node}\n\
+             unsealing requires {threshold} of {shares} shares of epoch {epoch}\n{}",
             time(*at_ms),
             self.dropped().map(|note| note + "\n").unwrap_or_default()
         )
@@ -232,10 +233,11 @@ pub(crate) fn verify(path: &Path) -> OfflineResult {
     json["entries_since"] = backup.entries.into();
     let since = match backup.entries {
         0 => String::new(),
-        entries => format!(" when it was begun, and {entries} log entries since"),
+        1 => " in the snapshot, followed by 1 log entry".to_owned(),
+        entries => format!(" in the snapshot, followed by {entries} log entries"),
     };
-    let good = if backup.dropped_bytes > 0 { "every other byte" } else { "every byte" };
-    let text = format!("{}{good} is good: {keys} keys{since}\n", backup.text());
+    let good = if backup.dropped_bytes > 0 { "otherwise intact" } else { "intact" };
+    let text = format!("{}Backup {good}: {}{since}.\n", backup.text(), counted(keys, "key"));
     Ok((json!({"ok": true, "backup": json}), text))
 }
 
@@ -255,7 +257,7 @@ pub(crate) async fn restore(
         clear(data_dir);
     } else if is_used {
         let message = format!("{} is not empty", data_dir.display());
-        let next = "give another directory; a restore never replaces anything";
+        let next = "choose a new or empty directory; a restore never overwrites data";
         return Err(Error::new(Reason::LocalFile, message, next));
     }
     let name = path.display().to_string();
@@ -311,12 +313,12 @@ async fn build(
         json!({"backup": backup.json(), "data_dir": disk.root(), "log_index": begun.index});
     summary.add_to(&mut json);
     let text = format!(
-        "{} holds the cluster as of {}.\n{}\
-         Next: start the node, unseal it with {} shares, and let other nodes join it.\n",
+        "Restored the cluster to {} as of {}.\n{}\
+         Next: start the node, unseal it with {}, then join the other nodes to it.\n",
         disk.root().display(),
         time(backup.header.at_ms),
         summary.text(),
-        backup.header.threshold,
+        counted(backup.header.threshold.into(), "share"),
     );
     Ok((json, text))
 }
@@ -347,12 +349,13 @@ fn read_ledgers(paths: &[PathBuf], cluster: Uuid) -> Result<(LedgerSet, Vec<Stri
         let name = path.display();
         let file = fs::read(path).map_err(|error| unusable(&name, &error))?;
         let dropped = ledgers.read(&file, cluster).map_err(|error| {
-            let next = "give the file `ledger` of another old node";
+            let next = "use the `ledger` file of another node of the old cluster";
             Error::new(Reason::LocalFile, format!("{name}: {error}"), next)
         })?;
         if dropped > 0 {
             notes.push(format!(
-                "the last {dropped} bytes of {name} are incomplete and were dropped"
+                "dropped an incomplete write ({}) at the end of {name}",
+                counted(dropped as u64, "byte")
             ));
         }
     }
@@ -368,17 +371,19 @@ fn unknown(
 ) -> Result<LedgerGapPolicy, Error> {
     let until_ms = header.at_ms.max(ledgers.until_ms());
     let until = time(until_ms);
-    let accept = format!("--accept-ledger-as-of {until} brings all keys back Disabled");
+    let accept = format!("pass --accept-ledger-as-of {until} to restore all keys as Disabled");
     match accepted_s {
         None if has_no_ledger => {
             let message =
-                format!("without a ledger, nothing is known of revocations after {until}");
-            let next = format!("give the file `ledger` of an old node: --ledger FILE; or {accept}");
+                format!("without a revocation ledger, revocations after {until} are unknown");
+            let next = format!("pass an old node's `ledger` file with --ledger FILE, or {accept}");
             Err(Error::new(Reason::InvalidArgument, message, next))
         }
         None => Ok(LedgerGapPolicy::Unchanged),
         Some(accepted_s) if accepted_s > i64::try_from(until_ms / 1_000).unwrap_or(i64::MAX) => {
-            let message = format!("it is known only until {until} what happened to keys");
+            let message = format!(
+                "--accept-ledger-as-of is too late: key states are known only until {until}"
+            );
             Err(Error::new(Reason::InvalidArgument, message, accept))
         }
         Some(_) => Ok(LedgerGapPolicy::DisableKeys),
@@ -399,7 +404,7 @@ pub(crate) async fn survey(
     ledgers: &[PathBuf],
 ) -> Result<((Value, String), QuorumRecoveryInputs), Error> {
     if !data_dir.exists() {
-        return Err(unusable(&data_dir.display(), &"there is no such directory"));
+        return Err(unusable(&data_dir.display(), &"the directory does not exist"));
     }
     if let Some((problem, next)) = data_dir::needs_migration(data_dir) {
         return Err(Error::new(Reason::LocalFile, problem, next));
@@ -412,18 +417,19 @@ pub(crate) async fn survey(
         files.newest().await.map_err(|error| unusable(&data_dir.display(), &error))?;
     let (ledgers, notes) = read_ledgers(ledgers, identity.cluster_id.unwrap_or_default())?;
     let keys = match ledgers.reach(newest_ms) {
-        false => "All keys come back Disabled, since the last change of any of them may be among what is lost. If you \
-                  have a current ledger of another node, answer no and add --ledger FILE."
+        false => "All keys will be Disabled, because any key's latest change may be lost. If you \
+         have a current ledger of another node, answer no and add --ledger FILE."
             .to_owned(),
         true => format!(
-            "Revocations and protections that the ledgers know, until {}, still hold. Other keys stay Enabled, even if \
-             the other nodes disabled them later. This node's own ledger knows no more than its log.",
+            "Revocations and protections recorded in the ledgers until {} will be kept. Other \
+             keys will stay Enabled, even if the other nodes disabled them later. This node's own \
+             ledger is no newer than its log.",
             time(ledgers.until_ms())
         ),
     };
     let text = format!(
-        "Node {} has the log up to index {index} of term {term}, written {}. What the other nodes had after that is lost, and their data \
-         directories are useless from now on. {keys}",
+        "Node {} has the log up to index {index} of term {term}, written {}. Later changes on the \
+         other nodes will be lost, and their data directories will become unusable. {keys}",
         identity.node_id,
         time(newest_ms)
     );
@@ -453,8 +459,8 @@ pub(crate) async fn recover(data_dir: &Path, paths: &[PathBuf]) -> OfflineResult
     let summary = RestoreSummary { report, state_ms: newest_ms, now_ms, disables_keys, notes };
     summary.add_to(&mut json);
     let text = format!(
-        "The log ended at index {}, of {}.\n{}\
-         Next: start the node, unseal it, and let other nodes join it.\n",
+        "Recovered the log up to index {}, written {}.\n{}\
+         Next: start the node, unseal it, then join the other nodes to it.\n",
         json["log_index"],
         time(newest_ms),
         summary.text()
@@ -513,7 +519,7 @@ fn write_mark(disk: &FsDisk, mark: &[u8]) -> Result<(), Error> {
 }
 
 fn unusable(what: &dyn std::fmt::Display, why: &dyn std::fmt::Display) -> Error {
-    let next = "check the path, its permissions and the space left";
+    let next = "check the path, its permissions and free disk space";
     Error::new(Reason::LocalFile, format!("{what} cannot be used: {why}"), next)
 }
 

@@ -74,7 +74,7 @@ impl RevocationLogObserver {
                 next = files.recv_timeout(SYNC_DELAY).ok();
                 is_unsynced.store(false, Ordering::Release);
                 if let Err(error) = file.sync() {
-                    tracing::error!(%error, "the ledger cannot be made durable");
+                    tracing::error!(%error, "cannot sync the revocation ledger");
                 }
                 next = next.or_else(|| files.recv().ok());
             }
@@ -101,7 +101,7 @@ impl RevocationLogObserver {
         let Some(open) = ledger.as_mut() else { return };
         let line = open.writer.mark(until_ms);
         if let Err(error) = self.append(open, &line, true) {
-            tracing::error!(%error, "the ledger cannot be written");
+            tracing::error!(%error, "cannot write the revocation ledger");
             *ledger = None;
         }
     }
@@ -123,7 +123,7 @@ impl RevocationLogObserver {
             (None, _) => RevocationLogFile::open(&*self.disk, cluster, records, index),
         };
         *ledger = updated.unwrap_or_else(|error| {
-            tracing::error!(%error, "the ledger cannot be written; the node tries again with the next change");
+            tracing::error!(%error, "cannot write the revocation ledger; will retry at the next change");
             None
         });
     }

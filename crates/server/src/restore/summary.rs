@@ -6,6 +6,7 @@ use conclave_core::restore::command_rules::ReappliedChange;
 use serde_json::{Map, Value, json};
 
 use super::time;
+use crate::plural::counted;
 
 /// The maximum number of key ids in the text output. The JSON output lists all of them.
 const MAX_IDS_SHOWN: usize = 10;
@@ -54,18 +55,19 @@ impl RestoreSummary<'_> {
             self.report;
         let mut lines = vec![self.missing()];
         if !self.report.reapplied.is_empty() {
-            lines.push("Later changes that still hold, according to the ledger:".to_owned());
+            lines.push("Later changes reapplied from the revocation ledger:".to_owned());
             let reapplied = self.report.reapplied.iter();
             lines.extend(reapplied.map(|(what, count)| format!("  {}: {count}", what.text())));
         }
         lines.push(format!(
-            "Keys that stay purged: {purged}; keys that came back Disabled: {disabled}; approval requests that are \
-             void: {void_requests}."
+            "Keys that stay purged: {purged}; keys restored as Disabled: {disabled}; approval \
+             requests voided: {void_requests}."
         ));
         if held_keys + held_instances > 0 {
             lines.push(format!(
-                "Destroyed keys: {held_keys}; closed instances: {held_instances}. No timer erases or purges them until \
-                 an Administrator runs `conclave operator confirm-restore`."
+                "Destroyed keys: {held_keys}; closed instances: {held_instances}. They will not be \
+                 erased or purged automatically until an Administrator runs \
+                 `conclave operator confirm-restore`."
             ));
         }
         lines.extend(self.knowledge());
@@ -83,11 +85,11 @@ impl RestoreSummary<'_> {
 
     fn missing(&self) -> String {
         let count = match self.report.missing_keys {
-            Some(count) => format!(" The ledger knows of {count} such keys."),
+            Some(count) => format!(" Missing keys according to the ledger: {count}."),
             None => String::new(),
         };
         format!(
-            "Keys made after {} are not in it, nor are later key versions, principals, tokens and roles.{count}",
+            "Keys, key versions, principals, tokens and roles created after {} are not included.{count}",
             time(self.state_ms)
         )
     }
@@ -95,16 +97,16 @@ impl RestoreSummary<'_> {
     fn knowledge(&self) -> Vec<String> {
         let (all, keys) = (time(self.all_until_ms()), time(self.keys_until_ms()));
         let mut lines = vec![format!(
-            "Revocations and protections are known until {all}. Any later ones cannot be known: if the old cluster ran \
-             longer, repeat them."
+            "Revocations and protections are known until {all}. If the old cluster ran longer, reapply any later ones."
         )];
         if keys != all {
             lines.push(format!(
-                "A ledger of an earlier release adds only which keys were disabled or purged, known until {keys}."
+                "A ledger from an earlier release records only disabled and purged keys; those are known until {keys}."
             ));
         }
         if self.disables_keys {
-            let line = "All keys are Disabled, because any of them may have been disabled later. Enable those in use.";
+            let line = "All keys are Disabled, because any of them may have been disabled later. \
+             Enable the keys that you still use.";
             lines.push(line.to_owned());
         }
         lines
@@ -116,29 +118,28 @@ impl RestoreSummary<'_> {
             let ids = report.enabled.iter().take(MAX_IDS_SHOWN).map(ToString::to_string);
             let more = if report.enabled.len() > MAX_IDS_SHOWN { ", …" } else { "" };
             warnings.push(format!(
-                "{} keys are Enabled only because the ledger, which is not signed, says that they were enabled after \
-                 {}: {}{more}",
-                report.enabled.len(),
+                "{} restored as Enabled only because the unsigned ledger shows an enable operation after {}: {}{more}",
+                counted(report.enabled.len() as u64, "key"),
                 time(self.state_ms),
                 ids.collect::<Vec<_>>().join(", "),
             ));
         }
         if report.was_rekeyed {
-            let warning = "the shares or the wrapping key were replaced later, and the old ones are valid again; repeat \
-                           `conclave operator rekey` or `conclave operator rotate-wrapping-key`";
+            let warning = "the shares or the wrapping key were replaced later, and the old ones \
+             are valid again; rerun `conclave operator rekey` or `conclave operator rotate-wrapping-key`";
             warnings.push(warning.to_owned());
         }
         if report.has_unsatisfiable_policy {
-            let warning = "an approval policy has too few approvers in the restored cluster; after the unseal, see \
-                           `conclave policy list`; custodians can recover the requests that wait for it";
+            let warning = "an approval policy has too few approvers in the restored cluster; \
+             after unsealing, see `conclave policy list`; custodians can recover the requests that it blocks";
             warnings.push(warning.to_owned());
         }
-        let recover = "after the unseal, custodians appoint one with `conclave operator recover start --admin`";
+        let recover = "after unsealing, custodians can appoint one with `conclave operator recover start --admin`";
         if report.administrator_until_ms <= self.now_ms {
             warnings.push(format!("no Administrator has a valid credential; {recover}"));
         } else if report.reapplied.contains_key(&ReappliedChange::Tokens) {
             warnings.push(format!(
-                "a token that was created or renewed after {} does not work; if no Administrator can sign in, {recover}",
+                "tokens created or renewed after {} will not work; if no Administrator can sign in, {recover}",
                 time(self.state_ms)
             ));
         }

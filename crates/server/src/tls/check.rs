@@ -61,7 +61,7 @@ pub fn certified_key(
         refused(
             "tls.key",
             &config.tls.key,
-            &format!("it does not belong to the certificate in tls.cert ({error})"),
+            &format!("the key does not match the certificate in tls.cert ({error})"),
             "the private key of that certificate",
         )
     })
@@ -77,7 +77,7 @@ fn name(config: &Config, leaf: &CertificateDer<'_>) -> Result<(), ConfigErrors> 
     let error = |problem: &str| refused("tls.cert", &config.tls.cert, problem, &allowed);
     match san::cert_name(leaf) {
         Ok(found) if found == expected => Ok(()),
-        Ok(found) => Err(error(&format!("the certificate is that of {found}"))),
+        Ok(found) => Err(error(&format!("the certificate was issued to {found}"))),
         Err(problem) => Err(error(&problem.to_string())),
     }
 }
@@ -107,14 +107,16 @@ fn issuer(config: &Config, error: &dyn std::fmt::Display) -> ConfigErrors {
         "tls.cert",
         &config.tls.cert,
         &format!("the certificate cannot be verified: {error}"),
-        &format!("one issued by the authority in tls.ca ({ca}), for servers and clients"),
+        &format!(
+            "a certificate issued by the CA in tls.ca ({ca}) for server and client authentication"
+        ),
     )
 }
 
 fn refused(field: &str, path: &Path, problem: &str, allowed: &str) -> ConfigErrors {
     ConfigErrors::one(
         format!("{field}: {}: {problem}; allowed: {allowed}", path.display()),
-        format!("correct {field}; `conclave pki issue` makes a node's certificate and key"),
+        format!("correct {field}; `conclave pki issue` creates a node's certificate and key"),
     )
 }
 
@@ -129,8 +131,8 @@ fn warn_if_clients_will_refuse(config: &Config, certificate: &ParsedCertificate<
         if named.is_err() {
             tracing::warn!(
                 host,
-                "the certificate in tls.cert does not name this advertised host: clients that \
-                 connect there will refuse it; issue one with --host"
+                "the certificate in tls.cert does not cover this advertised host, so clients will \
+                 reject it; issue a new one with --host"
             );
         }
     }

@@ -155,7 +155,7 @@ fn protocols(names: &[&[u8]]) -> Vec<Vec<u8>> {
 fn unusable(error: impl std::fmt::Display) -> ConfigErrors {
     ConfigErrors::one(
         format!("TLS cannot be set up: {error}"),
-        "check tls.ca, tls.cert and tls.key; `conclave pki` makes files that fit",
+        "check tls.ca, tls.cert and tls.key; `conclave pki` creates suitable files",
     )
 }
 

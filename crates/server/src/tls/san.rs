@@ -8,16 +8,16 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SanError {
     /// The data is not an X.509 certificate.
-    #[error("it is not an X.509 certificate")]
+    #[error("not an X.509 certificate")]
     NotACertificate,
     /// The certificate has no `conclave://` SAN, or more than one.
     #[error(
-        "it has {0} names of the form `URI:conclave://…` among its subject alternative names instead of one"
+        "the certificate must have exactly one `URI:conclave://…` subject alternative name, but has {0}"
     )]
     Count(usize),
     /// The `conclave://` SAN does not have the form of a node, operator or principal name.
     #[error(
-        "its name `{0}` is none of `conclave://CLUSTER/node/N`, `…/operator/NAME`, `…/principal/NAME`"
+        "the certificate's name `{0}` must be `conclave://CLUSTER/node/N`, `…/operator/NAME` or `…/principal/NAME`"
     )]
     Form(String),
 }

@@ -154,7 +154,7 @@ fn a_long_chain_is_refused_unread() {
     assert!(verify(3).is_ok());
     let garbage = vec![CertificateDer::from(vec![0]); 4];
     let refused = verifier.verify_client_cert(&own, &garbage, now).unwrap_err();
-    assert!(refused.to_string().contains("4 certificates between"), "{refused}");
+    assert!(refused.to_string().contains("4 intermediate certificates"), "{refused}");
 }
 
 /// The first reload trusts both CAs, and the second only the new one.
@@ -215,7 +215,7 @@ fn a_new_certificate_is_shown_after_a_reload_and_a_bad_one_is_not() {
         tls.reload(&files.config, &FixedTestClock(NOW_MS)).map_err(|errors| errors.to_string())
     };
     let refused = issue("conclave://prod/node/2", &ca).unwrap_err();
-    assert_says(&refused, &["tls.cert", "that of conclave://prod/node/2"]);
+    assert_says(&refused, &["tls.cert", "issued to conclave://prod/node/2"]);
     assert_says(&issue("conclave://prod/node/3", &authority("x")).unwrap_err(), &["verified"]);
     assert_eq!(tls.shown.get().cert, first.cert);
     issue("conclave://prod/node/3", &ca).unwrap();
@@ -229,12 +229,15 @@ fn the_certificate_names_this_node_of_this_cluster() {
     let refused = |uris: &[&str]| TestTlsFiles::new(&ca, &ca, node(uris)).refusal();
     let allowed = "allowed: URI:conclave://prod/node/3 (cluster.name = \"prod\", node.id = 3)";
     let table: [(&[&str], &str); 6] = [
-        (&["conclave://prod/node/2"], "that of conclave://prod/node/2"),
-        (&["conclave://test/node/3"], "that of conclave://test/node/3"),
-        (&["conclave://prod/principal/alice"], "that of conclave://prod/principal/alice"),
-        (&[], "it has 0 names of the form"),
-        (&["conclave://prod/node/3", "conclave://prod/node/2"], "it has 2 names of the form"),
-        (&["conclave://prod/node/03"], "its name `conclave://prod/node/03` is none of"),
+        (&["conclave://prod/node/2"], "issued to conclave://prod/node/2"),
+        (&["conclave://test/node/3"], "issued to conclave://test/node/3"),
+        (&["conclave://prod/principal/alice"], "issued to conclave://prod/principal/alice"),
+        (&[], "subject alternative name, but has 0"),
+        (
+            &["conclave://prod/node/3", "conclave://prod/node/2"],
+            "subject alternative name, but has 2",
+        ),
+        (&["conclave://prod/node/03"], "name `conclave://prod/node/03` must be"),
     ];
     for (uris, problem) in table {
         assert_says(&refused(uris), &["error: tls.cert: ", problem, allowed, "next: "]);
@@ -256,7 +259,7 @@ fn the_certificate_is_valid_now() {
 fn the_certificate_was_issued_by_the_authority_for_both_directions() {
     let ca = authority("ca");
     let other = TestTlsFiles::new(&ca, &authority("other"), node(&["conclave://prod/node/3"]));
-    assert_says(&other.refusal(), &["cannot be verified", "issued by the authority in tls.ca"]);
+    assert_says(&other.refusal(), &["cannot be verified", "issued by the CA in tls.ca"]);
     for usage in [ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth] {
         let mut params = node(&["conclave://prod/node/3"]);
         params.extended_key_usages = vec![usage];
@@ -271,7 +274,7 @@ fn the_key_belongs_to_the_certificate_and_to_its_owner_alone() {
     let parts = ["tls.key", "mode 0640 lets other users in; allowed: 0600", "next: chmod 600 '"];
     assert_says(&files.refusal(), &parts);
     private(&files.path("node.key"), &KeyPair::generate().unwrap().serialize_pem());
-    assert_says(&files.refusal(), &["tls.key", "does not belong to the certificate"]);
+    assert_says(&files.refusal(), &["tls.key", "does not match the certificate"]);
     private(&files.path("node.key"), "no key");
     assert_says(&files.refusal(), &["tls.key", "allowed: one private key in PEM"]);
 }

@@ -96,7 +96,7 @@ impl ClientCertVerifier for InboundCertVerifier {
     ) -> Result<ClientCertVerified, Error> {
         if between.len() > MAX_INTERMEDIATES {
             return Err(Error::General(format!(
-                "{} certificates between that of the client and the authority; at most {MAX_INTERMEDIATES}",
+                "the client's chain has {} intermediate certificates; the limit is {MAX_INTERMEDIATES}",
                 between.len()
             )));
         }

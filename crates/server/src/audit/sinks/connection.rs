@@ -102,13 +102,16 @@ impl AuditSinkConnection {
             let token = std::fs::read_to_string(file)
                 .map_err(|error| format!("{}: {error}", file.display()))?;
             let token = HeaderValue::try_from(format!("Bearer {}", token.trim()));
-            let mut token = token.map_err(|_| format!("{}: no token", file.display()))?;
+            let mut token = token.map_err(|_| format!("{}: invalid token", file.display()))?;
             token.set_sensitive(true);
             request.headers_mut().insert(AUTHORIZATION, token);
         }
         let answer = client.request(request).await.map_err(|error| with_causes(&error))?;
         let status = answer.status();
-        status.is_success().then_some(()).ok_or_else(|| format!("it answers {status}"))
+        status
+            .is_success()
+            .then_some(())
+            .ok_or_else(|| format!("the server returned HTTP {status}"))
     }
 }
 

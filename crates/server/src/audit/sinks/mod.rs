@@ -100,9 +100,9 @@ impl AuditSinks {
                 true => alarms.clear(AlarmKind::SinkStuck),
                 false => alarms.raise(
                     AlarmKind::SinkStuck,
-                    format!("the node cannot send its audit records to {}", stuck.join("; to ")),
-                    "put that place right: the node goes on by itself where it has stopped. Records of uses that have to make \
-                     room meanwhile are lost there",
+                    format!("the node cannot send audit records to sink {}", stuck.join("; sink ")),
+                    "fix the sink; the node will resume where it stopped. The sink will miss any \
+                     use records that audit.keep_mib evicts before then",
                     SystemClock.wall_ms(),
                 ),
             }
@@ -136,7 +136,7 @@ impl AuditSinkWorker {
                     records.is_empty()
                 }
                 Err(error) => {
-                    self.wait(Some(&format!("its records cannot be read: {error}")));
+                    self.wait(Some(&format!("cannot read the local audit log: {error}")));
                     true
                 }
             };
@@ -194,16 +194,16 @@ impl AuditSinkWorker {
             .map(|record| record_json(&self.services.audit_record(record)).to_string())
             .collect();
         let mut pause = SINK_POLL_INTERVAL;
-        self.wait(Some("it does not answer"));
+        self.wait(Some("no response"));
         loop {
             let sent = timeout(SINK_SEND_TIMEOUT, connection.send(&lines)).await;
             let why = match sent {
                 Ok(Ok(())) => break,
                 Ok(Err(why)) => why,
-                Err(_) => "it does not answer".to_owned(),
+                Err(_) => "no response".to_owned(),
             };
             if pause == SINK_POLL_INTERVAL {
-                tracing::warn!(sink = self.sink.name, why, "audit records cannot be sent");
+                tracing::warn!(sink = self.sink.name, why, "cannot send audit records to the sink");
             }
             self.wait(Some(&why));
             connection.close();
@@ -228,7 +228,7 @@ impl AuditSinkWorker {
         let written =
             write_small_file_atomically(&*self.files.disk, &self.file(), &codec::encode(mark));
         if let Err(error) = written {
-            tracing::warn!(sink = self.sink.name, %error, "how far a sink has come cannot be noted");
+            tracing::warn!(sink = self.sink.name, %error, "cannot save the sink's position");
         }
     }
 

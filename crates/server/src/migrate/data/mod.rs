@@ -6,6 +6,7 @@
 mod format1;
 mod staging;
 
+use crate::plural::counted;
 use crate::restore;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -43,7 +44,7 @@ pub async fn run(
     };
     let thread = std::thread::Builder::new().name("migrate".to_owned());
     thread.spawn(work).map_err(|error| failed(&error))?;
-    result.await.map_err(|_| failed(&"its thread has ended"))?
+    result.await.map_err(|_| failed(&"the migration thread exited unexpectedly"))?
 }
 
 async fn migrate(
@@ -86,10 +87,11 @@ async fn migrate(
     json["epoch"] = seal.epoch.into();
     json["threshold"] = seal.threshold.into();
     text.push_str(&format!(
-        "{} holds the cluster, with {keys} keys. Changes that only another node has are not in it.\n\
-         Next: start node {node_id} on it, unseal it with {} shares, and let the other nodes join it.\n",
+        "Migrated the cluster to {} ({}). Changes that exist only on other nodes are not included.\n\
+         Next: start node {node_id} on this directory, unseal it with {}, then join the other nodes to it.\n",
         target.display(),
-        seal.threshold,
+        counted(keys, "key"),
+        counted(seal.threshold.into(), "share"),
     ));
     Ok((json, text))
 }
@@ -112,7 +114,7 @@ fn describe(old: &Format1Directory) -> (Value, String) {
         old.identity.node_id, old.identity.cluster_name, last.term, last.index, old.log.unapplied,
     );
     if old.has_incomplete_write {
-        text.push_str("The last write to its log is incomplete and is not included.\n");
+        text.push_str("The last write to the node's log is incomplete and is not included.\n");
     }
     (json, text)
 }

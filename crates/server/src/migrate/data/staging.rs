@@ -32,12 +32,12 @@ pub fn resolve_target(path: &Path, source: &Path) -> Result<PathBuf, Error> {
     let target = if path.exists() {
         let target = path.canonicalize().map_err(failed)?;
         if fs::read_dir(&target).map_err(failed)?.next().is_some() {
-            let next = "give another directory; a migration never replaces anything";
+            let next = "choose a new or empty directory; a migration never overwrites data";
             return Err(refused("is not empty", next));
         }
         let device = |path: &Path| fs::metadata(path).map(|it| it.dev()).map_err(failed);
         if device(&target)? != device(parent_of(&target))? {
-            return Err(refused("is a mount point", "give a directory inside it"));
+            return Err(refused("is a mount point", "choose a subdirectory of the mount point"));
         }
         target
     } else {
@@ -47,7 +47,10 @@ pub fn resolve_target(path: &Path, source: &Path) -> Result<PathBuf, Error> {
     if let Ok(source) = source.canonicalize()
         && (target.starts_with(&source) || source.starts_with(staging_path(&target)))
     {
-        return Err(refused("overlaps the old directory", "give a directory outside of it"));
+        return Err(refused(
+            "overlaps the old directory",
+            "choose a directory outside the old one",
+        ));
     }
     Ok(target)
 }
@@ -72,7 +75,7 @@ impl StagingDirectory {
             OpenError::Locked { holder, .. } => Error::new(
                 Reason::LocalFile,
                 format!("another migration{holder} is creating {}", target.display()),
-                "wait until it has finished",
+                "wait for that migration to finish",
             ),
             error => cannot_write(target, &error),
         };

@@ -91,13 +91,16 @@ impl DataDir {
         let lock = DirectoryLock::acquire(path).map_err(|error| ExitError::data_dir(&error))?;
         let not_repaired = |error| {
             let problem =
-                format!("{}: what is damaged cannot be put aside: {error}", path.display());
+                format!("{}: cannot quarantine the damaged files: {error}", path.display());
             ExitError::refused(problem, "check the disk")
         };
         let kept_id = repair::quarantine_damaged_files(path).map_err(not_repaired)?;
         let is_forced_new = new_cluster_marker::starts_new_cluster(&disk).map_err(|error| {
             let problem = format!("{}: the directory is not ready: {error}", path.display());
-            ExitError::refused(problem, "run that command again, or use another directory")
+            ExitError::refused(
+                problem,
+                "run the interrupted command again, or use another directory",
+            )
         })?;
         let directory = DataDirOpener { config, disk: Arc::new(disk), is_forced_new };
         let identity = directory.identity(entropy, kept_id)?;
@@ -227,7 +230,7 @@ impl DataDirOpener<'_> {
             .map_err(|what| self.damaged(&format!("{IDENTITY_FILE} is damaged: {what}")))?;
         if identity.format != FORMAT {
             let next = match identity.format > FORMAT {
-                true => "start the release that wrote it".to_owned(),
+                true => "run the release that wrote this directory".to_owned(),
                 false => migration_advice(&self.config.node.data_dir),
             };
             let written = format!("written in format {}", identity.format);
@@ -240,14 +243,14 @@ impl DataDirOpener<'_> {
         let (cluster, node) = (&self.config.cluster.name, self.config.node.id);
         if identity.cluster_name != *cluster {
             return Err(self.refused(
-                &format!("it belongs to cluster \"{}\"", identity.cluster_name),
+                &format!("the directory belongs to cluster \"{}\"", identity.cluster_name),
                 &format!("a directory of cluster \"{cluster}\" (cluster.name), or an empty one"),
                 "correct node.data_dir or cluster.name",
             ));
         }
         if identity.node_id != node {
             return Err(self.refused(
-                &format!("it belongs to node {}", identity.node_id),
+                &format!("the directory belongs to node {}", identity.node_id),
                 &format!("a directory of node {node} (node.id), or an empty one"),
                 "correct node.data_dir or node.id",
             ));
@@ -265,13 +268,13 @@ impl DataDirOpener<'_> {
     }
 
     fn damaged(&self, problem: &str) -> ExitError {
-        let next = format!("put the file back; if it is lost, {LOST_NODE}");
-        let refused = self.refused(problem, "the file as the node wrote it", &next);
+        let next = format!("restore the file; if it is lost, {LOST_NODE}");
+        let refused = self.refused(problem, "the original, unmodified file", &next);
         refused.with_lost(DataLossKind::Word, problem.to_owned())
     }
 
     fn incomplete(&self, file: &str) -> ExitError {
-        self.damaged(&format!("{file} is missing, while other files are there"))
+        self.damaged(&format!("{file} is missing from a non-empty data directory"))
     }
 
     fn refused(&self, problem: &str, allowed: &str, next: &str) -> ExitError {
@@ -319,7 +322,7 @@ pub fn create_identity(
 fn parse(bytes: &[u8]) -> Result<DataDirIdentity, String> {
     let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
     if !has_valid_checksum(text) {
-        return Err("its check does not match".to_owned());
+        return Err("checksum mismatch".to_owned());
     }
     serde_json::from_str(text).map_err(|error| error.to_string())
 }
@@ -331,7 +334,7 @@ fn parse(bytes: &[u8]) -> Result<DataDirIdentity, String> {
 pub fn read_identity(disk: &dyn Disk) -> std::io::Result<DataDirIdentity> {
     let bytes = read_small_file(disk, IDENTITY_FILE)?;
     let bytes =
-        bytes.ok_or_else(|| std::io::Error::other(format!("there is no {IDENTITY_FILE}")))?;
+        bytes.ok_or_else(|| std::io::Error::other(format!("{IDENTITY_FILE} does not exist")))?;
     parse(&bytes)
         .map_err(|what| std::io::Error::other(format!("{IDENTITY_FILE} is damaged: {what}")))
 }

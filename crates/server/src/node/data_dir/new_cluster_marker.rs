@@ -18,9 +18,7 @@ pub fn starts_new_cluster(disk: &dyn Disk) -> io::Result<bool> {
     match read_small_file(disk, RESTORE_MARKER_FILE)? {
         None => Ok(false),
         Some(mark) if mark == READY => Ok(true),
-        Some(_) => {
-            Err(io::Error::other("a restore, or recover-quorum, was interrupted: run it again"))
-        }
+        Some(_) => Err(io::Error::other("a restore or recover-quorum was interrupted")),
     }
 }
 

@@ -90,14 +90,13 @@ fn a_directory_of_another_node_or_cluster_is_refused_and_left_alone() {
     let before = fs::read(path.join("node.json")).unwrap();
     let node = refusal(DataDir::open(&config(&path, "prod", 2), &SystemEntropy));
     assert!(
-        node.contains("it belongs to node 1; allowed: a directory of node 2 (node.id)"),
+        node.contains("the directory belongs to node 1; allowed: a directory of node 2 (node.id)"),
         "{node}"
     );
     let cluster = refusal(DataDir::open(&config(&path, "test", 1), &SystemEntropy));
-    assert!(
-        cluster
-            .contains("it belongs to cluster \"prod\"; allowed: a directory of cluster \"test\"")
-    );
+    assert!(cluster.contains(
+        "the directory belongs to cluster \"prod\"; allowed: a directory of cluster \"test\""
+    ));
     assert!(cluster.contains("next: correct node.data_dir or cluster.name"));
     assert_eq!(fs::read(path.join("node.json")).unwrap(), before);
 }
@@ -141,7 +140,7 @@ fn an_incomplete_or_damaged_directory_is_refused() {
     // Remove the checksum line, as in a file written by an earlier build.
     let json: String = json.split_inclusive('\n').filter(|line| !line.contains("check")).collect();
     for (other, next) in
-        [(1, "conclave migrate data --from"), (3, "start the release that wrote it")]
+        [(1, "conclave migrate data --from"), (3, "run the release that wrote this directory")]
     {
         let written = json.replace("\"format\": 2", &format!("\"format\": {other}"));
         fs::write(path.join("node.json"), written).unwrap();

@@ -36,7 +36,7 @@ pub fn copy(directory: &Path, target: &dyn Disk) -> Result<(), Error> {
         let written = target.make_directory(AUDIT_DIRECTORY);
         let written = written.and_then(|()| write_small_file_atomically(target, &name, &bytes));
         written.map_err(|error| {
-            let next = "check the free space beside the new directory";
+            let next = "check the free space on the new directory's disk";
             Error::new(Reason::LocalFile, format!("{name} cannot be written: {error}"), next)
         })?;
     }

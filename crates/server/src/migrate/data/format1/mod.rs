@@ -79,8 +79,7 @@ impl Format1Directory {
         fs::read_dir(path).map_err(|error| unreadable(path, &error))?;
         if ![IDENTITY_FILE, LOG_FILE, STATE_FILE].iter().any(|name| path.join(name).exists()) {
             let message = format!("{} is not the data directory of a node", path.display());
-            let next =
-                "give --from the directory that node.data_dir names in the old configuration";
+            let next = "set --from to the node.data_dir of the old configuration";
             return Err(Error::new(Reason::LocalFile, message, next));
         }
         let lock = lock(path)?;
@@ -180,7 +179,7 @@ fn read_identity(directory: &Path) -> Result<Format1Identity, Error> {
 fn check_node_key(path: &Path) -> io::Result<()> {
     match fs::metadata(path)?.len() {
         KEY_BYTES => Ok(()),
-        length => Err(damaged(format!("it has {length} bytes instead of {KEY_BYTES}"))),
+        length => Err(damaged(format!("expected {KEY_BYTES} bytes, found {length}"))),
     }
 }
 
@@ -188,7 +187,7 @@ fn open_database(path: &Path) -> io::Result<ReadOnlyDatabase> {
     let database = ReadOnlyDatabase::open(path)?;
     match database.format()? {
         DATABASE_FORMAT => Ok(database),
-        other => Err(damaged(format!("it names file format {other}, not {DATABASE_FORMAT}"))),
+        other => Err(damaged(format!("expected file format {DATABASE_FORMAT}, found {other}"))),
     }
 }
 
