@@ -136,7 +136,7 @@ fn check_items(mut message: &[u8]) -> Result<(), Status> {
 
 /// Returns the error message for a request with more than [`MAX_ITEMS`] items.
 pub fn too_many_items() -> String {
-    format!("a list has more than {MAX_ITEMS} items; allowed are at most {MAX_ITEMS}")
+    format!("a list in the request has too many items; the limit is {MAX_ITEMS}")
 }
 
 /// Erases the type of a response message. For [`dispatch!`](crate::dispatch!).

@@ -110,7 +110,7 @@ macro_rules! served_in_part {
                         &self,
                         _: tonic::Request<$crate::v1::$request>,
                     ) -> Result<tonic::Response<$crate::v1::$answer>, tonic::Status> {
-                        Err(tonic::Status::unimplemented("not part of this server"))
+                        Err(tonic::Status::unimplemented("this server does not implement the method"))
                     }
                 )*
             }

@@ -46,11 +46,12 @@ pub fn describe(files: &[FileDescriptorProto], version: &str) -> Value {
             "title": "Conclave",
             "version": version,
             "license": { "name": "Apache-2.0", "identifier": "Apache-2.0" },
-            "description": "Every call of Conclave with JSON over HTTP: the Connect protocol, unary. \
-                Bytes are base64, whole numbers of 64 bits are texts, times are as in RFC 3339. \
-                Fields that are left out have their default value.",
+            "description": "The Conclave API as JSON over HTTPS, using unary calls of the Connect protocol. \
+                Bytes are base64 strings, 64-bit integers are JSON strings, and timestamps follow RFC 3339. \
+                Omitted fields have their default values. \
+                Descriptions refer to fields by their protobuf names: `request_id` is `requestId` in JSON.",
         },
-        "servers": [{ "url": "https://localhost:7400", "description": "any node of the cluster" }],
+        "servers": [{ "url": "https://localhost:7400", "description": "Any node of the cluster." }],
         "security": [{ "token": [] }, { "certificate": [] }],
         "tags": tags,
         "paths": paths,
@@ -58,12 +59,12 @@ pub fn describe(files: &[FileDescriptorProto], version: &str) -> Value {
             "schemas": schemas,
             "parameters": parameters(),
             "responses": { "Refused": {
-                "description": "The call was refused, or nobody could answer it.",
+                "description": "The request was rejected or could not be completed.",
                 "content": { "application/json": { "schema": reference("Refusal") } },
             } },
             "securitySchemes": {
-                "token": { "type": "http", "scheme": "bearer", "description": "a token, or a JWT of a known issuer" },
-                "certificate": { "type": "mutualTLS", "description": "a client certificate" },
+                "token": { "type": "http", "scheme": "bearer", "description": "A Conclave token, or a JWT from a trusted issuer." },
+                "certificate": { "type": "mutualTLS", "description": "A client certificate." },
             },
         },
     })
@@ -78,7 +79,7 @@ fn call(service: &str, method: &MethodDescriptorProto, comment: Option<&str>) ->
         "parameters": [parameter("Instance"), parameter("MinIndex"), parameter("Timeout"), parameter("Reason")],
         "requestBody": { "required": true, "content": body(method.input_type()) },
         "responses": {
-            "200": { "description": "Done.", "content": body(method.output_type()) },
+            "200": { "description": "Success.", "content": body(method.output_type()) },
             "default": { "$ref": "#/components/responses/Refused" },
         },
     });
@@ -93,13 +94,14 @@ fn parameters() -> Value {
     let number = || json!({ "type": "string", "pattern": "^[0-9]+$" });
     json!({
         "Instance": header("x-conclave-instance", json!({ "type": "string" }),
-            "The instance in which names are looked up and keys are made: its id or name."),
+            "ID or name of the instance in which names are resolved and keys are created. Default: `default`."),
         "MinIndex": header("x-conclave-min-index", number(),
-            "A log index, as an earlier answer had it in `x-conclave-index`: the answer covers at least this one. \
-             With a change: the index from before it was first sent. Then a repeat that comes too late is refused."),
+            "A log index from the `x-conclave-index` header of an earlier response. The response will reflect at least this index. \
+             For a mutation, send an index obtained before the first attempt: a retry that arrives after its request ID \
+             has expired then fails with `REQUEST_TOO_OLD` instead of taking effect twice."),
         "Reason": header("x-conclave-reason", json!({ "type": "string" }),
-            "Shown to approvers if the call needs approvals: one line of at most 500 bytes, as percent-encoded UTF-8."),
-        "Timeout": header("connect-timeout-ms", number(), "How long you wait, in milliseconds."),
+            "Shown to approvers if the call requires approval: one line of at most 500 bytes, as percent-encoded UTF-8."),
+        "Timeout": header("connect-timeout-ms", number(), "The request timeout in milliseconds."),
     })
 }
 
@@ -108,19 +110,19 @@ fn refusal() -> Value {
         "type": "object",
         "required": ["code", "message"],
         "properties": {
-            "code": { "type": "string", "description": "Such as `not_found`." },
-            "message": { "type": "string", "description": "What is wrong, and what is allowed." },
+            "code": { "type": "string", "description": "The Connect error code, such as `not_found`." },
+            "message": { "type": "string", "description": "A human-readable description of the error." },
             "details": {
                 "type": "array",
                 "items": {
                     "type": "object",
                     "required": ["type", "value"],
                     "properties": {
-                        "type": { "type": "string", "description": "`google.rpc.ErrorInfo`, for example." },
+                        "type": { "type": "string", "description": "The protobuf type of `value`, such as `google.rpc.ErrorInfo`." },
                         "value": { "type": "string", "contentEncoding": "base64" },
                         "debug": {
                             "type": "object",
-                            "description": "The same, readable: `reason` is stable, `metadata.next` says what to do.",
+                            "description": "`value` decoded as JSON. `reason` is a stable reason code, and `metadata.next` suggests the next step.",
                         },
                     },
                 },

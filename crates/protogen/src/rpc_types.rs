@@ -81,7 +81,7 @@ fn write_list<'a>(
 ) -> std::fmt::Result {
     writeln!(
         code,
-        "/// Gives these calls to a macro, after what else it is given.\n\
+        "/// Invokes the given macro with any extra arguments, followed by the list of these RPCs.\n\
          #[macro_export]\n\
          macro_rules! {name}_calls {{ ($each:ident $($more:tt)*) => {{ $each! {{ $($more)*;"
     )?;

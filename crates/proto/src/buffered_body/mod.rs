@@ -308,15 +308,15 @@ impl<B, L: MemoryBudget> Drop for BufferedBody<B, L> {
 
 fn too_slow(patience: Duration) -> Status {
     let seconds = patience.as_secs();
-    Status::deadline_exceeded(format!("the request did not arrive whole within {seconds} s"))
+    Status::deadline_exceeded(format!("the complete request was not received within {seconds} s"))
 }
 
 fn too_long(longest: usize) -> Status {
-    Status::out_of_range(format!("the body is longer than {longest} bytes"))
+    Status::out_of_range(format!("the request body exceeds the limit of {longest} bytes"))
 }
 
 fn cut_off() -> Status {
-    Status::invalid_argument("the request ended in the middle of its message")
+    Status::invalid_argument("the request body ended in the middle of a message")
 }
 
 #[cfg(test)]
