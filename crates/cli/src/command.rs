@@ -11,10 +11,10 @@ use clap::Subcommand;
 pub enum CliCommand {
     /// Show how many node failures the cluster can survive, whether it is sealed, and its nodes
     Status(status::StatusArgs),
-    /// Initialise, unseal and seal the cluster
+    /// Operate the cluster: initialize, unseal, seal, rekey, manage members and backups
     #[command(subcommand)]
     Operator(operator::OperatorSubcommand),
-    /// Create instances, the administrative boundary around keys, and set their policies
+    /// Create instances (tenants) and set their policies
     #[command(subcommand)]
     Instance(instances::InstanceSubcommand),
     /// Create, list and delete the key rings of an instance
@@ -26,10 +26,10 @@ pub enum CliCommand {
     #[command(flatten)]
     #[allow(missing_docs, reason = "its variants are the verbs")]
     Crypto(crypto::CryptoSubcommand),
-    /// Create and list principals, and manage their groups
+    /// Manage principals, their groups and their credentials
     #[command(subcommand)]
     Principal(principal::PrincipalSubcommand),
-    /// Trust the JWTs of OpenID Connect issuers
+    /// Manage trusted OpenID Connect (OIDC) issuers
     #[command(subcommand)]
     Issuer(issuer::IssuerSubcommand),
     /// Create, renew, list and revoke tokens
@@ -38,16 +38,16 @@ pub enum CliCommand {
     /// Bind roles to principals and groups
     #[command(subcommand)]
     Role(role::RoleSubcommand),
-    /// Require several people to agree before keys are destroyed
+    /// Manage approval policies, which require several people for operations such as key deletion
     #[command(subcommand)]
     Policy(policy::PolicySubcommand),
-    /// Approve or reject what somebody else has requested
+    /// Review, approve or reject approval requests
     #[command(subcommand)]
     Approval(approvals::ApprovalSubcommand),
-    /// See who did what
+    /// Search, export and verify the audit log
     #[command(subcommand)]
     Audit(audit::AuditSubcommand),
-    /// Have people and programs told when something happens
+    /// Manage email and webhook notifications
     #[command(subcommand)]
     Notify(events::NotifySubcommand),
     /// Create the certificate authority and the certificates of a cluster
@@ -55,7 +55,7 @@ pub enum CliCommand {
     Pki(pki::PkiSubcommand),
     /// Measure the performance of the cluster and compare it with baselines
     Bench(conclave_bench::BenchArgs),
-    /// Bring the data of an earlier release into a cluster
+    /// Migrate data from an earlier release
     #[command(subcommand)]
     Migrate(migrate::MigrateSubcommand),
     /// Print the completion script for a shell

@@ -8,7 +8,7 @@ use crate::io::output::CommandOutput;
 /// Arguments of `completions`.
 #[derive(Debug, Args)]
 pub struct CompletionsArgs {
-    /// The shell
+    /// Shell to print the script for
     #[arg(value_enum)]
     shell: KnownShell,
 }

@@ -26,7 +26,7 @@ pub struct GlobalArgs {
     #[arg(long, env = "CONCLAVE_TOKEN_FILE", value_name = "FILE")]
     pub token_file: Option<PathBuf>,
 
-    /// CA certificate that the nodes' certificates are verified with
+    /// CA certificate with which to verify the nodes' certificates
     #[arg(long, env = "CONCLAVE_CA_CERT", value_name = "FILE")]
     pub ca_cert: Option<PathBuf>,
 
@@ -53,15 +53,15 @@ pub struct GlobalArgs {
     )]
     pub output: OutputFormat,
 
-    /// Retry a change with the request id from its error message; the change runs at most once
+    /// Retry a change with the request ID from its error message; the change runs at most once
     #[arg(long, value_name = "UUID[@INDEX]", value_parser = parse_request_id)]
     pub request_id: Option<RequestId>,
 
-    /// Reason that approvers see if the command needs approvals: one line, at most 500 bytes
+    /// Reason shown to approvers if the command requires approval: one line, at most 500 bytes
     #[arg(long, value_name = "TEXT")]
     pub reason: Option<String>,
 
-    /// Time limit for each call, such as 30s or 15m
+    /// Timeout for each request, such as 30s, 15m or 1h30m
     #[arg(long, env = "CONCLAVE_TIMEOUT", value_name = "DURATION", value_parser = parse_duration, default_value = "10s")]
     pub timeout: Duration,
 
@@ -175,7 +175,7 @@ fn warn_if_others_may_read(path: &Path) {
     let mode = std::fs::metadata(path).map(|found| found.permissions().mode());
     if mode.is_ok_and(|mode| mode & 0o077 != 0) {
         output::warn(&format!(
-            "the token file {} can be read by others; run: chmod 600 {0}",
+            "the token file {} is readable by other users; run: chmod 600 {0}",
             path.display()
         ));
     }

@@ -91,8 +91,8 @@ const MAX_EXAMPLES: usize = 2;
 /// Quick-start instructions, shown below the top-level help.
 const START: &str = "\
 Try it:
-  conclave dev                a cluster on this machine
-  . conclave-dev/env          in another shell: how to reach it
+  conclave dev                start a cluster on this machine
+  . conclave-dev/env          in another shell: connect to that cluster
   conclave key create orders
 
 Each command has examples: conclave COMMAND --help";

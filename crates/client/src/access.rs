@@ -13,130 +13,133 @@ impl Client {
         /// Creates a principal.
         ///
         /// # Errors
-        /// `ALREADY_EXISTS`, `INVALID_ARGUMENT`, or an error common to all calls.
+        /// `ALREADY_EXISTS`, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn create_principal(CreatePrincipalRequest) -> PrincipalAnswer = change(CreatePrincipal);
 
         /// Lists one page of principals.
         ///
         /// # Errors
-        /// `INVALID_ARGUMENT` for an invalid limit or cursor, or an error common to all calls.
+        /// `INVALID_ARGUMENT` for an invalid limit or cursor, or a [common error](crate#common-errors).
         fn list_principals(ListPrincipalsRequest) -> ListPrincipalsAnswer = call(ListPrincipals);
 
         /// Sets or clears the email address of a principal.
         ///
         /// # Errors
-        /// `NOT_FOUND`, `INVALID_ARGUMENT`, or an error common to all calls.
+        /// `NOT_FOUND`, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn update_principal(UpdatePrincipalRequest) -> PrincipalAnswer = change(UpdatePrincipal);
 
         /// Disables a principal, so that all of its credentials are rejected.
         ///
         /// # Errors
-        /// `NOT_FOUND`, or an error common to all calls.
+        /// `NOT_FOUND`, or a [common error](crate#common-errors).
         fn disable_principal(PrincipalRequest) -> PrincipalAnswer = change(DisablePrincipal);
 
         /// Adds a principal to a group.
         ///
         /// # Errors
-        /// `NOT_FOUND`, `INVALID_ARGUMENT`, or an error common to all calls.
+        /// `NOT_FOUND`, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn add_to_group(GroupRequest) -> PrincipalAnswer = change(AddToGroup);
 
         /// Removes a principal from a group.
         ///
         /// # Errors
-        /// `NOT_FOUND`, or an error common to all calls.
+        /// `NOT_FOUND`, or a [common error](crate#common-errors).
         fn remove_from_group(GroupRequest) -> PrincipalAnswer = change(RemoveFromGroup);
 
         /// Adds a credential to a principal: a client certificate SAN, the subject of an issuer's JWTs, or a key that
         /// signs approvals.
         ///
         /// # Errors
-        /// `ALREADY_EXISTS`, `NOT_FOUND`, `FEATURE_LEVEL`, `INVALID_ARGUMENT`, or an error common to all calls.
+        /// `ALREADY_EXISTS`, `NOT_FOUND`, `FEATURE_LEVEL`, `INVALID_ARGUMENT`, or a
+        /// [common error](crate#common-errors).
         fn add_credential(AddCredentialRequest) -> PrincipalAnswer = change(AddCredential);
 
         /// Revokes a credential immediately. For tokens, use [`Client::revoke_token`].
         ///
         /// # Errors
-        /// `NOT_FOUND`, or an error common to all calls.
+        /// `NOT_FOUND`, or a [common error](crate#common-errors).
         fn revoke_credential(RevokeCredentialRequest) -> PrincipalAnswer = change(RevokeCredential);
 
         /// Trusts the JWTs of an issuer, replacing any issuer with the same name.
         ///
         /// # Errors
-        /// `ALREADY_EXISTS` for a duplicate URL, `FEATURE_LEVEL`, `INVALID_ARGUMENT`, or an error common to all calls.
+        /// `ALREADY_EXISTS` for a duplicate URL, `FEATURE_LEVEL`, `INVALID_ARGUMENT`, or a
+        /// [common error](crate#common-errors).
         fn add_issuer(AddIssuerRequest) -> IssuerAnswer = change(AddIssuer);
 
         /// Removes an issuer, so that its JWTs are no longer trusted.
         ///
         /// # Errors
-        /// `NOT_FOUND`, or an error common to all calls.
+        /// `NOT_FOUND`, or a [common error](crate#common-errors).
         fn remove_issuer(RemoveIssuerRequest) -> IssuerAnswer = change(RemoveIssuer);
 
         /// Creates a token. Only the first response contains the secret; a retry of the request does not.
         ///
         /// # Errors
-        /// `NOT_FOUND`, `INVALID_ARGUMENT`, or an error common to all calls.
+        /// `NOT_FOUND`, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn create_token(CreateTokenRequest) -> CreateTokenAnswer = change(CreateToken);
 
         /// Renews this client's token with a new secret and a later expiry. Only the first response contains the
         /// secret. The old secret stays valid for another hour.
         ///
         /// # Errors
-        /// `UNAUTHENTICATED` without a token, `FEATURE_LEVEL`, `INVALID_ARGUMENT`, or an error common to all calls.
+        /// `UNAUTHENTICATED` without a token, `FEATURE_LEVEL`, `INVALID_ARGUMENT`, or a
+        /// [common error](crate#common-errors).
         fn renew_token(RenewTokenRequest) -> CreateTokenAnswer = change(RenewToken);
 
         /// Starts a session. Only the first response contains the session token.
         ///
         /// # Errors
-        /// `UNAUTHENTICATED` if called with a session token, `FEATURE_LEVEL`, or an error common to all calls.
+        /// `UNAUTHENTICATED` if called with a session token, `FEATURE_LEVEL`, or a [common error](crate#common-errors).
         fn sign_in(SignInRequest) -> CreateTokenAnswer = change(SignIn);
 
         /// Ends one of the caller's sessions.
         ///
         /// # Errors
-        /// `NOT_FOUND`, or an error common to all calls.
+        /// `NOT_FOUND`, or a [common error](crate#common-errors).
         fn sign_out(SignOutRequest) -> TokenAnswer = change(SignOut);
 
         /// Lists one page of tokens.
         ///
         /// # Errors
-        /// `NOT_FOUND`, `INVALID_ARGUMENT`, or an error common to all calls.
+        /// `NOT_FOUND`, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn list_tokens_page(ListTokensRequest) -> ListTokensAnswer = call(ListTokens);
 
         /// Revokes a token immediately.
         ///
         /// # Errors
-        /// `NOT_FOUND`, or an error common to all calls.
+        /// `NOT_FOUND`, or a [common error](crate#common-errors).
         fn revoke_token(RevokeTokenRequest) -> TokenAnswer = change(RevokeToken);
 
         /// Binds a role to a principal or a group.
         ///
         /// # Errors
-        /// `NOT_FOUND`, `INVALID_ARGUMENT`, `PERMISSION_DENIED`, or an error common to all calls.
+        /// `NOT_FOUND`, `INVALID_ARGUMENT`, `PERMISSION_DENIED`, or a [common error](crate#common-errors).
         fn bind_role(BindRoleRequest) -> BindingAnswer = change(BindRole);
 
         /// Removes a role binding.
         ///
         /// # Errors
-        /// `NOT_FOUND`, `PERMISSION_DENIED`, or an error common to all calls.
+        /// `NOT_FOUND`, `PERMISSION_DENIED`, or a [common error](crate#common-errors).
         fn unbind_role(UnbindRoleRequest) -> BindingAnswer = change(UnbindRole);
 
         /// Lists one page of role bindings.
         ///
         /// # Errors
-        /// `INVALID_ARGUMENT`, or an error common to all calls.
+        /// `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn list_bindings_page(ListBindingsRequest) -> ListBindingsAnswer = call(ListBindings);
 
         /// Checks whether a principal may perform an action (for example `Encrypt`), and returns the reason.
         ///
         /// # Errors
-        /// `NOT_FOUND`, `INVALID_ARGUMENT` for an unknown action, or an error common to all calls.
+        /// `NOT_FOUND`, `INVALID_ARGUMENT` for an unknown action, or a [common error](crate#common-errors).
         fn check_role(CheckRoleRequest) -> CheckRoleAnswer = call(CheckRole);
     }
 
     /// Returns a principal, looked up by name or id.
     ///
     /// # Errors
-    /// `NOT_FOUND`, or an error common to all calls.
+    /// `NOT_FOUND`, or a [common error](crate#common-errors).
     pub async fn get_principal(&self, principal: &str) -> Result<v1::PrincipalAnswer, Error> {
         let request = v1::GetPrincipalRequest { principal: principal.to_owned() };
         self.call::<rpc::GetPrincipal>(request).await
@@ -145,7 +148,7 @@ impl Client {
     /// Lists the trusted JWT issuers.
     ///
     /// # Errors
-    /// Only the errors common to all calls.
+    /// Only the [common errors](crate#common-errors).
     pub async fn list_issuers(&self) -> Result<v1::ListIssuersAnswer, Error> {
         self.call::<rpc::ListIssuers>(v1::ListIssuersRequest {}).await
     }
@@ -153,7 +156,7 @@ impl Client {
     /// Returns the caller's identity and its permissions in a scope such as `cluster` or `key:orders`.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `INVALID_ARGUMENT`, or an error common to all calls.
+    /// `NOT_FOUND`, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
     pub async fn list_permissions(&self, scope: &str) -> Result<v1::ListPermissionsAnswer, Error> {
         let request = v1::ListPermissionsRequest { scope: scope.to_owned() };
         self.call::<rpc::ListPermissions>(request).await
@@ -162,7 +165,7 @@ impl Client {
     /// Lists the tokens of `principal`, or all tokens if it is `None`.
     ///
     /// # Errors
-    /// `NOT_FOUND`, or an error common to all calls.
+    /// `NOT_FOUND`, or a [common error](crate#common-errors).
     pub async fn list_tokens(&self, principal: Option<&str>) -> Result<Vec<v1::Token>, Error> {
         let principal = principal.unwrap_or_default();
         let request =
@@ -180,7 +183,7 @@ impl Client {
     /// Lists all role bindings.
     ///
     /// # Errors
-    /// Only the errors common to all calls.
+    /// Only the [common errors](crate#common-errors).
     pub async fn list_bindings(&self) -> Result<Vec<v1::Binding>, Error> {
         let request = |cursor| v1::ListBindingsRequest { limit: PAGE, cursor };
         let mut bindings = Vec::new();

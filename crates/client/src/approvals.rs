@@ -13,7 +13,7 @@ impl Client {
         /// Lists one page of per-key approval policies, omitting those that equal the policy of the key's instance.
         ///
         /// # Errors
-        /// `INVALID_ARGUMENT`, or an error common to all calls.
+        /// `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn list_key_approval_policies(ListKeyApprovalPoliciesRequest) -> ListKeyApprovalPoliciesAnswer =
             call(ListKeyApprovalPolicies);
 
@@ -21,7 +21,7 @@ impl Client {
         /// approving.
         ///
         /// # Errors
-        /// `NOT_FOUND`, `INVALID_ARGUMENT`, or an error common to all calls.
+        /// `NOT_FOUND`, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn list_unaccepted_approvers(ListUnacceptedApproversRequest) -> ListUnacceptedApproversAnswer =
             call(ListUnacceptedApprovers);
 
@@ -29,50 +29,52 @@ impl Client {
         ///
         /// # Errors
         /// `APPROVAL_REQUIRED` once the approval request has been created; `INVALID_ARGUMENT` if there is nothing to
-        /// accept; or an error common to all calls.
+        /// accept; or a [common error](crate#common-errors).
         fn accept_approvers(AcceptApproversRequest) -> ApprovalPolicyAnswer = change(AcceptApprovers);
 
         /// Sets an approval policy. An instance's policy covers existing keys only if `existing_keys` is set.
         ///
         /// # Errors
-        /// `POLICY_INVALID` for too few possible approvers, `FEATURE_LEVEL`, `INVALID_ARGUMENT`, or a common error.
+        /// `POLICY_INVALID` for too few possible approvers, `FEATURE_LEVEL`, `INVALID_ARGUMENT`, or a
+        /// [common error](crate#common-errors).
         fn set_approval_policy(SetApprovalPolicyRequest) -> ApprovalPolicyAnswer = change(SetApprovalPolicy);
 
         /// Removes an approval policy. The removal itself must be approved by that policy's approvers.
         ///
         /// # Errors
-        /// `APPROVAL_REQUIRED`, `POLICY_INVALID` for a key, whose policy is permanent, or an error common to all calls.
+        /// `APPROVAL_REQUIRED`, `POLICY_INVALID` for a key, whose policy is permanent, or a
+        /// [common error](crate#common-errors).
         fn remove_approval_policy(RemoveApprovalPolicyRequest) -> ApprovalPolicyAnswer = change(RemoveApprovalPolicy);
 
         /// Lists one page of the pending and finished approval requests that concern the caller.
         ///
         /// # Errors
-        /// `INVALID_ARGUMENT`, or an error common to all calls.
+        /// `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn list_approvals(ListApprovalsRequest) -> ListApprovalsAnswer = call(ListApprovals);
 
         /// Approves another principal's request. If this is the last approval needed, the command is executed.
         ///
         /// # Errors
-        /// `SAME_PRINCIPAL`, `APPROVAL_DENIED`, `NOT_FOUND`, or an error common to all calls.
+        /// `SAME_PRINCIPAL`, `APPROVAL_DENIED`, `NOT_FOUND`, or a [common error](crate#common-errors).
         fn approve(ApproveRequest) -> ApprovalAnswer = change(Approve);
 
         /// Rejects an approval request. One rejection is final: the request can no longer be approved.
         ///
         /// # Errors
-        /// `APPROVAL_DENIED`, `NOT_FOUND`, or an error common to all calls.
+        /// `APPROVAL_DENIED`, `NOT_FOUND`, or a [common error](crate#common-errors).
         fn reject_approval(DecideRequest) -> ApprovalAnswer = change(RejectApproval);
 
         /// Withdraws an approval request.
         ///
         /// # Errors
-        /// `APPROVAL_DENIED`, `NOT_FOUND`, or an error common to all calls.
+        /// `APPROVAL_DENIED`, `NOT_FOUND`, or a [common error](crate#common-errors).
         fn withdraw_approval(DecideRequest) -> ApprovalAnswer = change(WithdrawApproval);
     }
 
     /// Lists the approval policies of the cluster and of the instances that the caller may read.
     ///
     /// # Errors
-    /// Only the errors common to all calls.
+    /// Only the [common errors](crate#common-errors).
     pub async fn list_approval_policies(&self) -> Result<v1::ListApprovalPoliciesAnswer, Error> {
         let request = v1::ListApprovalPoliciesRequest {};
         self.call::<rpc::ListApprovalPolicies>(request).await
@@ -81,7 +83,7 @@ impl Client {
     /// Returns the approval policy of `scope`, which is `cluster`, `instance:I` or `key:K`.
     ///
     /// # Errors
-    /// `NOT_FOUND`, or an error common to all calls.
+    /// `NOT_FOUND`, or a [common error](crate#common-errors).
     pub async fn get_approval_policy(
         &self,
         scope: &str,
@@ -93,7 +95,7 @@ impl Client {
     /// Returns a pending or finished approval request.
     ///
     /// # Errors
-    /// `NOT_FOUND`, or an error common to all calls.
+    /// `NOT_FOUND`, or a [common error](crate#common-errors).
     pub async fn get_approval(&self, id: &str) -> Result<v1::ApprovalAnswer, Error> {
         let request = v1::GetApprovalRequest { id: id.to_owned() };
         self.call::<rpc::GetApproval>(request).await

@@ -12,7 +12,7 @@ impl Client {
     /// this response's `looked_back_to`.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `INVALID_ARGUMENT`, or an error common to all calls.
+    /// `NOT_FOUND`, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
     pub async fn list_audit(
         &self,
         request: v1::ListAuditRequest,

@@ -97,7 +97,7 @@ impl ClientBuilder {
     /// or a file with invalid content; `LOCAL_FILE` for a file that cannot be read.
     pub fn build(self) -> Result<Client, Error> {
         if self.addrs.is_empty() {
-            return Err(missing("no address of a node", "addrs"));
+            return Err(missing("no node address", "addrs"));
         }
         let nodes = self
             .addrs
@@ -109,10 +109,10 @@ impl ClientBuilder {
             (Some(cert), Some(key)) => Some(ClientIdentity { cert, key }),
             (None, None) => None,
             (Some(_), None) => {
-                return Err(missing("no key of the client certificate", "client_key"));
+                return Err(missing("no private key for the client certificate", "client_key"));
             }
             (None, Some(_)) => {
-                return Err(missing("no certificate of the client key", "client_cert"));
+                return Err(missing("no certificate for the client key", "client_cert"));
             }
         };
         let instance = self.instance.as_deref().map(instance_header).transpose()?;
@@ -123,5 +123,5 @@ impl ClientBuilder {
 }
 
 fn missing(what: &str, how: &str) -> Error {
-    Error::new(Reason::InvalidArgument, format!("{what} was given"), format!("give it: `{how}`"))
+    Error::new(Reason::InvalidArgument, format!("{what} was given"), format!("set `{how}`"))
 }

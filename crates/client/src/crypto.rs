@@ -11,7 +11,7 @@ impl Client {
     /// not stored, so decryption needs the same bytes. For larger data see [`crate::stream`].
     ///
     /// # Errors
-    /// `NOT_FOUND`, `KEY_STATE`, `TOO_LARGE`, or an error common to all calls.
+    /// `NOT_FOUND`, `KEY_STATE`, `TOO_LARGE`, or a [common error](crate#common-errors).
     pub async fn encrypt(
         &self,
         key: &str,
@@ -26,7 +26,7 @@ impl Client {
     ///
     /// # Errors
     /// `CIPHERTEXT_INVALID` for a modified ciphertext or mismatched associated data, `CIPHERTEXT_WRONG_KEY`,
-    /// `NOT_FOUND`, `KEY_STATE`, or an error common to all calls.
+    /// `NOT_FOUND`, `KEY_STATE`, or a [common error](crate#common-errors).
     pub async fn decrypt(
         &self,
         ciphertext: Vec<u8>,
@@ -56,7 +56,7 @@ impl Client {
     /// Returns the material of an exportable key. The caller must zeroize it.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `KEY_STATE`, `KEY_KIND` for a key that is not exportable, or an error common to all calls.
+    /// `NOT_FOUND`, `KEY_STATE`, `KEY_KIND` for a key that is not exportable, or a [common error](crate#common-errors).
     pub async fn export_key(&self, key: &str) -> Result<v1::ExportKeyAnswer, Error> {
         let request = v1::ExportKeyRequest { key: key.to_owned(), version: 0 };
         self.call::<rpc::ExportKey>(request).await
@@ -66,7 +66,8 @@ impl Client {
     /// does not affect the others.
     ///
     /// # Errors
-    /// Per item, as for [`Client::encrypt`]; for the batch, `INVALID_ARGUMENT` or an error common to all calls.
+    /// Per item, as for [`Client::encrypt`]; for the batch, `INVALID_ARGUMENT` or a
+    /// [common error](crate#common-errors).
     pub async fn batch_encrypt(
         &self,
         items: Vec<v1::EncryptRequest>,
@@ -85,7 +86,8 @@ impl Client {
     /// Decrypts up to 1000 ciphertexts in one request of at most 1 MiB, with results as in [`Client::batch_encrypt`].
     ///
     /// # Errors
-    /// Per item, as for [`Client::decrypt`]; for the batch, `INVALID_ARGUMENT` or an error common to all calls.
+    /// Per item, as for [`Client::decrypt`]; for the batch, `INVALID_ARGUMENT` or a
+    /// [common error](crate#common-errors).
     pub async fn batch_decrypt(
         &self,
         items: Vec<v1::DecryptRequest>,
@@ -105,7 +107,7 @@ impl Client {
     /// caller must zeroize the plaintext.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `KEY_STATE`, `INVALID_ARGUMENT`, or an error common to all calls.
+    /// `NOT_FOUND`, `KEY_STATE`, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
     pub async fn generate_data_key(
         &self,
         key: &str,
@@ -119,7 +121,7 @@ impl Client {
     /// Returns `bytes` random bytes (1 to 1024) from the cluster.
     ///
     /// # Errors
-    /// `INVALID_ARGUMENT`, or an error common to all calls.
+    /// `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
     pub async fn random(&self, bytes: u32) -> Result<Vec<u8>, Error> {
         let request = v1::RandomRequest { bytes };
         let answer = self.call::<rpc::Random>(request).await?;

@@ -109,21 +109,25 @@ impl Error {
     /// Converts a status that has no `ErrorInfo`, deriving the reason from its gRPC code.
     pub(crate) fn from_bare_status(status: &Status, addr: &str) -> Self {
         let (reason, next) = match status.code() {
-            Code::Unauthenticated => (Reason::Unauthenticated, "show a token or a certificate"),
-            Code::PermissionDenied => (Reason::PermissionDenied, "ask for a role"),
+            Code::Unauthenticated => {
+                (Reason::Unauthenticated, "authenticate with a token or a client certificate")
+            }
+            Code::PermissionDenied => (Reason::PermissionDenied, "ask an administrator for a role"),
             Code::NotFound => (Reason::NotFound, ""),
             Code::AlreadyExists => (Reason::AlreadyExists, ""),
             Code::InvalidArgument => (Reason::InvalidArgument, ""),
-            Code::ResourceExhausted | Code::OutOfRange => (Reason::TooLarge, "send less at once"),
+            Code::ResourceExhausted | Code::OutOfRange => {
+                (Reason::TooLarge, "send a smaller request")
+            }
             Code::Unavailable => (Reason::Unreachable, "try another node"),
             Code::DeadlineExceeded | Code::Cancelled => {
-                (Reason::DeadlineExceeded, "try again with a longer timeout")
+                (Reason::DeadlineExceeded, "retry with a longer timeout")
             }
             Code::Unimplemented => (
                 Reason::Other("UNIMPLEMENTED".into()),
-                "the node's release does not have this call: check the address and the release",
+                "the node does not implement this call: check its address and release",
             ),
-            _ => (Reason::Other("INTERNAL".into()), "look into the node's log"),
+            _ => (Reason::Other("INTERNAL".into()), "check the node's log"),
         };
         let text = status.message();
         let text = if text.is_empty() { code_name(status.code()) } else { text };

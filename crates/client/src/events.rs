@@ -14,20 +14,20 @@ impl Client {
         ///
         /// # Errors
         /// `ALREADY_EXISTS`, `INVALID_ARGUMENT` (also for an address that the nodes' configuration does not allow),
-        /// `SEALED`, or an error common to all calls.
+        /// `SEALED`, or a [common error](crate#common-errors).
         fn add_subscription(AddSubscriptionRequest) -> SubscriptionAnswer = change(AddSubscription);
 
         /// Removes a subscription.
         ///
         /// # Errors
-        /// `NOT_FOUND`, or an error common to all calls.
+        /// `NOT_FOUND`, or a [common error](crate#common-errors).
         fn remove_subscription(RemoveSubscriptionRequest) -> SubscriptionAnswer = change(RemoveSubscription);
     }
 
     /// Lists the caller's subscriptions, or all subscriptions if the caller may manage principals.
     ///
     /// # Errors
-    /// Only the errors common to all calls.
+    /// Only the [common errors](crate#common-errors).
     pub async fn list_subscriptions(&self) -> Result<v1::ListSubscriptionsAnswer, Error> {
         let request = |cursor| v1::ListSubscriptionsRequest { limit: PAGE, cursor };
         let mut all = v1::ListSubscriptionsAnswer::default();
@@ -44,7 +44,7 @@ impl Client {
     /// Sends a test notification to a subscription and returns whether it was delivered.
     ///
     /// # Errors
-    /// `NOT_FOUND`, `MAX_RATE_LIMIT_BUCKETS`, `SEALED`, or an error common to all calls.
+    /// `NOT_FOUND`, `RATE_LIMITED`, `SEALED`, or a [common error](crate#common-errors).
     pub async fn test_subscription(&self, name: &str) -> Result<v1::TestSubscriptionAnswer, Error> {
         let request = v1::TestSubscriptionRequest { name: name.to_owned() };
         self.call::<rpc::TestSubscription>(request).await

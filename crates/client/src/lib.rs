@@ -18,6 +18,20 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! # Common errors
+//!
+//! Besides the reasons that each method lists, a call can fail with:
+//!
+//! | Cause | Reasons |
+//! |---|---|
+//! | Credentials or roles | `UNAUTHENTICATED`, `TOKEN_EXPIRED`, `PERMISSION_DENIED` |
+//! | State of the cluster | `NOT_INITIALIZED`, `SEALED`, `NO_QUORUM`, `AUDIT_BLOCKED` |
+//! | Network | `UNREACHABLE`, `DEADLINE_EXCEEDED` |
+//! | Limits | `RATE_LIMITED`, `TOO_LARGE` |
+//! | Mutations only | `APPROVAL_REQUIRED`, `OUTCOME_UNKNOWN`, `REQUEST_ID_REUSED`, `REQUEST_TOO_OLD` |
+//!
+//! [`Reason`] describes each of them.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 

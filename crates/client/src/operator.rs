@@ -21,7 +21,7 @@ impl Client {
         /// Proves possession of a share by submitting its signature over a challenge. Needs no credentials.
         ///
         /// # Errors
-        /// `SHARE_WRONG`, `SHARE_OLD_EPOCH`, `MAX_RATE_LIMIT_BUCKETS`; `CEREMONY_EXPIRED` for an old or another node's
+        /// `SHARE_WRONG`, `SHARE_OLD_EPOCH`, `RATE_LIMITED`; `CEREMONY_EXPIRED` for an old or another node's
         /// challenge.
         fn drill(DrillRequest) -> DrillAnswer = call(Drill);
 
@@ -58,7 +58,7 @@ impl Client {
         /// Seals the cluster: every node removes the keys from memory. Returns once each reachable node has done so.
         ///
         /// # Errors
-        /// Only the errors common to all calls.
+        /// Only the [common errors](crate#common-errors).
         fn seal(SealRequest) -> SealAnswer = change(Seal);
 
         /// Admits a node that is waiting with an empty data directory as a cluster member.
@@ -82,7 +82,7 @@ impl Client {
         /// Revokes a certificate, so that it can no longer be used to authenticate.
         ///
         /// # Errors
-        /// Only the errors common to all calls.
+        /// Only the [common errors](crate#common-errors).
         fn revoke_certificate(RevokeCertificateRequest) -> RevokeCertificateAnswer = change(RevokeCertificate);
 
         /// Confirms that the clocks of most nodes are correct, so that cluster time jumps forward to match them.
@@ -100,7 +100,7 @@ impl Client {
         /// Sets how often each unsealed node creates a backup automatically, and in which folder.
         ///
         /// # Errors
-        /// `INVALID_ARGUMENT`, or an error common to all calls.
+        /// `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn schedule_backups(ScheduleBackupsRequest) -> BackupScheduleAnswer = change(ScheduleBackups);
     }
 
@@ -109,7 +109,7 @@ impl Client {
     ///
     /// # Errors
     /// `SHARE_DAMAGED`, `SHARE_WRONG`, `SHARE_REPEATED`, `SHARE_OLD_EPOCH`, `SHARE_OTHER_KEYSPACE`, `CEREMONY_EXPIRED`,
-    /// `MAX_RATE_LIMIT_BUCKETS`; `OUTCOME_UNKNOWN` if the response was lost.
+    /// `RATE_LIMITED`; `OUTCOME_UNKNOWN` if the response was lost.
     pub async fn submit_share(&self, share: String) -> Result<v1::SubmitShareAnswer, Error> {
         let request = v1::SubmitShareRequest { share, renewal: String::new() };
         self.call::<rpc::SubmitShare>(request).await
@@ -158,7 +158,7 @@ impl Client {
     /// Returns the backup schedule and the newest scheduled backup on the responding node.
     ///
     /// # Errors
-    /// Only the errors common to all calls.
+    /// Only the [common errors](crate#common-errors).
     pub async fn get_backup_schedule(&self) -> Result<v1::BackupScheduleAnswer, Error> {
         self.call::<rpc::GetBackupSchedule>(v1::GetBackupScheduleRequest {}).await
     }
@@ -166,7 +166,8 @@ impl Client {
     /// Returns the backup files that the responding node would delete if this schedule were set now.
     ///
     /// # Errors
-    /// `INVALID_ARGUMENT` for an invalid schedule or a folder the node cannot list, or an error common to all calls.
+    /// `INVALID_ARGUMENT` for an invalid schedule or a folder the node cannot list, or a
+    /// [common error](crate#common-errors).
     pub async fn preview_backup_schedule(
         &self,
         schedule: v1::BackupSchedule,
@@ -178,7 +179,7 @@ impl Client {
     /// Returns the responding node's diagnostic findings about its own machine and the other nodes.
     ///
     /// # Errors
-    /// Only the errors common to all calls.
+    /// Only the [common errors](crate#common-errors).
     pub async fn diagnose(&self) -> Result<v1::DiagnoseAnswer, Error> {
         self.call_as::<rpc::Diagnose>(RetryKind::LongRead, v1::DiagnoseRequest {}).await
     }
@@ -196,7 +197,7 @@ impl Client {
     /// form.
     ///
     /// # Errors
-    /// Only the errors common to all calls.
+    /// Only the [common errors](crate#common-errors).
     pub async fn status(&self, at_index: Option<u64>) -> Result<v1::StatusAnswer, Error> {
         let kind = if at_index.is_some() { RetryKind::LongRead } else { RetryKind::Read };
         let request = v1::StatusRequest { at_index };

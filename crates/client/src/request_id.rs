@@ -50,8 +50,11 @@ impl FromStr for RequestId {
             (Some(id), Ok(seen_index)) => Ok(RequestId { id, seen_index }),
             _ => Err(Error::new(
                 Reason::InvalidArgument,
-                format!("`{text}` is no request id: UUID or UUID@INDEX is expected, not all zeros"),
-                "give the request id that an error named, or leave it out to get a new one",
+                format!(
+                    "`{text}` is not a valid request ID: expected UUID or UUID@INDEX, with a \
+                     non-zero UUID"
+                ),
+                "use the request ID from the error message, or omit it to generate a new one",
             )),
         }
     }

@@ -29,8 +29,8 @@ pub(crate) fn read(path: &Path) -> Result<Certificate, CliError> {
     let parsed = section.as_ref().and_then(|section| section.parse_x509().ok());
     let (Some(section), Some(parsed)) = (&section, parsed) else {
         return Err(CliError::usage(
-            format!("{} does not begin with a certificate in PEM form", path.display()),
-            "give the certificate, not its key",
+            format!("{} does not start with a PEM certificate", path.display()),
+            "pass the certificate file, not its private key",
         ));
     };
     let san = parsed.subject_alternative_name().ok().flatten();

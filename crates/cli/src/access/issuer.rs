@@ -12,26 +12,26 @@ use serde_json::{Value, json};
 /// Verbs of `issuer`.
 #[derive(Debug, Subcommand)]
 pub enum IssuerSubcommand {
-    /// Trust the JWTs of an OpenID Connect issuer, or change what must hold for them; a name keeps its URL for good
+    /// Trust an OpenID Connect (OIDC) issuer, or change its settings; the URL of a name cannot be changed later
     Add {
-        /// Name of the issuer here: 1 to 64 characters of a-z 0-9 . _ @ -
+        /// Name for the issuer: 1 to 64 characters from a-z 0-9 . _ @ -
         name: String,
-        /// URL of the issuer, exactly as the claim `iss` of its JWTs has it
+        /// URL of the issuer, exactly as in the `iss` claim of its JWTs
         #[arg(long)]
         url: String,
-        /// File with the public keys of the issuer, a JSON Web Key Set; without it the nodes fetch them from the URL
+        /// File with the issuer's public keys as a JSON Web Key Set; if omitted, the nodes fetch the keys from the URL
         #[arg(long, value_name = "FILE")]
         jwks_file: Option<PathBuf>,
-        /// What the claim `aud` must hold [default: conclave]
+        /// Required value of the `aud` claim [default: conclave]
         #[arg(long, default_value = "", hide_default_value = true)]
         audience: String,
-        /// Signature algorithm that JWTs may have; can be repeated [default: EdDSA, ES256, RS256]
+        /// Accepted signature algorithm; can be repeated [default: EdDSA, ES256, RS256]
         #[arg(long)]
         algorithm: Vec<String>,
     },
     /// List the trusted issuers
     List,
-    /// Remove an issuer; its JWTs are refused from then on
+    /// Remove an issuer; its JWTs will no longer be accepted
     Remove {
         /// Name of the issuer
         name: String,
@@ -52,8 +52,8 @@ pub(crate) async fn run(verb: IssuerSubcommand, globals: &GlobalArgs) -> CliResu
             let jwks =
                 jwks_file.map(|path| output_file::read(&path)).transpose()?.unwrap_or_default();
             let jwks = String::from_utf8(jwks).map_err(|_| {
-                let text = "the file of --jwks-file is not JSON: it is no UTF-8 text";
-                Error::new(Reason::LocalFile, text, "give a JSON Web Key Set")
+                let text = "the --jwks-file is not valid JSON: it is not UTF-8";
+                Error::new(Reason::LocalFile, text, "pass a file that contains a JSON Web Key Set")
             })?;
             let request =
                 v1::AddIssuerRequest { request_id, name, url, audience, algorithms, jwks };
@@ -66,7 +66,7 @@ pub(crate) async fn run(verb: IssuerSubcommand, globals: &GlobalArgs) -> CliResu
     let json = change_json!(answer, "issuer": answer.issuer.as_ref().map(issuer_json));
     let text = match &answer.issuer {
         Some(issuer) => list_text(std::slice::from_ref(issuer)),
-        None => "the issuer is removed".to_owned(),
+        None => "Removed the issuer. Its JWTs are no longer accepted.".to_owned(),
     };
     Ok(CommandOutput::new(json, text))
 }
@@ -83,7 +83,7 @@ fn issuer_json(issuer: &v1::Issuer) -> Value {
 
 fn list_text(issuers: &[v1::Issuer]) -> String {
     let rows = issuers.iter().map(|issuer| {
-        let keys = if issuer.has_keys { "kept here" } else { "from the URL" };
+        let keys = if issuer.has_keys { "stored" } else { "fetched from the URL" };
         let algorithms = issuer.algorithms.join(",");
         [
             issuer.name.clone(),

@@ -21,20 +21,21 @@ const PAGE: u32 = 1000;
 pub enum PrincipalSubcommand {
     /// Create a principal
     Create {
-        /// 1 to 64 characters of a-z 0-9 . _ @ -
+        /// Name of the principal: 1 to 64 characters from a-z 0-9 . _ @ -
         name: String,
         /// SAN URI of the client certificates that authenticate this principal
         #[arg(long, value_name = "URI", default_value = "", hide_default_value = true)]
         cert_san: String,
-        /// Mail address: there it is told when a key changes its state on which it has a role, and what waits for it
+        /// Email address for notifications: state changes of keys on which the principal has a role, and approval
+        /// requests
         #[arg(long, value_name = "ADDRESS", default_value = "", hide_default_value = true)]
         email: String,
     },
-    /// Change the mail address of a principal
+    /// Change the email address of a principal
     Update {
-        /// Name or id
+        /// Name or ID
         name: String,
-        /// Mail address; empty: it gets no mail any more
+        /// Email address; an empty string stops email notifications
         #[arg(long, value_name = "ADDRESS")]
         email: String,
     },
@@ -42,20 +43,20 @@ pub enum PrincipalSubcommand {
     List,
     /// Show a principal with its groups and credentials
     Show(PrincipalNameArg),
-    /// Disable a principal: all of its credentials are refused
+    /// Disable a principal, so that all of its credentials are rejected
     Disable(PrincipalNameArg),
-    /// Add principals to groups and remove them
+    /// Manage group membership
     #[command(subcommand)]
     Group(GroupMemberSubcommand),
-    /// Add what a principal authenticates or signs with, and revoke it
+    /// Add, list and revoke the credentials with which a principal authenticates or signs
     #[command(subcommand)]
     Credential(CredentialSubcommand),
 }
 
-/// The principal that a verb is about.
+/// The principal that a command acts on.
 #[derive(Debug, Args)]
 pub struct PrincipalNameArg {
-    /// Name or id
+    /// Name or ID
     name: String,
 }
 
@@ -71,13 +72,13 @@ pub enum GroupMemberSubcommand {
 /// Verbs of `principal credential`.
 #[derive(Debug, Subcommand)]
 pub enum CredentialSubcommand {
-    /// Add client certificates, the subject of an issuer, or a key that signs approvals; tokens come from `token create`
+    /// Add a client certificate SAN, a JWT subject or an approval signing key; for tokens, use `token create`
     Add(AddCredentialArgs),
     /// List the credentials of a principal, tokens included
     List(PrincipalNameArg),
-    /// Revoke a credential; it is refused from then on
+    /// Revoke a credential immediately
     Revoke {
-        /// Id of the credential, as `principal credential list` shows it
+        /// ID of the credential, from `principal credential list`
         credential_id: String,
     },
 }
@@ -86,12 +87,12 @@ pub enum CredentialSubcommand {
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("credential").required(true).args(["cert_san", "jwt_sub", "signing_key"]))]
 pub struct AddCredentialArgs {
-    /// Name or id of the principal
+    /// Name or ID of the principal
     name: String,
     /// SAN URI of client certificates
     #[arg(long, value_name = "URI")]
     cert_san: Option<String>,
-    /// Name of an issuer, and the claim `sub` of its JWTs
+    /// Issuer name and the `sub` claim of the principal's JWTs
     #[arg(long, value_name = "ISSUER:SUB")]
     jwt_sub: Option<String>,
     /// File with an Ed25519 public key, as OpenSSH (.pub) or PEM
@@ -104,7 +105,7 @@ pub struct AddCredentialArgs {
 pub struct GroupMembershipArgs {
     /// Name of the group
     group: String,
-    /// Name or id of the principal
+    /// Name or ID of the principal
     name: String,
 }
 
@@ -247,7 +248,7 @@ fn credential_json(credential: &v1::Credential) -> Value {
 
 fn credential_text(credential: &v1::Credential) -> String {
     let expiry = time_text(credential.expires_at);
-    let expiry = expiry.map(|time| format!(", until {time}")).unwrap_or_default();
+    let expiry = expiry.map(|time| format!(", expires {time}")).unwrap_or_default();
     format!("{}  {}{expiry}\n", credential.kind, credential.id)
 }
 
@@ -276,6 +277,6 @@ mod tests {
                 {"kind": "token", "id": "t1", "expires_at": "2026-11-21T10:00:00Z"}
             ], "email": null})
         );
-        assert!(principal_text(&principal).contains("token  t1, until 2026-11-21T10:00:00Z"));
+        assert!(principal_text(&principal).contains("token  t1, expires 2026-11-21T10:00:00Z"));
     }
 }

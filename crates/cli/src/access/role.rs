@@ -28,7 +28,7 @@ pub enum RoleSubcommand {
     Bind {
         #[command(flatten)]
         binding: RoleSubjectScopeArgs,
-        /// When the binding ends, for example 2026-12-31T00:00:00Z
+        /// When the binding expires: for example 2027-03-01, "2027-03-01 12:00" (UTC) or an RFC 3339 time
         #[arg(long, value_name = "TIME", value_parser = parse_time)]
         until: Option<prost_types::Timestamp>,
     },
@@ -36,18 +36,18 @@ pub enum RoleSubcommand {
     Unbind(RoleSubjectScopeArgs),
     /// List all role bindings, or one page of them
     List(PageArgs),
-    /// Check whether a principal may perform an action, and why; exit code 0 either way
+    /// Check whether a principal may perform an action, and why; the exit code is 0 either way
     Check {
-        /// Name or id of the principal
+        /// Name or ID of the principal
         principal: String,
         /// The action, for example Encrypt or DisableKey
         action: String,
-        /// Key id (UUID) or alias
+        /// Key ID (UUID) or alias
         key: Option<String>,
     },
 }
 
-/// What names a binding.
+/// The role, subject and scope that identify a binding.
 #[derive(Debug, Args)]
 pub struct RoleSubjectScopeArgs {
     /// The role
@@ -55,7 +55,7 @@ pub struct RoleSubjectScopeArgs {
     role: String,
     #[command(flatten)]
     subject: SubjectArgs,
-    /// Where the role holds: cluster, instance:I, ring:R or key:K, by id or name
+    /// Scope of the binding: cluster, instance:NAME, ring:NAME or key:NAME; an ID can replace the name
     #[arg(long, default_value = "cluster")]
     scope: String,
 }
@@ -63,7 +63,7 @@ pub struct RoleSubjectScopeArgs {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 struct SubjectArgs {
-    /// Name or id of the principal
+    /// Name or ID of the principal
     #[arg(long)]
     principal: Option<String>,
     /// Name of the group

@@ -22,19 +22,19 @@ use zeroize::Zeroizing;
 pub enum TokenSubcommand {
     /// Create a token and write it to a file; it is never displayed
     Create(CreateArgs),
-    /// Renew the token that you authenticate with: it gets a new secret and a later end, up to one year after it was
-    /// created; the former secret works for another hour
+    /// Renew your own token with a new secret and a later expiry, at most one year after its creation; the old secret
+    /// stays valid for another hour
     Renew(RenewArgs),
     /// List the tokens of one principal, or all tokens
     List {
-        /// Name or id of a principal
+        /// Name or ID of a principal
         principal: Option<String>,
         #[command(flatten)]
         page: PageArgs,
     },
-    /// Revoke a token; it is refused from then on
+    /// Revoke a token immediately
     Revoke {
-        /// Id of the token
+        /// ID of the token
         token_id: String,
     },
 }
@@ -42,9 +42,9 @@ pub enum TokenSubcommand {
 /// Arguments of `token create`.
 #[derive(Debug, Args)]
 pub struct CreateArgs {
-    /// Name or id of the principal
+    /// Name or ID of the principal
     principal: String,
-    /// Lifetime of the token, such as 72h or 30d
+    /// Lifetime of the token, such as 30d, 12h, 1h30m or "90 days"
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "30d")]
     ttl: Duration,
     /// Bind the token to this client certificate
@@ -58,11 +58,10 @@ pub struct CreateArgs {
 /// Arguments of `token renew`.
 #[derive(Debug, Args)]
 pub struct RenewArgs {
-    /// Lifetime from now on, such as 72h or 30d
+    /// New lifetime, counted from now, such as 30d, 12h, 1h30m or "90 days"
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "30d")]
     ttl: Duration,
-    /// File to write the renewed token to (mode 0600): the file of --token-file, which is replaced, or one that does not
-    /// exist yet
+    /// File to write the renewed token to (mode 0600): either the --token-file, which is replaced, or a new file
     #[arg(long, value_name = "FILE")]
     token_out: PathBuf,
 }
@@ -119,7 +118,7 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
     if !answer.approval.is_empty() {
         // Tell the user to keep the file: it is the only copy of the token, which becomes valid once approved.
         output::note(&format!(
-            "{} holds the token; it works once others have approved",
+            "The token is in {}; it will work once the request is approved",
             path.display()
         ));
         return approvals::show_waiting(&answer.approval, globals).await;
@@ -138,7 +137,7 @@ async fn renew(args: RenewArgs, globals: &GlobalArgs, client: &Client) -> CliRes
     if secret.is_empty() {
         let text = "this request has already renewed the token, and a token is shown only once";
         let next =
-            "within a minute: renew it again without --request-id; later: ask for a new token";
+            "within a minute, renew again without --request-id; after that, ask for a new token";
         return Err(Error::new(Reason::AlreadyExists, text, next).into());
     }
     let path = file.finish_with_line(&secret, existing)?;
@@ -194,7 +193,7 @@ fn token_replayed_error(id: &str) -> CliError {
     Error::new(
         Reason::AlreadyExists,
         format!("this request already created token {id}, and a token is shown only once"),
-        format!("if it is lost: conclave token revoke {id}, then create another"),
+        format!("if the token is lost, run conclave token revoke {id}, then create another"),
     )
     .into()
 }

@@ -21,15 +21,15 @@ const MAX_BYTES: i64 = 64;
 /// Arguments of `data-key`.
 #[derive(Debug, Args)]
 pub struct DataKeyArgs {
-    /// Key id (UUID) or alias
+    /// Key ID (UUID) or alias
     key: String,
-    /// Length of the data key, 16 to 64
+    /// Length of the data key in bytes, 16 to 64
     #[arg(long, value_name = "N", default_value_t = 32,
         value_parser = clap::value_parser!(u32).range(MIN_DATA_KEY as i64..=MAX_BYTES))]
     bytes: u32,
     #[command(flatten)]
     aad: AadArgs,
-    /// Write the plain data key to this file (raw bytes, mode 0600); without this option it is discarded
+    /// Write the plaintext data key to this file (raw bytes, mode 0600); without this option it is discarded
     #[arg(long, value_name = "FILE")]
     plain_out: Option<PathBuf>,
     /// Write the wrapped data key to this file; `conclave decrypt` unwraps it
@@ -43,7 +43,7 @@ pub(crate) async fn run(args: DataKeyArgs, globals: &GlobalArgs) -> CliResult {
     if args.plain_out.as_ref() == Some(&args.wrapped_out) {
         return Err(CliError::usage(
             "--plain-out and --wrapped-out name the same file",
-            "give two different files",
+            "use two different files",
         ));
     }
     let mut wrapped_file = AtomicOutputFile::create(&args.wrapped_out, OverwritePolicy::Replace)?;

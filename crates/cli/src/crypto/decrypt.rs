@@ -24,20 +24,20 @@ use crate::io::output::{CliResult, CommandOutput};
 /// Maximum size of a text-form ciphertext in bytes: the longest envelope plus ample surrounding whitespace.
 const MAX_TEXT: usize = ciphertext::TEXT_PREFIX.len() + MAX_ENVELOPE.div_ceil(3) * 4 + 4096;
 
-const UNKNOWN_FORM: &str = "it has none of the formats that `conclave encrypt` writes";
+const UNKNOWN_FORM: &str = "the format is not one that `conclave encrypt` writes";
 
 /// Arguments of `decrypt`.
 #[derive(Debug, Args)]
 pub struct DecryptArgs {
-    /// File to decrypt, in any format that `encrypt` writes; `-` or absent: stdin
+    /// File to decrypt, in any format that `encrypt` writes; omit it or use `-` for stdin
     file: Option<PathBuf>,
-    /// Write the plaintext to this file, and only if all of it is authentic. On stdout, data above 64 KiB
-    /// is written before all of it is verified: discard it if the command fails
+    /// Write the plaintext to this file, once all of it is authenticated. On stdout, plaintext over 64 KiB is written
+    /// before the end is verified: discard it if the command fails
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     #[command(flatten)]
     aad: AadArgs,
-    /// Accept only a ciphertext of this key
+    /// Reject the ciphertext unless it was encrypted under this key
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
 }
@@ -83,7 +83,7 @@ impl CiphertextInput {
             }
             InputPrefix::Partial(bytes, _) => {
                 let why = match Form::of(&bytes) {
-                    Some(_) => "it is longer than any ciphertext of this format",
+                    Some(_) => "it exceeds the maximum length for its format",
                     None => UNKNOWN_FORM,
                 };
                 return Err(invalid(why));
@@ -154,8 +154,7 @@ fn shape(plaintext: Value, key_id: &str, version: u32) -> Value {
 }
 
 fn envelope_of_text(bytes: &[u8]) -> Result<Vec<u8>, CliError> {
-    let text = std::str::from_utf8(bytes)
-        .map_err(|_| invalid("it contains characters that no ciphertext has"))?;
+    let text = std::str::from_utf8(bytes).map_err(|_| invalid("it contains invalid characters"))?;
     ciphertext::bytes_of_text(text).map_err(|error| invalid(&error.to_string()))
 }
 
@@ -163,7 +162,7 @@ fn invalid(why: &str) -> CliError {
     Error::new(
         Reason::CiphertextInvalid,
         format!("the input is not a valid ciphertext: {why}"),
-        "give the ciphertext exactly as `conclave encrypt` wrote it",
+        "pass the ciphertext exactly as `conclave encrypt` wrote it",
     )
     .into()
 }
@@ -171,8 +170,8 @@ fn invalid(why: &str) -> CliError {
 fn too_large() -> CliError {
     Error::new(
         Reason::TooLarge,
-        format!("the plaintext has more than {MAX_PLAINTEXT} bytes, the limit of JSON output"),
-        "give a file with --out",
+        format!("the plaintext exceeds {MAX_PLAINTEXT} bytes, the limit for JSON output"),
+        "write to a file with --out",
     )
     .into()
 }
@@ -212,7 +211,7 @@ impl Write for PlaintextBuffer {
             return Ok(bytes.len());
         }
         *content = PlaintextBufferState::TooMuch;
-        Err(io::Error::other("more than JSON output holds"))
+        Err(io::Error::other("the plaintext is too large for JSON output"))
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -17,9 +17,9 @@ use zeroize::Zeroizing;
 /// Arguments of `encrypt`.
 #[derive(Debug, Args)]
 pub struct EncryptArgs {
-    /// Key id (UUID) or alias
+    /// Key ID (UUID) or alias
     key: String,
-    /// File to encrypt; `-` or absent: stdin
+    /// File to encrypt; omit it or use `-` for stdin
     file: Option<PathBuf>,
     /// Write the ciphertext to this file; on failure nothing is written
     #[arg(long, value_name = "FILE")]
@@ -27,7 +27,7 @@ pub struct EncryptArgs {
     #[command(flatten)]
     aad: AadArgs,
     /// Format of the ciphertext [default: text up to 64 KiB, binary above]. Text is one line
-    /// `conclave:v1:…`; binary has no limit of length
+    /// `conclave:v1:…`; binary has no length limit
     #[arg(long, value_enum)]
     format: Option<CiphertextEncoding>,
 }
@@ -98,8 +98,8 @@ fn take(mut bytes: Zeroizing<Vec<u8>>) -> Vec<u8> {
 fn too_large() -> CliError {
     Error::new(
         Reason::TooLarge,
-        format!("the text format holds at most {MAX_PLAINTEXT} bytes, and the input is longer"),
-        "leave out --format text: more data is encrypted as a binary stream",
+        format!("the input exceeds {MAX_PLAINTEXT} bytes, the limit for the text format"),
+        "omit --format text to encrypt the input as a binary stream",
     )
     .into()
 }
@@ -109,15 +109,15 @@ fn stdout_must_take_binary(globals: &GlobalArgs) -> Result<(), CliError> {
     if globals.json() {
         return Err(Error::new(
             Reason::TooLarge,
-            "JSON output cannot hold the binary format",
-            "give a file with --out",
+            "a binary ciphertext cannot be included in JSON output",
+            "write to a file with --out",
         )
         .into());
     }
     if output::stdout_is_terminal() {
         return Err(CliError::usage(
-            "the binary format is not written to a terminal",
-            "give a file with --out, or redirect stdout",
+            "refusing to write a binary ciphertext to a terminal",
+            "write to a file with --out, or redirect stdout",
         ));
     }
     Ok(())

@@ -23,12 +23,12 @@ pub enum CryptoSubcommand {
     Encrypt(encrypt::EncryptArgs),
     /// Decrypt a file or stdin
     Decrypt(decrypt::DecryptArgs),
-    /// Encrypt again, under the newest version of its key, what an older version has encrypted
+    /// Re-encrypt a ciphertext under the newest version of its key
     ///
-    /// A node does it without giving out the plaintext. A long file goes through this machine, which decrypts and
-    /// encrypts it: the key must allow both, and --out is needed.
+    /// The node re-encrypts without revealing the plaintext. A binary stream (the format of large files) is decrypted
+    /// and re-encrypted on this machine instead: the key must allow both operations, and --out is required.
     Rewrap(rewrap::RewrapArgs),
-    /// Generate a data key: one copy in plain, one wrapped by a key
+    /// Generate a data key, both in plaintext and wrapped under a key
     DataKey(data_key::DataKeyArgs),
     /// Get random bytes from the cluster, as base64 on stdout or raw in a file
     Random(random::RandomArgs),
@@ -73,7 +73,7 @@ impl OutputTarget {
             Self::File(file) => file.write(bytes)?,
             Self::Stdout => output::to_stdout(bytes).map_err(|error| {
                 let text = format!("cannot write to stdout: {error}");
-                Error::new(Reason::LocalFile, text, "give a file with --out")
+                Error::new(Reason::LocalFile, text, "write to a file with --out")
             })?,
         }
         self.finish()

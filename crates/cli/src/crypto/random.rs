@@ -15,7 +15,7 @@ use crate::io::output::{CliResult, CommandOutput};
 /// Arguments of `random`.
 #[derive(Debug, Args)]
 pub struct RandomArgs {
-    /// How many bytes, 1 to 1024
+    /// Number of bytes, 1 to 1024
     #[arg(long, value_name = "N", default_value_t = 32,
         value_parser = clap::value_parser!(u32).range(1..=MAX_RANDOM as i64))]
     bytes: u32,

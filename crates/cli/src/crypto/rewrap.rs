@@ -17,14 +17,14 @@ use crate::io::output::{CliResult, CommandOutput};
 /// Arguments of `rewrap`.
 #[derive(Debug, Args)]
 pub struct RewrapArgs {
-    /// File to encrypt again, in any format that `encrypt` writes; `-` or absent: stdin
+    /// File to re-encrypt, in any format that `encrypt` writes; omit it or use `-` for stdin
     file: Option<PathBuf>,
     /// Write the new ciphertext to this file; on failure nothing is written
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     #[command(flatten)]
     aad: AadArgs,
-    /// Accept only a ciphertext of this key
+    /// Reject the ciphertext unless it was encrypted under this key
     #[arg(long, value_name = "KEY")]
     key: Option<String>,
 }
@@ -40,15 +40,18 @@ pub(crate) async fn run(args: RewrapArgs, globals: &GlobalArgs) -> CliResult {
         CiphertextInput::Stream(start, rest) => {
             if matches!(target, OutputTarget::Stdout) {
                 return Err(CliError::usage(
-                    "a long file is good only when all of it has been encrypted again",
-                    "name a file with --out",
+                    "cannot rewrap a binary stream to stdout: a failure would leave partial output",
+                    "write to a file with --out",
                 ));
             }
             // The data key is bound to the data, so the client must decrypt the stream and re-encrypt it.
             let new_key = header_of(&start)?.key_id.to_string();
             let (stream, _cancel) = rest.stream(start);
             let (reader, writer) = std::io::pipe().map_err(|error| {
-                CliError::usage(format!("no pipe can be made: {error}"), "close other programs")
+                CliError::usage(
+                    format!("cannot create a pipe: {error}"),
+                    "check the limit on open files",
+                )
             })?;
             let decrypts = async {
                 let (old, pipe) = client.decrypt_stream(key, aad.clone(), stream, writer).await?;

@@ -14,14 +14,14 @@ use serde_json::{Value, json};
 pub enum KeyRingSubcommand {
     /// Create a key ring
     Create {
-        /// 2 to 63 characters of a-z 0-9 -, not a UUID
+        /// Name of the key ring: 2 to 63 characters from a-z 0-9 -; must not be a UUID
         name: String,
     },
     /// List the key rings
     List,
     /// Delete an empty key ring
     Delete {
-        /// Name or id
+        /// Name or ID
         name: String,
         /// Move Destroyed keys to the key ring `default` first
         #[arg(long)]

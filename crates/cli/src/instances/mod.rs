@@ -16,43 +16,42 @@ use serde_json::{Value, json};
 /// Verbs of `instance`. An instance is given by name or id.
 #[derive(Debug, Subcommand)]
 pub enum InstanceSubcommand {
-    /// Create an instance; its deletion policy is that of --preset (default: layered), as changed by
-    /// the other flags
+    /// Create an instance. Its deletion policy is --preset (default: layered), adjusted by the other options
     Create {
-        /// 2 to 63 characters of a-z 0-9 -, not a UUID
+        /// Name of the instance: 2 to 63 characters from a-z 0-9 -; must not be a UUID
         name: String,
         #[command(flatten)]
         policy: DeletionPolicyArgs,
     },
-    /// List the instances that you may read
+    /// List the instances that you can read
     List,
     /// Show an instance: its deletion policy and how many keys are in each state
     Show(NameArg),
     /// Change the deletion policy for new keys; existing keys keep theirs
     Policy(SetDeletionPolicyArgs),
-    /// Limit how many keys an instance may have, and how many calls about it a node answers; for Administrators
+    /// Limit an instance's number of keys and its request rate; requires the Administrator role
     Quota(QuotaArgs),
-    /// Close an instance, with the approval of a second principal: none of its keys can be used any more; after 72h,
-    /// or the floor of the cluster if that is longer, they are purged and the instance is deleted
+    /// Close an instance; requires a second principal's approval. Its keys stop working, and after 72h (or the
+    /// cluster's deletion floor, if longer) the keys are purged and the instance is deleted
     Close(DeleteOrCloseArgs),
-    /// Reopen an instance that was closed; its keys are as they were
+    /// Reopen a closed instance; its keys return to their previous states
     Reopen(NameArg),
-    /// Delete an instance without keys, or with only destroyed keys past their purge floor; purging
-    /// those takes the role KeyPurge
+    /// Delete an instance without keys, or with only destroyed keys past their purge floor; purging those requires the
+    /// KeyPurge role
     Delete(DeleteOrCloseArgs),
-    /// Show or set the deletion floor of the cluster: the minimum of grace period plus restore window for
-    /// every deletion policy that is set from then on
+    /// Show or set the cluster's deletion floor: the minimum grace period plus restore window of any deletion policy
+    /// set afterwards
     Floor {
-        /// New floor, such as 72h or 30d; 0s: no floor
+        /// New floor, such as 30d, 12h, 1h30m or "90 days"; 0s for no floor
         #[arg(value_parser = parse_seconds)]
         duration: Option<u64>,
     },
 }
 
-/// The instance that a verb is about.
+/// The instance that a command acts on.
 #[derive(Debug, Args)]
 pub struct NameArg {
-    /// Name or id
+    /// Name or ID
     name: String,
 }
 
@@ -60,7 +59,7 @@ pub struct NameArg {
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args(POLICY_FLAGS).args(WINDOW_FLAGS))]
 pub struct SetDeletionPolicyArgs {
-    /// Name or id
+    /// Name or ID
     name: String,
     #[command(flatten)]
     policy: DeletionPolicyArgs,
@@ -70,12 +69,12 @@ pub struct SetDeletionPolicyArgs {
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("limits").required(true).multiple(true).args(["keys", "calls_per_second"]))]
 pub struct QuotaArgs {
-    /// Name or id
+    /// Name or ID
     name: String,
-    /// How many keys, in whatever state; a key counts until it is purged. 0: the default of 2000000
+    /// Maximum number of keys; a key counts until it is purged. 0 restores the default of 2000000
     #[arg(long, value_name = "N")]
     keys: Option<u64>,
-    /// How many calls a second for each node. 0: no limit
+    /// Maximum requests per second on each node; 0 for no limit
     #[arg(long, value_name = "N")]
     calls_per_second: Option<u32>,
 }
@@ -83,7 +82,7 @@ pub struct QuotaArgs {
 /// Arguments of `instance delete` and `instance close`.
 #[derive(Debug, Args)]
 pub struct DeleteOrCloseArgs {
-    /// Name or id
+    /// Name or ID
     name: String,
     /// Do not ask for confirmation
     #[arg(long)]
@@ -136,7 +135,7 @@ pub(crate) fn answer_json(answer: &v1::InstanceAnswer) -> Value {
 /// Formats the result of deleting an instance or a key ring; `what` names the kind of object.
 pub(crate) fn deleted_answer(what: &str, answer: &v1::DeletedAnswer) -> CommandOutput {
     let json = change_json!(answer, "deleted": json!({"id": answer.id}));
-    CommandOutput::new(json, format!("{what} {} is deleted", answer.id))
+    CommandOutput::new(json, format!("Deleted {what} {}.", answer.id))
 }
 
 async fn list(client: &Client) -> CliResult {

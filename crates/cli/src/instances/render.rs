@@ -46,14 +46,15 @@ pub(super) fn text(instance: &v1::Instance) -> String {
     fields.push(("created", time_or_empty(instance.created_at)));
     fields.push(("created by", instance.created_by.clone()));
     if let Some(v1::Quota { keys, calls_per_second }) = instance.quota {
-        let limits = [(keys, "keys"), (calls_per_second.into(), "calls a second for each node")];
-        let limits = limits.into_iter().filter(|(limit, _)| *limit > 0);
-        let limits: Vec<_> = limits.map(|(limit, what)| format!("{limit} {what}")).collect();
+        let limits =
+            [(keys, "key", ""), (calls_per_second.into(), "request", " per second per node")];
+        let limits = limits.into_iter().filter(|(limit, ..)| *limit > 0);
+        let limits: Vec<_> = limits.map(|(limit, unit, per)| counted(limit, unit) + per).collect();
         fields.push(("quota", limits.join(", ")));
     }
     if let Some(closing) = &instance.closing {
         let ends = match closing.held {
-            true => "the restore is confirmed, and for the full window after that".to_owned(),
+            true => "a full window after the restore from backup is confirmed".to_owned(),
             false => time_or_empty(closing.ends_at),
         };
         fields.push(("closed", format!("by {}; can be reopened until {ends}", closing.closed_by)));
@@ -63,7 +64,7 @@ pub(super) fn text(instance: &v1::Instance) -> String {
 
 pub(super) fn list(instances: &[v1::Instance]) -> String {
     if instances.is_empty() {
-        return "no instances that you may read\n".to_owned();
+        return "no instances that you can read\n".to_owned();
     }
     let rows = instances.iter().map(|instance| {
         let preset = instance.deletion_policy.as_ref().map(|policy| policy.preset.clone());
@@ -88,9 +89,9 @@ pub(super) fn list(instances: &[v1::Instance]) -> String {
 pub(super) fn close_impact(instance: &v1::Instance) -> String {
     let total: u64 = instance.counts.iter().map(|count| count.keys).sum();
     format!(
-        "Instance {} ({}) has {}. As soon as a second principal approves, none of them can be \
-         used.\nThe instance can be reopened for 72h, or for the floor of the cluster if that is longer. Then all \
-         of its keys are purged.",
+        "Instance {} ({}) has {}. Its keys will stop working as soon as a second principal \
+         approves.\nThe instance can be reopened for 72h, or for the cluster's deletion floor if \
+         that is longer. After that, all of its keys will be purged.",
         instance.name,
         instance.id,
         counted(total, "key"),
@@ -108,9 +109,9 @@ pub(super) fn delete_impact(instance: &v1::Instance) -> String {
         }
     };
     format!(
-        "Instance {} ({}) has {keys}.\nIts key rings and its policy are deleted too. Destroyed \
-         keys past their purge floor are purged, if you have the role KeyPurge. Any other key \
-         blocks the deletion.",
+        "Instance {} ({}) has {keys}.\nIts key rings and its policy will be deleted too. \
+         Destroyed keys past their purge floor will be purged if you have the KeyPurge role. Any \
+         other key blocks the deletion.",
         instance.name, instance.id,
     )
 }
@@ -196,7 +197,7 @@ mod tests {
             "NAME  ID  PRESET   KEYS  CREATED               CLOSED\n\
              prod  5d  layered  4     2026-11-21T10:00:00Z\n"
         );
-        assert_eq!(list(&[]), "no instances that you may read\n");
+        assert_eq!(list(&[]), "no instances that you can read\n");
     }
 
     #[test]

@@ -28,7 +28,7 @@ impl<'a> ConfirmationPrompt<'a> {
         if answer.is_some_and(|answer| answer.trim() == "yes") {
             return Ok(());
         }
-        Err(CliError::usage(format!("{} was not confirmed", self.command), "nothing was done"))
+        Err(CliError::usage(format!("{} was not confirmed", self.command), "nothing was changed"))
     }
 
     fn answerable(&self, terminal: bool) -> Result<(), CliError> {
@@ -36,7 +36,7 @@ impl<'a> ConfirmationPrompt<'a> {
             return Ok(());
         }
         Err(CliError::usage(
-            format!("{} asks for confirmation, and there is no terminal to ask on", self.command),
+            format!("{} requires confirmation, but no terminal is attached", self.command),
             format!("add --yes: conclave {} … --yes", self.command),
         ))
     }

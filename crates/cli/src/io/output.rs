@@ -149,12 +149,12 @@ pub(crate) fn can_prompt() -> bool {
     !cfg!(test) && io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
-/// The form of results.
+/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum OutputFormat {
-    /// For people.
+    /// Human-readable text.
     Table,
-    /// One JSON value, stable.
+    /// One JSON value, in a stable format.
     Json,
 }
 

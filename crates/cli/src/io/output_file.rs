@@ -31,7 +31,7 @@ impl AtomicOutputFile {
             Ok(found) if !found.is_file() => {
                 return Err(CliError::usage(
                     format!("{} is not a regular file", target.display()),
-                    "give the path of a file",
+                    "specify the path of a regular file",
                 ));
             }
             Ok(_) if existing == OverwritePolicy::Keep => return Err(exists(target)),
@@ -75,7 +75,8 @@ impl AtomicOutputFile {
         self.finish(existing)
     }
 
-    /// Syncs the file and renames it to its final path. With [`OverwritePolicy::Keep`], fails if that path has been created in
+    /// Syncs the file and renames it to its final path. With [`OverwritePolicy::Keep`], fails if that path has been
+    /// created in
     /// the meantime.
     pub(crate) fn finish(self, existing: OverwritePolicy) -> Result<PathBuf, CliError> {
         let Self { temporary, target } = self;
@@ -123,8 +124,8 @@ pub(crate) fn directory(target: &Path) -> &Path {
 /// Creates the error for an output path that is taken.
 pub(crate) fn exists(target: &Path) -> CliError {
     CliError::usage(
-        format!("{} already exists and is never overwritten", target.display()),
-        "move it away, or give another path",
+        format!("{} already exists and will not be overwritten", target.display()),
+        "move the existing file, or choose another path",
     )
 }
 
@@ -177,7 +178,7 @@ mod tests {
         let early = AtomicOutputFile::create(&target, OverwritePolicy::Keep).unwrap();
         std::fs::write(&target, "old").unwrap();
         let refused = early.finish(OverwritePolicy::Keep).unwrap_err();
-        assert!(refused.error().message.contains("never overwritten"));
+        assert!(refused.error().message.contains("will not be overwritten"));
         assert_eq!(
             AtomicOutputFile::create(&target, OverwritePolicy::Keep).err().unwrap().exit_code(),
             2

@@ -15,7 +15,7 @@ pub struct PageArgs {
     /// Show one page with at most this many entries, 1 to 1000 [default: the whole list]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     limit: Option<u32>,
-    /// Where to continue: `next_cursor` of the previous page
+    /// Continue from this cursor, the `next_cursor` of the previous page
     #[arg(long)]
     cursor: Option<u64>,
 }

@@ -13,31 +13,32 @@ use crate::io::value_formats::{parse_duration, parse_label, parse_time};
 pub struct CreateArgs {
     #[command(flatten)]
     new: KeyAttributeArgs,
-    /// Rotate the key automatically at this interval, 1d to 730d
+    /// Rotate the key automatically at this interval (1d to 730d), such as 30d or "90 days"
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     rotate_every: Option<Duration>,
 }
 
-/// What can be said of a new key, wherever its material comes from.
+/// The attributes of a new key, whether generated or imported.
 #[derive(Debug, Args)]
 pub(super) struct KeyAttributeArgs {
-    /// 2 to 90 characters of A-Z a-z 0-9 _ -, not a UUID
+    /// Alias of the key: 2 to 90 characters from A-Z a-z 0-9 _ -; must not be a UUID
     pub(super) alias: Option<String>,
     #[arg(long, default_value = "", hide_default_value = true, help = algorithm_help())]
     pub(super) algorithm: String,
     /// Key ring of the new key [default: default]
     #[arg(long, default_value = "", hide_default_value = true)]
     pub(super) ring: String,
-    /// What the key is for
+    /// Description of the key
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     pub(super) description: String,
-    /// A label; may be given several times
+    /// Label to set; can be repeated
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = parse_label)]
     pub(super) labels: Vec<(String, String)>,
-    /// Expiry date, for example 2026-12-31T00:00:00Z; from then on the key only decrypts
+    /// Expiry time, after which the key only decrypts: for example 2027-03-01, "2027-03-01 12:00" (UTC) or an RFC 3339
+    /// time
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub(super) expires: Option<prost_types::Timestamp>,
-    /// Let `conclave key export` give out the key; this never changes
+    /// Allow `conclave key export` to return the key material; cannot be changed later
     #[arg(long)]
     pub(super) exportable: bool,
 }

@@ -7,10 +7,10 @@ use crate::io::confirm::ConfirmationPrompt;
 use clap::Args;
 use conclave_client::{Client, Error, Reason, v1};
 
-/// A key, and whether to ask.
+/// Arguments of the key commands that ask for confirmation.
 #[derive(Debug, Args)]
 pub struct KeyConfirmationArgs {
-    /// Key id (UUID) or alias
+    /// Key ID (UUID) or alias
     key: String,
     /// Do not ask for confirmation
     #[arg(long)]

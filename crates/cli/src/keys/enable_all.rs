@@ -19,10 +19,10 @@ const MAX_LISTED_KEYS: usize = 20;
 /// Arguments of `key enable`.
 #[derive(Debug, Args)]
 pub struct EnableArgs {
-    /// Key id (UUID) or alias
+    /// Key ID (UUID) or alias
     #[arg(required_unless_present = "all")]
     pub(super) key: Option<String>,
-    /// Enable every disabled key that you can list: in the instance of --instance, or else in all instances
+    /// Enable every disabled key that you can list, in all instances unless --instance selects one
     #[arg(long, conflicts_with = "key")]
     all: bool,
     /// With --all: do not ask for confirmation
@@ -93,7 +93,7 @@ async fn find(globals: &GlobalArgs, client: &Client) -> Result<Vec<DisabledKey>,
                 has_listed = true;
             }
             Err(error) if matches!(error.reason, Reason::PermissionDenied | Reason::NotFound) => {
-                output::warn(&format!("instance {} is skipped: {}", instance.name, error.message));
+                output::warn(&format!("skipping instance {}: {}", instance.name, error.message));
                 denied = Some(error);
             }
             Err(error) => return Err(error.into()),
@@ -123,7 +123,7 @@ fn question_text(keys: &[DisabledKey]) -> String {
         text += &format!("and {} more\n", keys.len() - MAX_LISTED_KEYS);
     }
     let count = counted(keys.len() as u64, "disabled key");
-    format!("{text}{count} will be enabled, including any that somebody disabled on purpose.")
+    format!("{text}{count} will be enabled, including any that were disabled on purpose.")
 }
 
 impl DisabledKey {
@@ -160,14 +160,14 @@ impl EnableAllReport {
         let waiting = self
             .waiting
             .iter()
-            .map(|(key, id)| key.row(format!("waits for approvals: request {id}")));
+            .map(|(key, id)| key.row(format!("waiting for approval: request {id}")));
         let failed = self
             .failed
             .iter()
             .map(|(key, error)| key.row(format!("{}: {}", error.reason, error.message)));
         let rows: Vec<_> = enabled.chain(waiting).chain(failed).collect();
         if rows.is_empty() {
-            return "no key is disabled".to_owned();
+            return "no disabled keys".to_owned();
         }
         let mut text = table::table(["INSTANCE", "ID", "ALIASES", "RESULT"], rows);
         text += &format!(

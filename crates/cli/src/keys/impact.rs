@@ -81,7 +81,7 @@ mod tests {
                     \nUSED BY ";
         assert!(text.starts_with(head), "{text}");
         let none = impact_text(&v1::ImpactAnswer { key_id: "k".to_owned(), ..Default::default() });
-        let nobody = "Nobody has used it in the last 30 days.";
+        let nobody = "The key has not been used in the last 30 days.";
         assert_eq!(none, format!("key         k\nblocked by  nothing\n\n{nobody}\n"));
     }
 }

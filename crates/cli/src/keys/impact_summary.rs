@@ -1,7 +1,7 @@
 //! The impact summaries shown in the confirmation prompt before a key is disabled or destroyed.
 
 use super::registration::{registrations_count, registrations_text};
-use super::text::state;
+use super::text::{name_and_id, state};
 use super::usage::recent_text;
 use crate::io::value_formats::{counted, seconds_text, time_text};
 use conclave_client::{Error, v1};
@@ -13,8 +13,8 @@ const SHOWN_REGISTRATIONS: usize = 10;
 
 pub(super) fn disable(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
     format!(
-        "{}.\n{}{}Once it is disabled, no node encrypts or decrypts with it until it is enabled \
-         again. Data keys that applications already hold in plain keep working.",
+        "{}.\n{}{}The key will stop working immediately, until it is enabled again. Disabling it \
+         does not affect plaintext data keys already issued.",
         present(key),
         recent_text(impact),
         registrations(impact),
@@ -24,10 +24,10 @@ pub(super) fn disable(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
 pub(super) fn delete(key: &v1::Key, impact: &v1::ImpactAnswer, force: bool) -> String {
     let destroyed = match time_text(impact.destroys_at) {
         Some(time) if policy(key).grace_s > 0 => format!(
-            "it is destroyed at {time}, unless `conclave key cancel-deletion` cancels the deletion \
-             before then"
+            "stop working immediately and will be destroyed at {time}, unless the deletion is \
+             cancelled first (`conclave key cancel-deletion`)"
         ),
-        _ => "it is destroyed at once".to_owned(),
+        _ => "be destroyed immediately".to_owned(),
     };
     let purged = time_text(impact.purge_at).map(|time| format!("at {time}"));
     let obstacles = impact.blocked_by.iter().map(|obstacle| match obstacle.as_str() {
@@ -35,7 +35,7 @@ pub(super) fn delete(key: &v1::Key, impact: &v1::ImpactAnswer, force: bool) -> S
         other => other,
     });
     format!(
-        "{}.\n{}{}{}After this command no node encrypts or decrypts with it; {destroyed}. {}",
+        "{}.\n{}{}{}The key will {destroyed}. {}",
         present(key),
         recent_text(impact),
         registrations(impact),
@@ -45,17 +45,19 @@ pub(super) fn delete(key: &v1::Key, impact: &v1::ImpactAnswer, force: bool) -> S
 }
 
 pub(super) fn delete_now(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
+    if let Some(why) = cannot_delete_now(key) {
+        return format!("{}.\nThis command will be rejected: {why}", present(key));
+    }
     let rest = match time_text(impact.destroys_at) {
-        Some(time) => format!(" The rest of the grace period, until {time}, is skipped."),
+        Some(time) => format!(", instead of at {time}"),
         None => String::new(),
     };
     // A pending deletion has already passed the checks of state and registrations. Only a registration that
     // prevents any deletion can still block it.
-    let pending = key.state() == v1::KeyState::PendingDeletion;
     let obstacles = impact.blocked_by.iter().map(String::as_str);
-    let obstacles = obstacles.filter(|obstacle| !pending || *obstacle == "retention");
+    let obstacles = obstacles.filter(|obstacle| *obstacle == "retention");
     format!(
-        "{}.\n{}{}{}The key is destroyed now.{rest} {}",
+        "{}.\n{}{}{}The key will be destroyed immediately{rest}. {}",
         present(key),
         recent_text(impact),
         registrations(impact),
@@ -64,14 +66,26 @@ pub(super) fn delete_now(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
     )
 }
 
+/// Returns the reason why the key's state or policy rules out `key delete-now`, if there is one.
+fn cannot_delete_now(key: &v1::Key) -> Option<String> {
+    match key.state() {
+        v1::KeyState::PendingDeletion if policy(key).delete_now => None,
+        v1::KeyState::PendingDeletion => {
+            Some("the key's deletion policy does not allow skipping the grace period.".to_owned())
+        }
+        v1::KeyState::Destroyed => Some("the key is already destroyed.".to_owned()),
+        _ => Some(format!("request the deletion first with `conclave key delete {}`.", key.id)),
+    }
+}
+
 pub(super) fn purge(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
     let otherwise = match time_text(impact.purge_at) {
-        Some(time) => format!(" Without this command it would be purged at {time}."),
+        Some(time) => format!(" Otherwise the key would be purged at {time}."),
         None => String::new(),
     };
     format!(
-        "{}.\n{}{}The key is removed permanently and only a tombstone is left: data encrypted with \
-         it can never be decrypted again.{otherwise}",
+        "{}.\n{}{}The key will be removed permanently, leaving only a tombstone. Data encrypted \
+         with it can never be decrypted again.{otherwise}",
         present(key),
         recent_text(impact),
         registrations(impact),
@@ -97,18 +111,15 @@ pub(crate) fn for_approver(approval: &v1::Approval) -> Option<String> {
 /// Returns the text shown instead of the impact summary when the caller may not read the key.
 pub(super) fn unseen(command: &str, key: &str, why: &Error) -> String {
     format!(
-        "You may not see key {key}: {}.\n`{command}` can run all the same, but its impact cannot \
-         be shown.",
+        "You do not have permission to read key {key}: {}.\nYou can still run `{command}`, but \
+         its impact cannot be shown.",
         why.message
     )
 }
 
 /// Returns a one-line summary such as `Key orders (0b0e…): Enabled, 2 versions, 1 registration`.
 fn present(key: &v1::Key) -> String {
-    let name = match key.aliases.first() {
-        Some(alias) => format!("{alias} ({})", key.id),
-        None => key.id.clone(),
-    };
+    let name = name_and_id(key);
     let registrations = match registrations_count(&key.registrations) {
         none if none.is_empty() => none,
         some => format!(", {some}"),
@@ -143,16 +154,16 @@ fn blockers_text<'a>(obstacles: impl Iterator<Item = &'a str>) -> String {
 fn after_destruction(key: &v1::Key, purged: Option<String>) -> String {
     let policy = policy(key);
     if policy.auto_purge_s == 0 {
-        return "Once destroyed, it is purged immediately: data encrypted with it can never be \
-                decrypted again."
+        return "Once destroyed, the key will be purged immediately: data encrypted with it can \
+                never be decrypted again."
             .to_owned();
     }
     let when = purged.unwrap_or_else(|| format!("{} later", seconds_text(policy.auto_purge_s)));
     let restorable = match policy.restore_window_s {
-        0 => "Once destroyed, it cannot be restored".to_owned(),
-        seconds => format!("Once destroyed, it can be restored for {}", seconds_text(seconds)),
+        0 => "Once destroyed, the key cannot be restored".to_owned(),
+        seconds => format!("Once destroyed, the key can be restored for {}", seconds_text(seconds)),
     };
-    format!("{restorable}; it is purged {when}: then only a tombstone is left.")
+    format!("{restorable}; it will be purged {when}, leaving only a tombstone.")
 }
 
 fn policy(key: &v1::Key) -> v1::DeletionPolicy {
@@ -187,7 +198,9 @@ mod tests {
         assert!(text.contains("\narn:disk/1  yes "), "{text}");
         assert!(text.contains("\nBlocked by: retention, registrations.\n"), "{text}");
         assert!(text.contains("destroyed at 2026-11-24T10:00:00Z, unless"), "{text}");
-        assert!(text.contains("can be restored for 30d; it is purged at 2027-02-22T10:00:00Z:"));
+        assert!(
+            text.contains("can be restored for 30d; it will be purged at 2027-02-22T10:00:00Z,")
+        );
         let forced = delete(&full(), &impact, true);
         assert!(forced.contains("registrations (--force overrides them).\n"), "{forced}");
     }
@@ -200,10 +213,11 @@ mod tests {
         for (impact, lines) in [(&none, 3), (&now, 6)] {
             let text = delete(&example(), impact, false);
             assert_eq!(text.lines().count(), lines);
-            assert!(text.contains("destroyed at once. Once destroyed, it is purged"), "{text}");
+            assert!(text.contains("immediately. Once destroyed, the key will be purged"), "{text}");
         }
-        let text = delete_now(&example(), &none);
-        assert!(text.contains("\nThe key is destroyed now. Once destroyed, it is"), "{text}");
+        let deletion_policy = Some(v1::DeletionPolicy { delete_now: true, ..Default::default() });
+        let text = delete_now(&v1::Key { deletion_policy, ..full() }, &none);
+        assert!(text.contains("destroyed immediately. Once destroyed, the key will be"), "{text}");
     }
 
     #[test]
@@ -213,18 +227,20 @@ mod tests {
         impact.blocked_by = obstacles.to_vec();
         let text = delete_now(&full(), &impact);
         assert!(!text.contains("Blocked by"), "{text}");
-        assert!(text.contains("grace period, until 2026-11-24T10:00:00Z, is skipped."), "{text}");
-        assert!(text.contains("can be restored for 30d; it is purged 90d later:"), "{text}");
+        assert!(text.contains("immediately, instead of at 2026-11-24T10:00:00Z."), "{text}");
+        assert!(text.contains("can be restored for 30d; it will be purged 90d later,"), "{text}");
         impact.blocked_by.push("retention".to_owned());
         assert!(delete_now(&full(), &impact).contains("\nBlocked by: retention.\n"));
         let text = delete_now(&example(), &impact);
-        assert!(text.contains("\nBlocked by: state, registrations, retention.\n"), "{text}");
+        assert!(text.contains("will be rejected: request the deletion first with"), "{text}");
+        let text = delete_now(&v1::Key { deletion_policy: None, ..full() }, &impact);
+        assert!(text.ends_with("does not allow skipping the grace period."), "{text}");
     }
 
     #[test]
     fn purge_says_that_it_is_for_good() {
         let text = purge(&full(), &impact());
-        assert!(text.contains("again. Without this command it would be purged at 2027-02"));
+        assert!(text.contains("again. Otherwise the key would be purged at 2027-02"));
     }
 
     #[test]
@@ -232,8 +248,8 @@ mod tests {
         let why = Error::new(Reason::PermissionDenied, "no role of the caller permits GetKey", "");
         assert_eq!(
             unseen("key purge", "orders", &why),
-            "You may not see key orders: no role of the caller permits GetKey.\n\
-             `key purge` can run all the same, but its impact cannot be shown."
+            "You do not have permission to read key orders: no role of the caller permits GetKey.\n\
+             You can still run `key purge`, but its impact cannot be shown."
         );
     }
 

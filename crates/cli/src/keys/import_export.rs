@@ -26,7 +26,7 @@ const PEM_LINE: usize = 64;
 /// Arguments of `key import-params`.
 #[derive(Debug, Args)]
 pub struct ImportParamsArgs {
-    /// How the key will be wrapped: `aes-kwp` takes secrets of more than 446 bytes, too
+    /// Wrapping scheme; key material longer than 446 bytes requires `aes-kwp`
     #[arg(long, value_enum, default_value_t = ImportWrapSchemeArg::RsaOaepSha256)]
     scheme: ImportWrapSchemeArg,
     /// Write the public key to this file, as PEM
@@ -34,12 +34,12 @@ pub struct ImportParamsArgs {
     out: PathBuf,
 }
 
-/// How a key is wrapped for the way.
+/// The scheme that wraps key material for import.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum ImportWrapSchemeArg {
     /// RSA-OAEP with SHA-256
     RsaOaepSha256,
-    /// An AES-256 key with RSA-OAEP and SHA-256, then the key under it with AES-KWP (RFC 5649)
+    /// AES-KWP (RFC 5649) under a temporary AES-256 key, which is wrapped with RSA-OAEP and SHA-256
     AesKwp,
 }
 
@@ -48,23 +48,23 @@ enum ImportWrapSchemeArg {
 pub struct ImportArgs {
     #[command(flatten)]
     new: KeyAttributeArgs,
-    /// The wrapped key
+    /// File with the wrapped key material
     #[arg(long, value_name = "FILE")]
     wrapped_file: PathBuf,
-    /// What `conclave key import-params` has written
+    /// Import parameters file written by `conclave key import-params`
     #[arg(long, value_name = "FILE")]
     params: PathBuf,
-    /// Make it the new primary version of this imported key, instead of a new key
+    /// Import as the new primary version of this imported key, instead of creating a key
     #[arg(long, value_name = "KEY")]
-    into: Option<String>,
+    pub(super) into: Option<String>,
 }
 
 /// Arguments of `key export`.
 #[derive(Debug, Args)]
 pub struct ExportArgs {
-    /// Key id (UUID) or alias
+    /// Key ID (UUID) or alias
     key: String,
-    /// Write the key to this file (raw bytes, mode 0600)
+    /// Write the key material to this file (raw bytes, mode 0600)
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
 }
@@ -101,7 +101,7 @@ pub(super) async fn params(
     let shown = table::fields(&[
         ("params", args.out.display().to_string()),
         ("scheme", scheme),
-        ("good until", until),
+        ("expires", until),
     ]);
     Ok(CommandOutput::new(json, shown))
 }
@@ -171,9 +171,9 @@ fn read_params(path: &std::path::Path) -> Result<(String, v1::ImportScheme), Cli
     match (magic, id, scheme) {
         (Some(MAGIC), Some(id), Some((_, scheme))) => Ok((id.to_owned(), scheme)),
         _ => {
-            let text = format!("{} holds no parameters for imports", path.display());
+            let text = format!("{} is not an import parameters file", path.display());
             let next =
-                "give the file that `conclave key import-params --out FILE` has written, unchanged";
+                "pass the unmodified file written by `conclave key import-params --out FILE`";
             Err(Error::new(Reason::LocalFile, text, next).into())
         }
     }

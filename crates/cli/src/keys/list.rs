@@ -22,13 +22,13 @@ pub struct ListArgs {
     /// Keys in every state, including Destroyed
     #[arg(long, conflicts_with = "states")]
     all: bool,
-    /// Only the key with this id, and keys with an alias that contains this text
+    /// Only keys whose ID equals this string or whose alias contains it
     #[arg(long, default_value = "", hide_default_value = true, value_name = "TEXT")]
     search: String,
-    /// At most this many keys, 1 to 1000
+    /// Maximum number of keys to list, 1 to 1000
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
     limit: u32,
-    /// Where to continue: `next_cursor` of the previous page
+    /// Continue from this cursor, the `next_cursor` of the previous page
     #[arg(long, default_value = "", hide_default_value = true)]
     cursor: String,
 }

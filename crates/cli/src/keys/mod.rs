@@ -1,5 +1,6 @@
 //! `conclave key …`.
 
+mod change_summary;
 mod create;
 pub(crate) mod deletion_policy;
 mod disable_and_delete;
@@ -19,6 +20,7 @@ mod usage;
 
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
+use change_summary::KeyChange;
 use clap::{Args, Subcommand};
 use conclave_client::{Client, v1};
 use serde_json::json;
@@ -33,11 +35,11 @@ pub(crate) use state_names::{STATES, state_name};
 pub enum KeySubcommand {
     /// Create a key
     Create(create::CreateArgs),
-    /// Get a public key under which to wrap a key that you want to import
+    /// Get a public key with which to wrap key material for import
     ImportParams(import_export::ImportParamsArgs),
     /// Import a key, or a new version of an imported key
     Import(import_export::ImportArgs),
-    /// Get the bytes of an exportable key
+    /// Write the key material of an exportable key to a file
     Export(import_export::ExportArgs),
     /// List keys
     List(list::ListArgs),
@@ -45,17 +47,17 @@ pub enum KeySubcommand {
     Show(KeyArg),
     /// Show the versions of a key
     Versions(KeyArg),
-    /// Show what happened to a key, refused commands included
+    /// Show the history of a key, including refused commands
     History(KeyArg),
-    /// Show who has used a key on each of the last 90 days, and for what
+    /// Show the daily usage of a key over the last 90 days, by principal and operation
     Usage(KeyArg),
     /// Show who uses a key, what blocks its deletion, and when it would be destroyed and purged
     Impact(KeyArg),
     /// Create a new primary version of a key; older versions still decrypt
     Rotate(KeyArg),
-    /// Enable a disabled key, or all of them
+    /// Enable a disabled key, or all disabled keys
     Enable(enable_all::EnableArgs),
-    /// Disable a key on every node: it neither encrypts nor decrypts
+    /// Disable a key, so that it can no longer encrypt or decrypt
     Disable(disable_and_delete::KeyConfirmationArgs),
     /// Enable a disabled version of a key
     VersionEnable(update::ToggleVersionArgs),
@@ -66,25 +68,24 @@ pub enum KeySubcommand {
     /// Add or remove aliases of a key
     #[command(subcommand)]
     Alias(update::AliasSubcommand),
-    /// Change the rotation schedule of a key, lengthen the periods of its deletion policy, or require two people for
-    /// its deletion
+    /// Set a key's rotation schedule or usage limit, lengthen its deletion periods, or require dual authorization
     Policy(policy::PolicyArgs),
     /// Register a resource that a key protects, or change its registration
     Register {
-        /// Key id (UUID) or alias
+        /// Key ID (UUID) or alias
         key: String,
         /// Identifier of the resource, such as a URI, ARN or CRN; 1 to 512 bytes
         resource: String,
-        /// What the resource is
+        /// Description of the resource
         #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
         description: String,
-        /// Block the deletion of the key, even with --force, until you remove this registration; nobody else can
+        /// Block deletion of the key, even with --force. Only you can remove this registration
         #[arg(long)]
         prevent_deletion: bool,
     },
     /// Remove the registration of a resource
     Unregister {
-        /// Key id (UUID) or alias
+        /// Key ID (UUID) or alias
         key: String,
         /// Identifier of the resource, as it was registered
         resource: String,
@@ -93,18 +94,18 @@ pub enum KeySubcommand {
     Delete(disable_and_delete::DeleteArgs),
     /// Cancel the deletion of a key during its grace period
     CancelDeletion(KeyArg),
-    /// Destroy a key now and skip the rest of its grace period
+    /// Destroy a key that is pending deletion, skipping the rest of its grace period
     DeleteNow(disable_and_delete::KeyConfirmationArgs),
     /// Restore a destroyed key during its restore window
     Restore(KeyArg),
-    /// Permanently remove a destroyed key; only a tombstone is left
+    /// Permanently remove a destroyed key; only a tombstone remains
     Purge(disable_and_delete::KeyConfirmationArgs),
 }
 
-/// The key that a verb is about.
+/// The key that a command acts on.
 #[derive(Debug, Args)]
 pub struct KeyArg {
-    /// Key id (UUID) or alias
+    /// Key ID (UUID) or alias
     key: String,
 }
 
@@ -120,7 +121,7 @@ pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult 
             enabled,
         })
     };
-    let answer = match verb {
+    let (change, answer) = match verb {
         KeySubcommand::List(args) => return list::run(args, &client).await,
         KeySubcommand::Versions(arg) => return versions(&arg.key, &client).await,
         KeySubcommand::History(arg) => return history::run(&arg.key, &client).await,
@@ -129,26 +130,43 @@ pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult 
         KeySubcommand::ImportParams(args) => {
             return import_export::params(args, globals, &client).await;
         }
-        KeySubcommand::Import(args) => import_export::import(args, globals, &client).await?,
+        KeySubcommand::Import(args) => {
+            let change = match args.into {
+                Some(_) => KeyChange::VersionImported,
+                None => KeyChange::Imported,
+            };
+            (change, import_export::import(args, globals, &client).await?)
+        }
         KeySubcommand::Export(args) => return import_export::export(args, &client).await,
-        KeySubcommand::Create(args) => client.create_key(args.request(globals)).await?,
-        KeySubcommand::Show(arg) => client.get_key(&arg.key).await?,
-        KeySubcommand::Rotate(arg) => client.rotate_key(request(arg)).await?,
+        KeySubcommand::Create(args) => {
+            (KeyChange::Created, client.create_key(args.request(globals)).await?)
+        }
+        KeySubcommand::Show(arg) => return Ok(answer_of(&client.get_key(&arg.key).await?)),
+        KeySubcommand::Rotate(arg) => (KeyChange::Rotated, client.rotate_key(request(arg)).await?),
         KeySubcommand::Enable(args) => match args.key {
-            Some(key) => client.enable_key(request(KeyArg { key })).await?,
+            Some(key) => (KeyChange::Enabled, client.enable_key(request(KeyArg { key })).await?),
             None => return enable_all::all(args.yes, globals, &client).await,
         },
         KeySubcommand::Disable(args) => {
             let request = args.confirm("key disable", globals, &client, impact_summary::disable);
-            client.disable_key(request.await?).await?
+            (KeyChange::Disabled, client.disable_key(request.await?).await?)
         }
-        KeySubcommand::VersionEnable(args) => set_enabled(args, true).await?,
-        KeySubcommand::VersionDisable(args) => set_enabled(args, false).await?,
-        KeySubcommand::Update(args) => client.update_key(args.request(globals)).await?,
-        KeySubcommand::Alias(verb) => update::alias(verb, globals, &client).await?,
+        KeySubcommand::VersionEnable(args) => {
+            (KeyChange::VersionEnabled(args.version), set_enabled(args, true).await?)
+        }
+        KeySubcommand::VersionDisable(args) => {
+            (KeyChange::VersionDisabled(args.version), set_enabled(args, false).await?)
+        }
+        KeySubcommand::Update(args) => {
+            (KeyChange::Updated, client.update_key(args.request(globals)).await?)
+        }
+        KeySubcommand::Alias(verb) => {
+            (KeyChange::AliasesChanged, update::alias(verb, globals, &client).await?)
+        }
         KeySubcommand::Policy(args) => return policy::run(args, globals, &client).await,
         KeySubcommand::Register { key, resource, description, prevent_deletion } => {
             let request_id = globals.request_id();
+            let change = KeyChange::Registered { resource: resource.clone(), prevent_deletion };
             let request = v1::RegisterResourceRequest {
                 request_id,
                 key,
@@ -156,27 +174,39 @@ pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult 
                 description,
                 prevent_deletion,
             };
-            client.register_resource(request).await?
+            (change, client.register_resource(request).await?)
         }
         KeySubcommand::Unregister { key, resource } => {
+            let change = KeyChange::Unregistered { resource: resource.clone() };
             let request =
                 v1::UnregisterResourceRequest { request_id: globals.request_id(), key, resource };
-            client.unregister_resource(request).await?
+            (change, client.unregister_resource(request).await?)
         }
-        KeySubcommand::Delete(args) => disable_and_delete::delete(args, globals, &client).await?,
-        KeySubcommand::CancelDeletion(arg) => client.cancel_deletion(request(arg)).await?,
+        KeySubcommand::Delete(args) => {
+            (KeyChange::Deleted, disable_and_delete::delete(args, globals, &client).await?)
+        }
+        KeySubcommand::CancelDeletion(arg) => {
+            (KeyChange::DeletionCancelled, client.cancel_deletion(request(arg)).await?)
+        }
         KeySubcommand::DeleteNow(args) => {
             let request =
                 args.confirm("key delete-now", globals, &client, impact_summary::delete_now);
-            client.delete_now(request.await?).await?
+            (KeyChange::Deleted, client.delete_now(request.await?).await?)
         }
-        KeySubcommand::Restore(arg) => client.restore_key(request(arg)).await?,
+        KeySubcommand::Restore(arg) => {
+            (KeyChange::Restored, client.restore_key(request(arg)).await?)
+        }
         KeySubcommand::Purge(args) => {
             let request = args.confirm("key purge", globals, &client, impact_summary::purge);
-            client.purge_key(request.await?).await?
+            return Ok(answer_of(&client.purge_key(request.await?).await?));
         }
     };
-    Ok(answer_of(&answer))
+    Ok(change_output(&change, &answer))
+}
+
+/// Builds the output of a command that changed a key: the whole record as JSON, a short summary as text.
+fn change_output(change: &KeyChange, answer: &v1::KeyAnswer) -> CommandOutput {
+    CommandOutput::new(answer_json(answer), change_summary::summary(change, answer))
 }
 
 fn answer_of(answer: &v1::KeyAnswer) -> CommandOutput {

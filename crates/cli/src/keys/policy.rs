@@ -1,6 +1,7 @@
 //! `conclave key policy`.
 
-use super::answer_of;
+use super::change_output;
+use super::change_summary::KeyChange;
 use super::deletion_policy::{DeletionWindowArgs, WINDOW_FLAGS};
 use crate::approvals::policy;
 use crate::globals::GlobalArgs;
@@ -15,21 +16,21 @@ use conclave_client::{Client, v1};
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true)
     .args(["rotate_every", "max_uses", "dual_auth"]).args(WINDOW_FLAGS))]
 pub struct PolicyArgs {
-    /// Key id (UUID) or alias
+    /// Key ID (UUID) or alias
     key: String,
-    /// Rotate the key automatically at this interval, 1d to 730d; off: never
+    /// Rotate the key automatically at this interval (1d to 730d), such as 30d or "90 days"; `off` removes the schedule
     #[arg(long, value_name = "DURATION|off", value_parser = parse_period)]
     rotate_every: Option<u64>,
-    /// Let each version encrypt at most this often; off: no limit. Uses before the key had a limit do not count
+    /// Maximum number of encryptions per key version, or `off` for no limit. Encryptions from before the key had a
+    /// limit do not count
     #[arg(long, value_name = "N|off", value_parser = parse_uses)]
     max_uses: Option<u64>,
-    /// What the key does at that limit [default: rotate; an imported key refuses]
+    /// Action when a version reaches --max-uses [default: rotate; an imported key refuses]
     #[arg(long, value_parser = ["rotate", "refuse"], requires = "max_uses")]
     at_limit: Option<String>,
     #[command(flatten)]
     windows: DeletionWindowArgs,
-    /// Two principals must agree before this key is deleted. Nobody can undo this. It cannot be combined with
-    /// other changes
+    /// Require two principals to delete this key. Cannot be undone, or combined with other changes
     #[arg(long, conflicts_with = "rotate_every", conflicts_with = "max_uses", conflicts_with_all = WINDOW_FLAGS)]
     dual_auth: bool,
     /// Do not ask for confirmation
@@ -49,13 +50,12 @@ pub(super) async fn run(args: PolicyArgs, globals: &GlobalArgs, client: &Client)
         windows: args.windows.change(),
         usage_limit: args.max_uses.map(|uses| v1::UsageLimit { uses, refuses }),
     };
-    Ok(answer_of(&client.set_key_policy(request).await?))
+    Ok(change_output(&KeyChange::PolicyChanged, &client.set_key_policy(request).await?))
 }
 
 async fn dual_auth(args: PolicyArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
     let question = ConfirmationPrompt::new(args.yes, "key policy --dual-auth")?;
-    let impact =
-        "From now on two principals must agree before this key is deleted. Nobody can undo this.";
+    let impact = "Deleting this key will require two principals. This cannot be undone.";
     question.ask(impact).await?;
     let request = v1::SetApprovalPolicyRequest {
         request_id: globals.request_id(),
@@ -68,7 +68,8 @@ async fn dual_auth(args: PolicyArgs, globals: &GlobalArgs, client: &Client) -> C
     Ok(match client.get_key(&args.key).await {
         Ok(shown) => {
             let v1::ApprovalPolicyAnswer { log_index, replayed, .. } = done;
-            answer_of(&v1::KeyAnswer { log_index, replayed, ..shown })
+            let answer = v1::KeyAnswer { log_index, replayed, ..shown };
+            change_output(&KeyChange::DualAuthRequired, &answer)
         }
         // The policy was set even if the key cannot be read: an Administrator may set it without seeing the key.
         Err(_) => policy::shown(&scope, &done),
@@ -80,7 +81,7 @@ fn parse_uses(text: &str) -> Result<u64, &'static str> {
     match text.parse() {
         Ok(uses @ 1..) => Ok(uses),
         _ if text == "off" => Ok(0),
-        _ => Err("give a whole number from 1, or off"),
+        _ => Err("expected a positive integer or `off`"),
     }
 }
 
@@ -89,7 +90,8 @@ fn parse_period(text: &str) -> Result<u64, String> {
     if text == "off" {
         return Ok(0);
     }
-    let period = parse_duration(text).map_err(|wrong| format!("{wrong}; off ends the schedule"))?;
+    let period = parse_duration(text)
+        .map_err(|wrong| format!("{wrong}; use `off` to remove the schedule"))?;
     Ok(period.as_secs())
 }
 
@@ -103,7 +105,7 @@ mod tests {
         assert_eq!(parse_period("off"), Ok(0));
         for text in ["", "0s", "never", "Off"] {
             let wrong = parse_period(text).unwrap_err();
-            assert!(wrong.ends_with("off ends the schedule"), "{wrong}");
+            assert!(wrong.ends_with("use `off` to remove the schedule"), "{wrong}");
         }
     }
 }

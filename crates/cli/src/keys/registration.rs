@@ -40,7 +40,7 @@ pub(super) fn registrations_count(registrations: &[v1::Registration]) -> String 
     let all = counted(registrations.len() as u64, "registration");
     match (registrations.len(), preventing) {
         (0, _) => String::new(),
-        (1, 1) => format!("{all}, it prevents deletion"),
+        (1, 1) => format!("{all}, which prevents deletion"),
         (_, 0) => all,
         (_, 1) => format!("{all}, 1 of them prevents deletion"),
         (_, preventing) => format!("{all}, {preventing} of them prevent deletion"),
@@ -83,7 +83,7 @@ mod tests {
         for (registrations, text) in [
             (vec![], ""),
             (vec![harmless.clone()], "1 registration"),
-            (vec![preventing.clone()], "1 registration, it prevents deletion"),
+            (vec![preventing.clone()], "1 registration, which prevents deletion"),
             (vec![harmless.clone(), harmless.clone()], "2 registrations"),
             (vec![harmless, preventing.clone()], "2 registrations, 1 of them prevents deletion"),
             (vec![preventing.clone(), preventing], "2 registrations, 2 of them prevent deletion"),

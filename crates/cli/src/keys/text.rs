@@ -13,7 +13,7 @@ use conclave_client::v1;
 pub(super) fn answer(answer: &v1::KeyAnswer) -> String {
     match &answer.key {
         Some(shown) => key(shown),
-        None => format!("key {} is purged; only a tombstone is left\n", answer.key_id),
+        None => format!("Key {} has been purged. Only a tombstone remains.\n", answer.key_id),
     }
 }
 
@@ -30,6 +30,14 @@ pub(super) fn versions(key: &v1::Key) -> String {
         ]
     });
     table::table(["VERSION", "ENABLED", "USABLE", "MATERIAL", "CREATED", ""], rows)
+}
+
+/// Identifies a key as `ALIAS (ID)`, or by its ID alone if it has no alias.
+pub(super) fn name_and_id(key: &v1::Key) -> String {
+    match key.aliases.first() {
+        Some(alias) => format!("{alias} ({})", key.id),
+        None => key.id.clone(),
+    }
 }
 
 /// The name of the key's state.
@@ -74,7 +82,10 @@ fn key(key: &v1::Key) -> String {
         ("instance", key.instance.clone()),
         ("ring", key.ring.clone()),
         ("state", state(key)),
-        ("dual auth", if key.dual_auth { "two principals must agree" } else { "" }.to_owned()),
+        (
+            "dual auth",
+            if key.dual_auth { "deletion requires two principals" } else { "" }.to_owned(),
+        ),
     ];
     fields.extend(key.deletion.iter().flat_map(deletion));
     fields.extend([
@@ -119,7 +130,11 @@ fn deletion(deletion: &v1::Deletion) -> [(&'static str, String); 8] {
         ("erase material at", time_or_empty(deletion.material_erases_at)),
         ("purge allowed from", time_or_empty(deletion.purge_from)),
         ("automatic purge at", time_or_empty(deletion.purge_at)),
-        ("on hold", if deletion.held { "until the restore is confirmed" } else { "" }.to_owned()),
+        (
+            "on hold",
+            if deletion.held { "until the restore from backup is confirmed" } else { "" }
+                .to_owned(),
+        ),
     ]
 }
 
@@ -132,12 +147,12 @@ fn usage_limit(key: &v1::Key, limit: v1::UsageLimit) -> String {
     )
 }
 
-fn rotation(rotation: &v1::Rotation) -> String {
+pub(super) fn rotation(rotation: &v1::Rotation) -> String {
     let every = format!("every {}", seconds_text(rotation.every_s));
     match (rotation.on, time_text(rotation.next_at)) {
         (true, Some(next)) => format!("{every}, next {next}"),
         (true, None) => every,
-        (false, _) => format!("{every}, stopped: the key has reached the limit of versions"),
+        (false, _) => format!("{every}, stopped: the key has reached its version limit"),
     }
 }
 
@@ -229,16 +244,13 @@ mod tests {
     #[test]
     fn a_schedule_that_has_stopped_says_why() {
         let stopped = v1::Rotation { every_s: 86_400, next_at: None, on: false };
-        assert_eq!(
-            rotation(&stopped),
-            "every 1d, stopped: the key has reached the limit of versions"
-        );
+        assert_eq!(rotation(&stopped), "every 1d, stopped: the key has reached its version limit");
     }
 
     #[test]
     fn a_purged_key_for_people() {
         let gone = v1::KeyAnswer { key_id: "k1".to_owned(), ..Default::default() };
-        assert_eq!(answer(&gone), "key k1 is purged; only a tombstone is left\n");
+        assert_eq!(answer(&gone), "Key k1 has been purged. Only a tombstone remains.\n");
     }
 
     #[test]

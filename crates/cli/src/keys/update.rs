@@ -9,15 +9,15 @@ use conclave_client::{Client, Error, v1};
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true).args(["description", "set_labels", "remove_labels", "ring"]))]
 pub struct UpdateArgs {
-    /// Key id (UUID) or alias
+    /// Key ID (UUID) or alias
     key: String,
-    /// What the key is for; empty removes it
+    /// New description; an empty string removes it
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
-    /// A label to set; may be given several times; other labels are kept
+    /// Label to set; can be repeated. Other labels are kept
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = parse_label)]
     set_labels: Vec<(String, String)>,
-    /// A label to remove; may be given several times
+    /// Label to remove; can be repeated
     #[arg(long = "remove-label", value_name = "NAME")]
     remove_labels: Vec<String>,
     /// Key ring to move the key to
@@ -28,9 +28,9 @@ pub struct UpdateArgs {
 /// Arguments of `key version-enable` and `key version-disable`.
 #[derive(Debug, Args)]
 pub struct ToggleVersionArgs {
-    /// Key id (UUID) or alias
+    /// Key ID (UUID) or alias
     pub(super) key: String,
-    /// Number of the version
+    /// Version number
     #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     pub(super) version: u32,
 }
@@ -47,9 +47,9 @@ pub enum AliasSubcommand {
 /// A key and one of its names.
 #[derive(Debug, Args)]
 pub struct AliasArgs {
-    /// Key id (UUID) or alias
+    /// Key ID (UUID) or alias
     key: String,
-    /// 2 to 90 characters of A-Z a-z 0-9 _ -, not a UUID
+    /// The alias: 2 to 90 characters from A-Z a-z 0-9 _ -; must not be a UUID
     alias: String,
 }
 

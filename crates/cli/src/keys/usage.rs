@@ -2,7 +2,7 @@
 
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
-use crate::io::value_formats::{text_json, time_json, time_or_empty, time_text};
+use crate::io::value_formats::{counted, text_json, time_json, time_or_empty, time_text};
 use conclave_client::{Client, v1};
 use serde_json::{Value, json};
 
@@ -67,7 +67,7 @@ pub(super) fn recent_json(recent: &[v1::RecentUse]) -> Vec<Value> {
 /// Formats the recent uses of a key, shown before the key is disabled or deleted.
 pub(super) fn recent_text(impact: &v1::ImpactAnswer) -> String {
     if impact.recent.is_empty() {
-        return "Nobody has used it in the last 30 days.\n".to_owned();
+        return "The key has not been used in the last 30 days.\n".to_owned();
     }
     let rows = impact.recent.iter().take(MAX_LISTED_USES).map(|used| {
         let last = time_or_empty(used.last_at);
@@ -79,10 +79,8 @@ pub(super) fn recent_text(impact: &v1::ImpactAnswer) -> String {
         text.push_str(&format!("and {more} more: conclave key impact {}\n", impact.key_id));
     }
     if impact.data_keys > 0 {
-        text.push_str(&format!(
-            "Data keys that it gave out in the last 24 hours: {}.\n",
-            impact.data_keys
-        ));
+        let issued = counted(impact.data_keys, "data key");
+        text.push_str(&format!("The key issued {issued} in the last 24 hours.\n"));
     }
     text
 }

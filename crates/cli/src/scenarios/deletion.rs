@@ -39,7 +39,7 @@ async fn a_purge_for_people_names_the_id() {
     let id = world.run("key create orders -o json").await.json()["key"]["id"].clone();
     assert_eq!(
         world.run("key purge orders --yes").await.stdout,
-        format!("key {} is purged; only a tombstone is left\n", id.as_str().unwrap())
+        format!("Key {} has been purged. Only a tombstone remains.\n", id.as_str().unwrap())
     );
 }
 
@@ -98,7 +98,7 @@ async fn what_destroys_is_not_done_unasked() {
     ] {
         let ran = world.run(line).await;
         assert_eq!(ran.code, 2, "{line}");
-        assert!(ran.message.contains("there is no terminal to ask on"), "{line}: {}", ran.message);
+        assert!(ran.message.contains("but no terminal is attached"), "{line}: {}", ran.message);
     }
     assert_eq!(world.fake.state().named.len(), calls, "nothing was sent");
     assert_eq!(world.run("key version-disable orders 1").await.code, 0, "takes nothing for good");

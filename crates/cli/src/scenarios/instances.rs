@@ -44,7 +44,7 @@ async fn an_instance_lives() {
         json!({"deleted": {"id": "id-of-prod"}, "log_index": 20, "replayed": false})
     );
     assert_eq!(world.run("instance show prod").await.reason, "NOT_FOUND");
-    assert_eq!(world.run("instance list").await.stdout, "no instances that you may read\n");
+    assert_eq!(world.run("instance list").await.stdout, "no instances that you can read\n");
 }
 
 #[tokio::test]
@@ -74,7 +74,7 @@ async fn a_key_ring_lives() {
     assert_eq!((full.code, full.reason.as_str()), (1, "NOT_EMPTY"));
     assert_eq!(
         world.run("key-ring delete billing --force").await.stdout,
-        "key ring id-of-billing is deleted\n"
+        "Deleted key ring id-of-billing.\n"
     );
 }
 
@@ -107,7 +107,7 @@ async fn an_instance_that_no_header_carries_is_refused_here() {
     for name in ["café", &"a".repeat(65)] {
         let ran = world.run(&format!("key list --instance {name}")).await;
         assert_eq!((ran.code, ran.reason.as_str()), (2, "INVALID_ARGUMENT"));
-        assert!(ran.message.contains("is expected"), "{}", ran.message);
+        assert!(ran.message.contains("expected an ID or a name"), "{}", ran.message);
     }
     assert!(world.fake.state().named.is_empty());
 }

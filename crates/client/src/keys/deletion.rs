@@ -15,32 +15,32 @@ impl Client {
         ///
         /// # Errors
         /// `NOT_FOUND`, `KEY_STATE`, `RETENTION` for a registration that prevents deletion, `REGISTERED` for any other
-        /// registration without `force`, or an error common to all calls.
+        /// registration without `force`, or a [common error](crate#common-errors).
         fn delete_key(DeleteKeyRequest) -> KeyAnswer = change(DeleteKey);
 
         /// Cancels a key's pending deletion during its grace period.
         ///
         /// # Errors
-        /// `NOT_FOUND`, `KEY_STATE`, or an error common to all calls.
+        /// `NOT_FOUND`, `KEY_STATE`, or a [common error](crate#common-errors).
         fn cancel_deletion(KeyRequest) -> KeyAnswer = change(CancelDeletion);
 
         /// Destroys a key immediately, skipping the rest of its grace period.
         ///
         /// # Errors
-        /// `NOT_FOUND`, `KEY_STATE`, `RETENTION`, `REGISTERED`, or an error common to all calls.
+        /// `NOT_FOUND`, `KEY_STATE`, `RETENTION`, `REGISTERED`, or a [common error](crate#common-errors).
         fn delete_now(KeyRequest) -> KeyAnswer = change(DeleteNow);
 
         /// Restores a destroyed key during its restore window.
         ///
         /// # Errors
-        /// `NOT_FOUND`, `KEY_STATE`, `TOO_EARLY` during the policy's cooldown, `WINDOW_OVER`, `EXPIRED`, or an error
-        /// common to all calls.
+        /// `NOT_FOUND`, `KEY_STATE`, `TOO_EARLY` during the policy's cooldown, `WINDOW_OVER`, `EXPIRED`, or a
+        /// [common error](crate#common-errors).
         fn restore_key(KeyRequest) -> KeyAnswer = change(RestoreKey);
 
         /// Permanently removes a destroyed key, leaving only a tombstone. Requires the KeyPurge role.
         ///
         /// # Errors
-        /// `NOT_FOUND`, `KEY_STATE`, `TOO_EARLY` before the purge floor, or an error common to all calls.
+        /// `NOT_FOUND`, `KEY_STATE`, `TOO_EARLY` before the purge floor, or a [common error](crate#common-errors).
         fn purge_key(KeyRequest) -> KeyAnswer = change(PurgeKey);
     }
 }

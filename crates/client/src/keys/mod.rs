@@ -17,7 +17,7 @@ impl Client {
         ///
         /// # Errors
         /// `ALREADY_EXISTS` if the alias is in use, `NOT_FOUND` for the instance or the key ring, `INVALID_ARGUMENT`,
-        /// or an error common to all calls.
+        /// or a [common error](crate#common-errors).
         fn create_key(CreateKeyRequest) -> KeyAnswer = change(CreateKey);
 
         /// Imports external key material as a new key, or as a new version of an imported key.
@@ -29,77 +29,79 @@ impl Client {
         /// Creates import parameters: a public key with which to wrap key material for import.
         ///
         /// # Errors
-        /// `NOT_FOUND` for the instance, `INVALID_ARGUMENT`, or an error common to all calls.
+        /// `NOT_FOUND` for the instance, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn create_import_params(CreateImportParamsRequest) -> ImportParamsAnswer = change(CreateImportParams);
 
         /// Returns the instance's newest import parameters. Counts against their retrieval limit, if they have one.
         ///
         /// # Errors
-        /// `NOT_FOUND` if no import parameters are still valid, or an error common to all calls.
+        /// `NOT_FOUND` if no import parameters are still valid, or a [common error](crate#common-errors).
         fn get_import_params(GetImportParamsRequest) -> ImportParamsAnswer = change(GetImportParams);
 
         /// Lists one page of the instance's keys. Destroyed keys are included only if requested.
         ///
         /// # Errors
-        /// `INVALID_ARGUMENT` for an invalid limit or cursor, or an error common to all calls.
+        /// `INVALID_ARGUMENT` for an invalid limit or cursor, or a [common error](crate#common-errors).
         fn list_keys(ListKeysRequest) -> ListKeysAnswer = call(ListKeys);
 
         /// Rotates a key by creating a new primary version; older versions still decrypt.
         ///
         /// # Errors
-        /// `NOT_FOUND`, `KEY_STATE`, `TOO_EARLY` during the policy's cooldown, `VERSION_LIMIT`, or an error common to
-        /// all calls.
+        /// `NOT_FOUND`, `KEY_STATE`, `TOO_EARLY` during the policy's cooldown, `VERSION_LIMIT`, or a
+        /// [common error](crate#common-errors).
         fn rotate_key(KeyRequest) -> KeyAnswer = change(RotateKey);
 
         /// Enables a disabled key. If the key has expired, it becomes Deactivated instead.
         ///
         /// # Errors
-        /// `NOT_FOUND`, `KEY_STATE`, `TOO_EARLY` during the policy's cooldown, or an error common to all calls.
+        /// `NOT_FOUND`, `KEY_STATE`, `TOO_EARLY` during the policy's cooldown, or a
+        /// [common error](crate#common-errors).
         fn enable_key(KeyRequest) -> KeyAnswer = change(EnableKey);
 
         /// Disables a key. Once this call has returned, no node uses the key any more.
         ///
         /// # Errors
-        /// `NOT_FOUND`, `KEY_STATE`, or an error common to all calls.
+        /// `NOT_FOUND`, `KEY_STATE`, or a [common error](crate#common-errors).
         fn disable_key(KeyRequest) -> KeyAnswer = change(DisableKey);
 
         /// Changes a key's description, labels and key ring.
         ///
         /// # Errors
-        /// `NOT_FOUND` for the key or the ring, `KEY_STATE`, `INVALID_ARGUMENT`, or an error common to all calls.
+        /// `NOT_FOUND` for the key or the ring, `KEY_STATE`, `INVALID_ARGUMENT`, or a
+        /// [common error](crate#common-errors).
         fn update_key(UpdateKeyRequest) -> KeyAnswer = change(UpdateKey);
 
         /// Enables or disables one key version. An enabled version is usable only while the key itself is.
         ///
         /// # Errors
         /// `NOT_FOUND`, `KEY_STATE`, `VERSION_STATE` for the newest version or one that is already in the requested
-        /// state, or an error common to all calls.
+        /// state, or a [common error](crate#common-errors).
         fn set_version_enabled(SetVersionEnabledRequest) -> KeyAnswer = change(SetVersionEnabled);
 
         /// Adds an alias to a key.
         ///
         /// # Errors
-        /// `NOT_FOUND`, `KEY_STATE`, `ALREADY_EXISTS`, `INVALID_ARGUMENT`, or an error common to all calls.
+        /// `NOT_FOUND`, `KEY_STATE`, `ALREADY_EXISTS`, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn add_alias(AliasRequest) -> KeyAnswer = change(AddAlias);
 
         /// Removes an alias from a key, which frees the alias for reuse.
         ///
         /// # Errors
-        /// `NOT_FOUND`, `KEY_STATE`, or an error common to all calls.
+        /// `NOT_FOUND`, `KEY_STATE`, or a [common error](crate#common-errors).
         fn remove_alias(AliasRequest) -> KeyAnswer = change(RemoveAlias);
 
         /// Changes a key's rotation schedule, or lengthens the periods of its deletion policy.
         ///
         /// # Errors
         /// `NOT_FOUND`, `KEY_STATE`, `POLICY_INVALID` if a period would be shortened, `VERSION_LIMIT` if the schedule
-        /// has no room for more versions, `INVALID_ARGUMENT`, or an error common to all calls.
+        /// has no room for more versions, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn set_key_policy(SetKeyPolicyRequest) -> KeyAnswer = change(SetKeyPolicy);
     }
 
     /// Returns the metadata of a key; `key` is its id or an alias.
     ///
     /// # Errors
-    /// `NOT_FOUND`, or an error common to all calls.
+    /// `NOT_FOUND`, or a [common error](crate#common-errors).
     pub async fn get_key(&self, key: &str) -> Result<v1::KeyAnswer, Error> {
         let request = v1::GetKeyRequest { key: key.to_owned() };
         self.call::<rpc::GetKey>(request).await
@@ -108,7 +110,7 @@ impl Client {
     /// Returns a key's daily usage counts for the last 90 days, by principal and operation.
     ///
     /// # Errors
-    /// `NOT_FOUND`, or an error common to all calls.
+    /// `NOT_FOUND`, or a [common error](crate#common-errors).
     pub async fn get_usage(&self, key: &str) -> Result<v1::UsageAnswer, Error> {
         self.call::<rpc::GetUsage>(v1::GetKeyRequest { key: key.to_owned() }).await
     }
@@ -116,7 +118,7 @@ impl Client {
     /// Lists the keys of all instances that are next due for destruction, purge, rotation or expiry.
     ///
     /// # Errors
-    /// `INVALID_ARGUMENT` for an invalid limit, or an error common to all calls.
+    /// `INVALID_ARGUMENT` for an invalid limit, or a [common error](crate#common-errors).
     pub async fn list_upcoming(&self, limit: u32) -> Result<v1::ListUpcomingAnswer, Error> {
         self.call::<rpc::ListUpcoming>(v1::ListUpcomingRequest { limit }).await
     }

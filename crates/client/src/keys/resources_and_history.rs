@@ -13,20 +13,21 @@ impl Client {
         ///
         /// # Errors
         /// `NOT_FOUND`, `KEY_STATE`, `RETENTION` for another principal's registration that prevents deletion,
-        /// `INVALID_ARGUMENT`, or an error common to all calls.
+        /// `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn register_resource(RegisterResourceRequest) -> KeyAnswer = change(RegisterResource);
 
         /// Removes a resource registration. One that prevents deletion can be removed only by its creator.
         ///
         /// # Errors
-        /// `NOT_FOUND` for the key or the registration, `KEY_STATE`, `RETENTION`, or an error common to all calls.
+        /// `NOT_FOUND` for the key or the registration, `KEY_STATE`, `RETENTION`, or a
+        /// [common error](crate#common-errors).
         fn unregister_resource(UnregisterResourceRequest) -> KeyAnswer = change(UnregisterResource);
     }
 
     /// Returns the history of a key, oldest entry first, including refused commands.
     ///
     /// # Errors
-    /// `NOT_FOUND`, or an error common to all calls.
+    /// `NOT_FOUND`, or a [common error](crate#common-errors).
     pub async fn get_history(&self, key: &str) -> Result<v1::HistoryAnswer, Error> {
         let request = v1::GetKeyRequest { key: key.to_owned() };
         self.call::<rpc::GetHistory>(request).await
@@ -35,7 +36,7 @@ impl Client {
     /// Returns the impact of deleting a key: its users, any blockers, and the destruction and purge times.
     ///
     /// # Errors
-    /// `NOT_FOUND`, or an error common to all calls.
+    /// `NOT_FOUND`, or a [common error](crate#common-errors).
     pub async fn get_impact(&self, key: &str) -> Result<v1::ImpactAnswer, Error> {
         let request = v1::GetKeyRequest { key: key.to_owned() };
         self.call::<rpc::GetImpact>(request).await

@@ -99,7 +99,7 @@ impl Client {
         let answer = self.decrypt(wrapped, associated_data.clone(), key).await?;
         let plain = Zeroizing::new(answer.plaintext);
         if key_id(&answer.key_id)? != header.key_id {
-            return Err(invalid("the header names another key than the one of its data key"));
+            return Err(invalid("the key ID in the header does not match the wrapped data key"));
         }
         let version = answer.version;
         blocking(move || {
@@ -177,9 +177,10 @@ pub fn decrypt(
     let mut total = 0;
     while let Some(mut chunk) = chunks.next_chunk().map_err(stream_error)? {
         let nonce = Nonce::assume_unique_for_key(header.chunk_nonce(chunk.counter, chunk.last));
-        let plain = cipher
-            .open_in_place(nonce, Aad::from(bound), &mut chunk.bytes)
-            .map_err(|_| invalid("it was changed or cut off, or the associated data differs"))?;
+        let plain =
+            cipher.open_in_place(nonce, Aad::from(bound), &mut chunk.bytes).map_err(|_| {
+                invalid("the data was modified or truncated, or the associated data does not match")
+            })?;
         writer.write_all(plain).map_err(write_error)?;
         total += plain.len() as u64;
     }
@@ -189,12 +190,12 @@ pub fn decrypt(
 
 fn cipher(data_key: &[u8]) -> Result<LessSafeKey, Error> {
     let key = UnboundKey::new(&AES_256_GCM_SIV, data_key)
-        .map_err(|_| invalid("the data key has not the length of an AES-256 key"))?;
+        .map_err(|_| invalid("the data key is not 32 bytes long"))?;
     Ok(LessSafeKey::new(key))
 }
 
 fn key_id(text: &str) -> Result<Uuid, Error> {
-    Uuid::parse_str(text).map_err(|_| internal("the node answered with a key id that is no UUID"))
+    Uuid::parse_str(text).map_err(|_| internal("the node returned a key ID that is not a UUID"))
 }
 
 async fn blocking<T: Send + 'static>(
@@ -202,7 +203,7 @@ async fn blocking<T: Send + 'static>(
 ) -> Result<T, Error> {
     match tokio::task::spawn_blocking(work).await {
         Ok(result) => result,
-        Err(_) => Err(internal("the work was cut short")),
+        Err(_) => Err(internal("the stream task ended unexpectedly")),
     }
 }
 
@@ -219,7 +220,7 @@ fn stream_error(error: StreamError) -> Error {
         other => Error::new(
             Reason::CiphertextInvalid,
             other.to_string(),
-            "give the file exactly as it was when it was encrypted",
+            "use the encrypted file exactly as it was written",
         ),
     }
 }
@@ -228,20 +229,20 @@ fn write_error(cause: std::io::Error) -> Error {
     Error::new(
         Reason::LocalFile,
         format!("the output cannot be written: {cause}"),
-        "check space and permissions and try again",
+        "check disk space and permissions, then retry",
     )
 }
 
 fn invalid(why: &str) -> Error {
     Error::new(
         Reason::CiphertextInvalid,
-        format!("the stream is not what was encrypted: {why}"),
-        "give the whole file unchanged, and the associated data of its encryption",
+        format!("cannot decrypt the stream: {why}"),
+        "use the complete, unmodified file and the associated data it was encrypted with",
     )
 }
 
 fn internal(what: &str) -> Error {
-    Error::new(Reason::Other("INTERNAL".into()), what, "report this")
+    Error::new(Reason::Other("INTERNAL".into()), what, "report this as a bug")
 }
 
 #[cfg(test)]

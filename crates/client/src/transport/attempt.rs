@@ -258,20 +258,20 @@ fn unreachable(node: &NodeEndpoint, why: &str) -> Error {
     Error::new(
         Reason::Unreachable,
         format!("{} cannot be reached: {why}", node.addr()),
-        "check the address (`addrs`), that the node runs, and the CA certificate (`ca_cert`)",
+        "check that the node is running, its address (`addrs`) and the CA certificate (`ca_cert`)",
     )
 }
 
 fn no_answer(node: &NodeEndpoint, waited: Duration) -> Error {
-    let text = format!("{} gave no answer within {}", node.addr(), seconds(waited));
-    Error::new(Reason::DeadlineExceeded, text, "see which nodes answer: `Status`")
+    let text = format!("{} did not respond within {}", node.addr(), seconds(waited));
+    Error::new(Reason::DeadlineExceeded, text, "check which nodes respond: `Status`")
 }
 
 fn certificate_refused(node: &NodeEndpoint, alert: &str) -> Error {
     Error::new(
         Reason::Unauthenticated,
         format!("{} refused the client certificate: {alert}", node.addr()),
-        "show a certificate that the cluster's CA issued and that has not expired",
+        "use an unexpired client certificate issued by the cluster's CA",
     )
 }
 

@@ -41,7 +41,7 @@ impl Connection {
     ) -> Result<Self, String> {
         let stream = tls_stream(address, name, tls).await?;
         if stream.get_ref().1.alpn_protocol() != Some(ALPN_H2) {
-            return Err("it does not speak HTTP/2: is this the API port of a node?".to_owned());
+            return Err("the server does not support HTTP/2; is this a node's API port?".to_owned());
         }
         let (send, driver) = http2::Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())

@@ -14,21 +14,20 @@ pub(crate) fn instance_header(instance: &str) -> Result<HeaderValue, Error> {
     let wrong = |what: &str| {
         Error::new(
             Reason::InvalidArgument,
-            format!("the instance {instance:?} {what}: a name of a-z 0-9 - or an id is expected"),
-            "see `ListInstances`, and name one of them: `instance`",
+            format!("instance {instance:?} {what}: expected an ID or a name made of a-z 0-9 -"),
+            "list the instances with `ListInstances`, then select one with `instance`",
         )
     };
     if instance.is_empty() {
         return Err(wrong("is empty"));
     }
     if instance.len() > MAX_INSTANCE_BYTES {
-        return Err(wrong(&format!("has more than {MAX_INSTANCE_BYTES} characters")));
+        return Err(wrong(&format!("is longer than {MAX_INSTANCE_BYTES} characters")));
     }
     if !instance.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return Err(wrong("has characters that do not fit into a header"));
+        return Err(wrong("contains invalid characters"));
     }
-    HeaderValue::from_str(instance)
-        .map_err(|_| wrong("has characters that do not fit into a header"))
+    HeaderValue::from_str(instance).map_err(|_| wrong("contains invalid characters"))
 }
 
 #[cfg(test)]
@@ -46,7 +45,7 @@ mod tests {
         for bad in ["", " ", "two words", "line\nbreak", "caf\u{e9}", "\u{7f}", &longer] {
             let error = instance_header(bad).unwrap_err();
             assert_eq!(error.reason, Reason::InvalidArgument, "{bad}");
-            assert!(error.message.contains("is expected"), "{}", error.message);
+            assert!(error.message.contains("expected an ID or a name"), "{}", error.message);
         }
     }
 }

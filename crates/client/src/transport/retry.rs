@@ -288,17 +288,17 @@ impl FailedAttempts {
         let last = self.best.unwrap_or_else(|| {
             Error::new(
                 Reason::DeadlineExceeded,
-                "the deadline passed before anything was sent",
-                "allow more time: `timeout`",
+                "the deadline passed before the request was sent",
+                "increase `timeout`",
             )
         });
         let error = match kind {
             RetryKind::Mutation { id, .. } if self.may_have_run => outcome_unknown(
                 &last,
-                format!("repeat with the same request id: `request_id` {id}; it runs at most once"),
+                format!("retry with `request_id` {id}; the change will run at most once"),
             ),
             RetryKind::Once if self.may_have_run => {
-                outcome_unknown(&last, "see what is in force: `Status`".to_owned())
+                outcome_unknown(&last, "check the current state: `Status`".to_owned())
             }
             _ => last,
         };
@@ -307,7 +307,7 @@ impl FailedAttempts {
 }
 
 fn outcome_unknown(last: &Error, next: String) -> Error {
-    let message = format!("it is not known whether the call took effect: {}", last.message);
+    let message = format!("the request may or may not have taken effect: {}", last.message);
     Error::new(Reason::OutcomeUnknown, message, next)
 }
 

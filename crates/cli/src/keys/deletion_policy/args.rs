@@ -26,16 +26,17 @@ pub(crate) const POLICY_FLAGS: [&str; 10] = [
 /// The four windows of a policy.
 #[derive(Debug, Args)]
 pub(crate) struct DeletionWindowArgs {
-    /// Grace period: time from the deletion request until the key is destroyed; 0s: none
+    /// Grace period: time from the deletion request until the key is destroyed, such as 30d, 12h, 1h30m or "90 days";
+    /// 0s for none
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
     grace: Option<u64>,
-    /// Restore window: how long a destroyed key can be restored; 0s: never
+    /// Restore window: how long a destroyed key can be restored, such as 30d; 0s for no restore
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
     restore_window: Option<u64>,
-    /// Purge floor: how long after its destruction a key cannot be purged by hand
+    /// Purge floor: minimum time from destruction until a manual purge, such as 4h
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
     purge_floor: Option<u64>,
-    /// Time from destruction until the key is purged automatically; 0s: at once
+    /// Time from destruction until the key is purged automatically, such as 90d; 0s to purge immediately
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
     auto_purge: Option<u64>,
 }
@@ -51,28 +52,28 @@ pub struct DeletionPolicyArgs {
     /// Whether `key delete-now` can skip the rest of the grace period
     #[arg(long, value_name = "yes|no", value_parser = switch())]
     delete_now: Option<bool>,
-    /// Whether scheduled rotations go on while a key is Disabled
+    /// Whether scheduled rotations continue while a key is Disabled
     #[arg(long, value_name = "yes|no", value_parser = switch())]
     rotate_disabled: Option<bool>,
-    /// Whether scheduled rotations go on while a key is PendingDeletion
+    /// Whether scheduled rotations continue while a key is PendingDeletion
     #[arg(long, value_name = "yes|no", value_parser = switch())]
     rotate_pending: Option<bool>,
-    /// The state a restored key returns to; prior: the state before the deletion request
+    /// State that a restored key returns to; `prior` is its state before the deletion request
     #[arg(long, value_enum)]
     restore_to: Option<RestoredKeyStateArg>,
     /// Whether a Deactivated key can be disabled
     #[arg(long, value_name = "yes|no", value_parser = switch())]
     disable_deactivated: Option<bool>,
-    /// How long after it was disabled a key cannot be enabled
+    /// Minimum time from disabling a key until it can be enabled again, such as 30s
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
     enable_cooldown: Option<u64>,
-    /// How long after its destruction a key cannot be restored yet
+    /// Minimum time from destruction until a key can be restored, such as 30s
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
     restore_cooldown: Option<u64>,
-    /// How long after a rotation a key cannot be rotated by hand
+    /// Minimum time from a rotation until the next manual rotation, such as 1h
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
     rotate_cooldown: Option<u64>,
-    /// Whether a rotation by hand restarts the schedule
+    /// Whether a manual rotation restarts the rotation schedule
     #[arg(long, value_name = "yes|no", value_parser = switch())]
     rotation_restarts: Option<bool>,
 }

@@ -1,0 +1,202 @@
+//! The one or two lines that report a change to a key: what the command did, and what follows from it.
+
+use conclave_client::v1::{self, KeyState};
+
+use super::deletion_policy::windows_text;
+use super::text;
+use crate::io::value_formats::time_text;
+
+/// A change that a `key` command has made.
+pub(super) enum KeyChange {
+    Created,
+    Imported,
+    VersionImported,
+    Rotated,
+    Enabled,
+    Disabled,
+    VersionEnabled(u32),
+    VersionDisabled(u32),
+    Updated,
+    AliasesChanged,
+    PolicyChanged,
+    DualAuthRequired,
+    Registered { resource: String, prevent_deletion: bool },
+    Unregistered { resource: String },
+    Deleted,
+    DeletionCancelled,
+    Restored,
+}
+
+/// Reports `change`. If the response has no key, reports that the key was purged.
+pub(super) fn summary(change: &KeyChange, answer: &v1::KeyAnswer) -> String {
+    match &answer.key {
+        Some(key) => format!("{}\n{}", action(change, key), consequence(change, key)),
+        None => text::answer(answer),
+    }
+}
+
+fn action(change: &KeyChange, key: &v1::Key) -> String {
+    use KeyChange as C;
+    let name = key.aliases.first().unwrap_or(&key.id);
+    let primary = key.primary_version;
+    match change {
+        C::Created => format!("Created key {}.", text::name_and_id(key)),
+        C::Imported => format!("Imported key {}.", text::name_and_id(key)),
+        C::VersionImported => format!("Imported version {primary} of key {name}."),
+        C::Rotated => format!("Rotated key {name}."),
+        C::Enabled if key.state() == KeyState::Deactivated => {
+            format!("Key {name} is no longer disabled.")
+        }
+        C::Enabled => format!("Enabled key {name}."),
+        C::Disabled => format!("Disabled key {name}."),
+        C::VersionEnabled(version) => format!("Enabled version {version} of key {name}."),
+        C::VersionDisabled(version) => format!("Disabled version {version} of key {name}."),
+        C::Updated => format!("Updated key {name}."),
+        C::AliasesChanged => format!("Changed the aliases of key {}.", key.id),
+        C::PolicyChanged | C::DualAuthRequired => format!("Changed the policy of key {name}."),
+        C::Registered { resource, .. } => format!("Registered {resource} with key {name}."),
+        C::Unregistered { resource } => format!("Unregistered {resource} from key {name}."),
+        C::Deleted if key.state() == KeyState::Destroyed => format!("Destroyed key {name}."),
+        C::Deleted => format!("Scheduled key {name} for deletion."),
+        C::DeletionCancelled => format!("Cancelled the deletion of key {name}."),
+        C::Restored => format!("Restored key {name}."),
+    }
+}
+
+/// Returns the second line; empty if the first says everything.
+fn consequence(change: &KeyChange, key: &v1::Key) -> String {
+    use KeyChange as C;
+    match change {
+        C::Created | C::Imported => settings(key),
+        C::Rotated | C::VersionImported => format!(
+            "Version {} is now the primary version. Earlier versions are kept for existing data.",
+            key.primary_version
+        ),
+        C::Enabled if key.state() == KeyState::Enabled => String::new(),
+        C::Enabled | C::Disabled | C::Deleted | C::DeletionCancelled | C::Restored => state(key),
+        C::VersionDisabled(version) => format!(
+            "Data encrypted under this version cannot be decrypted until you run: \
+             conclave key version-enable {} {version}",
+            argument(key)
+        ),
+        C::AliasesChanged if key.aliases.is_empty() => "The key now has no aliases.".to_owned(),
+        C::AliasesChanged => format!("Aliases: {}", key.aliases.join(", ")),
+        C::PolicyChanged => policy(key),
+        C::DualAuthRequired => "Deleting the key now requires two principals.".to_owned(),
+        C::Registered { prevent_deletion: true, .. } => {
+            "The key cannot be deleted until you remove this registration.".to_owned()
+        }
+        C::Registered { .. } => "Deleting the key now requires --force.".to_owned(),
+        C::VersionEnabled(_) | C::Updated | C::Unregistered { .. } => String::new(),
+    }
+}
+
+/// Explains the key's state and names the command that reverses it.
+fn state(key: &v1::Key) -> String {
+    let deletion = key.deletion.clone().unwrap_or_default();
+    let argument = argument(key);
+    match key.state() {
+        KeyState::Enabled => "The key is enabled.".to_owned(),
+        KeyState::Disabled => {
+            format!("The key cannot be used until you run: conclave key enable {argument}")
+        }
+        KeyState::Deactivated => {
+            "The key has expired: it decrypts but does not encrypt.".to_owned()
+        }
+        KeyState::PendingDeletion => {
+            let when = time_text(deletion.destroys_at)
+                .map_or_else(|| "after its grace period".to_owned(), |time| format!("at {time}"));
+            format!(
+                "The key no longer works and will be destroyed {when}. \
+                 To cancel: conclave key cancel-deletion {argument}"
+            )
+        }
+        KeyState::Destroyed => destroyed(key, &deletion),
+        KeyState::Unspecified => String::new(),
+    }
+}
+
+fn destroyed(key: &v1::Key, deletion: &v1::Deletion) -> String {
+    let has_window = key.deletion_policy.as_ref().is_some_and(|it| it.restore_window_s > 0);
+    if !has_window {
+        return "The key cannot be restored.".to_owned();
+    }
+    let until = time_text(deletion.restore_until).map(|time| format!(" until {time}"));
+    format!("The key can be restored{}: conclave key restore {}", until.unwrap_or_default(), key.id)
+}
+
+/// Lists the settings of a new key, which shows how a given time or duration was understood.
+fn settings(key: &v1::Key) -> String {
+    let mut parts = vec![format!("Algorithm {}", key.algorithm), format!("key ring {}", key.ring)];
+    parts.extend(key.rotation.as_ref().map(|it| format!("rotation {}", text::rotation(it))));
+    parts.extend(time_text(key.expires_at).map(|time| format!("expires {time}")));
+    format!("{}.", parts.join("; "))
+}
+
+fn policy(key: &v1::Key) -> String {
+    let rotation = key.rotation.as_ref().map_or_else(|| "off".to_owned(), text::rotation);
+    let mut parts = vec![format!("Rotation {rotation}")];
+    parts.extend(key.usage_limit.map(|it| format!("usage limit {} per version", it.uses)));
+    let windows = key.deletion_policy.as_ref().map(windows_text);
+    parts.extend(windows.map(|windows| format!("deletion policy {windows}")));
+    format!("{}.", parts.join("; "))
+}
+
+/// Returns the key as the argument of a suggested command. Outside the default instance that is the ID, which needs no
+/// `--instance`.
+fn argument(key: &v1::Key) -> &str {
+    match key.aliases.first() {
+        Some(alias) if key.instance == "default" && !alias.starts_with('-') => alias,
+        _ => &key.id,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::keys::fixtures::{example, full};
+
+    fn report(change: &KeyChange, key: v1::Key) -> String {
+        summary(change, &v1::KeyAnswer { key: Some(key), ..Default::default() })
+    }
+
+    #[test]
+    fn a_new_key_is_reported_with_its_id_and_schedule() {
+        assert_eq!(
+            report(&KeyChange::Created, full()),
+            "Created key orders (0b0e1f3c-6a54-4a0e-9d0a-0d3c7a4a2f10).\n\
+             Algorithm aes-256-gcm-siv; key ring default; \
+             rotation every 90d, next 2027-02-19T10:00:00Z; expires 2027-11-21T10:00:00Z."
+        );
+    }
+
+    #[test]
+    fn the_suggested_command_finds_the_key_in_any_instance() {
+        assert_eq!(
+            report(&KeyChange::Disabled, example()),
+            "Disabled key orders.\nThe key cannot be used until you run: conclave key enable orders"
+        );
+        let elsewhere = v1::Key { instance: "shop".to_owned(), ..example() };
+        let shown = report(&KeyChange::Disabled, elsewhere);
+        assert!(shown.ends_with(&format!("conclave key enable {}", example().id)), "{shown}");
+    }
+
+    #[test]
+    fn a_deletion_is_reported_by_its_outcome() {
+        assert_eq!(
+            report(&KeyChange::Deleted, full()),
+            "Scheduled key orders for deletion.\nThe key no longer works and will be destroyed at \
+             2026-11-24T10:00:00Z. To cancel: conclave key cancel-deletion orders"
+        );
+        let key = v1::Key { state: KeyState::Destroyed.into(), ..full() };
+        assert_eq!(
+            report(&KeyChange::Deleted, key.clone()),
+            "Destroyed key orders.\nThe key can be restored until 2026-12-24T10:00:00Z: \
+             conclave key restore 0b0e1f3c-6a54-4a0e-9d0a-0d3c7a4a2f10"
+        );
+        assert_eq!(
+            report(&KeyChange::Deleted, v1::Key { deletion_policy: None, ..key }),
+            "Destroyed key orders.\nThe key cannot be restored."
+        );
+    }
+}
