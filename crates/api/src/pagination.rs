@@ -21,7 +21,7 @@ impl PageRequest {
             0 => usize::MAX,
             1..=LIST_MAX => limit as usize,
             _ => {
-                let allowed = format!("allowed are 1 to {LIST_MAX}, or 0 for the whole list");
+                let allowed = format!("must be 1 to {LIST_MAX}, or 0 for the whole list");
                 return Err(ApiError::field("limit", allowed));
             }
         };

@@ -159,7 +159,9 @@ fn of_principal(name: &str) -> Result<SubjectSelector, ApiError> {
 fn verdict(action: Action, by: Option<conclave_core::access::roles::Role>) -> (bool, String) {
     match by {
         Some(role) => (true, format!("the role {role} permits {action}")),
-        None if action == Action::Random => (true, "any authenticated principal may".to_owned()),
-        None => (false, format!("no role of the principal permits {action}")),
+        None if action == Action::Random => {
+            (true, "any authenticated principal is permitted".to_owned())
+        }
+        None => (false, format!("none of the principal's roles permits {action}")),
     }
 }

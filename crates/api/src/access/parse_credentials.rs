@@ -24,7 +24,7 @@ pub fn credential(given: Option<&Given>, config: &ApiConfig) -> Result<Credentia
     let needed = || {
         ApiError::field(
             "credential",
-            "a certificate name, a JWT subject or a signing key is needed",
+            "a certificate name, a JWT subject or a signing key is required",
         )
     };
     match given.ok_or_else(needed)? {
@@ -37,10 +37,7 @@ pub fn credential(given: Option<&Given>, config: &ApiConfig) -> Result<Credentia
         }
         Given::SigningKey(key) => {
             let key = key.as_slice().try_into().map_err(|_| {
-                ApiError::field(
-                    "signing_key",
-                    format!("32 bytes are needed, {} were given", key.len()),
-                )
+                ApiError::field("signing_key", format!("expected 32 bytes, got {}", key.len()))
             })?;
             Ok(Credential::SigningKey(key))
         }
@@ -63,7 +60,7 @@ fn of_issuer(field: &str, text: &str) -> Result<(String, String), ApiError> {
     });
     let (issuer, name) = found.ok_or_else(|| {
         let allowed =
-            format!("allowed is ISSUER:NAME, the name with at most {MAX_ASSERTED} characters");
+            format!("expected ISSUER:NAME, where NAME has at most {MAX_ASSERTED} characters");
         ApiError::field(field, allowed)
     })?;
     Ok((issuer.to_owned(), name.to_owned()))
@@ -71,12 +68,12 @@ fn of_issuer(field: &str, text: &str) -> Result<(String, String), ApiError> {
 
 pub fn issuer(given: &v1::AddIssuerRequest) -> Result<IssuerRecord, ApiError> {
     names::principal_name(&given.name).map_err(|_| {
-        ApiError::field("name", "an issuer has 1 to 64 characters out of a-z 0-9 . _ @ -")
+        ApiError::field("name", "an issuer name must be 1 to 64 characters from a-z 0-9 . _ @ -")
     })?;
     if !is_safe_url(&given.url) {
         return Err(ApiError::field(
             "url",
-            "allowed is https://HOST/PATH, as the claim `iss` has it; http only for a loopback address",
+            "expected https://HOST/PATH, exactly as in the `iss` claim; http is allowed only for loopback addresses",
         ));
     }
     let algorithms = given.algorithms.iter().map(|name| name.parse());
@@ -101,15 +98,17 @@ pub fn issuer(given: &v1::AddIssuerRequest) -> Result<IssuerRecord, ApiError> {
 /// Validates a JSON Web Key Set. It must contain only public keys, because it is stored unencrypted.
 fn key_set(text: &str) -> Result<String, ApiError> {
     let wrong = |sentence: &str| ApiError::field("jwks", sentence);
-    let not_one = |_| wrong("a JSON Web Key Set is needed: {\"keys\": […]}");
+    let not_one = |_| wrong("expected a JSON Web Key Set: {\"keys\": […]}");
     let set: JwkSet = serde_json::from_str(text).map_err(not_one)?;
     let raw: Value = serde_json::from_str(text).map_err(not_one)?;
     if set.keys.is_empty() {
-        return Err(wrong("at least one key is needed"));
+        return Err(wrong("the key set must contain at least one key"));
     }
     let keys = raw["keys"].as_array().into_iter().flatten();
     if keys.clone().any(|key| key.get("d").is_some() || key.get("k").is_some()) {
-        return Err(wrong("only public keys are allowed; this set holds a private or secret one"));
+        return Err(wrong(
+            "only public keys are allowed; this set contains a private or secret key",
+        ));
     }
     Ok(text.to_owned())
 }

@@ -209,7 +209,7 @@ async fn bindings_are_listed_checked_and_taken_away() {
         (true, "the role Reader permits Encrypt")
     );
     let verdict = admin.check_role(check("DisableKey")).await.unwrap();
-    assert_eq!(verdict.because, "no role of the principal permits DisableKey");
+    assert_eq!(verdict.because, "none of the principal's roles permits DisableKey");
     assert!(!verdict.allowed);
     assert!(admin.check_role(check("Random")).await.unwrap().allowed);
     let list = admin.list_bindings(v1::ListBindingsRequest::default()).await.unwrap().bindings;

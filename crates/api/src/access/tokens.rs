@@ -63,8 +63,9 @@ impl AccessService {
         let asked = call.asked::<rpc::RenewToken>(request)?;
         let ttl_s = validate::number("ttl_s", request.ttl_s, TOKEN_TTL_DEFAULT_S, &TOKEN_TTL_S)?;
         let PresentedCredential::Token(shown) = call.credential()? else {
-            let message = "only a token can be renewed, and the caller shows none";
-            let next = "show the token that is to be renewed (`token_file`)";
+            let message =
+                "only tokens can be renewed, but the request was not authenticated with a token";
+            let next = "authenticate with the token to renew (`token_file`)";
             return Err(ApiError::new(Reason::Unauthenticated, message, next));
         };
         let issued = token::renew(shown.token_id, &*self.entropy);

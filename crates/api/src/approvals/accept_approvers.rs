@@ -46,7 +46,7 @@ impl ApprovalsService {
         request: &v1::AcceptApproversRequest,
     ) -> Result<v1::ApprovalPolicyAnswer, ApiError> {
         if !(1..=ENTITLEMENTS_PER_COMMAND).contains(&request.principals.len()) {
-            let allowed = format!("name 1 to {ENTITLEMENTS_PER_COMMAND} principals");
+            let allowed = format!("specify 1 to {ENTITLEMENTS_PER_COMMAND} principals");
             return Err(ApiError::field("principals", allowed));
         }
         let named = request.principals.iter().map(|name| validate::principal(name));
@@ -61,8 +61,7 @@ impl ApprovalsService {
             entitlements.retain(|it| principals.contains(&it.principal) && is_named(it));
             let is_missing = |index: &&u64| entitlements.iter().all(|it| it.index != **index);
             if let Some(index) = request.indexes.iter().find(is_missing) {
-                let problem =
-                    format!("these principals have nothing to accept with the index {index}");
+                let problem = format!("these principals have nothing to accept at index {index}");
                 return Err(ApiError::field("indexes", problem));
             }
             Ok(Command::AcceptApprovers(AcceptApprovers { scope, entitlements }))
@@ -78,9 +77,10 @@ fn unaccepted(state: &State<'_>, scope: Scope, now_ms: u64) -> Result<Vec<Entitl
         Scope::Instance(_) | Scope::Key(_) => {
             Ok(ApproverRoster::read(state, now_ms).unaccepted(scope))
         }
-        Scope::Cluster | Scope::Ring(..) => {
-            Err(ApiError::field("scope", "approvers are accepted for instance:I or key:K"))
-        }
+        Scope::Cluster | Scope::Ring(..) => Err(ApiError::field(
+            "scope",
+            "approvers can be accepted only for instance:NAME or key:KEY",
+        )),
     }
 }
 

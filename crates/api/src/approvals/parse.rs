@@ -11,7 +11,9 @@ use std::collections::BTreeSet;
 
 pub fn approval_policy(given: &v1::SetApprovalPolicyRequest) -> Result<ApprovalPolicy, ApiError> {
     let covered = match (given.preset.as_str(), given.actions.as_slice()) {
-        ("", []) => return Err(ApiError::field("preset", "a preset or actions are needed")),
+        ("", []) => {
+            return Err(ApiError::field("preset", "a preset or a list of actions is required"));
+        }
         ("", actions) => CoveredActions::Actions(
             actions.iter().map(|name| guarded(name)).collect::<Result<BTreeSet<_>, _>>()?,
         ),
@@ -19,14 +21,14 @@ pub fn approval_policy(given: &v1::SetApprovalPolicyRequest) -> Result<ApprovalP
             let preset = preset.parse().map_err(|error| ApiError::field("preset", error))?;
             CoveredActions::Preset(preset)
         }
-        _ => return Err(ApiError::field("actions", "give a preset or actions, not both")),
+        _ => return Err(ApiError::field("actions", "specify a preset or actions, not both")),
     };
     let mut policy = ApprovalPolicy::dual(covered);
     match (given.approvers, &policy.covered) {
         (0, CoveredActions::Preset(_)) => {}
         (approvers, _) => {
             let quorum = u8::try_from(approvers).ok().and_then(ApprovalQuorum::new);
-            let allowed = format!("allowed are 2 to {}", ApprovalQuorum::MOST);
+            let allowed = format!("must be 2 to {}", ApprovalQuorum::MOST);
             policy.quorum = quorum.ok_or_else(|| ApiError::field("approvers", allowed))?;
         }
     }
@@ -47,8 +49,7 @@ fn guarded(name: &str) -> Result<Action, ApiError> {
     match action.is_change() || action.is_use() {
         true => Ok(action),
         false => {
-            let message =
-                format!("{action} neither changes anything nor uses a key: it cannot wait");
+            let message = format!("{action} is read-only and cannot require approval");
             Err(ApiError::field("actions", message))
         }
     }
@@ -57,7 +58,7 @@ fn guarded(name: &str) -> Result<Action, ApiError> {
 pub fn signature(given: Option<&v1::Signature>) -> Result<Option<ApproverSignature>, ApiError> {
     let Some(given) = given else { return Ok(None) };
     let sized = |field: &str, bytes: &[u8], length: usize| {
-        ApiError::field(field, format!("{length} bytes are needed, {} were given", bytes.len()))
+        ApiError::field(field, format!("expected {length} bytes, got {}", bytes.len()))
     };
     let key = given.key.as_slice().try_into();
     let signature = given.signature.as_slice().try_into();
@@ -74,7 +75,7 @@ pub fn approval_state(text: &str) -> Result<Option<&str>, ApiError> {
         known if ApprovalState::NAMES.contains(&known) => Ok(Some(known)),
         _ => Err(ApiError::field(
             "state",
-            format!("allowed are {}", ApprovalState::NAMES.join(", ")),
+            format!("expected one of {}", ApprovalState::NAMES.join(", ")),
         )),
     }
 }

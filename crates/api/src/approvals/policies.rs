@@ -110,7 +110,10 @@ impl ApprovalsService {
         let existing_keys = request.existing_keys.then_some(true);
         let command = |_: &State<'_>, scope| {
             if request.existing_keys && !matches!(scope, Scope::Instance(_)) {
-                return Err(ApiError::field("existing_keys", "it applies only to an instance"));
+                return Err(ApiError::field(
+                    "existing_keys",
+                    "applies only to an instance's policy",
+                ));
             }
             let policy = policy.clone();
             Ok(Command::SetApprovalPolicy(SetApprovalPolicy { scope, policy, existing_keys }))

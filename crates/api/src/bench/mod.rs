@@ -87,7 +87,7 @@ impl BenchService {
 }
 
 fn unknown_depth() -> ApiError {
-    ApiError::field("depth", "0 to 5 are known; see bench.proto")
+    ApiError::field("depth", "must be 0 to 5; see bench.proto")
 }
 
 #[cfg(test)]

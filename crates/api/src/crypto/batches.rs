@@ -79,7 +79,7 @@ impl CryptoService {
         let (metadata, extensions, message) = request.into_parts();
         let items = items(message);
         if !(1..=MAX_ITEMS).contains(&items.len()) {
-            let allowed = format!("{} items were given, allowed are 1 to {MAX_ITEMS}", items.len());
+            let allowed = format!("expected 1 to {MAX_ITEMS} items, got {}", items.len());
             let error = ApiError::field("items", allowed);
             self.ctx.audit_early_refusal(&extensions, name, &error);
             return Err(error);

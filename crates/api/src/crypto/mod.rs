@@ -200,7 +200,7 @@ impl CryptoService {
         let target = wanted(&envelope, only.as_ref());
         let purpose = RewrapPurpose(&request.ciphertext);
         let old = self.key_use.permit_use(call, &purpose, &target, draft).await?;
-        let missing = || ApiError::alarm("nothing was decided about the newest version");
+        let missing = || ApiError::alarm("no permit was issued for the primary version");
         let new = old.for_newest().ok_or_else(missing)?;
         let (key, version) = (new.key(), new.version());
         let decrypted = self.key_use.with_key(&old, |key: &AeadKey| key.decrypt(&envelope, aad))?;
@@ -292,7 +292,7 @@ fn unreadable(error: EnvelopeError, len: usize) -> ApiError {
         error => ApiError::new(
             Reason::CiphertextInvalid,
             error.to_string(),
-            "give the ciphertext as Encrypt returned it (the binary form)",
+            "pass the ciphertext exactly as Encrypt returned it (in binary form)",
         ),
     }
 }

@@ -81,8 +81,8 @@ impl EventsService {
         let point = self.ctx.fresh(call).await?;
         let owner = point.judge(call, Action::Status)?.caller().principal();
         if !has_own_role(&State(&*self.ctx.replica().state()), owner, point.now) {
-            let message = "a subscription tells what the roles of its owner permit, and you have none of your own: yours come with the groups in your token";
-            let next = "ask an Administrator for a role of your own";
+            let message = "a subscription requires a role of your own; your roles come only from the groups in your token";
+            let next = "ask an Administrator to bind a role to your principal";
             return Err(ApiError::new(Reason::PermissionDenied, message, next));
         }
         parse::subscription(&name)?;
@@ -91,8 +91,8 @@ impl EventsService {
         let unknown =
             topics.iter().find(|it| !may_know_of(&State(&*state), owner, **it, point.now));
         if let Some(topic) = unknown {
-            let message = format!("your roles do not let you know of {}", topic.name());
-            let next = "leave it out, or ask an Administrator for a role";
+            let message = format!("your roles do not permit subscribing to {}", topic.name());
+            let next = "omit that event, or ask an Administrator for a role";
             return Err(ApiError::new(Reason::PermissionDenied, message, next));
         }
         drop(state);
@@ -133,14 +133,14 @@ impl EventsService {
         webhook: Option<v1::Webhook>,
     ) -> Result<SubscriptionDestination, ApiError> {
         let transport = self.ctx.config.notices.0.as_ref();
-        let nobody = || Err("this node sends nothing".to_owned());
+        let nobody = || Err("this node is not configured to send notifications".to_owned());
         match to {
             Some(To::Email(address)) => {
                 let address = parse::mail("email", &address)?;
                 let permitted = transport.map_or_else(nobody, |it| it.permits_mail(&address));
                 permitted.map_err(|why| {
                     ApiError::field("email", why).with_next(
-                        "an operator sets notice.smtp and notice.allow in the configuration of the nodes",
+                        "ask an operator to set notice.smtp and notice.allow in the node configuration",
                     )
                 })?;
                 Ok(SubscriptionDestination::Mail(address))
@@ -154,12 +154,12 @@ impl EventsService {
                 };
                 permitted.map_err(|why| {
                     ApiError::field("webhook.url", why).with_next(
-                        "an operator allows it: notice.allow in the configuration of the nodes",
+                        "ask an operator to add the destination to notice.allow in the node configuration",
                     )
                 })?;
                 Ok(SubscriptionDestination::Webhook(Webhook::new(&webhook.url, secret), host))
             }
-            _ => Err(ApiError::field("to", "give `webhook` or `email`")),
+            _ => Err(ApiError::field("to", "specify `webhook` or `email`")),
         }
     }
 
@@ -229,9 +229,8 @@ impl EventsService {
         let found = find(&State(&*self.ctx.replica().state()), &point, &who, &request.name)?;
         let now_ms = self.ctx.clock.elapsed_ms();
         self.tests.0.count(who.caller().principal(), now_ms).map_err(|pause| {
-            let message = "too many tests one after the other";
-            ApiError::new(Reason::RateLimited, message, "wait, then try again")
-                .with_retry_after(pause)
+            let message = "too many test notifications in a short time";
+            ApiError::new(Reason::RateLimited, message, "wait, then retry").with_retry_after(pause)
         })?;
         let desk = NotificationBuilder { ctx: &self.ctx, key_use: &self.key_use, point: &point };
         let (outgoing, mut next) = (desk.test(&found)?, 0);
@@ -240,7 +239,7 @@ impl EventsService {
         let why_not = match sent.await {
             Ok(Ok(())) => String::new(),
             Ok(Err(why)) => why,
-            Err(_) => "it has not answered in time".to_owned(),
+            Err(_) => "the destination did not respond in time".to_owned(),
         };
         Ok(v1::TestSubscriptionAnswer { why_not })
     }
@@ -264,7 +263,8 @@ fn find(
         None => {}
     }
     if found.len() > 1 {
-        let several = format!("several principals have a subscription {name}; give OWNER/{name}");
+        let several =
+            format!("several principals have a subscription named {name}; specify OWNER/{name}");
         return Err(ApiError::field("name", several));
     }
     found.pop().ok_or_else(|| ApiError::not_found(ObjectKind::Subscription, given))

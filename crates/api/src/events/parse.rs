@@ -17,7 +17,10 @@ const SECRET_PREFIX: &str = "whsec_";
 
 pub fn subscription(name: &str) -> Result<(), ApiError> {
     names::principal_name(name).map_err(|_| {
-        ApiError::field("name", "a subscription has 1 to 64 characters out of a-z 0-9 . _ @ -")
+        ApiError::field(
+            "name",
+            "a subscription name must be 1 to 64 characters from a-z 0-9 . _ @ -",
+        )
     })
 }
 
@@ -25,7 +28,7 @@ pub fn topics(names: &[String]) -> Result<BTreeSet<Topic>, ApiError> {
     let topic = |name: &String| {
         Topic::named(name).ok_or_else(|| {
             let known = Topic::ALL.map(Topic::name).join(", ");
-            ApiError::field("events", format!("there is no event {name:?}; allowed are {known}"))
+            ApiError::field("events", format!("unknown event {name:?}; expected one of {known}"))
         })
     };
     names.iter().map(topic).collect()
@@ -44,7 +47,7 @@ pub fn optional_mail(address: &str) -> Result<Option<String>, ApiError> {
 /// Validates a webhook's URL and secret. Returns the decoded secret and the URL's host.
 pub fn webhook(url: &str, secret: &str) -> Result<(SecretBytes, String), ApiError> {
     let wrong_url = || {
-        let allowed = "allowed is https://HOST/PATH; http only for a loopback address";
+        let allowed = "expected https://HOST/PATH; http is allowed only for loopback addresses";
         ApiError::field("webhook.url", allowed)
     };
     let uri = url.parse::<Uri>().map_err(|_| wrong_url())?;
@@ -63,7 +66,8 @@ pub fn webhook(url: &str, secret: &str) -> Result<(SecretBytes, String), ApiErro
     });
     let bytes = bytes.ok_or_else(|| {
         let (least, most) = (SECRET_BYTES.start(), SECRET_BYTES.end());
-        let allowed = format!("{SECRET_PREFIX} and {least} to {most} bytes in base64 are needed");
+        let allowed =
+            format!("expected {SECRET_PREFIX} followed by {least} to {most} bytes in base64");
         ApiError::field("webhook.secret", allowed)
     })?;
     Ok((bytes, host.to_owned()))

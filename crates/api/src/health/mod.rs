@@ -28,7 +28,7 @@ impl Health for HealthService {
         let service = request.into_inner().service;
         match serving(&self.0, &service).await {
             ServingStatus::ServiceUnknown => Err(Status::not_found(format!(
-                "there is no service {service:?}; the services are {}",
+                "unknown service {service:?}; the services are {}",
                 KNOWN_SERVICES[1..].join(", ")
             ))),
             status => Ok(Response::new(response(status))),

@@ -93,7 +93,7 @@ impl InstancesService {
         if keys.is_none() && calls_per_second.is_none() {
             return Err(ApiError::field(
                 "keys",
-                "say what is to change: `keys`, `calls_per_second`",
+                "specify at least one of `keys` and `calls_per_second`",
             ));
         }
         let (action, on) = (Action::CreateInstance, AccessTarget::Cluster);

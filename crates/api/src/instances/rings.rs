@@ -53,7 +53,7 @@ impl InstancesService {
     ) -> Result<v1::DeletedAnswer, ApiError> {
         let asked = call.asked::<rpc::DeleteKeyRing>(request)?;
         if request.ring.is_empty() {
-            return Err(ApiError::field("ring", "the id (UUID) or name of a key ring is needed"));
+            return Err(ApiError::field("ring", "a key ring ID (UUID) or name is required"));
         }
         let selector = selector::ring(&request.ring)?;
         let force = request.force;

@@ -163,7 +163,7 @@ async fn a_floor_holds_for_policies_from_then_on() {
     assert_eq!(floor().await.floor_s, 31 * 86_400);
     let under = admin.create_instance(create("under", Some(soft_delete()))).await.unwrap_err();
     insta::assert_snapshot!(refusal(&under), @r#"
-    POLICY_INVALID | grace and restore window together are shorter than the floor of the cluster, 2678400 s | lengthen grace or restore window; an Administrator sets the floor
+    POLICY_INVALID | the grace period plus the restore window is shorter than the cluster's deletion floor of 2678400 s | lengthen the grace period or the restore window; an Administrator sets the floor
     "#);
     assert!(admin.create_instance(create("over", None)).await.is_ok());
     let change = v1::PolicyChange { delete_now: Some(true), ..Default::default() };
@@ -222,12 +222,12 @@ async fn what_is_always_there_stays() {
     let long = v1::SetDeletionFloorRequest { request_id: request_id(), floor_s: 400_000_000 };
     note("floor", admin.set_deletion_floor(long).await.unwrap_err());
     insta::assert_snapshot!(table, @r#"
-    instance: INVALID_ARGUMENT | the instance `default` cannot be deleted | use another one
-    ring: INVALID_ARGUMENT | the key ring `default` cannot be deleted | use another one
-    no ring named: INVALID_ARGUMENT field=ring | ring: the id (UUID) or name of a key ring is needed | correct the field ring and send the request again
-    unknown instance: NOT_FOUND name=nowhere | there is no instance with this name or id: nowhere | check the name or id
-    unknown ring: NOT_FOUND name=nowhere | there is no key ring with this name or id: nowhere | check the name or id
-    floor: POLICY_INVALID | a window is longer than 3650 days | check the unit: 30s 15m 72h 30d
+    instance: INVALID_ARGUMENT | the instance `default` cannot be deleted | leave the default in place; it can stay empty
+    ring: INVALID_ARGUMENT | the key ring `default` cannot be deleted | leave the default in place; it can stay empty
+    no ring named: INVALID_ARGUMENT field=ring | ring: a key ring ID (UUID) or name is required | correct the field ring and retry
+    unknown instance: NOT_FOUND name=nowhere | instance not found: nowhere | check the name or ID
+    unknown ring: NOT_FOUND name=nowhere | key ring not found: nowhere | check the name or ID
+    floor: POLICY_INVALID | a period in the deletion policy is longer than 3650 days | check the unit: 30s 15m 72h 30d
     "#);
 }
 

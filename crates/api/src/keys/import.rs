@@ -54,7 +54,7 @@ impl KeysService {
                 request.material = Some(Material::Wrapped(wrapped.clone()));
                 ImportedMaterial::Wrapped(wrapped)
             }
-            None => return Err(ApiError::field("material", "give `plain` or `wrapped`")),
+            None => return Err(ApiError::field("material", "specify `plain` or `wrapped`")),
         };
         let asked = call.asked::<rpc::ImportKey>(&request)?;
         let Some(into) = validate::optional_key(&request.into)? else {
@@ -77,7 +77,7 @@ impl KeysService {
             ..request
         }) != v1::ImportKeyRequest::default()
         {
-            let sentence = "a new version has the properties of its key; leave all others out";
+            let sentence = "a new version inherits the properties of its key; do not specify any";
             return Err(ApiError::field("into", sentence));
         }
         self.rotate(call, asked, &into, Some(given)).await
@@ -111,7 +111,7 @@ impl KeysService {
                     place(keyspace, instance, params.id).open(wrapping, &params.private)
                 })?;
             let broken =
-                |_| ApiError::alarm("the private key for imports does not open in its place");
+                |_| ApiError::alarm("cannot unwrap the private key of the import parameters");
             (params, private.map_err(broken)?)
         };
         let bytes = wrapped.material;
@@ -120,11 +120,12 @@ impl KeysService {
             Some(key.unwrap(scheme, &bytes))
         });
         let opened = opened.await?;
-        let opened =
-            opened.ok_or_else(|| ApiError::alarm("the private key for imports is none"))?;
+        let opened = opened.ok_or_else(|| {
+            ApiError::alarm("the private key of the import parameters is invalid")
+        })?;
         let secret = opened.map_err(|error| {
             let sentence = format!(
-                "{error}: it was wrapped with another public key, another scheme or another hash"
+                "{error}: the material was wrapped with a different public key, scheme or hash"
             );
             ApiError::field("wrapped", sentence)
                 .with("params", params.id.to_string())
@@ -133,8 +134,7 @@ impl KeysService {
         let is_confirmed =
             || import::is_confirmed(&secret, &wrapped.iv, &wrapped.nonce, &params.nonce);
         if !wrapped.nonce.is_empty() && !is_confirmed() {
-            let sentence =
-                "it is not the nonce of these parameters, encrypted under the wrapped key";
+            let sentence = "must be the nonce of these import parameters, encrypted with the key being imported";
             return Err(ApiError::field("wrapped.nonce", sentence));
         }
         Ok(secret)
@@ -155,7 +155,7 @@ impl KeysService {
         let point = self.ctx.fresh(call).await?;
         point.authorize_to_request(call, action, &State(&*self.ctx.replica().state()), on)?;
         let pair = self.with_rsa(call, new_pair).await?;
-        let pair = pair.ok_or_else(|| ApiError::alarm("no RSA key could be made"))?;
+        let pair = pair.ok_or_else(|| ApiError::alarm("cannot generate an RSA key pair"))?;
         let id = ImportId(time_ordered_uuid(&*self.ctx.clock, &*self.entropy));
         let mut nonce = [0; NONCE_LEN];
         self.entropy.fill(&mut nonce);
@@ -221,9 +221,8 @@ impl KeysService {
     ) -> Result<Option<R>, ApiError> {
         let turn = self.key_use.rsa.clone().lock_owned();
         let turn = tokio::time::timeout(call.deadline.remaining(), turn).await.map_err(|_| {
-            let message = "too many others prepare imports";
-            ApiError::new(Reason::RateLimited, message, "repeat the request later")
-                .with_retry_after(RETRY_AFTER)
+            let message = "too many key imports are in progress";
+            ApiError::new(Reason::RateLimited, message, "retry later").with_retry_after(RETRY_AFTER)
         })?;
         let done = tokio::task::spawn_blocking(move || {
             let done = work();
@@ -270,7 +269,7 @@ fn unexpired_import_params(
         "" => state.import_params_of(instance).pop(),
         id => {
             let id =
-                Uuid::try_parse(id).map_err(|_| ApiError::field("params", "a UUID is needed"))?;
+                Uuid::try_parse(id).map_err(|_| ApiError::field("params", "expected a UUID"))?;
             state.import_params(instance, ImportId(id))
         }
     };
@@ -279,7 +278,7 @@ fn unexpired_import_params(
 
 fn no_params() -> ApiError {
     ApiError::from(Refusal::NotFound { what: ObjectKind::ImportParams })
-        .with_next("make new ones: `CreateImportParams`; they end after some time")
+        .with_next("import parameters expire; create new ones: `CreateImportParams`")
 }
 
 fn scheme(given: v1::ImportScheme) -> Result<ImportWrapScheme, ApiError> {
@@ -287,7 +286,7 @@ fn scheme(given: v1::ImportScheme) -> Result<ImportWrapScheme, ApiError> {
         v1::ImportScheme::RsaOaepSha256 => Ok(ImportWrapScheme::RsaOaep),
         v1::ImportScheme::AesKwp => Ok(ImportWrapScheme::AesKwp),
         v1::ImportScheme::Unspecified => {
-            Err(ApiError::field("wrapped.scheme", "say how the key is wrapped"))
+            Err(ApiError::field("wrapped.scheme", "the wrapping scheme is required"))
         }
     }
 }
@@ -300,7 +299,7 @@ pub(super) fn material(
     let copy = SecretBytes::copy_from(secret.expose());
     KeyMaterial::from_secret(algorithm, copy).map_err(|_| match algorithm.spec().imported {
         ImportedLen::UpTo(_) if secret.is_empty() => {
-            ApiError::field("material", "a secret has at least one byte")
+            ApiError::field("material", "a secret must not be empty")
         }
         ImportedLen::UpTo(max) => ApiError::too_large("material", secret.len(), max),
         ImportedLen::OneOf(_, rule) => {

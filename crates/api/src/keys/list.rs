@@ -111,7 +111,7 @@ fn states(request: &v1::ListKeysRequest) -> Result<Vec<KeyState>, ApiError> {
     let found: Option<Vec<KeyState>> = request.states.iter().map(known).collect();
     found.ok_or_else(|| {
         let names = KeyState::ALL.map(|state| render::key_state(state).as_str_name());
-        ApiError::field("states", format!("allowed are {}", names.join(", ")))
+        ApiError::field("states", format!("expected one of {}", names.join(", ")))
     })
 }
 

@@ -8,7 +8,7 @@ use conclave_service::error::ApiError;
 pub fn millis(field: &str, seconds: u64) -> Result<u64, ApiError> {
     seconds
         .checked_mul(1_000)
-        .ok_or_else(|| ApiError::field(field, "a number of seconds that fits a window is needed"))
+        .ok_or_else(|| ApiError::field(field, "the number of seconds is out of range"))
 }
 
 pub fn policy_change(given: Option<&v1::PolicyChange>) -> Result<DeletionPolicyChange, ApiError> {
@@ -44,9 +44,6 @@ fn restore_to(number: i32) -> Result<RestoredKeyState, ApiError> {
     match v1::RestoreTo::try_from(number) {
         Ok(v1::RestoreTo::Prior) => Ok(RestoredKeyState::AskedFrom),
         Ok(v1::RestoreTo::Enabled) => Ok(RestoredKeyState::Enabled),
-        _ => Err(ApiError::field(
-            "restore_to",
-            "allowed are RESTORE_TO_PRIOR and RESTORE_TO_ENABLED",
-        )),
+        _ => Err(ApiError::field("restore_to", "expected RESTORE_TO_PRIOR or RESTORE_TO_ENABLED")),
     }
 }

@@ -119,7 +119,7 @@ fn convert_transport_error(response: &Response<Body>) -> Option<ApiError> {
         Code::InvalidArgument => Some(ApiError::field("items", status.message())),
         Code::Internal => Some(ApiError::field(
             "message",
-            "the bytes are not a protobuf message of this call; see the .proto files",
+            "the body is not a valid protobuf request for this method; see the .proto files",
         )),
         _ => None,
     }

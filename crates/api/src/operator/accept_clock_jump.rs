@@ -21,7 +21,7 @@ impl OperatorService {
         if request.ahead_s == 0 {
             return Err(ApiError::field(
                 "ahead_s",
-                "say how far ahead the clocks are: see `Status`",
+                "specify how many seconds the clocks are ahead, as shown in the cluster status",
             ));
         }
         let ahead_ms = request.ahead_s.saturating_mul(1_000);

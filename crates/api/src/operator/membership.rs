@@ -71,7 +71,7 @@ impl MembershipHandler {
     ) -> Result<v1::InviteMemberAnswer, ApiError> {
         let node_id = request.node;
         if node_id == 0 {
-            return Err(ApiError::field("node", "nodes are numbered from 1"));
+            return Err(ApiError::field("node", "node IDs start at 1"));
         }
         self.check_not_live_member(call, node_id).await?;
         let token = token::issue(&*self.entropy);
@@ -108,8 +108,8 @@ impl MembershipHandler {
         let (id, node) = (member.member, member.node_id);
         if to == MemberChange::Removed && id == self.ctx.replica().member_id().0 {
             // A node cannot remove itself, because it would not learn that the removal has completed.
-            return Err(ApiError::no_quorum(format!("node {node} does not remove itself"))
-                .with_next("ask another node: `addrs`"));
+            return Err(ApiError::no_quorum(format!("node {node} cannot remove itself"))
+                .with_next("send the request to another node: `addrs`"));
         }
         let change = &mut |_: &PrepareContext<'_>| {
             let member = member.clone();
@@ -130,11 +130,13 @@ impl MembershipHandler {
         call: &CallContext,
         request: &v1::RevokeCertificateRequest,
     ) -> Result<v1::RevokeCertificateAnswer, ApiError> {
-        let sha256 = validate::sha256("sha256", &request.sha256)?
-            .ok_or_else(|| ApiError::field("sha256", "the SHA-256 of the public key is needed"))?;
+        let sha256 = validate::sha256("sha256", &request.sha256)?.ok_or_else(|| {
+            ApiError::field("sha256", "the SHA-256 hash of the public key is required")
+        })?;
         let ends = request.expires_at.as_ref().and_then(|at| u64::try_from(at.seconds).ok());
-        let ends =
-            ends.ok_or_else(|| ApiError::field("expires_at", "say when the certificate expires"))?;
+        let ends = ends.ok_or_else(|| {
+            ApiError::field("expires_at", "the certificate's expiry time is required")
+        })?;
         let certificate = RevokedCertificate { sha256, over_ms: ends.saturating_mul(1_000) };
         let revoke = &mut |_: &PrepareContext<'_>| {
             let certificate = certificate.clone();
@@ -156,9 +158,9 @@ impl MembershipHandler {
             _ => false,
         });
         if !is_node {
-            let message = "the certificate is not that of a node of this cluster, or was revoked";
-            let next =
-                "set `tls.cert` to the certificate of a node; a removed node needs another number";
+            let message =
+                "the certificate does not belong to a node of this cluster, or was revoked";
+            let next = "set `tls.cert` to a node certificate; a removed node needs a new node ID";
             return Err(ApiError::new(Reason::PermissionDenied, message, next));
         }
         let replica = self.ctx.replica();
@@ -180,13 +182,9 @@ impl MembershipHandler {
             reload().map_err(|why| {
                 let node = self.ctx.config.node_id;
                 let message = format!(
-                    "node {node} goes on with its old files, and refuses the new ones: {why}"
+                    "node {node} rejected the new TLS files and is still using the old ones: {why}"
                 );
-                ApiError::new(
-                    Reason::InvalidArgument,
-                    message,
-                    "correct the files, and reload again",
-                )
+                ApiError::new(Reason::InvalidArgument, message, "fix the files and reload again")
             })?;
         }
         let report = self.ctx.replica().report(None, REPORT_TIMEOUT).await;
@@ -213,8 +211,9 @@ impl MembershipHandler {
         self.ctx.fresh(call).await?.judge(call, Action::ManageMembers)?;
         let reports = self.ctx.replica().report_all(None, REPORT_TIMEOUT).await;
         if answers(&reports).any(|(member, _)| member.node_id == node) {
-            let message = format!("node {node} is a member already, and answers");
-            let next = "see `Status`; only a new node is added, or one that has lost its data";
+            let message = format!("node {node} is already a member and is responding");
+            let next =
+                "add only a new node or one that has lost its data; list the members: `Status`";
             return Err(ApiError::new(Reason::AlreadyExists, message, next));
         }
         Ok(())
@@ -229,23 +228,24 @@ impl MembershipHandler {
         match (meant.next(), meant.next()) {
             (Some((member, _)), None) => Ok(member),
             (None, _) if ids.is_empty() => {
-                let message = format!("no node {node} waits to be let in");
-                let next = "start it; its log says that it waits. A new node needs a join token: `InviteMember`";
+                let message = format!("node {node} is not waiting to join");
+                let next = "start the node and check its log; a new node needs a join token: `InviteMember`";
                 Err(ApiError::new(Reason::NotFound, message, next))
             }
             (None, _) => {
                 let message = format!(
-                    "node {node} waits as member {}, not as {member_id}",
+                    "node {node} is waiting to join as member {}, not as {member_id}",
                     ids.join(" and ")
                 );
-                let next = "compare with the log of the node; if that names another member, somebody else has its certificate";
+                let next = "check the member ID in the node's log; if it is not among those waiting, another machine is using the node's certificate";
                 Err(ApiError::new(Reason::NotFound, message, next))
             }
             (Some(_), Some(_)) => {
-                let why =
-                    format!("several machines come as node {node}: members {}", ids.join(" and "));
-                let next =
-                    "stop the wrong ones, or name the member that the log of the right one names";
+                let why = format!(
+                    "several machines are waiting to join as node {node}: members {}",
+                    ids.join(" and ")
+                );
+                let next = "stop the other machines, or specify the member ID from the intended node's log";
                 Err(ApiError::field("node", why).with_next(next))
             }
         }
@@ -279,20 +279,21 @@ fn chosen(reports: &MemberReports, node: u32, to: MemberChange) -> Result<&Membe
         let others = followers.filter(|(member, report)| report.leader != Some(member.node_id));
         let best = others.max_by_key(|(_, report)| (!report.sealed, report.last_log_index));
         let best = best.map(|(member, _)| member);
-        return best.ok_or_else(|| ApiError::no_quorum("no other node can lead"));
+        return best.ok_or_else(|| ApiError::no_quorum("no other node can become the leader"));
     }
     let named = reports.iter().find(|(member, _)| member.node_id == node);
     let (member, report) = named.ok_or_else(|| {
         let message = format!("node {node} is not a member of the cluster");
-        ApiError::new(Reason::NotFound, message, "see `Status`")
+        ApiError::new(Reason::NotFound, message, "list the members: `Status`")
     })?;
     match to {
         MemberChange::Voter | MemberChange::Leader if report.is_err() => {
-            Err(wrong(format!("node {node} does not answer"), "start it first"))
+            Err(wrong(format!("node {node} is not responding"), "start the node first"))
         }
-        MemberChange::Leader if !member.voter => {
-            Err(wrong(format!("node {node} has no vote"), "give it one first: `ChangeMember`"))
-        }
+        MemberChange::Leader if !member.voter => Err(wrong(
+            format!("node {node} is not a voter"),
+            "promote the node first: `ChangeMember`",
+        )),
         MemberChange::Removed if member.voter => quorum_without(reports, node).map(|()| member),
         _ => Ok(member),
     }
@@ -312,19 +313,19 @@ fn quorum_without(reports: &MemberReports, node: u32) -> Result<(), ApiError> {
         .map(|(member, _)| format!("node {}", member.node_id))
         .collect();
     if left.is_empty() {
-        let next = "let another node vote first: `ChangeMember`";
+        let next = "promote another node first: `ChangeMember`";
         return Err(wrong(format!("node {node} is the only voter"), next));
     }
     if (left.len() - silent.len()) * 2 <= left.len() {
         let silent = silent.join(" and ");
-        let why = format!("without node {node} there would be no majority that answers");
+        let why = format!("without node {node}, a majority of the voters would not be reachable");
         return Err(wrong(why, format!("start {silent} first")));
     }
     let is_open =
         |of: &u32| answers(reports).any(|(member, report)| member.node_id == *of && !report.sealed);
     if is_open(&node) && !left.iter().any(|(member, _)| is_open(&member.node_id)) {
-        let next = "unseal another one first: `SubmitShare`";
-        return Err(wrong(format!("node {node} is the only unsealed one"), next));
+        let next = "unseal another node first: `SubmitShare`";
+        return Err(wrong(format!("node {node} is the only unsealed node"), next));
     }
     Ok(())
 }

@@ -76,28 +76,28 @@ async fn wrong_fields_of_key_requests() {
     }
     assert_eq!(cluster.index(), index);
     insta::assert_snapshot!(table, @r#"
-    no request id | request_id: a UUID is needed (not all zeros), new for each request and the same for its repeats
-    request id | request_id: a UUID is needed (not all zeros), new for each request and the same for its repeats
-    zeros | request_id: a UUID is needed (not all zeros), new for each request and the same for its repeats
+    no request id | request_id: expected a non-zero UUID that is new for each request and the same for its retries
+    request id | request_id: expected a non-zero UUID that is new for each request and the same for its retries
+    zeros | request_id: expected a non-zero UUID that is new for each request and the same for its retries
     alias | alias: an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
     alias is a UUID | alias: an alias must not read as a UUID, since it would be taken for a key id; choose another
-    algorithm | algorithm: allowed is aes-256-gcm-siv, secret
+    algorithm | algorithm: expected one of aes-256-gcm-siv, secret
     description | description: a description has at most 240 characters
     labels | labels: a key has at most 20 labels; remove one first
-    ring | ring: an id (UUID) or a name is needed; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    expiry | expires_at: a time from 1970 to 9999 with 0 to 999999999 nanoseconds is needed
-    rotation | rotate_every_s: a number of seconds that fits a window is needed
-    key | key: a key id (UUID) or an alias is needed; an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
-    no key | key: a key id (UUID) or an alias is needed; an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
+    ring | ring: expected an ID (UUID) or a name; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
+    expiry | expires_at: expected a time from 1970 to 9999 with 0 to 999999999 nanoseconds
+    rotation | rotate_every_s: the number of seconds is out of range
+    key | key: expected a key ID (UUID) or an alias; an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
+    no key | key: expected a key ID (UUID) or an alias; an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
     set | set_labels: a key has at most 20 labels; remove one first
     remove | remove_labels: the key of a label has 1 to 63 characters out of A-Z a-z 0-9 . _ / -
     text | description: U+000A cannot be seen, or changes how the text around it reads; leave it out
-    move | ring: an id (UUID) or a name is needed; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    limit | limit: allowed are 1 to 1000, or 0 for 100
-    cursor | cursor: give `next_cursor` of the page before unchanged
-    states | states: allowed are KEY_STATE_ENABLED, KEY_STATE_DISABLED, KEY_STATE_DEACTIVATED, KEY_STATE_PENDING_DELETION, KEY_STATE_DESTROYED
-    no state | states: allowed are KEY_STATE_ENABLED, KEY_STATE_DISABLED, KEY_STATE_DEACTIVATED, KEY_STATE_PENDING_DELETION, KEY_STATE_DESTROYED
-    list of ring | ring: an id (UUID) or a name is needed; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
+    move | ring: expected an ID (UUID) or a name; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
+    limit | limit: must be 1 to 1000, or 0 for 100
+    cursor | cursor: pass the previous page's `next_cursor` unchanged
+    states | states: expected one of KEY_STATE_ENABLED, KEY_STATE_DISABLED, KEY_STATE_DEACTIVATED, KEY_STATE_PENDING_DELETION, KEY_STATE_DESTROYED
+    no state | states: expected one of KEY_STATE_ENABLED, KEY_STATE_DISABLED, KEY_STATE_DEACTIVATED, KEY_STATE_PENDING_DELETION, KEY_STATE_DESTROYED
+    list of ring | ring: expected an ID (UUID) or a name; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
     "#);
 }
 
@@ -166,8 +166,8 @@ async fn wrong_fields_of_lifecycle_requests() {
     note("rotation", admin.set_key_policy(request).await.unwrap_err());
     assert_eq!(cluster.index(), index);
     insta::assert_snapshot!(table, @r#"
-    delete | request_id: a UUID is needed (not all zeros), new for each request and the same for its repeats
-    purge | key: a key id (UUID) or an alias is needed; an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
+    delete | request_id: expected a non-zero UUID that is new for each request and the same for its retries
+    purge | key: expected a key ID (UUID) or an alias; an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
     add alias | alias: an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
     remove alias | alias: an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
     add alias | alias: an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
@@ -180,17 +180,17 @@ async fn wrong_fields_of_lifecycle_requests() {
     register | resource: a resource has 1 to 512 bytes
     unregister | resource: a resource has 1 to 512 bytes
     register text | description: a description has at most 240 characters
-    policy | preset: there is no preset "soft"; the presets are layered, scheduled, soft-delete
-    policy | grace_s: a number of seconds that fits a window is needed
-    policy | restore_window_s: a number of seconds that fits a window is needed
-    policy | purge_floor_s: a number of seconds that fits a window is needed
-    policy | auto_purge_s: a number of seconds that fits a window is needed
-    policy | restore_to: allowed are RESTORE_TO_PRIOR and RESTORE_TO_ENABLED
-    policy | restore_to: allowed are RESTORE_TO_PRIOR and RESTORE_TO_ENABLED
-    policy | enable_cooldown_s: a number of seconds that fits a window is needed
-    policy | restore_cooldown_s: a number of seconds that fits a window is needed
-    policy | rotate_cooldown_s: a number of seconds that fits a window is needed
-    rotation | rotate_every_s: a number of seconds that fits a window is needed
+    policy | preset: unknown preset "soft"; the presets are layered, scheduled, soft-delete
+    policy | grace_s: the number of seconds is out of range
+    policy | restore_window_s: the number of seconds is out of range
+    policy | purge_floor_s: the number of seconds is out of range
+    policy | auto_purge_s: the number of seconds is out of range
+    policy | restore_to: expected RESTORE_TO_PRIOR or RESTORE_TO_ENABLED
+    policy | restore_to: expected RESTORE_TO_PRIOR or RESTORE_TO_ENABLED
+    policy | enable_cooldown_s: the number of seconds is out of range
+    policy | restore_cooldown_s: the number of seconds is out of range
+    policy | rotate_cooldown_s: the number of seconds is out of range
+    rotation | rotate_every_s: the number of seconds is out of range
     "#);
 }
 
@@ -237,12 +237,12 @@ async fn wrong_fields_of_instance_requests() {
     ring | name: the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
     create | name: the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
     ring | name: the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    get | instance: an id (UUID) or a name is needed; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    delete | instance: an id (UUID) or a name is needed; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    policy | instance: an id (UUID) or a name is needed; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    delete ring | ring: the id (UUID) or name of a key ring is needed
-    delete ring | ring: an id (UUID) or a name is needed; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    floor | floor_s: a number of seconds that fits a window is needed
+    get | instance: expected an ID (UUID) or a name; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
+    delete | instance: expected an ID (UUID) or a name; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
+    policy | instance: expected an ID (UUID) or a name; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
+    delete ring | ring: a key ring ID (UUID) or name is required
+    delete ring | ring: expected an ID (UUID) or a name; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
+    floor | floor_s: the number of seconds is out of range
     "#);
 }
 
@@ -263,11 +263,11 @@ async fn wrong_fields_of_crypto_requests() {
     let refused = admin.random(v1::RandomRequest { bytes: 1_025 }).await.unwrap_err();
     table.push_str(&line("random", &refused));
     insta::assert_snapshot!(table, @r#"
-    key | key: a key id (UUID) or an alias is needed; an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
-    only | key: a key id (UUID) or an alias is needed; an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
-    data key | bytes: allowed are 16 to 64, or 0 for 32; 15 was given
-    data key | bytes: allowed are 16 to 64, or 0 for 32; 65 was given
-    random | bytes: allowed are 1 to 1024, or 0 for 32; 1025 was given
+    key | key: expected a key ID (UUID) or an alias; an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
+    only | key: expected a key ID (UUID) or an alias; an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
+    data key | bytes: must be 16 to 64, or 0 for 32; got 15
+    data key | bytes: must be 16 to 64, or 0 for 32; got 65
+    random | bytes: must be 1 to 1024, or 0 for 32; got 1025
     "#);
 }
 
@@ -350,27 +350,27 @@ async fn wrong_fields_of_access_requests() {
     table.push_str(&line("action", &admin.check_role(request).await.unwrap_err()));
     assert_eq!(cluster.index(), index);
     insta::assert_snapshot!(table, @r#"
-    san | cert_san: allowed is `conclave://test/principal/NAME`
-    san | cert_san: allowed is `conclave://test/principal/NAME`
-    san | cert_san: allowed is `conclave://test/principal/NAME`
+    san | cert_san: expected `conclave://test/principal/NAME`
+    san | cert_san: expected `conclave://test/principal/NAME`
+    san | cert_san: expected `conclave://test/principal/NAME`
     name | name: the name of a principal has 1 to 64 characters out of a-z 0-9 . _ @ - (lower case only, so that no second spelling exists)
-    group | group: the name of a group has 1 to 64 characters out of a-z 0-9 . _ @ -
-    principal | principal: an id (UUID) or a name is needed; the name of a principal has 1 to 64 characters out of a-z 0-9 . _ @ - (lower case only, so that no second spelling exists)
-    token | ttl_s: allowed are 60 to 31536000, or 0 for 2592000; 59 was given
-    token | ttl_s: allowed are 60 to 31536000, or 0 for 2592000; 31536001 was given
-    token | bind_certificate_sha256: 32 bytes are needed, 31 were given
-    token id | token_id: the id (UUID) of a token is needed, not the token itself
-    role | role: there is no role "Root"; the roles are Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator, Administrator
-    scope | scope: allowed are `cluster` (the default), `instance:I`, `ring:R` and `key:K`
-    scope of what | scope: allowed are `cluster` (the default), `instance:I`, `ring:R` and `key:K`
-    instance | scope: instance: an id (UUID) or a name is needed; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    ring | scope: allowed are `cluster` (the default), `instance:I`, `ring:R` and `key:K`
-    ring name | scope: ring: an id (UUID) or a name is needed; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    key | scope: key: a key id (UUID) or an alias is needed; an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
-    subject | subject: a principal or a group is needed
-    until | until: a time from 1970 to 9999 with 0 to 999999999 nanoseconds is needed
-    until nanos | until: a time from 1970 to 9999 with 0 to 999999999 nanoseconds is needed
-    action | action: there is no action "Fly"; the actions are Encrypt, Decrypt, Random, GetKey, ListKeys, CreateKey, RotateKey, EnableKey, DisableKey, UpdateKey, ManagePrincipals, ListAccess, BindRole, Seal, Status, DeleteKey, CancelDeletion, RestoreKey, PurgeKey, ManageAliases, SetKeyPolicy, RegisterResource, GetHistory, CreateInstance, GetInstance, SetInstancePolicy, DeleteInstance, SetDeletionFloor, ManageRings, SetApprovalPolicy, ManageMembers, Rewrap, ExportKey, ReadAudit
+    group | group: a group name must be 1 to 64 characters from a-z 0-9 . _ @ -
+    principal | principal: expected an ID (UUID) or a name; the name of a principal has 1 to 64 characters out of a-z 0-9 . _ @ - (lower case only, so that no second spelling exists)
+    token | ttl_s: must be 60 to 31536000, or 0 for 2592000; got 59
+    token | ttl_s: must be 60 to 31536000, or 0 for 2592000; got 31536001
+    token | bind_certificate_sha256: expected 32 bytes, got 31
+    token id | token_id: expected a token ID (UUID), not the token itself
+    role | role: unknown role "Root"; the roles are Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator, Administrator
+    scope | scope: expected `cluster` (the default), `instance:NAME`, `ring:NAME` or `key:KEY`
+    scope of what | scope: expected `cluster` (the default), `instance:NAME`, `ring:NAME` or `key:KEY`
+    instance | scope: instance: expected an ID (UUID) or a name; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
+    ring | scope: expected `cluster` (the default), `instance:NAME`, `ring:NAME` or `key:KEY`
+    ring name | scope: ring: expected an ID (UUID) or a name; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
+    key | scope: key: expected a key ID (UUID) or an alias; an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
+    subject | subject: a principal or a group is required
+    until | until: expected a time from 1970 to 9999 with 0 to 999999999 nanoseconds
+    until nanos | until: expected a time from 1970 to 9999 with 0 to 999999999 nanoseconds
+    action | action: unknown action "Fly"; the actions are Encrypt, Decrypt, Random, GetKey, ListKeys, CreateKey, RotateKey, EnableKey, DisableKey, UpdateKey, ManagePrincipals, ListAccess, BindRole, Seal, Status, DeleteKey, CancelDeletion, RestoreKey, PurgeKey, ManageAliases, SetKeyPolicy, RegisterResource, GetHistory, CreateInstance, GetInstance, SetInstancePolicy, DeleteInstance, SetDeletionFloor, ManageRings, SetApprovalPolicy, ManageMembers, Rewrap, ExportKey, ReadAudit
     "#);
 }
 
@@ -394,12 +394,12 @@ async fn wrong_fields_of_init() {
     }
     assert_eq!(cluster.index(), 0);
     insta::assert_snapshot!(table, @r#"
-    shares | shares: allowed are 1 to 255, or 0 for 5; 256 was given
+    shares | shares: must be 1 to 255, or 0 for 5; got 256
     threshold | threshold: 6 of 5 shares cannot be needed; the threshold lies between 2 and the number of shares
     threshold 1 | threshold: with a threshold of 1 each share alone opens the cluster; ask for at least 2, or allow a single share explicitly
     recipients | recipients: one recipient a share is needed: 5, not 1; or none at all
     recipient | recipients: this is not an age recipient that Conclave takes; it begins with `age1` and comes from `age-keygen` (plugin, SSH and passphrase recipients are not taken)
-    ttl | admin_ttl_s: allowed are 60 to 31536000, or 0 for 86400; 1 was given
+    ttl | admin_ttl_s: must be 60 to 31536000, or 0 for 86400; got 1
     never | admin_never_expires: only a node with development.enabled makes a credential that never expires; give admin_ttl_s instead
     "#);
 }

@@ -87,7 +87,7 @@ impl FromStr for JwtAlgorithm {
         let found = Self::ALL.into_iter().find(|known| known.to_string() == name);
         found.ok_or_else(|| {
             let all = Self::ALL.map(|known| known.to_string()).join(", ");
-            format!("{name:?} does not sign JWTs here; allowed are {all}")
+            format!("unsupported JWT algorithm {name:?}; expected one of {all}")
         })
     }
 }

@@ -98,7 +98,7 @@ impl fmt::Display for Role {
 /// The error for a string that is not the name of a role.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "there is no role {0:?}; the roles are Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator, Administrator"
+    "unknown role {0:?}; the roles are Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator, Administrator"
 )]
 pub struct UnknownRole(pub String);
 
@@ -265,6 +265,48 @@ impl Action {
     pub fn permitted_by(self) -> impl Iterator<Item = Role> {
         Role::ALL.into_iter().filter(move |role| role.permits(self))
     }
+
+    /// Describes the operations that the action covers, as the subject of "… requires the Operator role".
+    pub(crate) fn activity(self) -> &'static str {
+        match self {
+            Self::Encrypt => "encrypting or generating data keys",
+            Self::Decrypt => "decrypting",
+            Self::Random => "generating random bytes",
+            Self::GetKey => "reading a key's metadata",
+            Self::ListKeys => "listing keys",
+            Self::CreateKey => "creating or importing keys",
+            Self::RotateKey => "rotating keys",
+            Self::EnableKey => "enabling keys or key versions",
+            Self::DisableKey => "disabling keys or key versions",
+            Self::UpdateKey => "updating keys",
+            Self::ManagePrincipals => "managing principals, groups, credentials and issuers",
+            Self::ListAccess => "viewing principals, credentials and role bindings",
+            Self::BindRole => "granting or revoking roles",
+            Self::Seal => "sealing, rekeying or rotating the wrapping key",
+            Self::Status => "viewing status and policies or managing subscriptions",
+            Self::DeleteKey => "deleting keys",
+            Self::CancelDeletion => "cancelling a key deletion or reopening an instance",
+            Self::RestoreKey => "restoring keys",
+            Self::PurgeKey => "purging keys",
+            Self::ManageAliases => "managing aliases",
+            Self::SetKeyPolicy => "changing a key's policy",
+            Self::RegisterResource => "registering or unregistering resources",
+            Self::GetHistory => "viewing a key's history and usage",
+            Self::CreateInstance => "creating instances or setting quotas",
+            Self::GetInstance => "viewing instances and key rings",
+            Self::SetInstancePolicy => "changing an instance's deletion policy",
+            Self::DeleteInstance => "closing or deleting instances",
+            Self::SetDeletionFloor => {
+                "setting the deletion floor, accepting a clock jump or confirming a restore"
+            }
+            Self::ManageRings => "creating or deleting key rings",
+            Self::SetApprovalPolicy => "managing approval policies",
+            Self::ManageMembers => "managing nodes and backups",
+            Self::Rewrap => "rewrapping ciphertexts",
+            Self::ExportKey => "exporting key material",
+            Self::ReadAudit => "reading the audit log",
+        }
+    }
 }
 
 impl fmt::Display for Action {
@@ -275,7 +317,7 @@ impl fmt::Display for Action {
 
 /// The error for a string that is not the name of an action.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no action {0:?}; the actions are {list}", list = action_list())]
+#[error("unknown action {0:?}; the actions are {list}", list = action_list())]
 pub struct UnknownAction(pub String);
 
 impl FromStr for Action {

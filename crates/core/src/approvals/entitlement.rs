@@ -46,7 +46,7 @@ impl fmt::Display for EntitlementKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Role(role) => write!(f, "the cluster-wide role {role}"),
-            Self::Group(group) => write!(f, "the membership in the group {group}"),
+            Self::Group(group) => write!(f, "membership of the group {group}"),
             Self::Token(id) => write!(f, "the token {id}"),
             Self::Credential(id) => write!(f, "the credential {id}"),
             Self::Issuer(name) => write!(f, "the settings of the issuer {name}"),

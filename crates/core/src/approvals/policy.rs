@@ -42,8 +42,9 @@ impl<C> Encode<C> for ApprovalQuorum {
 impl<'b, C> Decode<'b, C> for ApprovalQuorum {
     fn decode(from: &mut Decoder<'b>, _: &mut C) -> Result<Self, minicbor::decode::Error> {
         let principals = from.u8()?;
-        Self::new(principals)
-            .ok_or_else(|| minicbor::decode::Error::message("2 to 8 principals can be asked for"))
+        Self::new(principals).ok_or_else(|| {
+            minicbor::decode::Error::message("the number of approvers must be 2 to 8")
+        })
     }
 }
 
@@ -86,7 +87,7 @@ impl FromStr for ApprovalPreset {
     fn from_str(name: &str) -> Result<Self, String> {
         let found = Self::ALL.into_iter().find(|preset| preset.to_string() == name);
         found.ok_or_else(|| {
-            format!("there is no preset {name:?}; there are dual-delete and dual-destructive")
+            format!("unknown preset {name:?}; the presets are dual-delete and dual-destructive")
         })
     }
 }

@@ -67,16 +67,16 @@ impl Encodable for BackupHeader {}
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BackupFormatError {
     /// The magic bytes do not match.
-    #[error("it does not begin like a backup")]
+    #[error("the file is not a Conclave backup")]
     NoBackup,
     /// The data cannot be decoded, for example because another release wrote it.
     #[error("{0}")]
     Unreadable(#[from] codec::DecodeError),
     /// The header is corrupt: its length or signature is invalid.
-    #[error("its header is damaged: the signature does not match")]
+    #[error("the backup header is damaged: the signature does not match")]
     Damaged,
     /// An incremental point after the state is corrupt.
-    #[error("what it has after the state is damaged")]
+    #[error("an incremental point in the backup is damaged")]
     PointDamaged,
 }
 

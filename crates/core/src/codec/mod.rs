@@ -22,7 +22,7 @@ impl Encodable for u64 {}
 pub enum DecodeError {
     /// The version byte is missing or unsupported.
     #[error(
-        "version {} is not known here (this release reads version {known}); use the release that wrote it",
+        "unsupported format version {} (this release reads version {known}); use the release that wrote the data",
         found.map_or_else(|| "none".to_owned(), |found| found.to_string())
     )]
     Version {
@@ -32,7 +32,7 @@ pub enum DecodeError {
         known: u8,
     },
     /// The input is not a valid encoding of the type.
-    #[error("the bytes cannot be read: {0}")]
+    #[error("cannot decode the data: {0}")]
     Damaged(String),
 }
 
@@ -74,7 +74,7 @@ pub fn decode<T: Encodable>(bytes: &[u8]) -> Result<T, DecodeError> {
     let mut decoder = Decoder::new(body);
     let value = decoder.decode().map_err(damaged)?;
     if decoder.position() != body.len() {
-        return Err(DecodeError::Damaged("something follows its end".to_owned()));
+        return Err(DecodeError::Damaged("unexpected trailing bytes".to_owned()));
     }
     Ok(value)
 }
@@ -203,7 +203,7 @@ pub mod algorithm {
     pub fn decode<C>(from: &mut Decoder<'_>, _: &mut C) -> DecodeResult<Algorithm> {
         let number = from.u8()?;
         Algorithm::from_number(number)
-            .ok_or_else(|| minicbor::decode::Error::message(format!("no algorithm {number}")))
+            .ok_or_else(|| minicbor::decode::Error::message(format!("unknown algorithm {number}")))
     }
 }
 

@@ -214,18 +214,18 @@ impl KeyUsePurpose {
     /// Describes the use of `key` in words, for approvers.
     pub(crate) fn describe(&self, key: &str) -> String {
         match self {
-            Self::Encrypt { bytes } => format!("encrypt {bytes} bytes, once, with {key}"),
+            Self::Encrypt { bytes } => format!("encrypt one {bytes}-byte plaintext with {key}"),
             Self::DataKey { bytes } => {
-                format!("generate one data key of {bytes} bytes with {key}")
+                format!("generate one {bytes}-byte data key with {key}")
             }
             Self::Decrypt { ciphertext } => {
-                format!("decrypt, once, the ciphertext with SHA-256 {} with {key}", hex(ciphertext))
+                format!("decrypt one ciphertext (SHA-256 {}) with {key}", hex(ciphertext))
             }
             Self::Rewrap { ciphertext } => {
-                format!("rewrap, once, the ciphertext with SHA-256 {} with {key}", hex(ciphertext))
+                format!("rewrap one ciphertext (SHA-256 {}) with {key}", hex(ciphertext))
             }
             Self::Export { version } => {
-                format!("export, once, the material of version {version} of {key}")
+                format!("export the material of version {version} of {key} once")
             }
         }
     }

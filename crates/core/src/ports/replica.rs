@@ -252,22 +252,22 @@ pub struct ClusterTimeReport {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unavailable {
     /// No leader with a quorum responded in time.
-    #[error("no majority of the voters can be reached from this node")]
+    #[error("this node cannot reach a majority of the voters")]
     NoQuorum,
     /// A quorum exists, but this node did not catch up with the committed log in time.
-    #[error("this node is behind the others and catches up")]
+    #[error("this node is still catching up with the cluster")]
     CatchingUp,
     /// The disk of this node hangs or is full, and no other node leads.
-    #[error("the disk of this node hangs or is full")]
+    #[error("this node's disk is unresponsive or full")]
     Disk,
     /// The addressed member does not respond.
-    #[error("the member does not answer: {0}")]
+    #[error("the node is unreachable: {0}")]
     Unreachable(String),
     /// The node is stopping.
     #[error("the node is stopping")]
     Stopping,
     /// The node was sealed while the request was in progress.
-    #[error("this node is sealed: it cannot give commands to the cluster")]
+    #[error("this node is sealed and cannot submit changes to the cluster")]
     Sealed,
 }
 
@@ -279,6 +279,6 @@ pub enum ProposeError {
     Unavailable(#[from] Unavailable),
     /// The proposal may or may not take effect, or may have taken effect before a later attempt was refused. Retrying
     /// with the same request id is safe.
-    #[error("the outcome is not known: the answer did not come in time")]
+    #[error("the outcome is unknown: no response arrived in time")]
     Unknown,
 }

@@ -149,7 +149,7 @@ macro_rules! reapplied {
 }
 
 reapplied! {
-    DisabledKeys = "disabled_keys": "keys disabled, deleted, or moved out of a ring with roles",
+    DisabledKeys = "disabled_keys": "keys disabled, deleted, or moved out of a key ring with role bindings",
     EnabledKeys = "enabled_keys": "keys enabled",
     ExpiredKeys = "expired_keys": "keys expired",
     PurgedKeys = "purged_keys": "keys purged or erased",
@@ -169,11 +169,11 @@ reapplied! {
     DisabledPrincipals = "disabled_principals": "principals disabled",
     Groups = "groups": "principals removed from groups",
     Roles = "roles": "roles unbound or shortened",
-    Tokens = "tokens": "tokens revoked, renewed or ended",
+    Tokens = "tokens": "tokens revoked, renewed or signed out",
     Credentials = "credentials": "credentials revoked",
-    Issuers = "issuers": "issuers removed or replaced (add a replaced one again)",
-    Recipients = "recipients": "subscriptions and mail addresses removed or changed",
+    Issuers = "issuers": "issuers removed or replaced (replaced issuers must be added again)",
+    Recipients = "recipients": "subscriptions and email addresses removed or changed",
     RevokedCertificates = "revoked_certificates": "certificates revoked",
-    RemovedNodes = "removed_nodes": "nodes removed (their numbers cannot be used)",
+    RemovedNodes = "removed_nodes": "nodes removed (their node IDs cannot be reused)",
     SkippedEpochs = "skipped_epochs": "share epochs skipped",
 }

@@ -12,7 +12,7 @@ use http::HeaderMap;
 use http::header::AUTHORIZATION;
 
 const SHOW_ONE: &str =
-    "show a token (`token_file`) or a client certificate (`client_cert`, `client_key`)";
+    "provide a token (`token_file`) or a client certificate (`client_cert`, `client_key`)";
 
 /// The credential that a caller presents: parsed, but not yet checked against the state.
 pub enum PresentedCredential {
@@ -39,8 +39,9 @@ impl PresentedCredential {
         check_certificate_expiry(peer, clock)?;
         if let Some(value) = headers.get(AUTHORIZATION) {
             let text = value.to_str().ok().and_then(|text| text.strip_prefix("Bearer "));
-            let text =
-                text.ok_or_else(|| unauthenticated("the authorization is not `Bearer TOKEN`"))?;
+            let text = text.ok_or_else(|| {
+                unauthenticated("the authorization header must have the form `Bearer TOKEN`")
+            })?;
             return match text.split('.').count() {
                 3 => Jwt::parse(text).map(Self::Jwt),
                 _ => {
@@ -78,7 +79,7 @@ fn check_certificate_expiry(peer: &PeerIdentity, clock: &dyn Clock) -> Result<()
         Some(certificate) if clock.wall_ms() >= certificate.over_ms => Err(ApiError::new(
             Reason::TokenExpired,
             "the client certificate of this connection has expired",
-            "connect again with a new certificate (`client_cert`, `client_key`)",
+            "reconnect with a new certificate (`client_cert`, `client_key`)",
         )),
         _ => Ok(()),
     }
@@ -91,7 +92,7 @@ fn of_certificate(
     match peer.certificate.as_ref().and_then(|certificate| certificate.name.as_ref()) {
         None => Ok(PresentedCredential::Nothing),
         Some(name) if name.cluster() != config.cluster_name => Err(unauthenticated(format!(
-            "the client certificate is for the cluster {}, this is {}",
+            "the client certificate is for cluster {}, but this is cluster {}",
             name.cluster(),
             config.cluster_name
         ))),
@@ -113,13 +114,13 @@ fn operator(name: &str, config: &ApiConfig) -> Result<PresentedCredential, ApiEr
         return Ok(PresentedCredential::Operator(name.to_owned()));
     }
     Err(unauthenticated(format!(
-        "the operator certificate {name} is not one that this node's configuration names"
+        "the operator certificate {name} is not listed in this node's configuration"
     )))
 }
 
 /// Returns the error for a call that requires a credential but presents none.
 pub(crate) fn missing() -> ApiError {
-    unauthenticated("no credential was shown")
+    unauthenticated("no credential was provided")
 }
 
 pub(crate) fn unauthenticated(message: impl Into<std::borrow::Cow<'static, str>>) -> ApiError {

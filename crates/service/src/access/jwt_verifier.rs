@@ -43,9 +43,8 @@ impl Jwt {
         struct From {
             iss: String,
         }
-        let unread = |_| {
-            unauthenticated("the authorization is neither a token of Conclave nor a signed JWT")
-        };
+        let unread =
+            |_| unauthenticated("the bearer token is neither a Conclave token nor a signed JWT");
         let header = jsonwebtoken::decode_header(text).map_err(unread)?;
         let From { iss } = jsonwebtoken::dangerous::insecure_decode_claims(text).map_err(unread)?;
         let text = Zeroizing::new(text.to_owned());
@@ -169,10 +168,10 @@ impl JwtVerifier {
     async fn renew(self: Arc<Self>, issuer: Arc<IssuerRecord>, _turn: OwnedMutexGuard<()>) {
         let found =
             tokio::time::timeout(ISSUER_FETCH_TIMEOUT, (self.fetch)(issuer.url.clone())).await;
-        let found = found.unwrap_or_else(|_| Err("it does not answer in time".to_owned()));
+        let found = found.unwrap_or_else(|_| Err("the issuer did not respond in time".to_owned()));
         let parsed = found.and_then(|text| {
             serde_json::from_str(&text)
-                .map_err(|error| format!("its answer is no key set: {error}"))
+                .map_err(|error| format!("the response is not a JSON Web Key Set: {error}"))
         });
         let at_ms = self.clock.elapsed_ms();
         let has_failed = parsed.is_err();
@@ -186,7 +185,7 @@ impl JwtVerifier {
                 issuer = issuer.name,
                 url = issuer.url,
                 error,
-                "the keys of an issuer cannot be fetched"
+                "cannot fetch an issuer's signing keys"
             ),
         }
         let name = issuer.name.clone();
@@ -244,7 +243,7 @@ impl JwtVerifier {
     /// Verifies a JWT and resolves it to a principal.
     pub fn caller(&self, view: &StateView, jwt: &Jwt, now_ms: u64) -> Result<Caller, ApiError> {
         let issuer = issuer_of(view, jwt).ok_or_else(|| {
-            unauthenticated(format!("no issuer has the URL {:?} of this JWT", shortened(&jwt.url)))
+            unauthenticated(format!("the JWT's issuer {:?} is not trusted", shortened(&jwt.url)))
         })?;
         let name = &issuer.name;
         let keys = self.keys_for(issuer, jwt).ok_or_else(|| self.without_keys(issuer))?;
@@ -252,7 +251,7 @@ impl JwtVerifier {
         if !claims.aud.all().contains(&issuer.audience) {
             let audience = &issuer.audience;
             return Err(unauthenticated(format!(
-                "the JWT is not made for the audience {audience}"
+                "the JWT was not issued for the audience {audience}"
             )));
         }
         if claims
@@ -264,7 +263,9 @@ impl JwtVerifier {
         let id = format!("jwt:{name}:{}", claims.sub);
         let principal = view.owner_of(&id).ok_or_else(|| {
             unauthenticated(format!("no principal has the credential {}", shortened(&id)))
-                .with_next("an Administrator adds it to a principal: `AddCredential`")
+                .with_next(
+                    "ask an Administrator to add the credential to a principal: `AddCredential`",
+                )
         })?;
         let credential = CredentialRef::Subject {
             issuer: name.clone(),
@@ -284,7 +285,8 @@ impl JwtVerifier {
     ) -> Result<JwtClaims, ApiError> {
         if !issuer.algorithms.iter().any(|allowed| algorithm(*allowed) == jwt.algorithm) {
             let (name, given) = (&issuer.name, jwt.algorithm);
-            let text = format!("JWTs of the issuer {name} may not be signed by {given:?}");
+            let text =
+                format!("the algorithm {given:?} is not allowed for JWTs from issuer {name}");
             return Err(unauthenticated(text));
         }
         let id = *blake3::hash(jwt.text.as_bytes()).as_bytes();
@@ -319,10 +321,10 @@ impl JwtVerifier {
         let name = &issuer.name;
         if self.asked.lock().get(name).is_some_and(|asked| asked.has_failed) {
             return unauthenticated(format!("the node cannot fetch the keys of the issuer {name}"))
-                .with_next("try again; if it stays so, the log of the node says why")
+                .with_next("retry; if the error persists, check the node's log")
                 .with_retry_after(ISSUER_FETCH_MIN_INTERVAL);
         }
-        unauthenticated(format!("the issuer {name} has no such key"))
+        unauthenticated(format!("the JWT's signing key is not in the key set of issuer {name}"))
     }
 }
 

@@ -21,16 +21,22 @@ pub(super) fn description(
     match command {
         Command::DeleteKey(command) => match state.key(command.key) {
             Some(key) => {
-                format!("{words}, destroyed {} at the earliest", after(key.policy.grace_ms))
+                format!(
+                    "{words}; the key will be destroyed no earlier than {}",
+                    after(key.policy.grace_ms)
+                )
             }
             None => words,
         },
         Command::CloseInstance(command) => {
             let purged = after(REOPEN_MS.max(state.machine().deletion_floor_ms));
-            format!("{words}, {purged} at the earliest; it has {}", keys_of(command.instance))
+            format!(
+                "{words}, no earlier than {purged}; the instance has {}",
+                keys_of(command.instance)
+            )
         }
         Command::DeleteInstance(command) => {
-            format!("{words}; it has {}", keys_of(command.instance))
+            format!("{words}; the instance has {}", keys_of(command.instance))
         }
         _ => words,
     }

@@ -57,13 +57,13 @@ impl ApiError {
     /// Creates an `INVALID_ARGUMENT` error for the request field `name`. `sentence` states the allowed values.
     pub fn field(name: &str, sentence: impl std::fmt::Display) -> Self {
         let message = format!("{name}: {sentence}");
-        let next = format!("correct the field {name} and send the request again");
+        let next = format!("correct the field {name} and retry");
         Self::new(Reason::InvalidArgument, message, next).with("field", name)
     }
 
     /// Creates a `TOO_LARGE` error for a field of `given` bytes that exceeds `limit`.
     pub fn too_large(name: &str, given: usize, limit: usize) -> Self {
-        let message = format!("{name} has {given} bytes, allowed are {limit}");
+        let message = format!("{name} is {given} bytes long; the limit is {limit}");
         let next = "encrypt larger data as a stream under a data key, or send less at once";
         Self::new(Reason::TooLarge, message, next)
             .with("field", name)
@@ -77,7 +77,7 @@ impl ApiError {
         Self {
             reason: None,
             message: Cow::Borrowed(message),
-            next: Cow::Borrowed("look into this node's log; use another node meanwhile"),
+            next: Cow::Borrowed("check this node's log; use another node in the meantime"),
             metadata: BTreeMap::new(),
             retry_after: None,
         }
@@ -87,8 +87,8 @@ impl ApiError {
     pub(crate) fn audit_blocked() -> Self {
         Self::new(
             Reason::AuditBlocked,
-            "this node cannot write its audit records, so it serves nobody",
-            "use another node; see this node's log for why, and make room on its disk",
+            "this node cannot write its audit log and is rejecting requests",
+            "use another node; check this node's log and free disk space",
         )
     }
 
@@ -96,8 +96,8 @@ impl ApiError {
     pub(crate) fn sealed() -> Self {
         Self::new(
             Reason::Sealed,
-            "this node is sealed: it replicates, but cannot use keys",
-            "custodians unseal it: `SubmitShare`; or use another node",
+            "this node is sealed and cannot use keys",
+            "have the custodians unseal the node: `SubmitShare`; or use another node",
         )
     }
 
@@ -108,20 +108,20 @@ impl ApiError {
 
     /// Returns the error for an operation that was not run because it awaits the given approval request.
     pub(crate) fn waits(approval: ApprovalId) -> Self {
-        let message = "others must agree to this first; it was not done yet";
-        let next = format!("others run: `Approve` {approval}");
+        let message = "this operation requires approval and has not been executed yet";
+        let next = format!("ask the approvers to run: `Approve` {approval}");
         Self::new(Reason::ApprovalRequired, message, next).with("approval", approval.to_string())
     }
 
     /// Creates a `NO_QUORUM` error: the request could not be served in time and had no effect.
     pub fn no_quorum(message: impl Into<Cow<'static, str>>) -> Self {
-        let next = "try again; if it stays so, see `Status` for which nodes answer";
+        let next = "retry; if the error persists, check which nodes are reachable: `Status`";
         Self::new(Reason::NoQuorum, message, next)
     }
 
     /// Creates an `OUTCOME_UNKNOWN` error: the request may or may not have taken effect.
     pub(crate) fn outcome_unknown(message: impl Into<Cow<'static, str>>) -> Self {
-        let next = "send the request again with the same request id; it runs at most once";
+        let next = "retry with the same request ID; the request will run at most once";
         Self::new(Reason::OutcomeUnknown, message, next)
     }
 
@@ -144,7 +144,7 @@ impl ApiError {
         // Use the same advice for every key id, so that the error does not reveal whether the key exists.
         match what {
             ObjectKind::Key if Uuid::try_parse(&given).is_ok() => error.with_next(
-                "check the id; a key that was purged, or that none of your roles reaches, gets the same answer",
+                "check the ID; this error is also returned for purged keys and for keys outside the scope of your roles",
             ),
             _ => error,
         }
@@ -195,9 +195,8 @@ impl ApiError {
 
 /// Returns the `MAX_RATE_LIMIT_BUCKETS` status for a connection or source address with too many calls or bytes in flight.
 pub fn too_many_in_flight() -> Status {
-    let message =
-        "too many calls and unfinished messages are under way from this connection or address";
-    let next = "wait for the answers to the calls under way, then send this one again";
+    let message = "too many requests are in progress from this connection or address";
+    let next = "wait for the pending requests to finish, then retry";
     ApiError::new(Reason::RateLimited, message, next).with_retry_after(RETRY_AFTER).into()
 }
 
@@ -268,8 +267,10 @@ impl From<Refusal> for ApiError {
                 _ => error.metadata.insert(name.to_owned(), value),
             };
         }
-        if let Some(time) = error.metadata.get("not_before") {
-            error.message = Cow::Owned(format!("{}, only from {time} on", error.message));
+        if let Refusal::TooEarly { action, .. } = refusal
+            && let Some(time) = error.metadata.get("not_before")
+        {
+            error.message = Cow::Owned(format!("{action} is not allowed before {time}"));
         }
         error
     }

@@ -282,7 +282,9 @@ impl KeyUseAuthorizer {
                 }
                 Err(KeyUseBlocker::Refused(error)) => return Err(error),
                 Err(KeyUseBlocker::Behind) if call.deadline.is_over() => {
-                    return Err(ApiError::no_quorum("the key changes faster than it can be read"));
+                    return Err(ApiError::no_quorum(
+                        "the key kept changing while it was being read",
+                    ));
                 }
                 Err(KeyUseBlocker::Behind) => {
                     tokio::task::yield_now().await;
@@ -391,7 +393,7 @@ impl KeyUseAuthorizer {
         let answer = self.mutations.propose_for(call, caller, command).await;
         let applied = answer.map_err(|error| match error {
             ProposeError::Unknown => ApiError::no_quorum(
-                "it is not known whether the approvals for this were used up, so it was not done",
+                "the operation was not performed, but its approval may have been used up",
             ),
             ProposeError::Unavailable(_) => error.into(),
         })?;
@@ -474,7 +476,7 @@ impl KeyUseAuthorizer {
         work: impl FnOnce(&K) -> R,
     ) -> Result<Unaudited<R>, ApiError> {
         let KeyUseAuthorization { permit, as_of, seal_generation, .. } = decision;
-        let wrong_kind = || ApiError::alarm("a key was permitted an operation of another kind");
+        let wrong_kind = || ApiError::alarm("the permitted operation does not match the key type");
         let work = |key: &LoadedKey| K::of(key).map(work);
         let result = match self.unwrapped.with(permit, *seal_generation, work) {
             Ok(result) => {
@@ -566,7 +568,7 @@ impl KeyUseAuthorizer {
             |wrapping| wrap::unwrap_material(wrapping, &context, &material.wrapped),
         );
         let unwrapped = unwrapped.ok_or_else(ApiError::sealed)?;
-        unwrapped.map_err(|_| ApiError::alarm("wrapped key material does not open in its place"))
+        unwrapped.map_err(|_| ApiError::alarm("stored key material could not be unwrapped"))
     }
 }
 
@@ -575,8 +577,8 @@ fn check_expected_key(named: KeyId, wanted: KeyId) -> Result<(), KeyUseBlocker> 
     if wanted == named {
         return Ok(());
     }
-    let message = "the ciphertext was made under another key than the one that was asked for";
-    let next = "ask for the key of the ciphertext, or for none";
+    let message = "the ciphertext was encrypted with a different key than the one specified";
+    let next = "specify the key that encrypted the ciphertext, or omit the key";
     Err(ApiError::new(Reason::CiphertextWrongKey, message, next)
         .with("key", wanted.to_string())
         .into())
@@ -587,7 +589,7 @@ fn lost_version(key: KeyId, version: u32) -> ApiError {
     ApiError::new(
         Reason::NotFound,
         format!(
-            "this cluster was restored from a backup, and version {version} of key {key} was made after this backup"
+            "this cluster was restored from a backup, and version {version} of key {key} was created after that backup"
         ),
         "restore a newer backup on another host and decrypt there; without one, the version is lost",
     )
@@ -600,6 +602,6 @@ pub fn not_authentic() -> ApiError {
     ApiError::new(
         Reason::CiphertextInvalid,
         DecryptError.to_string(),
-        "give the ciphertext and the associated data exactly as they were when it was made",
+        "pass the unmodified ciphertext and the same associated data that was used to encrypt",
     )
 }

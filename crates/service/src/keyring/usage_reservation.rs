@@ -128,8 +128,9 @@ fn term(key: &KeyRecord) -> ReservationScope {
 
 fn usage_limit_error(key: &KeyRecord, limit: UsageLimit) -> ApiError {
     let (version, uses) = (key.primary_version, limit.uses);
+    let noun = if uses == 1 { "encryption" } else { "encryptions" };
     let message = format!(
-        "version {version} of the key has reached its limit of {uses} encryptions; it still decrypts"
+        "version {version} of the key has reached its limit of {uses} {noun}; it can still decrypt"
     );
     let next = match key.origin().imported {
         true => "import a new version: `ImportKey` with `into`; or raise the limit: `usage_limit`",

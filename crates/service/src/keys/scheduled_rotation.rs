@@ -69,7 +69,7 @@ impl KeyRotationScheduler {
                 Ok(_) => {}
                 Err(error) => {
                     self.ctx.metrics.rotations_failed.inc();
-                    tracing::debug!(%key, %error, "a scheduled rotation has to wait");
+                    tracing::debug!(%key, %error, "scheduled rotation failed and will be retried");
                     return;
                 }
             }

@@ -53,11 +53,15 @@ fn holder(
     if let Some(bound) = record.bound_certificate
         && call.peer.certificate.as_ref().map(|certificate| certificate.sha256) != Some(bound)
     {
-        return Err(unauthenticated("the token works only beside the certificate it is bound to"));
+        return Err(unauthenticated(
+            "the token is valid only with the client certificate that it is bound to",
+        ));
     }
     let begun_in = record.session.as_ref().and_then(|session| session.network.as_deref());
     if begun_in.is_some_and(|network| !call.may_use_session_from(network)) {
-        return Err(unauthenticated("the session was begun in another network: sign in again"));
+        return Err(unauthenticated(
+            "the session was started from a different network; sign in again",
+        ));
     }
     Ok(Caller::Principal { principal: record.principal, credential: CredentialRef::Token(id) })
 }

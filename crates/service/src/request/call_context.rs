@@ -222,7 +222,7 @@ fn min_index(headers: &HeaderMap) -> Result<Option<u64>, ApiError> {
     index.map(Some).ok_or_else(|| {
         ApiError::field(
             MIN_INDEX,
-            "a log index in decimal is needed, as an answer's x-conclave-index has it",
+            "expected a decimal log index, as returned in the x-conclave-index response header",
         )
     })
 }

@@ -37,7 +37,7 @@ impl CallRateLimits {
         let source = source.map(|source| network_of(source.ip()));
         let counted = limiter.count(source, now_ms);
         counted.map_err(|pause| {
-            too_many("this address sends", limiter.per_second(), pause, BY_CONFIGURATION)
+            too_many("this address", limiter.per_second(), pause, BY_CONFIGURATION)
         })
     }
 
@@ -46,7 +46,7 @@ impl CallRateLimits {
         let Some(limiter) = &self.of_principals else { return Ok(()) };
         let counted = limiter.count(who, now_ms);
         counted.map_err(|pause| {
-            too_many("this principal sends", limiter.per_second(), pause, BY_CONFIGURATION)
+            too_many("this principal", limiter.per_second(), pause, BY_CONFIGURATION)
         })
     }
 
@@ -70,7 +70,7 @@ impl CallRateLimits {
         present.count((), now_ms).map_err(|pause| {
             let per_second = per_second.get().into();
             too_many(
-                "this instance gets",
+                "this instance",
                 per_second,
                 pause,
                 "an Administrator can raise its quota: `SetQuota`",
@@ -85,10 +85,11 @@ fn limiter<K: Ord>(per_second: NonZeroU32) -> RateLimiter<K> {
     RateLimiter::new(calls, calls)
 }
 
-const BY_CONFIGURATION: &str = "the limit is set in the configuration of the node";
+const BY_CONFIGURATION: &str = "the limit is set in the node configuration";
 
 fn too_many(who: &str, per_second: u64, pause: Duration, set_by: &str) -> ApiError {
-    let message = format!("{who} too many calls: this node answers {per_second} of them a second");
-    let next = format!("wait, then send the call again; {set_by}");
+    let message =
+        format!("too many requests for {who}: the limit on this node is {per_second} per second");
+    let next = format!("wait, then retry; {set_by}");
     ApiError::new(Reason::RateLimited, message, next).with_retry_after(pause)
 }

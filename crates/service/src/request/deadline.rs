@@ -24,7 +24,7 @@ impl Deadline {
             Some(value) => value.to_str().ok().and_then(parse).ok_or_else(|| {
                 ApiError::field(
                     HEADER,
-                    "allowed is a number of at most 8 digits and one of H M S m u n",
+                    "expected at most 8 digits followed by one of the units H M S m u n",
                 )
             })?,
         };

@@ -368,7 +368,7 @@ impl MutationPipeline {
 
 /// Returns the internal error for an effect that does not match the proposed command.
 pub fn unexpected_effect() -> ApiError {
-    ApiError::alarm("the effect of a command is not one that it can have")
+    ApiError::alarm("a command returned an unexpected result")
 }
 
 /// Returns whether the command entered the log. One above the cluster's feature level is refused before that.

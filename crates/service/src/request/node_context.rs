@@ -118,7 +118,7 @@ impl NodeContext {
         match call.min_index {
             Some(seen) if seen > covered.covers => Err(ApiError::field(
                 MIN_INDEX,
-                format!("the cluster is at log index {}, {seen} is ahead of it", covered.covers),
+                format!("log index {seen} is ahead of the cluster, which is at {}", covered.covers),
             )),
             _ => Ok(covered.point),
         }
@@ -176,8 +176,8 @@ impl NodeContext {
             return Ok(state);
         }
         Err(ApiError::outcome_unknown(match covered {
-            Ok(_) => "the change was made, but this node does not have it yet".to_owned(),
-            Err(error) => format!("the change was made, but could not be read back: {error}"),
+            Ok(_) => "the change was committed, but this node has not applied it yet".to_owned(),
+            Err(error) => format!("the change was committed, but could not be read back: {error}"),
         }))
     }
 }

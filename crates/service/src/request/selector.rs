@@ -72,7 +72,7 @@ pub fn instance(field: &str, text: &str) -> Result<InstanceSelector, ApiError> {
     match names::group_name(text) {
         Ok(()) => Ok(InstanceSelector::Name(text.to_owned())),
         Err(error) => {
-            Err(ApiError::field(field, format!("an id (UUID) or a name is needed; {error}")))
+            Err(ApiError::field(field, format!("expected an ID (UUID) or a name; {error}")))
         }
     }
 }
@@ -88,7 +88,7 @@ pub fn ring(text: &str) -> Result<RingSelector, ApiError> {
     match names::group_name(text) {
         Ok(()) => Ok(RingSelector::Name(text.to_owned())),
         Err(error) => {
-            Err(ApiError::field("ring", format!("an id (UUID) or a name is needed; {error}")))
+            Err(ApiError::field("ring", format!("expected an ID (UUID) or a name; {error}")))
         }
     }
 }
@@ -113,7 +113,7 @@ pub fn scope(text: &str) -> Result<ScopeSelector, ApiError> {
         Some(("key", name)) => key(name).map(ScopeSelector::Key).map_err(within),
         _ => Err(ApiError::field(
             "scope",
-            "allowed are `cluster` (the default), `instance:I`, `ring:R` and `key:K`",
+            "expected `cluster` (the default), `instance:NAME`, `ring:NAME` or `key:KEY`",
         )),
     }
 }

@@ -68,7 +68,7 @@ pub(crate) fn request_id(text: &str) -> Result<RequestId, ApiError> {
     id.map(RequestId).ok_or_else(|| {
         ApiError::field(
             "request_id",
-            "a UUID is needed (not all zeros), new for each request and the same for its repeats",
+            "expected a non-zero UUID that is new for each request and the same for its retries",
         )
     })
 }
@@ -81,7 +81,7 @@ pub fn key(text: &str) -> Result<KeySelector, ApiError> {
     match names::alias(text) {
         Ok(()) => Ok(KeySelector::Alias(text.to_owned())),
         Err(error) => {
-            Err(ApiError::field("key", format!("a key id (UUID) or an alias is needed; {error}")))
+            Err(ApiError::field("key", format!("expected a key ID (UUID) or an alias; {error}")))
         }
     }
 }
@@ -107,7 +107,7 @@ pub fn algorithm(text: &str) -> Result<Algorithm, ApiError> {
     }
     Algorithm::from_name(text).ok_or_else(|| {
         let known: Vec<_> = Algorithm::ALL.iter().map(|algorithm| algorithm.name()).collect();
-        ApiError::field("algorithm", format!("allowed is {}", known.join(", ")))
+        ApiError::field("algorithm", format!("expected one of {}", known.join(", ")))
     })
 }
 
@@ -167,7 +167,7 @@ pub fn principal(text: &str) -> Result<PrincipalSelector, ApiError> {
     match names::principal_name(text) {
         Ok(()) => Ok(PrincipalSelector::Name(text.to_owned())),
         Err(error) => {
-            Err(ApiError::field("principal", format!("an id (UUID) or a name is needed; {error}")))
+            Err(ApiError::field("principal", format!("expected an ID (UUID) or a name; {error}")))
         }
     }
 }
@@ -175,10 +175,7 @@ pub fn principal(text: &str) -> Result<PrincipalSelector, ApiError> {
 /// Validates a group name. The rules are the same as for principal names.
 pub fn group(text: &str) -> Result<String, ApiError> {
     names::principal_name(text).map_err(|_| {
-        ApiError::field(
-            "group",
-            "the name of a group has 1 to 64 characters out of a-z 0-9 . _ @ -",
-        )
+        ApiError::field("group", "a group name must be 1 to 64 characters from a-z 0-9 . _ @ -")
     })?;
     Ok(text.to_owned())
 }
@@ -193,7 +190,7 @@ pub fn cert_san(text: &str, config: &ApiConfig) -> Result<Option<String>, ApiErr
         Ok(CertName::Principal { cluster: of, .. }) if of == *cluster => Ok(Some(text.to_owned())),
         _ => Err(ApiError::field(
             "cert_san",
-            format!("allowed is `conclave://{cluster}/principal/NAME`"),
+            format!("expected `conclave://{cluster}/principal/NAME`"),
         )),
     }
 }
@@ -201,13 +198,13 @@ pub fn cert_san(text: &str, config: &ApiConfig) -> Result<Option<String>, ApiErr
 /// Parses a ceremony id.
 pub fn ceremony(field: &str, text: &str) -> Result<CeremonyId, ApiError> {
     let id = Uuid::try_parse(text).map(CeremonyId);
-    id.map_err(|_| ApiError::field(field, "the id (UUID) of a ceremony is needed"))
+    id.map_err(|_| ApiError::field(field, "expected a ceremony ID (UUID)"))
 }
 
 /// Parses a token id.
 pub fn token_id(text: &str) -> Result<TokenId, ApiError> {
     Uuid::try_parse(text).map(TokenId).map_err(|_| {
-        ApiError::field("token_id", "the id (UUID) of a token is needed, not the token itself")
+        ApiError::field("token_id", "expected a token ID (UUID), not the token itself")
     })
 }
 
@@ -216,9 +213,9 @@ pub fn sha256(field: &str, bytes: &[u8]) -> Result<Option<[u8; 32]>, ApiError> {
     if bytes.is_empty() {
         return Ok(None);
     }
-    let hash = bytes.try_into().map_err(|_| {
-        ApiError::field(field, format!("32 bytes are needed, {} were given", bytes.len()))
-    })?;
+    let hash = bytes
+        .try_into()
+        .map_err(|_| ApiError::field(field, format!("expected 32 bytes, got {}", bytes.len())))?;
     Ok(Some(hash))
 }
 
@@ -260,14 +257,14 @@ impl fmt::Display for SubjectSelector {
 
 /// Returns the error for a role binding request that has no subject.
 pub fn no_subject() -> ApiError {
-    ApiError::field("subject", "a principal or a group is needed")
+    ApiError::field("subject", "a principal or a group is required")
 }
 
 /// Converts an optional timestamp to milliseconds since the Unix epoch. Accepts the years 1970 to 9999.
 pub fn time(field: &str, given: Option<Timestamp>) -> Result<Option<u64>, ApiError> {
     let Some(given) = given else { return Ok(None) };
     let wrong = || {
-        ApiError::field(field, "a time from 1970 to 9999 with 0 to 999999999 nanoseconds is needed")
+        ApiError::field(field, "expected a time from 1970 to 9999 with 0 to 999999999 nanoseconds")
     };
     let seconds = u64::try_from(given.seconds).map_err(|_| wrong())?;
     let nanos = u64::try_from(given.nanos).ok().filter(|nanos| *nanos < 1_000_000_000);
@@ -286,7 +283,7 @@ pub fn limit(given: u32) -> Result<usize, ApiError> {
         1..=LIST_MAX => Ok(given as usize),
         _ => Err(ApiError::field(
             "limit",
-            format!("allowed are 1 to {LIST_MAX}, or 0 for {LIST_DEFAULT}"),
+            format!("must be 1 to {LIST_MAX}, or 0 for {LIST_DEFAULT}"),
         )),
     }
 }
@@ -298,15 +295,16 @@ pub fn cursor(text: &str) -> Result<Option<Uuid>, ApiError> {
     }
     Uuid::try_parse(text)
         .map(Some)
-        .map_err(|_| ApiError::field("cursor", "give `next_cursor` of the page before unchanged"))
+        .map_err(|_| ApiError::field("cursor", "pass the previous page's `next_cursor` unchanged"))
 }
 
 /// Parses a cursor that is a hex-encoded position. An empty string selects the first page.
 pub fn position(text: &str) -> Result<Vec<u8>, ApiError> {
     let byte = |at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
     let bytes: Option<Vec<u8>> = (0..text.len()).step_by(2).map(byte).collect();
-    bytes
-        .ok_or_else(|| ApiError::field("cursor", "give `next_cursor` of the page before unchanged"))
+    bytes.ok_or_else(|| {
+        ApiError::field("cursor", "pass the previous page's `next_cursor` unchanged")
+    })
 }
 
 /// Checks that a number is within `bounds`. 0 selects `default`.
@@ -326,16 +324,13 @@ where
         return Ok(given);
     }
     let (low, high) = (bounds.start(), bounds.end());
-    Err(ApiError::field(
-        field,
-        format!("allowed are {low} to {high}, or 0 for {default}; {given} was given"),
-    ))
+    Err(ApiError::field(field, format!("must be {low} to {high}, or 0 for {default}; got {given}")))
 }
 
 /// Parses the id of an approval request.
 pub fn approval_id(text: &str) -> Result<ApprovalId, ApiError> {
     let id = Uuid::try_parse(text).map(ApprovalId);
-    id.map_err(|_| ApiError::field("id", "the id (UUID) of a request for approvals is needed"))
+    id.map_err(|_| ApiError::field("id", "expected an approval request ID (UUID)"))
 }
 
 /// Returns whether an issuer URL is safe from spoofing: HTTPS or loopback HTTP, with no query, fragment or user.

@@ -191,7 +191,7 @@ async fn a_use_that_a_policy_names_takes_two() {
     assert_ne!(waits(&wendy.encrypt(encrypt("three")).await.unwrap_err()), id);
     let granted = mary.approve(agree(&id)).await.unwrap().approval.unwrap();
     assert_eq!(granted.state, "granted");
-    let said = "encrypt 3 bytes, once, with key letters";
+    let said = "encrypt one 3-byte plaintext with key letters";
     assert!(granted.description.starts_with(said), "{}", granted.description);
 
     waits(&max.encrypt(encrypt("one")).await.unwrap_err());

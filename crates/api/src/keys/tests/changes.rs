@@ -244,22 +244,22 @@ async fn refused_changes_say_why() {
     };
     note("moved nowhere", admin.update_key(nowhere).await.unwrap_err());
     insta::assert_snapshot!(table, @r#"
-    newest version: VERSION_STATE version=1 | version 1 is the newest one, which cannot be disabled | rotate the key first, or disable the whole key
-    on already: VERSION_STATE version=1 | version 1 is already enabled | nothing is needed
-    no version: NOT_FOUND | there is no key version with this name or id | check the name or id
-    taken alias: ALREADY_EXISTS name=taken | this alias exists already: taken | choose another name
-    own alias: ALREADY_EXISTS name=orders | this alias exists already: orders | choose another name
-    alias of another: NOT_FOUND | there is no alias with this name or id | check the name or id
-    sixth alias: INVALID_ARGUMENT limit=5 | the limit is 5 aliases of a key | stay within the limit, or remove some first
-    period: INVALID_ARGUMENT | a rotation period is 1 to 730 days | choose 1 to 730 days
-    shorter: POLICY_INVALID | a window of a key can be lengthened, and nothing else of its policy changed | give windows that are as long or longer, and nothing else
-    not a window: POLICY_INVALID | a window of a key can be lengthened, and nothing else of its policy changed | give windows that are as long or longer, and nothing else
-    too long: POLICY_INVALID | a window is longer than 3650 days | check the unit: 30s 15m 72h 30d
-    not registered: NOT_FOUND | there is no registration with this name or id | check the name or id
-    expired: INVALID_ARGUMENT | the expiry date lies in the past | give a date in the future
-    too often: INVALID_ARGUMENT | a rotation period is 1 to 730 days | choose 1 to 730 days
-    no ring: NOT_FOUND name=nowhere | there is no key ring with this name or id: nowhere | check the name or id
-    moved nowhere: NOT_FOUND name=nowhere | there is no key ring with this name or id: nowhere | check the name or id
+    newest version: VERSION_STATE version=1 | version 1 is the primary version and cannot be disabled | rotate the key first, or disable the whole key
+    on already: VERSION_STATE version=1 | version 1 is already enabled | no action is needed
+    no version: NOT_FOUND | key version not found | check the name or ID
+    taken alias: ALREADY_EXISTS name=taken | alias already exists: taken | choose another name
+    own alias: ALREADY_EXISTS name=orders | alias already exists: orders | choose another name
+    alias of another: NOT_FOUND | alias not found | check the name or ID
+    sixth alias: INVALID_ARGUMENT limit=5 | the limit is 5 aliases per key | stay within the limit, or remove unused entries first
+    period: INVALID_ARGUMENT | the rotation period must be 1 to 730 days | choose 1 to 730 days
+    shorter: POLICY_INVALID | a key's deletion policy can be changed only by lengthening its periods | specify only periods that are at least as long as the current ones
+    not a window: POLICY_INVALID | a key's deletion policy can be changed only by lengthening its periods | specify only periods that are at least as long as the current ones
+    too long: POLICY_INVALID | a period in the deletion policy is longer than 3650 days | check the unit: 30s 15m 72h 30d
+    not registered: NOT_FOUND | registration not found | check the name or ID
+    expired: INVALID_ARGUMENT | the expiry date is in the past | choose a date in the future
+    too often: INVALID_ARGUMENT | the rotation period must be 1 to 730 days | choose 1 to 730 days
+    no ring: NOT_FOUND name=nowhere | key ring not found: nowhere | check the name or ID
+    moved nowhere: NOT_FOUND name=nowhere | key ring not found: nowhere | check the name or ID
     "#);
 }
 

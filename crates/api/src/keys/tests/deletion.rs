@@ -120,7 +120,7 @@ async fn a_purge_leaves_nothing_but_its_answer() {
         let gone = told(admin.look(name).await.unwrap_err(), name);
         assert_eq!(gone, told(admin.look(unknown).await.unwrap_err(), unknown));
         assert_eq!(gone.reason(), "NOT_FOUND");
-        let says_so = format!("{gone:?}").contains("a key that was purged");
+        let says_so = format!("{gone:?}").contains("returned for purged keys");
         assert_eq!(says_so, name == key, "{gone:?}");
         let again = told(purger.purge_key(TestCaller::of_key(name)).await.unwrap_err(), name);
         assert_eq!(again, gone);
@@ -318,15 +318,15 @@ async fn what_is_refused_on_the_way_says_why_and_until_when() {
     there.rotate_key(bills()).await.unwrap();
     note("rotate in the cool-down", there.rotate_key(bills()).await.unwrap_err());
     insta::assert_snapshot!(table, @r#"
-    cancel nothing: KEY_STATE action=CancelDeletion allowed=Encrypt,Decrypt,Rotate,Disable,Update,Alias,SetPolicy,Move,SwitchVersion,Register,Unregister,Delete state=Enabled | the key is Enabled; CancelDeletion is not allowed in this state (allowed: Encrypt, Decrypt, Rotate, Disable, Update, Alias, SetPolicy, Move, SwitchVersion, Register, Unregister, Delete) | nothing is needed: no deletion is under way
-    delete nothing now: KEY_STATE action=DeleteNow allowed=Encrypt,Decrypt,Rotate,Disable,Update,Alias,SetPolicy,Move,SwitchVersion,Register,Unregister,Delete state=Enabled | the key is Enabled; DeleteNow is not allowed in this state (allowed: Encrypt, Decrypt, Rotate, Disable, Update, Alias, SetPolicy, Move, SwitchVersion, Register, Unregister, Delete) | nothing is needed: no deletion is under way
-    restore nothing: KEY_STATE action=Restore allowed=Encrypt,Decrypt,Rotate,Disable,Update,Alias,SetPolicy,Move,SwitchVersion,Register,Unregister,Delete state=Enabled | the key is Enabled; Restore is not allowed in this state (allowed: Encrypt, Decrypt, Rotate, Disable, Update, Alias, SetPolicy, Move, SwitchVersion, Register, Unregister, Delete) | nothing is needed: no deletion is under way
-    registered: REGISTERED registrations=1 | resources are registered that the key protects (1 of them) | see `GetImpact`; unregister them, or delete with `force`
-    retention: RETENTION registrations=1 | a registered resource prevents the deletion of the key (1 of them) | let the principal that registered the resource unregister it: `GetImpact`
-    enable in the cool-down: TOO_EARLY action=Enable not_before=2027-01-01T00:00:30Z | Enable is not allowed yet, only from 2027-01-01T00:00:30Z on | wait until then, and try again
-    delete twice: KEY_STATE action=Delete allowed=Restore,Purge state=Destroyed | the key is Destroyed; Delete is not allowed in this state (allowed: Restore, Purge) | nothing is needed: the key is deleted already
-    restore in the cool-down: TOO_EARLY action=Restore not_before=2027-01-01T00:00:30Z | Restore is not allowed yet, only from 2027-01-01T00:00:30Z on | wait until then, and try again
-    restore an expired one: EXPIRED | the key has expired; what has expired is not restored | create a new key; an expired one can still be purged
-    rotate in the cool-down: TOO_EARLY action=Rotate not_before=2027-01-01T01:00:30Z | Rotate is not allowed yet, only from 2027-01-01T01:00:30Z on | wait until then, and try again
+    cancel nothing: KEY_STATE action=CancelDeletion allowed=Encrypt,Decrypt,Rotate,Disable,Update,Alias,SetPolicy,Move,SwitchVersion,Register,Unregister,Delete state=Enabled | the key is Enabled; CancelDeletion is not allowed in this state (allowed: Encrypt, Decrypt, Rotate, Disable, Update, Alias, SetPolicy, Move, SwitchVersion, Register, Unregister, Delete) | no action is needed: the key is not being deleted
+    delete nothing now: KEY_STATE action=DeleteNow allowed=Encrypt,Decrypt,Rotate,Disable,Update,Alias,SetPolicy,Move,SwitchVersion,Register,Unregister,Delete state=Enabled | the key is Enabled; DeleteNow is not allowed in this state (allowed: Encrypt, Decrypt, Rotate, Disable, Update, Alias, SetPolicy, Move, SwitchVersion, Register, Unregister, Delete) | no action is needed: the key is not being deleted
+    restore nothing: KEY_STATE action=Restore allowed=Encrypt,Decrypt,Rotate,Disable,Update,Alias,SetPolicy,Move,SwitchVersion,Register,Unregister,Delete state=Enabled | the key is Enabled; Restore is not allowed in this state (allowed: Encrypt, Decrypt, Rotate, Disable, Update, Alias, SetPolicy, Move, SwitchVersion, Register, Unregister, Delete) | no action is needed: the key is not being deleted
+    registered: REGISTERED registrations=1 | the key protects 1 registered resource | unregister the resources, or delete with `force`; list them: `GetImpact`
+    retention: RETENTION registrations=1 | the key cannot be deleted: it protects 1 registered resource with a retention | ask the principal that registered each resource to unregister it; list the resources: `GetImpact`
+    enable in the cool-down: TOO_EARLY action=Enable not_before=2027-01-01T00:00:30Z | Enable is not allowed before 2027-01-01T00:00:30Z | retry after that time
+    delete twice: KEY_STATE action=Delete allowed=Restore,Purge state=Destroyed | the key is Destroyed; Delete is not allowed in this state (allowed: Restore, Purge) | no action is needed: the key is already deleted
+    restore in the cool-down: TOO_EARLY action=Restore not_before=2027-01-01T00:00:30Z | Restore is not allowed before 2027-01-01T00:00:30Z | retry after that time
+    restore an expired one: EXPIRED | the key has expired and cannot be restored | create a new key; the expired key can still be purged
+    rotate in the cool-down: TOO_EARLY action=Rotate not_before=2027-01-01T01:00:30Z | Rotate is not allowed before 2027-01-01T01:00:30Z | retry after that time
     "#);
 }

@@ -62,11 +62,11 @@ async fn what_would_stop_the_cluster_is_refused_with_the_reason() {
         refused.push(format!("{} | {next}", error.message()));
     }
     insta::assert_snapshot!(refused.join("\n"), @r"
-    node 9 is not a member of the cluster | see `Status`
-    node: without node 1 there would be no majority that answers | start node 2 first
-    node: without node 3 there would be no majority that answers | start node 2 first
-    node: node 2 does not answer | start it first
-    to: must be VOTER, REMOVED or LEADER | correct the field to and send the request again
+    node 9 is not a member of the cluster | list the members: `Status`
+    node: without node 1, a majority of the voters would not be reachable | start node 2 first
+    node: without node 3, a majority of the voters would not be reachable | start node 2 first
+    node: node 2 is not responding | start the node first
+    to: must be VOTER, REMOVED or LEADER | correct the field to and retry
     ");
 }
 

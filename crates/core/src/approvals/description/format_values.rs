@@ -42,7 +42,7 @@ pub(super) fn deletion_policy(change: &DeletionPolicyChange) -> Vec<String> {
         ("scheduled rotation while disabled", rotate_while_disabled),
         ("scheduled rotation while pending deletion", rotate_while_pending),
         ("disabling a deactivated key", disable_deactivated),
-        ("restarting the schedule by a manual rotation", rotation_restarts),
+        ("manual rotations restarting the schedule", rotation_restarts),
     ];
     let preset = preset.map(|preset| format!("preset {preset}"));
     let periods = periods.map(|(name, ms)| ms.map(|ms| format!("{name} {}", duration(ms))));
@@ -88,10 +88,10 @@ pub(super) fn approval_policy(policy: &ApprovalPolicy, scope: &str) -> String {
             list(actions.iter().map(ToString::to_string), "nothing")
         }
     };
-    let signed = if *signed { "signed approvals of " } else { "" };
+    let signed = if *signed { "signed approval" } else { "approval" };
     let (quorum, life) = (quorum.get(), duration(*life_ms));
     format!(
-        "require {signed}{quorum} principals, approvers with the role {role}, for {covered} in {scope}; \
+        "require {signed} by {quorum} principals (approver role: {role}) for {covered} in {scope}; \
          requests expire after {life}"
     )
 }
@@ -103,20 +103,21 @@ pub(super) fn issuer(issuer: &IssuerRecord) -> String {
         Some(set) => {
             format!("the key set with SHA-256 {}", hex(digest(&SHA256, set.as_bytes()).as_ref()))
         }
-        None => "the keys that it publishes".to_owned(),
+        None => "the issuer's published keys".to_owned(),
     };
     let (url, audience) = (quoted(url), quoted(audience));
     format!(
-        "trust the JWTs of {url} as the issuer {name}, for the audience {audience}, signed with {algorithms} by {keys}"
+        "trust OIDC issuer {name} ({url}) for the audience {audience}, with JWTs signed with {algorithms} by {keys}"
     )
 }
 
 pub(super) fn rekey(plan: &RekeyParams) -> String {
     let RekeyParams { shares, threshold, recipients, excluded } = plan;
+    let shares = counted((*shares).into(), "new share");
     let recipients = list(recipients.iter().cloned(), "the requester");
     let excluded = list(excluded.iter().map(u8::to_string), "none");
     format!(
-        "start a rekey: {shares} new shares, {threshold} needed, for {recipients}; excluded old shares: {excluded}"
+        "start a rekey: {shares}, threshold {threshold}, for {recipients}; excluded old shares: {excluded}"
     )
 }
 

@@ -67,7 +67,7 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
             format!("cancel the deletion of {}", words.key(key))
         }
         Command::DeleteNow(DeleteNow { key }) => {
-            format!("destroy {} without the rest of its grace period", words.key(key))
+            format!("destroy {} now, skipping the rest of its grace period", words.key(key))
         }
         Command::RestoreKey(RestoreKey { key }) => format!("restore {}", words.key(key)),
         Command::PurgeKey(PurgeKey { key }) => format!("purge {}", words.key(key)),
@@ -132,7 +132,7 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         }
         Command::CloseInstance(CloseInstance { instance }) => {
             let instance = words.instance(instance);
-            format!("close {instance}: none of its keys can be used, and then all are purged")
+            format!("close {instance}: its keys will stop working immediately and will be purged later")
         }
         Command::ReopenInstance(ReopenInstance { instance }) => {
             format!("reopen {}", words.instance(instance))
@@ -169,7 +169,7 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         Command::CreatePrincipal(CreatePrincipal { id: _, name, certificate, mail }) => {
             let certificate =
                 certificate.iter().map(|uri| format!("the certificate name {}", quoted(uri)));
-            let mail = mail.iter().map(|address| format!("the mail address {address}"));
+            let mail = mail.iter().map(|address| format!("the email address {address}"));
             let details = list(certificate.chain(mail), "no credential");
             format!("create the principal {name} with {details}")
         }
@@ -178,9 +178,9 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         }
         Command::SetMail(SetMail { principal, mail }) => match mail {
             Some(mail) => {
-                format!("set the mail address of {} to {mail}", words.principal(principal))
+                format!("set the email address of {} to {mail}", words.principal(principal))
             }
-            None => format!("remove the mail address of {}", words.principal(principal)),
+            None => format!("remove the email address of {}", words.principal(principal)),
         },
         Command::SetGroupMember(SetGroupMember { group, principal, member }) => match member {
             true => format!("add {} to the group {group}", words.principal(principal)),
@@ -194,10 +194,10 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
             bound_certificate,
         }) => {
             let bound = bound_certificate.map_or_else(String::new, |sha256| {
-                format!(", only with the certificate with SHA-256 {}", hex(&sha256))
+                format!(", bound to the certificate with SHA-256 {}", hex(&sha256))
             });
             let (owner, life) = (words.principal(principal), duration(*ttl_ms));
-            format!("create a token of {owner} with the id {token}, valid for {life}{bound}")
+            format!("create a token for {owner} with ID {token}, valid for {life}{bound}")
         }
         Command::RevokeToken(RevokeToken { token }) => format!("revoke the token {token}"),
         Command::AddCredential(AddCredential { principal, credential }) => {
@@ -209,7 +209,7 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         }
         Command::AddIssuer(AddIssuer { issuer }) => format_values::issuer(issuer),
         Command::RemoveIssuer(RemoveIssuer { name }) => {
-            format!("stop trusting the JWTs of the issuer {name}")
+            format!("stop trusting OIDC issuer {name}")
         }
         Command::BindRole(BindRole { grant: Grant { role, subject, scope }, id: _, until_ms }) => {
             let until =
@@ -236,11 +236,11 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         Command::Seal(Seal) => "seal the cluster".to_owned(),
         Command::StartRenewal(StartRenewal { shares }) => match shares {
             Some(shares) => format_values::rekey(shares),
-            None => "start a rotation of the wrapping key".to_owned(),
+            None => "start a wrapping key rotation".to_owned(),
         },
         Command::EndRenewal(EndRenewal { renewal, accept_epoch }) => match accept_epoch {
             Some(epoch) => format!(
-                "end the ceremony {renewal} and switch to the shares of epoch {epoch}, although not all are proven"
+                "complete the ceremony {renewal} and switch to the shares of epoch {epoch}, although not all have been verified"
             ),
             None => format!("cancel the ceremony {renewal}"),
         },
@@ -260,11 +260,11 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
             format!("refuse certificates whose public key has SHA-256 {sha256} until {until}")
         }
         Command::AcceptTime(AcceptTime { ahead_ms }) => format!(
-            "move cluster time forward by {} h: timers that are due by then run at once and may destroy keys",
+            "move cluster time forward by {} h: timers that are due by then will run immediately and may destroy keys",
             ahead_ms / crate::limits::HOUR_MS
         ),
         Command::ConfirmRestore(ConfirmRestore) => {
-            "confirm the restore: destroyed keys and closed instances will be purged after their windows".to_owned()
+            "confirm the restore: destroyed keys and closed instances will be purged when their windows expire".to_owned()
         }
         Command::ScheduleBackups(ScheduleBackups { schedule }) => match schedule {
             Some(schedule) => format_values::backups(schedule),

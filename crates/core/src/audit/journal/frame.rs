@@ -37,16 +37,16 @@ pub struct DecodedDataAuditRecord {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JournalFrameError {
     /// The input ends in the middle of the record.
-    #[error("the file ends within a record")]
+    #[error("the file ends in the middle of a record")]
     Short,
     /// The length prefix is out of range.
-    #[error("a record with an impossible length")]
+    #[error("a record has an invalid length")]
     Length,
     /// The chain hash does not match the record and the previous chain hash.
-    #[error("a record whose link does not match")]
+    #[error("a record does not match the hash chain")]
     Link,
     /// A field has a value that this release does not know.
-    #[error("a record with an unknown field")]
+    #[error("a record has an unknown field")]
     Field,
 }
 

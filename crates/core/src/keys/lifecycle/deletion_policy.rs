@@ -148,7 +148,7 @@ impl fmt::Display for DeletionPreset {
 
 /// The error for an unknown preset name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no preset {0:?}; the presets are layered, scheduled, soft-delete")]
+#[error("unknown preset {0:?}; the presets are layered, scheduled, soft-delete")]
 pub struct UnknownPreset(pub String);
 
 impl FromStr for DeletionPreset {
@@ -170,19 +170,19 @@ impl Default for DeletionPolicy {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 pub enum DeletionPolicyError {
     /// The restore window would extend past the automatic purge.
-    #[error("the restore window is longer than the time to the automatic purge")]
+    #[error("the restore window is longer than the automatic purge delay")]
     #[n(0)]
     RestoreAfterPurge,
     /// The automatic purge would happen before a user is allowed to purge.
-    #[error("the purge floor is longer than the time to the automatic purge")]
+    #[error("the purge floor is longer than the automatic purge delay")]
     #[n(1)]
     FloorAfterPurge,
     /// A duration exceeds the maximum.
-    #[error("a window is longer than {} days", limits::MAX_WINDOW_MS / DAY)]
+    #[error("a period in the deletion policy is longer than {} days", limits::MAX_WINDOW_MS / DAY)]
     #[n(2)]
     TooLong,
     /// Key material would become unrecoverable sooner than the cluster's deletion floor allows.
-    #[error("grace and restore window together are shorter than the floor of the cluster, {} s", floor_ms / SECOND)]
+    #[error("the grace period plus the restore window is shorter than the cluster's deletion floor of {} s", floor_ms / SECOND)]
     #[n(3)]
     UnderFloor {
         /// The cluster's deletion floor, in milliseconds.
@@ -190,7 +190,7 @@ pub enum DeletionPolicyError {
         floor_ms: u64,
     },
     /// A key's deletion windows can only be lengthened; shortening them needs approval.
-    #[error("a window of a key can be lengthened, and nothing else of its policy changed")]
+    #[error("a key's deletion policy can be changed only by lengthening its periods")]
     #[n(4)]
     Shortened,
 }

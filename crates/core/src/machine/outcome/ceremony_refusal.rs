@@ -9,24 +9,26 @@ use minicbor::{Decode, Encode};
 pub enum CeremonyProblem {
     /// The ceremony never started or has ended.
     #[error(
-        "no such ceremony is under way: it was completed, cancelled or stopped, or has expired"
+        "no such ceremony is in progress: it was completed, cancelled or stopped, or has expired"
     )]
     #[n(0)]
     NotRunning,
     /// Another rekey or wrapping-key rotation is running.
-    #[error("a rekey or a rotation of the wrapping key is already under way")]
+    #[error("a rekey or wrapping key rotation is already in progress")]
     #[n(1)]
     RenewalRuns,
     /// Another recovery is already in its public delay.
-    #[error("the public delay of a recovery is already running")]
+    #[error("another recovery is already in its public delay")]
     #[n(2)]
     RecoveryRuns,
     /// An unseal is collecting shares, and only one ceremony can do so at a time.
-    #[error("custodians are unsealing a node, and that comes first")]
+    #[error("an unseal is in progress and must finish first")]
     #[n(3)]
     UnsealRuns,
     /// The renewal accepts no more shares and can no longer be cancelled.
-    #[error("the custodians have done their part, and the nodes are doing the rest")]
+    #[error(
+        "the ceremony needs no more shares and can no longer be cancelled; the nodes are completing it"
+    )]
     #[n(4)]
     CustodiansDone,
     /// The share is not one of the new shares of the running rekey.
@@ -34,11 +36,11 @@ pub enum CeremonyProblem {
     #[n(5)]
     NoNewShare,
     /// The share belongs to an unfinished rekey. Only the old shares are valid until it finishes.
-    #[error("this share is from a rekey that is not finished, so it is not valid")]
+    #[error("this share is not valid because its rekey has not finished")]
     #[n(6)]
     NotValidYet,
     /// Too few new shares are proven to guarantee that they can unseal the cluster.
-    #[error("fewer new shares are proven than it takes to unseal")]
+    #[error("fewer new shares have been verified than are required to unseal")]
     #[n(7)]
     TooFewProofs,
     /// The share has exceeded [`crate::limits::CANCELS_PER_DAY`].
@@ -50,9 +52,7 @@ pub enum CeremonyProblem {
     #[n(9)]
     RequestExpiresFirst,
     /// The caller cannot stop this recovery.
-    #[error(
-        "only a Manager of the cluster, or of what the request concerns, can stop a recovery alone"
-    )]
+    #[error("only a Manager of the cluster, or of the request's scope, can stop a recovery alone")]
     #[n(10)]
     NoManager,
     /// The cluster has no command-signing key: an older release created it, and it has not been unsealed since.
@@ -60,7 +60,7 @@ pub enum CeremonyProblem {
     #[n(11)]
     NoCommandKey,
     /// The running rekey excludes the share as lost or stolen.
-    #[error("the rekey that is under way excludes this share")]
+    #[error("the rekey in progress excludes this share")]
     #[n(12)]
     Excluded,
     /// The share already started a recovery. A stolen copy must not be able to replace it with another.

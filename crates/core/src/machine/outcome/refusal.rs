@@ -19,9 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 pub enum Refusal {
     /// A member would not understand the command. This is checked before the command enters the log.
-    #[error(
-        "not every node runs a release that knows this yet (feature level {needed}; the cluster is at {level})"
-    )]
+    #[error("this operation requires feature level {needed}, but the cluster is at level {level}")]
     #[n(35)]
     FeatureLevel {
         /// The feature level that the command needs.
@@ -32,7 +30,7 @@ pub enum Refusal {
         level: u32,
     },
     /// The command signature is missing, invalid or expired. The caller's credential was not checked.
-    #[error("no unsealed member stands behind the command")]
+    #[error("the command has no valid signature from an unsealed node")]
     #[n(50)]
     NotProven,
     /// The credential is unknown, revoked, of another principal, or its principal is disabled.
@@ -44,11 +42,13 @@ pub enum Refusal {
     #[n(1)]
     CredentialExpired,
     /// The request id was already used with a different request body.
-    #[error("this request id was used before for a different request")]
+    #[error("this request ID was already used for a different request")]
     #[n(2)]
     RequestIdReused,
     /// The request id may have been evicted from the idempotency table.
-    #[error("the request is older than what the cluster remembers (floor: log index {floor})")]
+    #[error(
+        "the request is too old to retry safely: request IDs up to log index {floor} are no longer recorded"
+    )]
     #[n(3)]
     RequestTooOld {
         /// The log index up to which idempotency records were evicted.
@@ -56,7 +56,7 @@ pub enum Refusal {
         floor: u64,
     },
     /// No role permits the action.
-    #[error("no role of the caller permits {action}; needed: {}", one_of(action.permitted_by()))]
+    #[error("{} requires {}", action.activity(), one_of(action.permitted_by()))]
     #[n(4)]
     PermissionDenied {
         /// The action.
@@ -64,19 +64,19 @@ pub enum Refusal {
         action: Action,
     },
     /// This kind of caller cannot submit the command.
-    #[error("this caller cannot do this; it takes an operator certificate of the cluster")]
+    #[error("this operation requires an operator certificate of the cluster")]
     #[n(5)]
     WrongCaller,
     /// A session cannot create credentials, or a stolen session could be turned into lasting access.
-    #[error("a session gives nobody a credential")]
+    #[error("credentials cannot be created from a sign-in session")]
     #[n(52)]
     InSession,
     /// Principals cannot change their own role bindings or group memberships.
-    #[error("nobody changes their own roles or groups")]
+    #[error("you cannot change your own roles or groups")]
     #[n(6)]
     SelfGrant,
     /// The caller holds no role that may grant this role.
-    #[error("the caller may not grant the role {role}")]
+    #[error("your roles do not permit granting the {role} role")]
     #[n(7)]
     GrantNotHeld {
         /// The role.
@@ -84,7 +84,7 @@ pub enum Refusal {
         role: Role,
     },
     /// The role can be bound only in the cluster scope.
-    #[error("the role {role} is bound in the cluster, not in a part of it")]
+    #[error("the {role} role can be bound only at cluster scope")]
     #[n(8)]
     RoleScope {
         /// The role.
@@ -92,12 +92,14 @@ pub enum Refusal {
         role: Role,
     },
     /// The caller has already approved. Making the request counts as the requester's approval.
-    #[error("the caller has agreed already; each principal counts once, the requester included")]
+    #[error(
+        "you have already approved this request; each principal counts once, including the requester"
+    )]
     #[n(36)]
     AgreedBefore,
     /// The caller is not an eligible approver of the request.
     #[error(
-        "an approver needs the role {role} there; role and credential must be older than the request"
+        "an approver needs the {role} role in the request's scope; both the role binding and the credential must be older than the request"
     )]
     #[n(37)]
     NoApprover {
@@ -114,17 +116,17 @@ pub enum Refusal {
         what: EntitlementKind,
     },
     /// The policy requires signed approvals.
-    #[error("an approval policy in force here asks for signed approvals")]
+    #[error("the approval policy requires signed approvals")]
     #[n(43)]
     Unsigned,
     /// The approval's signature is invalid, or its signing key is not older than the request.
     #[error(
-        "the signature does not match this request, or the caller did not have its signing key before the request"
+        "the signature does not match this request, or the signing key was not registered to you before the request was made"
     )]
     #[n(44)]
     SignatureInvalid,
     /// The approval request is no longer open.
-    #[error("the request for approvals is over: {state}")]
+    #[error("the approval request is no longer open: {state}")]
     #[n(38)]
     ApprovalOver {
         /// The state of the request.
@@ -140,7 +142,7 @@ pub enum Refusal {
     #[n(10)]
     AlreadyInitialized,
     /// The share or material belongs to an older epoch.
-    #[error("the share is of epoch {given}; the cluster is at epoch {current}")]
+    #[error("the share is from epoch {given}; the cluster is at epoch {current}")]
     #[n(11)]
     OldEpoch {
         /// Epoch of the share.
@@ -151,7 +153,7 @@ pub enum Refusal {
         current: u32,
     },
     /// Another node collects the shares.
-    #[error("another node collects the shares of the running ceremony")]
+    #[error("another node is collecting the shares for the ceremony in progress")]
     #[n(12)]
     CeremonyElsewhere {
         /// The member id of the collecting node.
@@ -174,7 +176,7 @@ pub enum Refusal {
         CeremonyProblem,
     ),
     /// Fewer distinct shares were combined than the threshold requires.
-    #[error("{given} different shares of this epoch were recombined; {needed} are needed")]
+    #[error("too few distinct shares of this epoch: got {given}, the threshold is {needed}")]
     #[n(14)]
     ThresholdNotMet {
         /// How many different shares of the epoch were named.
@@ -185,7 +187,7 @@ pub enum Refusal {
         needed: u8,
     },
     /// The share was recorded before.
-    #[error("share {index} was already given")]
+    #[error("share {index} was already submitted")]
     #[n(15)]
     ShareRepeated {
         /// The index of the share.
@@ -199,7 +201,7 @@ pub enum Refusal {
         needed: u8,
     },
     /// An object that the command names does not exist.
-    #[error("there is no {what} with this name or id")]
+    #[error("{what} not found")]
     #[n(16)]
     NotFound {
         /// The kind of the missing object.
@@ -207,7 +209,7 @@ pub enum Refusal {
         what: ObjectKind,
     },
     /// An object with this name or id already exists.
-    #[error("this {what} exists already")]
+    #[error("{what} already exists")]
     #[n(17)]
     AlreadyExists {
         /// The kind of the object.
@@ -248,11 +250,11 @@ pub enum Refusal {
         ends_at_ms: u64,
     },
     /// The key has expired and cannot be restored.
-    #[error("the key has expired; what has expired is not restored")]
+    #[error("the key has expired and cannot be restored")]
     #[n(19)]
     Expired,
     /// The window for restoring the key, or for reopening the instance, has passed.
-    #[error("the restore window is over; the material of the key is erased")]
+    #[error("the window for restoring the key or reopening the instance has expired")]
     #[n(20)]
     WindowOver {
         /// When the window ended, in milliseconds since the Unix epoch.
@@ -260,7 +262,7 @@ pub enum Refusal {
         over_ms: u64,
     },
     /// A registered resource has a retention, which prevents deletion even with `force`.
-    #[error("a registered resource prevents the deletion of the key ({registrations} of them)")]
+    #[error("the key cannot be deleted: it protects {} with a retention", resources(*registrations))]
     #[n(21)]
     Retention {
         /// The number of registrations with a retention.
@@ -268,7 +270,7 @@ pub enum Refusal {
         registrations: u32,
     },
     /// Resources are registered for the key, so deleting it requires `force`.
-    #[error("resources are registered that the key protects ({registrations} of them)")]
+    #[error("the key protects {}", resources(*registrations))]
     #[n(22)]
     Registered {
         /// The number of registered resources.
@@ -284,7 +286,7 @@ pub enum Refusal {
         version: u32,
     },
     /// The key has reached the maximum number of versions.
-    #[error("the key has {limit} versions, the most a key can have", limit = limits::VERSIONS_PER_KEY)]
+    #[error("the key has reached the limit of {limit} versions", limit = limits::VERSIONS_PER_KEY)]
     #[n(24)]
     VersionLimit,
     /// The key version cannot be enabled or disabled as requested.
@@ -310,7 +312,7 @@ pub enum Refusal {
         from_ms: u64,
     },
     /// The automatic action, such as a scheduled rotation, is not due.
-    #[error("no scheduled rotation of the key is due")]
+    #[error("the automatic operation is not due, or is no longer needed")]
     #[n(27)]
     NotDue,
     /// The default instance and default key rings cannot be deleted.
@@ -322,7 +324,7 @@ pub enum Refusal {
         what: ObjectKind,
     },
     /// The instance or key ring still contains keys.
-    #[error("there are keys in the {what}")]
+    #[error("the {what} still contains keys")]
     #[n(29)]
     NotEmpty {
         /// An instance or a key ring.
@@ -335,8 +337,8 @@ pub enum Refusal {
     PolicyInvalid(#[n(0)] DeletionPolicyError),
     /// Too few principals could approve, so the policy could never be satisfied.
     #[error(
-        "the policy needs {needed} principals with the role {role}; those who could approve: {}",
-        if approvers.is_empty() { "nobody".to_owned() } else { approvers.join(", ") }
+        "the policy requires {needed} principals with the {role} role; eligible approvers: {}",
+        if approvers.is_empty() { "none".to_owned() } else { approvers.join(", ") }
     )]
     #[n(39)]
     TooFewApprovers {
@@ -351,9 +353,7 @@ pub enum Refusal {
         approvers: Vec<String>,
     },
     /// A key's approval policy cannot be removed or weakened.
-    #[error(
-        "the approval policy of a key cannot be removed; a new one must ask for as much, or more"
-    )]
+    #[error("a key's approval policy cannot be removed or weakened")]
     #[n(40)]
     PolicyStays,
     /// The command names no entitlement, or one that its principal no longer has.
@@ -361,23 +361,23 @@ pub enum Refusal {
     #[n(55)]
     NothingToAccept,
     /// Key rings cannot have an approval policy.
-    #[error("a key ring has no approval policy of its own")]
+    #[error("a key ring cannot have an approval policy")]
     #[n(41)]
     NoPolicyHere,
     /// The policy's lifetime for approval requests is out of range.
-    #[error("a request for approvals waits 1 hour to 90 days")]
+    #[error("the lifetime of approval requests must be 1 hour to 90 days")]
     #[n(42)]
     ApprovalLife,
     /// The issuer name contains a colon, the separator in credential ids, or was used for another URL.
-    #[error("this name has a colon in it, or an issuer with another URL has it or had it")]
+    #[error("the issuer name contains a colon, or has already been used with a different URL")]
     #[n(45)]
     IssuerName,
     /// The period of a rotation schedule is out of bounds.
-    #[error("a rotation period is 1 to 730 days")]
+    #[error("the rotation period must be 1 to 730 days")]
     #[n(31)]
     RotationPeriod,
     /// The expiry date lies in the past.
-    #[error("the expiry date lies in the past")]
+    #[error("the expiry date is in the past")]
     #[n(32)]
     ExpiryInThePast,
     /// The command would exceed a limit of the replicated state.
@@ -392,7 +392,7 @@ pub enum Refusal {
         limit: u64,
     },
     /// The node id belongs to a permanently removed node.
-    #[error("node {node_id} was removed; its certificates are refused for good")]
+    #[error("node {node_id} was removed; its certificates are permanently rejected")]
     #[n(47)]
     NodeRemoved {
         /// The id of the removed node.
@@ -400,7 +400,7 @@ pub enum Refusal {
         node_id: u32,
     },
     /// A restarted member may not receive the wrapping keys from a peer; custodians must unseal it.
-    #[error("the member stays sealed: {why}")]
+    #[error("the node cannot be unsealed by its peers: {why}")]
     #[n(48)]
     NotReadmitted {
         /// Why the readmission was refused.
@@ -409,12 +409,12 @@ pub enum Refusal {
     },
     /// A clock jump is unconfirmed, so the end of a period that starts now cannot be determined.
     #[error(
-        "the clocks of most nodes are far ahead of cluster time: nobody can tell when it would end"
+        "cluster time is paused because the clocks of most nodes jumped far ahead; operations that depend on the time are refused"
     )]
     #[n(49)]
     TimeHeld,
     /// The command was prepared for a stale state and must be prepared again. Not stored for retries.
-    #[error("the key was changed by another request at the same time")]
+    #[error("the request conflicted with a concurrent change")]
     #[n(34)]
     Superseded,
 }
@@ -574,11 +574,17 @@ impl Refusal {
     }
 }
 
-/// Formats roles as `the role A` or `one of the roles A, B or C`.
+/// Formats roles as `the A role` or `one of the roles A, B or C`.
 fn one_of(roles: impl Iterator<Item = Role>) -> String {
     let names: Vec<String> = roles.map(|role| role.to_string()).collect();
-    let word = if names.len() == 1 { "the role" } else { "one of the roles" };
-    format!("{word} {}", join_with_or(names.into_iter()))
+    if let [role] = names.as_slice() {
+        return format!("the {role} role");
+    }
+    format!("one of the roles {}", join_with_or(names.into_iter()))
+}
+
+fn resources(count: u32) -> String {
+    format!("{count} registered resource{}", if count == 1 { "" } else { "s" })
 }
 
 /// Joins names as `A, B or C`.

@@ -22,13 +22,13 @@ use uuid::Uuid;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LedgerError {
     /// The ledger's first line does not name this cluster.
-    #[error("it is not a ledger of the cluster that the state is from")]
+    #[error("the file is not a revocation ledger of the cluster being restored")]
     OtherCluster,
     /// The line with this number is corrupt.
     #[error("line {0} is damaged")]
     Damaged(usize),
     /// The ledger ends before its first complete batch.
-    #[error("it is incomplete: the copy was cut off")]
+    #[error("the revocation ledger is truncated")]
     Incomplete,
 }
 

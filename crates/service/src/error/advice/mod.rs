@@ -16,96 +16,106 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::CredentialInvalid => {
             "use a valid token or client certificate; an Administrator can create one"
         }
-        Refusal::FeatureLevel { .. } => "upgrade all nodes to one release, then try again",
+        Refusal::FeatureLevel { .. } => {
+            "upgrade all nodes to a release that supports the operation, then retry"
+        }
         Refusal::CredentialExpired => "ask an Administrator for a new token",
-        Refusal::RequestIdReused => "use a new request id for a new request",
+        Refusal::RequestIdReused => "use a new request ID for each new request",
         Refusal::RequestTooOld { .. } => {
-            "check what the request did, then send it with a new request id"
+            "check whether the request took effect; if not, retry with a new request ID"
         }
         Refusal::PermissionDenied { action } => return Cow::Owned(after_denial(*action)),
         Refusal::WrongCaller => {
-            "call with an operator certificate of this cluster: `client_cert`, `client_key`"
+            "use an operator certificate of this cluster: `client_cert`, `client_key`"
         }
         Refusal::InSession => {
-            "do it with a token or a client certificate: `token_file`, `client_cert`"
+            "authenticate with a token or a client certificate: `token_file`, `client_cert`"
         }
         Refusal::SelfGrant => "ask another Administrator or Manager",
         Refusal::GrantNotHeld { .. } => "ask an Administrator to bind the role",
         Refusal::NotInitialized => {
-            "initialize it: `Init`; then unseal it with its shares: `SubmitShare`"
+            "initialize the cluster: `Init`; then unseal it with its shares: `SubmitShare`"
         }
-        Refusal::AlreadyInitialized => "unseal it with its shares: `SubmitShare`",
+        Refusal::AlreadyInitialized => "unseal the cluster with its shares: `SubmitShare`",
         Refusal::OldEpoch { .. } => "use a share of the current epoch",
         Refusal::CeremonyElsewhere { .. } | Refusal::CeremonyOver => "submit the shares again",
         Refusal::Ceremony(problem) => after_ceremony(*problem),
         Refusal::ThresholdNotMet { .. } => "submit the missing shares",
-        Refusal::ShareRepeated { .. } => "give the share of another custodian",
-        Refusal::AgreedBefore => "ask another principal to approve it",
+        Refusal::ShareRepeated { .. } => "submit another custodian's share",
+        Refusal::AgreedBefore => "ask another principal to approve the request",
         Refusal::NoApprover { .. } => {
-            "ask an approver who had both before; or withdraw the request, then give the command again"
+            "ask an approver who had both before the request was made; or withdraw the request and run the command again"
         }
         Refusal::NotAccepted { .. } => {
             "use an older credential, or ask the approvers to accept you: `AcceptApprovers`"
         }
-        Refusal::NothingToAccept => "see what lacks acceptance now: `ListUnacceptedApprovers`",
+        Refusal::NothingToAccept => {
+            "list the roles and credentials that await acceptance: `ListUnacceptedApprovers`"
+        }
         Refusal::Unsigned => "sign the approval with one of your signing keys: `signature`",
         Refusal::SignatureInvalid => {
-            "sign the request as it is now, with a signing key that you had before it was made"
+            "sign the current request with a signing key that you registered before the request was made"
         }
-        Refusal::ApprovalOver { .. } => "if you still need the command, give it again",
+        Refusal::ApprovalOver { .. } => {
+            "to create a new approval request, run the original command again"
+        }
         Refusal::TooFewApprovers { .. } => {
-            "bind the role to more principals: `BindRole`; signed approvals need a signing key for each: `AddCredential`; those newer than the present policy must be accepted: `AcceptApprovers`"
+            "bind the role to more principals: `BindRole`; for signed approvals, add a signing key to each: `AddCredential`; accept approvers who are newer than the current policy: `AcceptApprovers`"
         }
         Refusal::IssuerName => "choose another name for the issuer, without a colon",
-        Refusal::PolicyStays => "include all actions of the present policy",
-        Refusal::NoPolicyHere => "choose cluster, instance:I or key:K",
+        Refusal::PolicyStays => {
+            "set a policy that covers the same actions and is at least as strict"
+        }
+        Refusal::NoPolicyHere => "use the scope cluster, instance:NAME or key:KEY",
         Refusal::ApprovalLife => "choose 1h to 90d",
-        Refusal::NotFound { .. } => "check the name or id",
+        Refusal::NotFound { .. } => "check the name or ID",
         Refusal::AlreadyExists { .. } => "choose another name",
         Refusal::KeyState { state, action, allowed } => after_key_state(*state, *action, *allowed),
         Refusal::KeyKind { problem } => match problem {
-            KeyKindProblem::Secret => "export it: `ExportKey`; or use another key",
-            KeyKindProblem::Algorithm => "use a key whose algorithm supports it",
+            KeyKindProblem::Secret => "export the secret: `ExportKey`; or use another key",
+            KeyKindProblem::Algorithm => "use a key whose algorithm supports the operation",
             KeyKindProblem::NotExportable => {
                 "create or import a key that is exportable: `exportable`"
             }
             KeyKindProblem::Imported => "import the new version: `ImportKey` with `into`",
-            KeyKindProblem::Generated => "rotate it: `RotateKey`",
+            KeyKindProblem::Generated => "rotate the key instead: `RotateKey`",
         },
         Refusal::InstanceClosing { .. } => "reopen the instance first: `ReopenInstance`",
-        Refusal::Expired => "create a new key; an expired one can still be purged",
-        Refusal::WindowOver { .. } => "nothing brings it back; create a new key",
+        Refusal::Expired => "create a new key; the expired key can still be purged",
+        Refusal::WindowOver { .. } => "the deletion is permanent; create a new key or instance",
         Refusal::Retention { .. } => {
-            "let the principal that registered the resource unregister it: `GetImpact`"
+            "ask the principal that registered each resource to unregister it; list the resources: `GetImpact`"
         }
-        Refusal::Registered { .. } => "see `GetImpact`; unregister them, or delete with `force`",
+        Refusal::Registered { .. } => {
+            "unregister the resources, or delete with `force`; list them: `GetImpact`"
+        }
         Refusal::VersionSwitch { problem: VersionToggleRefusal::Newest, .. } => {
             "rotate the key first, or disable the whole key"
         }
-        Refusal::VersionSwitch { .. } => "nothing is needed",
-        Refusal::TooEarly { .. } => "wait until then, and try again",
-        Refusal::NotDue => "wait until it is due, or rotate by hand",
+        Refusal::VersionSwitch { .. } => "no action is needed",
+        Refusal::TooEarly { .. } => "retry after that time",
+        Refusal::NotDue => "no action is needed; the cluster will run the operation when it is due",
         Refusal::NotEmpty { what: ObjectKind::Ring } => {
-            "move or delete its keys; `force` moves destroyed ones to the ring default"
+            "move or delete its keys; `force` moves destroyed keys to the default key ring"
         }
         Refusal::NotEmpty { .. } => {
-            "delete its keys first; destroyed ones past their purge floor are purged with it if you have the role KeyPurge"
+            "delete its keys first; if you have the KeyPurge role, destroyed keys past their purge floor will be purged with the instance"
         }
-        Refusal::Permanent { .. } => "use another one",
+        Refusal::Permanent { .. } => "leave the default in place; it can stay empty",
         Refusal::PolicyInvalid(problem) => after_policy(*problem),
         Refusal::RotationPeriod => "choose 1 to 730 days",
-        Refusal::ExpiryInThePast => "give a date in the future",
-        Refusal::RoleScope { .. } => "bind it in the cluster as a whole",
+        Refusal::ExpiryInThePast => "choose a date in the future",
+        Refusal::RoleScope { .. } => "bind the role with the scope cluster",
         Refusal::VersionDisabled { .. } => "enable the version first: `SetVersionEnabled`",
-        Refusal::VersionLimit => "create a new key and move to it",
-        Refusal::Limit { .. } => "stay within the limit, or remove some first",
-        Refusal::NodeRemoved { .. } => "give the new node another number",
+        Refusal::VersionLimit => "create a new key and switch your applications to it",
+        Refusal::Limit { .. } => "stay within the limit, or remove unused entries first",
+        Refusal::NodeRemoved { .. } => "give the new node a different node ID",
         Refusal::TimeHeld => {
-            "put the clocks of the nodes right; if they are, an Administrator says so: `AcceptTime`"
+            "correct the nodes' clocks; if they are correct, have an Administrator accept the jump: `AcceptTime`"
         }
-        Refusal::NotReadmitted { .. } => "custodians unseal the node: `SubmitShare`",
+        Refusal::NotReadmitted { .. } => "have the custodians unseal the node: `SubmitShare`",
         Refusal::NotProven => "use another node, or have custodians unseal this one: `SubmitShare`",
-        Refusal::Superseded => "send the request again with the same request id",
+        Refusal::Superseded => "retry with the same request ID",
     })
 }
 
@@ -114,7 +124,7 @@ fn after_denial(action: Action) -> String {
     // Suggest the least privileged role that permits the action.
     let Some(role) = action.permitted_by().next() else { return String::new() };
     format!(
-        "ask {} to bind the role {role}: `BindRole`",
+        "ask {} to grant you the {role} role: `BindRole`",
         join_with_or(role.granted_by().map(with_article))
     )
 }
@@ -132,55 +142,57 @@ fn after_key_state(state: KeyState, action: KeyAction, allowed: Allowed) -> &'st
     let may = |wanted: KeyAction| allowed.actions().any(|action| action == wanted);
     match (state, action) {
         (Enabled, A::Enable) | (Disabled, A::Disable) => {
-            "nothing is needed: the key is in this state already"
+            "no action is needed: the key is already in this state"
         }
         (Enabled | Disabled | Deactivated, A::Restore | A::CancelDeletion | A::DeleteNow) => {
-            "nothing is needed: no deletion is under way"
+            "no action is needed: the key is not being deleted"
         }
         (Enabled | Disabled | Deactivated, A::Purge) => "request deletion first: `DeleteKey`",
-        (Enabled, _) => "see what is allowed in this state",
+        (Enabled, _) => "use one of the allowed actions",
         (Disabled, _) => "enable the key first: `EnableKey`",
-        (Deactivated, A::Disable) => "nothing is needed: it protects no new data any more",
-        (Deactivated, _) => "it has expired; create a new key for new data",
-        (PendingDeletion, A::Delete) => "nothing is needed: deletion is requested already",
+        (Deactivated, A::Disable) => {
+            "no action is needed: the key has expired and no longer encrypts"
+        }
+        (Deactivated, _) => "the key has expired; create a new key for new data",
+        (PendingDeletion, A::Delete) => "no action is needed: deletion has already been requested",
         (PendingDeletion, A::DeleteNow) => {
-            "wait: the policy of the key does not let the grace period be skipped"
+            "wait for the grace period to expire; the key's policy does not allow skipping it"
         }
         (PendingDeletion, A::Purge) => {
-            "wait until it is destroyed, or skip the grace period: `DeleteNow`"
+            "wait until the key is destroyed, or skip the grace period: `DeleteNow`"
         }
-        (PendingDeletion, _) => "take the deletion back first: `CancelDeletion`",
-        (Destroyed, A::Delete | A::DeleteNow) => "nothing is needed: the key is deleted already",
+        (PendingDeletion, _) => "cancel the deletion first: `CancelDeletion`",
+        (Destroyed, A::Delete | A::DeleteNow) => "no action is needed: the key is already deleted",
         (Destroyed, _) if may(A::Restore) => "restore the key first: `RestoreKey`",
-        (Destroyed, _) => "nothing but purge is left: `PurgeKey`",
+        (Destroyed, _) => "the key cannot be restored and can only be purged: `PurgeKey`",
     }
 }
 
 fn after_ceremony(problem: CeremonyProblem) -> &'static str {
     use CeremonyProblem as P;
     match problem {
-        P::NotRunning => "see what is under way: `Status`",
+        P::NotRunning => "check which ceremonies are in progress: `Status`",
         P::RenewalRuns => {
-            "let it finish, or have a custodian cancel it; see how far it is: `Status`"
+            "wait for the ceremony to finish, or have a custodian cancel it; check its progress: `Status`"
         }
-        P::RecoveryRuns => "wait until it is over, or stop it: `StopRecovery`",
-        P::UnsealRuns => "finish the unseal: `SubmitShare`; then give this share again",
-        P::CustodiansDone => "nothing is needed; see how far it is: `Status`",
+        P::RecoveryRuns => "wait for that recovery to finish, or stop it: `StopRecovery`",
+        P::UnsealRuns => "finish the unseal: `SubmitShare`; then submit this share again",
+        P::CustodiansDone => "no action is needed; check the progress: `Status`",
         P::NoNewShare => {
-            "use your new share; its first line must have the new epoch that this shows: `Status`"
+            "use your new share; its first line must name the new epoch, shown in the status: `Status`"
         }
-        P::NotValidYet => "use an old share until all new ones are proven",
-        P::TooFewProofs => "let more of the new custodians prove their shares",
-        P::CancelsTooOften => "let another custodian cancel it",
+        P::NotValidYet => "use an old share until all new shares have been verified",
+        P::TooFewProofs => "have more of the new custodians verify their shares",
+        P::CancelsTooOften => "ask another custodian to cancel the ceremony",
         P::RequestExpiresFirst => {
-            "withdraw the request, give its command again, and name the new request"
+            "withdraw the approval request, run its command again, and use the new request's ID"
         }
-        P::Excluded => "let the other custodians give theirs",
+        P::Excluded => "ask the other custodians to submit their shares",
         P::StartedAnother => {
-            "if that was not you, warn the other custodians: somebody has your share; otherwise let another custodian start this one"
+            "if you did not start that recovery, warn the other custodians that your share is compromised; otherwise ask another custodian to start this one"
         }
-        P::NoManager => "ask such a Manager, or as many custodians as it takes to unseal",
-        P::NoCommandKey => "give the shares once, even if no node is sealed: `SubmitShare`",
+        P::NoManager => "ask such a Manager, or a threshold of custodians, to stop the recovery",
+        P::NoCommandKey => "submit the shares once, even if no node is sealed: `SubmitShare`",
     }
 }
 
@@ -190,10 +202,10 @@ fn after_policy(problem: DeletionPolicyError) -> &'static str {
         DeletionPolicyError::FloorAfterPurge => "lower the purge floor, or purge later",
         DeletionPolicyError::TooLong => "check the unit: 30s 15m 72h 30d",
         DeletionPolicyError::UnderFloor { .. } => {
-            "lengthen grace or restore window; an Administrator sets the floor"
+            "lengthen the grace period or the restore window; an Administrator sets the floor"
         }
         DeletionPolicyError::Shortened => {
-            "give windows that are as long or longer, and nothing else"
+            "specify only periods that are at least as long as the current ones"
         }
     }
 }
