@@ -244,7 +244,7 @@ def main():
             """Events of keys that the mails tell, or say that they leave out."""
             text = " ".join(mailbox.text().split())
             told = re.findall(r"was (?:created|enabled|disabled) by admin", text)
-            return len(told) + sum(map(int, re.findall(r"(\d+) events before this are left out", text)))
+            return len(told) + sum(map(int, re.findall(r"(\d+) earlier (?:event was|events were) omitted", text)))
 
         wait("mails about everything", lambda: accounted() >= len(KEYS) * len(expected))
         assert all(to == [ADDRESS] for to, _ in mailbox.mails)

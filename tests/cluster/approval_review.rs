@@ -95,7 +95,7 @@ fn a_terminal_asks_first(shop: &ApprovalReviewFixture, id: &str) -> Result<()> {
         format!("approved unasked:\n{screen}")
     })?;
     contains_all("the question", &screen, &FACTS)?;
-    contains_all("the question", &screen, &["it can be restored for 30d", "Type yes"])
+    contains_all("the question", &screen, &["the key can be restored for 30d", "Type yes"])
 }
 
 fn the_console_takes_a_reason(shop: &ApprovalReviewFixture) -> Result<()> {

@@ -114,7 +114,7 @@ fn reload(cluster: &mut Cluster, time: usize) -> Result<()> {
         cluster.wait(RELOADS_WITHIN, &format!("node {id} reads its files"), || {
             let log = fs::read_to_string(&log_file).map_err(|error| error.to_string())?;
             let done = log
-                .matches("SIGHUP: certificate, authorities and peer.refuse were read again")
+                .matches("SIGHUP: reloaded the certificate, CAs and peer.refuse")
                 .count();
             if done == time { Ok(()) } else { Err(format!("{done} of {time}")) }
         })?;

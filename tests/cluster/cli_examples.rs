@@ -74,7 +74,7 @@ fn examples_of_the_help(cli: &CliRunner, here: &Path) -> Result<()> {
         }
         let args: Vec<&str> = example.split(' ').skip(1).collect();
         let mut out = cli.run(&args)?;
-        if out.code == 2 && out.stderr.contains("there is no terminal to ask on") {
+        if out.code == 2 && out.stderr.contains("but no terminal is attached") {
             out = cli.run(&[&args[..], &["--yes"]].concat())?;
         }
         out.done()?;

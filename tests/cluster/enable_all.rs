@@ -70,7 +70,7 @@ fn all_disabled_keys_are_enabled_despite_refusals() -> Result<()> {
         && report["failed"][0]["error"]["reason"] == "TOO_EARLY";
     ensure(out.code == 1 && is_reported, || out.describe())?;
     let again = shop.ok(&["key", "enable", "--all", "--yes"])?;
-    ensure(again.text() == "no key is disabled\n", || again.describe())?;
+    ensure(again.text() == "no disabled keys\n", || again.describe())?;
     let leaving = admin.json(&["key", "show", "leaving"])?;
     ensure(leaving["key"]["state"] == "PendingDeletion", || leaving.to_string())
 }

@@ -9,7 +9,7 @@ use crate::https;
 
 /// A setting, a path of its front end, and part of that front end's response to an empty `POST` without a credential.
 const FRONT_ENDS: [(&str, &str, &str); 4] = [
-    ("console", "/console/sign-in", "does not come from a page of this console"),
+    ("console", "/console/sign-in", "was submitted from another site"),
     ("key_protect", "/identity/token", "BXNIM0415E"),
     ("key_protect", "/api/v2/keys", "INVALID_HEADER_ERR"),
     ("json", "/conclave.v1.Keys/ListKeys", "unauthenticated"),

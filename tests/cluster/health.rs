@@ -164,7 +164,7 @@ fn without_a_quorum_it_says_what_to_start(
     let (first, second) = (dead[0].min(dead[1]), dead[0].max(dead[1]));
     let ip = |id| cluster.network().ip(id);
     let expected = format!(
-        "NO QUORUM: 1 of 3 voters answers, 2 needed. Nothing is served.\n\
+        "NO QUORUM: 1 of 3 voters reachable, 2 needed. Requests cannot be served.\n\
          next: start node {first} ({}) or node {second} ({})\n",
         ip(first),
         ip(second)

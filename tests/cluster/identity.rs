@@ -170,7 +170,7 @@ fn signed_approvals_are_verified_without_a_cluster() -> Result<()> {
     terminal.wait_for("Type yes")?;
     terminal.press("no\n")?;
     let (_, question) = terminal.end()?;
-    contains_all("the question", &question, &[&format!("You sign: {in_words}")])?;
+    contains_all("the question", &question, &[&format!("You are about to sign: {in_words}")])?;
     let by_max = max.signs(id)?;
     ensure(by_max["approval_request"]["state"] == "open", || by_max.to_string())?;
     let by_mary = mary.signs(id)?;

@@ -206,14 +206,14 @@ fn what_was_revoked_or_protected_after_the_backup_still_is() -> Result<()> {
     let mut checks = CheckFailures::default();
     checks.check("a key made after the backup", || {
         let made_at = json(&admin, "operator snapshot inspect backup")?["backup"]["made_at"].take();
-        let sentence = format!("Keys made after {} are not in it", made_at.as_str().unwrap_or("?"));
-        ensure(said.contains(&sentence) && said.contains("knows of 1 such"), || said.clone())
+        let sentence = format!("roles created after {} are not included", made_at.as_str().unwrap_or("?"));
+        ensure(said.contains(&sentence) && said.contains("according to the ledger: 1."), || said.clone())
     });
     checks.check("a version made after the backup", || {
         let rotated = json(&admin, "key rotate orders")?;
         let refused = admin.clone().stdin(&lost).run(&["decrypt"])?.describe();
         let is_skipped = rotated["key"]["primary_version"] == 3;
-        ensure(is_skipped && refused.contains("made after this backup"), || {
+        ensure(is_skipped && refused.contains("created after that backup"), || {
             format!("version {}: {refused}", rotated["key"]["primary_version"])
         })
     });
@@ -265,7 +265,7 @@ fn the_newest_scheduled_backup_restores_after_a_crash() -> Result<()> {
     checks.check("zeros after the last change", || {
         let restored = restore("zeros", &[&whole[..], &[0; 600]].concat(), "node-1/data")?;
         let restored = restored.done()?.json()?;
-        let is_said = restored["warnings"].to_string().contains("last 600 bytes");
+        let is_said = restored["warnings"].to_string().contains("incomplete write (600 bytes)");
         ensure(is_said && restored["backup"]["dropped_bytes"] == 600, || restored.to_string())?;
         let key = json(&start(&mut cluster, 1, "")?, "key show second")?;
         ensure(key["key"]["state"] == "Enabled", || key.to_string())

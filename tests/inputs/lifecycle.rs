@@ -43,7 +43,7 @@ fn states(cluster: &Cluster, cli: &CliRunner) -> Result<()> {
                 "newest off",
                 &["key", "version-disable", "good", "2"],
                 "VERSION_STATE",
-                "newest",
+                "primary version",
             ),
             wrong("already on", &["key", "version-enable", "good", "1"], "VERSION_STATE", ""),
             wrong("no such version", &["key", "version-disable", "good", "9"], "NOT_FOUND", ""),

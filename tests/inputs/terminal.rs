@@ -15,7 +15,7 @@ pub fn interrupted_init(cluster: &Cluster) -> Result<()> {
     terminal.wait_for("only you can see the screen.")?;
     terminal.press("\n")?;
     terminal.wait_for("conclave-share-v1")?;
-    terminal.wait_for("Press Enter to clear the screen.")?;
+    terminal.wait_for("press Enter to clear the screen.")?;
     terminal.press("\x03")?;
     let (code, shown) = terminal.end()?;
     let (before, after) = shown.rsplit_once(WIPE).unwrap_or((&shown, ""));

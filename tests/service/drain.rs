@@ -33,7 +33,7 @@ fn no_request_fails_while_a_node_stops_and_starts() -> Result<()> {
     ensure(leaders > 0, || "no leader was stopped: the run has not shown it".to_owned())?;
     for id in cluster.ids() {
         let log = fs::read_to_string(cluster.node(id).log_file())?;
-        ensure(!log.contains("cut off"), || format!("node {id} cut off calls:\n{log}"))?;
+        ensure(!log.contains("in-flight requests"), || format!("node {id} cut off calls:\n{log}"))?;
     }
     println!("drain: rounds={rounds} leaders_stopped={leaders}");
     cluster.digests_agree(&cluster.ids()).map(|_| ())

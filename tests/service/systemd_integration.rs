@@ -26,12 +26,12 @@ fn a_node_is_ready_when_it_serves_and_tells_its_state() -> Result<()> {
     ensure(cluster.probe(1, "/healthz")?.0 == 200, || "no health".to_owned())?;
     cluster.cli_bare(&[1]).ok(&["status"])?;
 
-    manager.wait("STATUS=sealed; leads", PATIENCE)?;
+    manager.wait("STATUS=sealed; leader", PATIENCE)?;
     cluster.init()?;
     cluster.unseal_all()?;
-    manager.wait("STATUS=unsealed; leads", PATIENCE)?;
+    manager.wait("STATUS=unsealed; leader", PATIENCE)?;
     cluster.cli().ok(&["operator", "seal", "--yes"])?;
-    manager.wait("STATUS=sealed; leads", PATIENCE)?;
+    manager.wait("STATUS=sealed; leader", PATIENCE)?;
 
     let status = cluster.node(1).terminate()?;
     ensure(status.success(), || format!("it ended with {status}"))?;

@@ -34,7 +34,7 @@ fn a_made_up_backup_cannot_bring_the_real_seal_later() -> Result<()> {
     let restore = ["operator", "snapshot", "restore", &file, "--data-dir", &data_dir];
     let restore = [&restore[..], &["--accept-ledger-as-of", until]].concat();
     let refused = cluster.cli().refused(&restore, 1, "LOCAL_FILE")?.to_string();
-    ensure(refused.contains("not the one that was signed"), || refused)
+    ensure(refused.contains("contents do not match its signature"), || refused)
 }
 
 fn forged(disk: &StolenDisk) -> Result<Vec<u8>> {

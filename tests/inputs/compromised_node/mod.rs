@@ -169,7 +169,7 @@ async fn rule_alone(
             if is_streamed { thief.stream(append).await? } else { thief.append(append).await? };
         let alarms = thief.report().await?.alarms;
         let is_noticed =
-            alarms.iter().any(|alarm| alarm.text.contains("tries to change the members"));
+            alarms.iter().any(|alarm| alarm.text.contains("attempted a membership change"));
         ensure(!is_taken && is_noticed, || format!("it votes alone: {alarms:?}"))?;
     }
     Ok(())
@@ -219,7 +219,7 @@ async fn takes_state(
     };
     match sent {
         Ok(()) => Ok(true),
-        Err(refused) if refused.message().contains("come to this state") => Ok(false),
+        Err(refused) if refused.message().contains("have not confirmed this snapshot") => Ok(false),
         Err(other) => Err(Failure::violation(format!("a state gave {other:?}"))),
     }
 }

@@ -395,11 +395,11 @@ async fn wrong_fields_of_init() {
     assert_eq!(cluster.index(), 0);
     insta::assert_snapshot!(table, @r#"
     shares | shares: must be 1 to 255, or 0 for 5; got 256
-    threshold | threshold: 6 of 5 shares cannot be needed; the threshold lies between 2 and the number of shares
-    threshold 1 | threshold: with a threshold of 1 each share alone opens the cluster; ask for at least 2, or allow a single share explicitly
-    recipients | recipients: one recipient a share is needed: 5, not 1; or none at all
-    recipient | recipients: this is not an age recipient that Conclave takes; it begins with `age1` and comes from `age-keygen` (plugin, SSH and passphrase recipients are not taken)
+    threshold | threshold: a threshold of 6 is invalid; the threshold must be between 2 and the number of shares (5)
+    threshold 1 | threshold: with a threshold of 1, any single share can unseal the cluster; use a threshold of at least 2, or allow a single share explicitly
+    recipients | recipients: specify one recipient per share (5, not 1), or no recipients
+    recipient | recipients: unsupported age recipient; use a public key from `age-keygen`, which begins with `age1` (plugin, SSH and passphrase recipients are not supported)
     ttl | admin_ttl_s: must be 60 to 31536000, or 0 for 86400; got 1
-    never | admin_never_expires: only a node with development.enabled makes a credential that never expires; give admin_ttl_s instead
+    never | admin_never_expires: a credential that never expires requires a node with development.enabled; set admin_ttl_s instead
     "#);
 }

@@ -85,7 +85,7 @@ fn files_are_private_and_never_overwritten() {
     assert_eq!((mode(&dir), mode(&ca.key), mode(&ca.cert)), (0o700, 0o600, 0o600));
     let before = std::fs::read(&ca.key).unwrap();
     let error = init(&dir, "other").unwrap_err();
-    assert!(error.message.contains("never overwritten"), "{}", error.message);
+    assert!(error.message.contains("will not be overwritten"), "{}", error.message);
     assert_eq!(std::fs::read(&ca.key).unwrap(), before);
     issue(&dir, &node(1), 1).unwrap();
     std::fs::remove_file(dir.join("node-1.pem")).unwrap();

@@ -113,7 +113,7 @@ async fn an_operator_certificate_opens_no_page() {
     let mut node = node().await;
     node.nobody = TestCaller::operator(&node.cluster.nodes[0]);
     let browser = Browser::new(&node);
-    browser.get("/sign-in").await.lacks("Go on as");
+    browser.get("/sign-in").await.lacks("Continue as");
     assert_eq!(browser.submit("/sign-in", &[]).await.header("set-cookie"), "");
     browser.get("/cluster").await.is(303);
 }
@@ -145,10 +145,10 @@ async fn a_form_from_another_origin_or_session_changes_nothing() {
         post().header("origin", "https://example.org"),
         post().header("origin", "https://node1").header("sec-fetch-site", "same-site"),
     ] {
-        browser.send(request, &form).await.is(403).has("does not come from a page of this console");
+        browser.send(request, &form).await.is(403).has("was submitted from another site");
     }
     let other = Browser::signed_in(&node, &node.admin).await;
-    other.post("/keys/orders/disable", &form).await.is(403).has("made for another session");
+    other.post("/keys/orders/disable", &form).await.is(403).has("belongs to another session");
     assert_eq!(state(&node, "orders").await, KeyState::Enabled);
     browser.send(post().header("origin", "https://node1"), &form).await.is(303);
     assert_eq!(state(&node, "orders").await, KeyState::Disabled);
@@ -165,11 +165,11 @@ async fn every_page_renders_with_the_security_headers() {
     for (path, text) in [
         ("", "<h1>Overview</h1>"),
         ("/keys", &format!("{id}\">orders</a> <span class=\"by\">also sales</span>")),
-        ("/keys?search=none", "No key matches"),
-        ("/keys/new", "New key in the instance default"),
+        ("/keys?search=none", "No keys match"),
+        ("/keys/new", "New key in instance default"),
         ("/keys/orders", "<button>Rotate</button>"),
         ("/keys/orders/delete", "Type <code>orders</code> to confirm"),
-        ("/approvals", "Nothing waits for your approval"),
+        ("/approvals", "No requests need your approval"),
         ("/instances", "<a href=\"/console/keys?instance=default\">1</a>"),
         ("/instances/default", "Grace period"),
         ("/access", "value=\"instance:default\""),
@@ -181,7 +181,7 @@ async fn every_page_renders_with_the_security_headers() {
         assert!(page.header("content-security-policy").starts_with("default-src 'none'"));
         assert_eq!(page.header("cache-control"), "no-store");
     }
-    browser.get("/nothing").await.is(404).has("There is nothing here");
+    browser.get("/nothing").await.is(404).has("This page does not exist");
     let asset = Browser::new(&node).get("/assets/console.css").await.is(200);
     assert_eq!(asset.header("content-type"), "text/css; charset=utf-8");
 }
@@ -241,13 +241,13 @@ async fn a_guarded_action_waits_for_a_second_person() {
     let ann = Browser::signed_in(&node, &node.admin.colleague("ann", "Manager").await).await;
     let bob = Browser::signed_in(&node, &node.admin.colleague("bob", "Manager").await).await;
     node.admin.guard("DisableKey").await;
-    ann.get("/keys/orders").await.has("2 people must agree");
+    ann.get("/keys/orders").await.has("requires 2 approvals");
     let asked =
         ann.submit("/keys/orders/disable", &[("name", "orders"), ("reason", "leaked")]).await;
     let path = asked.header("location").strip_prefix("/console").unwrap();
     let path = path.strip_suffix("?said=waits").unwrap();
     assert_eq!(state(&node, "orders").await, KeyState::Enabled);
-    bob.get("/approvals").await.has(path).has("asked by ann").has("1 of 2 agree");
+    bob.get("/approvals").await.has(path).has("requested by ann").has("1 of 2 approvals");
     bob.complete(path, &[("do", "approve")]).await.has("leaked").has("<li>bob ");
     assert_eq!(state(&node, "orders").await, KeyState::Disabled);
 }
@@ -259,7 +259,7 @@ async fn a_reader_is_offered_and_permitted_no_change() {
     let browser = Browser::signed_in(&node, &node.admin.colleague("rita", "Reader").await).await;
     browser.get("").await.is(200).lacks("/console/access");
     browser.get("/keys/orders").await.is(200).lacks("/disable");
-    browser.get("/access").await.is(403).has("That did not work");
+    browser.get("/access").await.is(403).has("Request failed");
     browser.get("/audit/records.jsonl").await.is(403);
     browser.submit("/keys/orders/disable", &[("name", "orders")]).await.is(403);
     assert_eq!(state(&node, "orders").await, KeyState::Enabled);
@@ -270,6 +270,6 @@ async fn sealing_ends_the_session_and_replaces_the_sign_in_page() {
     let node = node().await;
     let browser = Browser::signed_in(&node, &node.admin).await;
     let page = browser.complete("/cluster/seal", &[("name", "test")]).await;
-    page.has("<h1>The cluster is sealed</h1>").has("until 3 custodians").lacks("name=\"token\"");
+    page.has("<h1>The cluster is sealed</h1>").has("requires 3 custodians").lacks("name=\"token\"");
     assert!(browser.get("/keys").await.is(303).header("location").starts_with("/console/sign-in"));
 }

@@ -441,7 +441,7 @@ fn a_copy_that_somebody_has_worked_on_is_told_from_a_whole_one() {
         (
             "edited",
             |at, names| edit(&at.join(&names[1]), |bytes| bytes[HEADER + 40] ^= 1),
-            "link does not match",
+            "does not match the hash chain",
         ),
         (
             "shortened",
@@ -451,7 +451,7 @@ fn a_copy_that_somebody_has_worked_on_is_told_from_a_whole_one() {
         (
             "reordered",
             |at, names| edit(&at.join(&names[1]), |bytes| bytes[HEADER..].rotate_left(RECORD)),
-            "link does not match",
+            "does not match the hash chain",
         ),
         (
             "cut off",

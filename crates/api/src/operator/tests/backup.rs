@@ -117,7 +117,7 @@ async fn a_backup_saved_by_hand_counts_on_every_node_for_26_hours() {
     let mut part = olga.read_backup(new()).await.unwrap();
     let mut offset = part.data.len() as u64;
     let text = missing(&olga).await.expect("only a part was fetched");
-    assert!(text.ends_with("none is scheduled, and none was saved by hand"), "{text}");
+    assert!(text.ends_with("no backups are scheduled, and no manual backup has been saved"), "{text}");
     while offset < part.length {
         part = olga.read_backup(v1::ReadBackupRequest { id: part.id, offset }).await.unwrap();
         offset += part.data.len() as u64;
@@ -127,7 +127,7 @@ async fn a_backup_saved_by_hand_counts_on_every_node_for_26_hours() {
     assert_eq!(missing(&elsewhere).await, None);
     cluster.clock.advance_ms(1);
     let text = missing(&elsewhere).await.unwrap();
-    assert!(text.ends_with("saved by hand 26 h ago"), "{text}");
+    assert!(text.ends_with("manual backup was saved 26 h ago"), "{text}");
 }
 
 #[tokio::test]
@@ -143,7 +143,7 @@ async fn a_schedule_counts_while_one_node_can_write() {
     assert_eq!(missing(&olga).await, None, "node 2 still writes");
     cluster.nodes[1].restart();
     let text = missing(&olga).await.expect("node 2 is sealed");
-    assert!(text.contains("no node can write the scheduled ones"), "{text}");
+    assert!(text.contains("no node can write the scheduled backups"), "{text}");
     cluster.nodes[0].restart();
     assert_eq!(missing(&olga).await, None, "no key changes in a sealed cluster");
 }

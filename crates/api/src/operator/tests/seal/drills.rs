@@ -89,5 +89,5 @@ async fn a_share_that_nobody_has_shown_for_half_a_year_is_an_alarm() {
     }
     cluster.clock.advance_ms(120_000);
     let text = alarm().await.unwrap();
-    assert_eq!(text, "nobody has shown share 5 for 180 days; it may be lost");
+    assert_eq!(text, "share 5 has not been verified for 180 days and may be lost");
 }

@@ -202,7 +202,7 @@ async fn an_unseal_comes_first_and_its_shares_serve_nothing_else() {
     admin.give(id, &shares[..2]).await.unwrap();
     cluster.nodes[2].restart();
     let first = cluster.submit(1, &shares[2]).await.unwrap();
-    assert!(first.have == 1 && first.restarted.contains("something else"), "{first:?}");
+    assert!(first.have == 1 && first.restarted.contains("a different purpose"), "{first:?}");
     assert_eq!(refused(admin.give(id, &shares[..1]).await), "TOO_EARLY");
     cluster.clock.advance_ms(CEREMONY_MS);
     let status = admin.status(v1::StatusRequest::default()).await.unwrap();
