@@ -436,22 +436,22 @@ fn a_copy_that_somebody_has_worked_on_is_told_from_a_whole_one() {
                 fs::rename(at.join(&names[2]), at.join(&names[1])).unwrap();
                 fs::rename(at.join("aside"), at.join(&names[2])).unwrap();
             },
-            "another segment",
+            "a different segment",
         ),
         (
             "edited",
             |at, names| edit(&at.join(&names[1]), |bytes| bytes[HEADER + 40] ^= 1),
-            "link does not match",
+            "does not match the hash chain",
         ),
         (
             "shortened",
             |at, names| edit(&at.join(&names[1]), |bytes| bytes.truncate(HEADER + RECORD)),
-            "does not go on where",
+            "does not continue from",
         ),
         (
             "reordered",
             |at, names| edit(&at.join(&names[1]), |bytes| bytes[HEADER..].rotate_left(RECORD)),
-            "link does not match",
+            "does not match the hash chain",
         ),
         (
             "cut off",
@@ -459,12 +459,12 @@ fn a_copy_that_somebody_has_worked_on_is_told_from_a_whole_one() {
                 let last = at.join(names.last().unwrap());
                 edit(&last, |bytes| bytes.truncate(bytes.len() - RECORD));
             },
-            "the end was cut off",
+            "the log is truncated",
         ),
         (
             "without its end",
             |at, names| fs::remove_file(at.join(names.last().unwrap())).unwrap(),
-            "the end was cut off",
+            "the log is truncated",
         ),
     ];
     for (what, tamper, expected) in cases {
