@@ -2,7 +2,9 @@
 //! tables for sixteen precisions, 26 MiB per process, although openraft uses only the coarsest. This version rounds
 //! values to powers of two and needs no tables.
 //!
-//! It implements only the API that openraft calls; see `docs/adr/0066-no-tables-for-statistics.md`.
+//! openraft has no feature that turns these statistics off, and Conclave does not read them. This crate implements only
+//! the API that openraft calls, so an update of openraft that needs more fails to compile. Remove the crate and its
+//! `[patch.crates-io]` entry once the original builds only the tables that are used.
 
 use std::fmt;
 use std::marker::PhantomData;
