@@ -1,7 +1,7 @@
-//! Writes the figures of a run into `docs/performance.md`:
+//! Writes the figures of a run into `docs/reference/performance.md`:
 //!
 //!     conclave-bench --dir DEVDIR --json bench.json
-//!     cargo run -p conclave-bench --example performance-page bench.json docs/performance.md
+//!     cargo run -p conclave-bench --example performance-page bench.json docs/reference/performance.md
 
 use std::error::Error;
 use std::fs;

@@ -1,4 +1,4 @@
-//! Generates the results section of `docs/performance.md` from a benchmark report.
+//! Generates the results section of `docs/reference/performance.md` from a benchmark report.
 
 use std::fmt::Write;
 
@@ -26,7 +26,7 @@ pub fn renewed(page: &str, report: &BenchReport) -> Result<String, String> {
         report.rounds.len()
     );
     rows(&mut text, report).map_err(|error| error.to_string())?;
-    Ok(format!("{before}{BEGIN}\n{text}{}{END}{after}", chart(report)))
+    Ok(format!("{before}{BEGIN}\n{text}\n{END}{after}"))
 }
 
 /// Formats a value with two decimals below 10, one below 100, and none above.
@@ -55,47 +55,24 @@ pub fn is_met(reported: &ReportRow) -> Option<bool> {
     Some(row.aim?.is_met(judged))
 }
 
+/// Writes the results table. It states measurements only: targets appear in the terminal report.
 fn rows(text: &mut String, report: &BenchReport) -> std::fmt::Result {
-    writeln!(text, "| row | value | unit | baseline | ratio | aim | CPU µs per call | idle % |")?;
-    writeln!(text, "|---|---:|---|---|---:|---|---:|---:|")?;
+    writeln!(text, "| Row | Value | Baseline | Ratio | CPU µs/call |")?;
+    writeln!(text, "|---|---:|---|---:|---:|")?;
     let some = |value: Option<f64>| value.map(figure).unwrap_or_default();
     for row in &report.rows {
-        let verdict = match is_met(row) {
-            Some(true) => " met",
-            Some(false) => " **missed**",
-            None => "",
-        };
         writeln!(
             text,
-            "| {} | {} | {} | {} | {} | {}{verdict} | {} | {} |",
+            "| {} | {} {} | {} | {} | {} |",
             row.name,
             figure(row.value),
             row.unit,
             row.baseline.as_deref().unwrap_or_default(),
             some(row.ratio),
-            aim(&row.name),
             some(row.cpu_us_per_call),
-            some(row.idle_percent),
         )?;
     }
     Ok(())
-}
-
-/// Renders a Mermaid bar chart of calls per second, for echo and the rows that use it as their baseline.
-fn chart(report: &BenchReport) -> String {
-    let bars: Vec<_> = report.rows.iter().filter(|row| row.unit == "1/s").collect();
-    let bars: Vec<_> = bars
-        .into_iter()
-        .filter(|row| row.name == "echo" || row.baseline.as_deref() == Some("echo"))
-        .collect();
-    let names: Vec<_> = bars.iter().map(|row| format!("\"{}\"", row.name)).collect();
-    let values: Vec<_> = bars.iter().map(|row| format!("{:.0}", row.value)).collect();
-    format!(
-        "\n```mermaid\nxychart-beta horizontal\n    title \"calls a second, 64 bytes, 64 in flight\"\n    \
-         x-axis [{}]\n    y-axis \"1/s\"\n    bar [{}]\n```\n\n",
-        names.join(", "),
-        values.join(", ")
-    )
 }
 
 fn grouped(value: u64) -> String {
@@ -149,16 +126,24 @@ mod tests {
         assert!(renewed.ends_with(&format!("{END}\n\nWhy.\n")) && !renewed.contains("old"));
         for line in [
             "Measured at commit 0123456789ab on a processor, 2 cores, 0 MiB, ; 5 rounds.",
-            "| echo | 54 321 | 1/s |  |  |  | 12.3 |  |",
-            "| encrypt_leader_64 | 40 000 | 1/s | echo | 0.74 | >= 0.7 met | 12.3 |  |",
-            "| encrypt_leader_64_cpu | 21.2 | us | echo | 1.70 | <= 1.5 **missed** | 12.3 |  |",
-            "    x-axis [\"echo\", \"encrypt_leader_64\"]",
-            "    bar [54321, 40000]",
+            "| Row | Value | Baseline | Ratio | CPU µs/call |",
+            "| echo | 54 321 1/s |  |  | 12.3 |",
+            "| encrypt_leader_64 | 40 000 1/s | echo | 0.74 | 12.3 |",
+            "| encrypt_leader_64_cpu | 21.2 us | echo | 1.70 | 12.3 |",
         ] {
             assert!(renewed.lines().any(|found| found == line), "{line}: {renewed}");
         }
+        assert!(renewed.contains(&format!(" |\n\n{END}")));
         assert_eq!(super::renewed(&renewed, &report()).unwrap(), renewed);
         assert!(super::renewed("# Performance", &report()).is_err());
+    }
+
+    #[test]
+    fn rows_are_judged_against_their_targets() {
+        let rows = report().rows;
+        let aims: Vec<_> = rows.iter().map(|row| aim(&row.name)).collect();
+        assert_eq!(aims, ["", ">= 0.7", "<= 1.5"]);
+        assert_eq!(rows.iter().map(is_met).collect::<Vec<_>>(), [None, Some(true), Some(false)]);
     }
 
     #[test]
