@@ -10,11 +10,11 @@ macro_rules! define {
             $($(#[$doc])* $variant,)*
             /// Client-side error: no node could be reached, and nothing was sent.
             Unreachable,
-            /// Client-side error: the deadline passed without a response.
+            /// Client-side error: the deadline passed without a response. A change may have taken effect.
             DeadlineExceeded,
             /// Client-side error: a local file could not be read or written.
             LocalFile,
-            /// Client-side error: the call was interrupted, for example by Ctrl-C.
+            /// Client-side error: the call was interrupted, for example by Ctrl-C. A change may have taken effect.
             Interrupted,
             /// A reason that this release of the SDK does not know.
             Other(Box<str>),

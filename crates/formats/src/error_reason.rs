@@ -9,9 +9,9 @@ macro_rules! reasons {
         $each! {
             /// The object does not exist, or the caller may not see it.
             NotFound = "NOT_FOUND",
-            /// The name is taken.
+            /// The name or ID is in use, or a conflicting ceremony is in progress.
             AlreadyExists = "ALREADY_EXISTS",
-            /// The key's state does not permit the action; `metadata` has `state` and `allowed`.
+            /// The key's state does not permit the action, or its instance is closing.
             KeyState = "KEY_STATE",
             /// The key version's state does not permit the action.
             VersionState = "VERSION_STATE",
@@ -21,11 +21,11 @@ macro_rules! reasons {
             VersionLimit = "VERSION_LIMIT",
             /// The key's primary version has reached its limit of encryptions.
             UsageLimit = "USAGE_LIMIT",
-            /// The key's policy does not allow the action yet, or a clock jump is waiting for confirmation.
+            /// The action must wait for a period in the key's policy, a ceremony step, or paused cluster time.
             TooEarly = "TOO_EARLY",
-            /// The restore window is over.
+            /// The window for restoring the key or reopening the instance has expired.
             WindowOver = "WINDOW_OVER",
-            /// The key has expired.
+            /// The destroyed key has expired and cannot be restored.
             Expired = "EXPIRED",
             /// A registered resource prevents the deletion, even with `force`.
             Retention = "RETENTION",
@@ -37,31 +37,31 @@ macro_rules! reasons {
             PolicyInvalid = "POLICY_INVALID",
             /// The principal has no role that permits the action.
             PermissionDenied = "PERMISSION_DENIED",
-            /// The same principal cannot approve a request twice.
+            /// A principal cannot change its own roles or groups, or approve a request twice.
             SamePrincipal = "SAME_PRINCIPAL",
             /// The request has no valid credential.
             Unauthenticated = "UNAUTHENTICATED",
-            /// The token has expired.
+            /// The token or client certificate has expired.
             TokenExpired = "TOKEN_EXPIRED",
             /// The node is sealed.
             Sealed = "SEALED",
-            /// The cluster has no root key yet.
+            /// The cluster has no root key yet, or no unseal has confirmed its shares.
             NotInitialized = "NOT_INITIALIZED",
             /// The cluster is already initialized, and a first unseal has confirmed its root key.
             AlreadyInitialized = "ALREADY_INITIALIZED",
             /// The node cannot reach a quorum of the cluster.
             NoQuorum = "NO_QUORUM",
-            /// The call may or may not have taken effect. Retry it with the same request id.
+            /// The call may or may not have taken effect. Retry it with the same request ID.
             OutcomeUnknown = "OUTCOME_UNKNOWN",
-            /// The request id was used with another body.
+            /// The request ID was already used for a different request.
             RequestIdReused = "REQUEST_ID_REUSED",
             /// The request is older than the cluster's idempotency records, so a duplicate could not be detected.
             RequestTooOld = "REQUEST_TOO_OLD",
-            /// The ciphertext failed authentication: it or its associated data was modified.
+            /// The ciphertext is malformed or modified, or the associated data does not match.
             CiphertextInvalid = "CIPHERTEXT_INVALID",
             /// The ciphertext was encrypted with a different key from the one in the request.
             CiphertextWrongKey = "CIPHERTEXT_WRONG_KEY",
-            /// A line of the share text is mistyped.
+            /// The share text is malformed or fails a checksum.
             ShareDamaged = "SHARE_DAMAGED",
             /// The share is well-formed but does not match this cluster's share commitments.
             ShareWrong = "SHARE_WRONG",
@@ -71,11 +71,11 @@ macro_rules! reasons {
             ShareOldEpoch = "SHARE_OLD_EPOCH",
             /// The share belongs to another keyspace.
             ShareOtherKeyspace = "SHARE_OTHER_KEYSPACE",
-            /// The ceremony has expired.
+            /// The ceremony has expired or was replaced.
             CeremonyExpired = "CEREMONY_EXPIRED",
             /// The request exceeds a size limit.
             TooLarge = "TOO_LARGE",
-            /// A field of the request is not acceptable.
+            /// A field of the request is invalid, or the request would exceed a limit on stored objects.
             InvalidArgument = "INVALID_ARGUMENT",
             /// The caller has exceeded a rate limit and should retry later.
             RateLimited = "RATE_LIMITED",
