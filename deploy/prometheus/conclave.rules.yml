@@ -53,7 +53,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} has the alarm {{ $labels.kind }}"
-          runbook: docs/operations.md#when-a-disk-hangs-or-is-full
+          runbook: docs/operations/troubleshooting.md#slow-or-full-disks
 
       - alert: ConclaveCertificateExpires
         expr: max by (cluster, node, kind) (conclave_alarm{kind=~"certificate_.+"}) == 1
@@ -61,7 +61,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} has the alarm {{ $labels.kind }}"
-          runbook: docs/operations/rotate-certificates.md#the-certificate-of-a-node
+          runbook: docs/operations/certificates.md#node-certificates
 
       - alert: ConclaveClockDiffers
         expr: max by (cluster, node) (conclave_alarm{kind="clock_differs"}) == 1
@@ -69,7 +69,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The clock of node {{ $labels.node }} of cluster {{ $labels.cluster }} differs from the other nodes' clocks"
-          runbook: docs/operations.md#clocks
+          runbook: docs/operations/troubleshooting.md#clocks
 
       # By cluster time. Each rotation is due for a moment before it runs.
       - alert: ConclaveRotationOverdue
@@ -97,5 +97,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} has the alarm {{ $labels.kind }}"
-          runbook: docs/operations.md#alarms
+          # An alarm of the whole cluster has node="0".
+          summary: >-
+            {{ if eq $labels.node "0" }}Cluster{{ else }}Node {{ $labels.node }} of cluster{{ end }}
+            {{ $labels.cluster }} has the alarm {{ $labels.kind }}
+          runbook: docs/operations/monitoring.md#alarms

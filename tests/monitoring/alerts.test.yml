@@ -3,7 +3,7 @@
 rule_files: [../../deploy/prometheus/conclave.rules.yml]
 
 tests:
-  - name: a full disk, a journal that cannot be written, and an alarm without an alert of its own
+  - name: a full disk, a journal that cannot be written, and alarms without an alert of their own
     interval: 1m
     input_series:
       - series: conclave_alarm{cluster="c", instance="one", kind="disk_full", node="2"}
@@ -16,6 +16,8 @@ tests:
         values: 0x9
       - series: conclave_alarm{cluster="c", instance="one", kind="time_held", node="0"}
         values: 1x9
+      - series: conclave_alarm{cluster="c", instance="one", kind="sink_stuck", node="3"}
+        values: 1x9
     alert_rule_test:
       - alertname: ConclaveDisk
         eval_time: 9m
@@ -23,7 +25,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, node: 2, kind: disk_full}
             exp_annotations:
               summary: "Node 2 of cluster c has the alarm disk_full"
-              runbook: docs/operations.md#when-a-disk-hangs-or-is-full
+              runbook: docs/operations/troubleshooting.md#slow-or-full-disks
       - alertname: ConclaveNotReady
         eval_time: 9m
         exp_alerts:
@@ -43,8 +45,12 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, node: 0, kind: time_held}
             exp_annotations:
-              summary: "Node 0 of cluster c has the alarm time_held"
-              runbook: docs/operations.md#alarms
+              summary: "Cluster c has the alarm time_held"
+              runbook: docs/operations/monitoring.md#alarms
+          - exp_labels: {severity: warning, cluster: c, node: 3, kind: sink_stuck}
+            exp_annotations:
+              summary: "Node 3 of cluster c has the alarm sink_stuck"
+              runbook: docs/operations/monitoring.md#alarms
 
   - name: a missing backup has an alert of its own
     interval: 1m

@@ -1,0 +1,30 @@
+# shellcheck shell=bash
+# Hidden steps of docs/operations/backup.md.
+
+# Saves a backup with a destroyed key and an enabled one, then disables the latter, which only the ledger records.
+change-after-backup() {
+    conclave key create drafts
+    conclave instance create shop --preset soft-delete
+    conclave --instance shop key create letters
+    conclave --instance shop key delete letters --yes
+    rm conclave-backup
+    conclave --token-file olga.token operator snapshot save --out conclave-backup
+    CONCLAVE_ADDR=kms-1.example.org:7400 conclave key disable drafts --yes
+    # A read makes node 1 apply the change, even if it is a follower.
+    CONCLAVE_ADDR=kms-1.example.org:7400 conclave key show drafts
+}
+
+lose-all-nodes() {
+    local node
+    for node in 1 2 3; do
+        kill-node $node
+        on kms-$node rm -r /var/lib/conclave/data
+    done
+}
+
+# Also checks that the restore has applied the ledger and is waiting for confirmation.
+unseal-restored() {
+    unseal
+    wait-prints Disabled conclave key show drafts
+    wait-prints restore_unconfirmed conclave status -o json
+}
