@@ -1,0 +1,10 @@
+# shellcheck shell=bash disable=SC2034 # The page uses the variables.
+
+share=conclave-dev/shares/share-1.txt
+
+# Sets `id`, signs as the second custodian and selects the third custodian's share.
+sign-another() {
+    id=$(conclave operator recover status -o json | jq -er '.seal.recoveries[0].id')
+    conclave operator recover prove --id "$id" --share-file conclave-dev/shares/share-3.txt
+    share=conclave-dev/shares/share-2.txt
+}

@@ -1,0 +1,3 @@
+# shellcheck shell=bash
+# shellcheck source=ceremonies-common.sh
+. "$(dirname "${BASH_SOURCE[0]}")/ceremonies-common.sh"
