@@ -34,7 +34,7 @@ enum HarnessCommand {
         /// The program under test; default: the environment variable CONCLAVE_BIN
         #[arg(long)]
         bin: Option<PathBuf>,
-        /// A debug build of the program, which has the known bugs
+        /// A debug build of the program, which has the mutants
         #[arg(long)]
         mutant_bin: Option<PathBuf>,
         /// The program of an earlier release, from which `upgrade` starts

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::common::{all_of, binary, contains_all, single_node};
 
-const GUIDE: &str = include_str!("../../docs/deployment.md");
+const GUIDE: &str = include_str!("../../docs/operations/install.md");
 const UNIT: &str = include_str!("../../deploy/systemd/conclave.service");
 /// The backup folder that the guide recommends: in the systemd unit's state directory, next to the data directory.
 const GUIDE_FOLDER: &str = "/var/lib/conclave/backups";
@@ -45,7 +45,7 @@ fn a_cluster_with_keys_alarms_until_the_guide_is_followed() -> Result<()> {
     let folder = cluster.dir().join("backups");
     let section = GUIDE.split("\n## ").find(|section| section.starts_with("7. Backups"));
     let section = section.ok_or_else(|| Failure::violation("the guide sets no backup up"))?;
-    for line in section.lines().filter_map(|line| line.strip_prefix("    conclave ")) {
+    for line in section.lines().filter_map(|line| line.strip_prefix("conclave ")) {
         let line = line.replace(GUIDE_FOLDER, &folder.to_string_lossy());
         admin.ok(&line.split_whitespace().collect::<Vec<_>>())?;
     }

@@ -10,7 +10,7 @@ use data_encoding::BASE64;
 use crate::common::binary;
 
 /// Wraps `key` with RSA-OAEP under the PEM public key in an import parameters file, as `openssl pkeyutl` would.
-fn wrap(params: &str, key: &[u8]) -> Result<Vec<u8>> {
+pub fn wrap(params: &str, key: &[u8]) -> Result<Vec<u8>> {
     let none = |_| Failure::violation("the parameters are no public key in PEM");
     let body = params.split("-----").nth(2).unwrap_or_default().replace('\n', "");
     let der = BASE64.decode(body.as_bytes()).map_err(|_| none(()))?;

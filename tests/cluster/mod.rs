@@ -18,7 +18,7 @@ mod front_ends;
 mod health;
 pub mod hierarchy;
 mod identity;
-mod imports;
+pub mod imports;
 mod lifecycle_scenarios;
 pub mod members;
 mod metrics;

@@ -206,8 +206,11 @@ fn what_was_revoked_or_protected_after_the_backup_still_is() -> Result<()> {
     let mut checks = CheckFailures::default();
     checks.check("a key made after the backup", || {
         let made_at = json(&admin, "operator snapshot inspect backup")?["backup"]["made_at"].take();
-        let sentence = format!("roles created after {} are not included", made_at.as_str().unwrap_or("?"));
-        ensure(said.contains(&sentence) && said.contains("according to the ledger: 1."), || said.clone())
+        let sentence =
+            format!("roles created after {} are not included", made_at.as_str().unwrap_or("?"));
+        ensure(said.contains(&sentence) && said.contains("according to the ledger: 1."), || {
+            said.clone()
+        })
     });
     checks.check("a version made after the backup", || {
         let rotated = json(&admin, "key rotate orders")?;

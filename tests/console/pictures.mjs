@@ -1,4 +1,4 @@
-// Makes the pictures of docs/console.md: CONCLAVE=… CONCLAVE_DEV=… PICTURES=docs/pictures node tests/console/pictures.mjs
+// Makes the pictures of docs/guide/console.md: CONCLAVE=… CONCLAVE_DEV=… PICTURES=docs/pictures node tests/console/pictures.mjs
 import { asks, cli, here, person, picture, press, signIn, start, stop, use, visitor } from "./world.mjs";
 
 cli("key", "create", "orders", "--description", "Orders of the web shop", "--rotate-every", "90d");

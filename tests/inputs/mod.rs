@@ -9,6 +9,7 @@ mod invalid_input_table;
 mod keys;
 mod lifecycle;
 mod peers;
+mod saved;
 mod server;
 pub mod shares;
 mod terminal;

@@ -1,4 +1,4 @@
-"""Compares what this checkout offers to programs with what each release offered. See docs/compatibility.md."""
+"""Compares what this checkout offers to programs with what each release offered. See docs/reference/compatibility.md."""
 
 
 class GuardError(Exception):

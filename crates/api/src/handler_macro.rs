@@ -20,8 +20,9 @@ macro_rules! handlers {
                         self.ctx.audit_early_refusal(request.extensions(), stringify!($rpc), error);
                     })?;
                     let answer = $holder::$method(self, &call, request.$take()).await;
-                    let answer = answer.inspect_err(|error| {
-                        self.ctx.audit_refusal(&call, stringify!($rpc), error);
+                    let answer = answer.map_err(|error| {
+                        self.ctx.audit_refusal(&call, stringify!($rpc), &error);
+                        self.ctx.with_advice_values(&call, error)
                     });
                     Ok(tonic::Response::new(answer?))
                 }

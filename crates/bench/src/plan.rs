@@ -69,7 +69,7 @@ pub struct ReportRowSpec {
     pub(crate) figure: RowMetric,
     /// Name of the baseline measurement, whose value for the same metric the row is compared with.
     pub baseline: Option<&'static str>,
-    /// The target stated in `docs/performance.md`. Applies to the ratio if the row has a baseline.
+    /// The target that the terminal report compares with. Applies to the ratio if the row has a baseline.
     pub aim: Option<PerformanceTarget>,
 }
 

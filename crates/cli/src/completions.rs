@@ -1,5 +1,6 @@
 //! `conclave completions`.
 
+use crate::io::choice;
 use clap::{Args, ValueEnum};
 use clap_complete::{Shell, generate};
 
@@ -9,7 +10,7 @@ use crate::io::output::CommandOutput;
 #[derive(Debug, Args)]
 pub struct CompletionsArgs {
     /// Shell to print the script for
-    #[arg(value_enum)]
+    #[arg(value_parser = choice::variant::<KnownShell>())]
     shell: KnownShell,
 }
 

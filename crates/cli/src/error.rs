@@ -26,7 +26,7 @@ impl CliError {
         Error::new(
             Reason::LocalFile,
             format!("{} cannot be {what}: {why}", path.display()),
-            "check the path, its permissions and the space left",
+            "check the path, its permissions and the free disk space",
         )
         .into()
     }
@@ -43,6 +43,13 @@ impl CliError {
         match self {
             Self::Usage(error) | Self::Call(error) => error,
         }
+    }
+
+    /// Replaces the suggested next step with one derived from the error.
+    pub(crate) fn with_next(mut self, next: impl FnOnce(&Error) -> String) -> Self {
+        let (Self::Usage(error) | Self::Call(error)) = &mut self;
+        error.next = next(error).into();
+        self
     }
 
     pub(crate) fn exit_code(&self) -> u8 {

@@ -1,15 +1,25 @@
 //! Translates the next-step advice in errors into command-line terms.
 //!
 //! Nodes and the SDK put API names in backticks: a call (`EnableKey`) or a setting (`timeout`). This module replaces
-//! each name with the equivalent command or option.
+//! each name with the equivalent command or option, and the placeholders in those with the values of the failed command.
+
+use clap::ArgMatches;
+use clap::parser::ValueSource;
+use conclave_client::{Error, Reason};
+use conclave_core::access::roles::Action;
+use conclave_formats::text::redact;
+
+/// The command groups that act within one instance.
+const INSTANCE_GROUPS: [&str; 7] =
+    ["key", "key-ring", "encrypt", "decrypt", "rewrap", "data-key", "instance"];
 
 /// API names, each with the equivalent command or option.
-const CLI_EQUIVALENTS: [(&str, &str); 45] = [
-    ("AcceptApprovers", "conclave policy accept SCOPE NAME"),
+const CLI_EQUIVALENTS: [(&str, &str); 47] = [
+    ("AcceptApprovers", "conclave policy accept SCOPE PRINCIPAL"),
     ("AcceptTime", "conclave operator accept-time"),
     ("AddCredential", "conclave principal credential add"),
     ("Approve", "conclave approval approve"),
-    ("BindRole", "conclave role bind ROLE --principal NAME --scope SCOPE"),
+    ("BindRole", "conclave role bind ROLE --principal PRINCIPAL --scope SCOPE"),
     ("CancelDeletion", "conclave key cancel-deletion KEY"),
     ("ChangeMember", "conclave operator members promote NODE"),
     ("ConfirmRestore", "conclave operator confirm-restore"),
@@ -28,10 +38,11 @@ const CLI_EQUIVALENTS: [(&str, &str); 45] = [
     ("ListSubscriptions", "conclave notify list"),
     ("ListUnacceptedApprovers", "conclave policy unaccepted SCOPE"),
     ("PurgeKey", "conclave key purge KEY"),
-    ("ReopenInstance", "conclave instance reopen NAME"),
+    ("ReopenInstance", "conclave instance reopen INSTANCE"),
     ("RestoreKey", "conclave key restore KEY"),
     ("RotateKey", "conclave key rotate KEY"),
-    ("ScheduleBackups", "conclave operator snapshot schedule --to DIR"),
+    ("ScheduleBackups", "conclave operator snapshot schedule --to /var/lib/conclave/backups"),
+    ("SetQuota", "conclave instance quota INSTANCE"),
     ("SetVersionEnabled", "conclave key version-enable KEY VERSION"),
     ("Status", "conclave status"),
     ("StopRecovery", "conclave operator recover stop"),
@@ -45,6 +56,7 @@ const CLI_EQUIVALENTS: [(&str, &str); 45] = [
     ("force", "--force"),
     ("instance", "--instance or CONCLAVE_INSTANCE"),
     ("into", "--into KEY"),
+    ("literal", "--literal"),
     ("request_id", "--request-id"),
     ("signature", "--sign-key FILE"),
     ("timeout", "--timeout"),
@@ -54,11 +66,64 @@ const CLI_EQUIVALENTS: [(&str, &str); 45] = [
 
 /// Replaces the API names in advice from a node or the SDK with the equivalent commands and options.
 pub fn with_cli_names(advice: &str) -> String {
+    translate(advice, &|_| None)
+}
+
+/// Like [`with_cli_names`], with the values that `error` and the command line have for placeholders such as `KEY`.
+pub(crate) fn filled_in(error: &Error, root: &ArgMatches) -> String {
+    let group = root.subcommand_name().unwrap_or_default();
+    let mut matches = root;
+    while let Some((_, inner)) = matches.subcommand() {
+        matches = inner;
+    }
+    let argument = |id: &str| {
+        let value = matches.try_get_raw(id).ok()??.next()?.to_str()?;
+        (!value.is_empty()).then(|| value.to_owned())
+    };
+    let fact = |name: &str| error.metadata.get(name).cloned();
+    let instance = || argument("name").filter(|_| group == "instance").or(argument("instance"));
+    // An alias in the suggested command would need the same --instance; an ID does not.
+    let has_flag = root.value_source("instance") == Some(ValueSource::CommandLine);
+    let alias = || argument("key").or(argument("into"));
+    let denied = fact("action").filter(|_| error.reason == Reason::PermissionDenied);
+    let role = || denied.as_ref()?.parse::<Action>().ok()?.permitted_by().next();
+    let value = |placeholder: &str| match placeholder {
+        "KEY" if has_flag => fact("key_id"),
+        "KEY" => alias().or(fact("key_id")),
+        "VERSION" => fact("version"),
+        "NODE" => argument("node"),
+        "INSTANCE" => instance(),
+        "PRINCIPAL" => fact("principal"),
+        "ROLE" => fact("role").or(role().map(|role| role.to_string())),
+        "SCOPE" => match role() {
+            None => argument("scope"),
+            Some(role) if role.is_cluster_only() || !INSTANCE_GROUPS.contains(&group) => {
+                Some("cluster".to_owned())
+            }
+            Some(_) => {
+                Some(format!("instance:{}", instance().unwrap_or_else(|| "default".to_owned())))
+            }
+        },
+        _ => None,
+    };
+    // The user may paste the result into a shell.
+    let is_word = |value: &String| {
+        value.chars().all(|c| c.is_ascii_alphanumeric() || "._@:-".contains(c))
+            && redact(value) == *value
+    };
+    translate(&error.next, &|placeholder| value(placeholder).filter(is_word))
+}
+
+fn translate(advice: &str, value: &dyn Fn(&str) -> Option<String>) -> String {
     let mut parts = advice.split('`');
     let mut text = parts.next().unwrap_or_default().to_owned();
     while let Some(name) = parts.next() {
         match CLI_EQUIVALENTS.iter().find(|(known, _)| *known == name) {
-            Some((_, words)) => text.push_str(words),
+            Some((_, words)) => {
+                let filled =
+                    words.split(' ').map(|word| value(word).unwrap_or_else(|| word.to_owned()));
+                text.push_str(&filled.collect::<Vec<_>>().join(" "));
+            }
             None => text.push_str(&format!("`{name}`")),
         }
         text.push_str(parts.next().unwrap_or_default());

@@ -5,9 +5,10 @@ use crate::exit;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput, change_json};
 use crate::io::value_formats::{text_json, time_json, time_or_empty};
-use crate::io::{output_file, table};
+use crate::io::{table, text_file};
 use conclave_client::v1;
 use conclave_client::v1::add_subscription_request::To;
+use conclave_formats::token::find_webhook_secret;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
@@ -86,8 +87,10 @@ fn request(
     let AddSubscriptionArgs { name, webhook, secret_file, email, events } = args;
     let to = match (webhook, secret_file, email) {
         (Some(url), Some(file), _) => {
-            let secret = output_file::read(&file)?;
-            let secret = String::from_utf8_lossy(&secret).trim().to_owned();
+            let next = "create a secret: echo whsec_$(openssl rand -base64 32)";
+            let secret = find_webhook_secret(&text_file::read(&file)?)
+                .map_err(|error| text_file::invalid(&file, error, next))?
+                .to_string();
             Some(To::Webhook(v1::Webhook { url, secret }))
         }
         (_, _, Some(address)) => Some(To::Email(address)),

@@ -1,8 +1,9 @@
 //! Global options shared by all commands. A flag takes precedence over its environment variable.
 
 use crate::error::CliError;
+use crate::io::choice;
 use crate::io::output::{self, OutputFormat};
-use crate::io::value_formats::parse_duration;
+use crate::io::value_formats::parse_timeout;
 use conclave_client::{Client, Error, Reason, RequestId};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -47,7 +48,7 @@ pub struct GlobalArgs {
         short,
         long,
         env = "CONCLAVE_OUTPUT",
-        value_enum,
+        value_parser = choice::variant::<OutputFormat>(),
         default_value = "table",
         hide_possible_values = true
     )]
@@ -62,7 +63,7 @@ pub struct GlobalArgs {
     pub reason: Option<String>,
 
     /// Timeout for each request, such as 30s, 15m or 1h30m
-    #[arg(long, env = "CONCLAVE_TIMEOUT", value_name = "DURATION", value_parser = parse_duration, default_value = "10s")]
+    #[arg(long, env = "CONCLAVE_TIMEOUT", value_name = "DURATION", value_parser = parse_timeout, default_value = "10s")]
     pub timeout: Duration,
 
     /// The client, once a verb has asked for it.

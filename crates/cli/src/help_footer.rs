@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use clap::{Arg, Command, CommandFactory, FromArgMatches};
+use clap::{Arg, Command};
 
 /// Example commands, ordered so that they succeed in sequence against `conclave dev` after sourcing `conclave-dev/env`.
 /// An end-to-end test runs them in this order.
@@ -96,16 +96,6 @@ Try it:
   conclave key create orders
 
 Each command has examples: conclave COMMAND --help";
-
-/// Parses the command line of the process.
-///
-/// # Errors
-/// Returns an error for an invalid command line, and also for `--help` and `--version`: see [`crate::usage_error`].
-pub fn parse<C: CommandFactory + FromArgMatches>() -> Result<C, clap::Error> {
-    let mut command = with_help(C::command());
-    let mut matches = command.try_get_matches_from_mut(std::env::args_os())?;
-    C::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
-}
 
 /// Adds examples to the help of every subcommand, and hides the global options from all but the top-level help.
 pub(crate) fn with_help(command: Command) -> Command {

@@ -8,6 +8,7 @@
 mod access;
 mod approvals;
 mod command;
+mod command_line;
 mod completions;
 mod error;
 pub mod error_advice;
@@ -33,8 +34,9 @@ mod status;
 
 pub use audit::record_json;
 pub use command::CliCommand;
+pub use command_line::parse;
 pub use globals::GlobalArgs;
-pub use help_footer::{EXAMPLES, parse};
+pub use help_footer::EXAMPLES;
 pub use io::output::OutputFormat;
 pub use io::value_formats::parse_duration;
 pub use run::{run, usage_error};

@@ -8,9 +8,12 @@ use crate::instances::{self, key_ring};
 use crate::io::output::{self, CliResult, CommandOutput, OutputFormat};
 use crate::offline::OfflineRunner;
 use crate::{
-    audit, bench, completions, crypto, events, exit, keys, migrate, operator, pki, status,
+    audit, bench, completions, crypto, error_advice, events, exit, keys, migrate, operator, pki,
+    status,
 };
 use conclave_client::{Error, Reason, RequestId};
+use conclave_formats::text::redact;
+use std::borrow::Cow;
 use std::pin::Pin;
 
 use clap::error::ErrorKind;
@@ -47,7 +50,7 @@ async fn run_verb(
     };
     let goes_on = matches!(&verb, CliCommand::Audit(verb) if verb.runs_until_interrupted());
     let outcome = tokio::select! {
-        outcome = dispatch(verb, &globals, command, offline) => outcome,
+        outcome = dispatch(verb, &globals, &command, offline) => outcome,
         () = interrupted(), if goes_on => Ok(CommandOutput::written()),
         () = interrupted() => Err(of_verb.unwrap_or_else(|| interruption(globals.sent(id))).into()),
     };
@@ -55,6 +58,10 @@ async fn run_verb(
         Err(failure) => approvals::waiting(failure.error(), &globals).await.ok_or(failure),
         done => done,
     };
+    let outcome = outcome.map_err(|failure| match command.try_get_matches() {
+        Ok(arguments) => failure.with_next(|error| error_advice::filled_in(error, &arguments)),
+        Err(_) => failure,
+    });
     finish(outcome, globals.output)
 }
 
@@ -62,13 +69,16 @@ async fn run_verb(
 /// `CONCLAVE_OUTPUT=json`) the error is printed as JSON.
 pub fn usage_error(error: &clap::Error) -> u8 {
     let wanted = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
-    let args = std::env::args().skip(1);
+    let args = std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned());
     if !wanted && wants_json(args, std::env::var("CONCLAVE_OUTPUT").ok().as_deref()) {
         let text = match error.kind() {
             ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => "no command given".to_owned(),
             _ => error.render().to_string(),
         };
         output::print_error(&usage_json_error(&text), OutputFormat::Json);
+    } else if let Cow::Owned(text) = redact(&error.render().to_string()) {
+        // clap quotes arguments, and one of them is a secret.
+        output::note_raw(&text);
     } else {
         // Ignore write errors: a closed stream has no reader to report them to.
         error.print().ok();
@@ -79,7 +89,7 @@ pub fn usage_error(error: &clap::Error) -> u8 {
 pub(crate) async fn dispatch(
     verb: CliCommand,
     globals: &GlobalArgs,
-    command: clap::Command,
+    command: &clap::Command,
     offline: OfflineRunner,
 ) -> CliResult {
     match verb {
@@ -100,7 +110,7 @@ pub(crate) async fn dispatch(
         CliCommand::Pki(verb) => pki::run(verb),
         CliCommand::Bench(args) => bench::run(args, globals).await,
         CliCommand::Migrate(verb) => migrate::run(verb, offline).await,
-        CliCommand::Completions(args) => Ok(completions::run(&args, command)),
+        CliCommand::Completions(args) => Ok(completions::run(&args, command.clone())),
     }
 }
 
@@ -161,11 +171,12 @@ fn usage_json_error(text: &str) -> Error {
 
 /// Whether JSON output was requested, determined from the raw arguments when clap could not parse them.
 fn wants_json(args: impl Iterator<Item = String>, variable: Option<&str>) -> bool {
-    let mut wanted = variable == Some("json");
+    let is_json = |value: &str| value.eq_ignore_ascii_case("json");
+    let mut wanted = variable.is_some_and(is_json);
     let mut value_follows = false;
     for arg in args.take_while(|arg| arg != "--") {
         if value_follows {
-            wanted = arg == "json";
+            wanted = is_json(&arg);
         }
         value_follows = arg == "-o" || arg == "--output";
         let attached = arg.strip_prefix("--output=").or_else(|| {
@@ -173,7 +184,7 @@ fn wants_json(args: impl Iterator<Item = String>, variable: Option<&str>) -> boo
             Some(short.strip_prefix('=').unwrap_or(short)).filter(|value| !value.is_empty())
         });
         if let Some(value) = attached {
-            wanted = value == "json";
+            wanted = is_json(value);
         }
     }
     wanted

@@ -1,5 +1,6 @@
 //! The one error type of the SDK.
 
+use conclave_formats::text::redact;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
@@ -38,13 +39,14 @@ pub struct Error {
 }
 
 impl Error {
-    /// Creates an error from a reason, a description and advice on what to do next.
+    /// Creates an error from a reason, a description and advice on what to do next. Recognisable secrets in the texts,
+    /// such as a token that was given in place of a path, are removed.
     pub fn new(reason: Reason, message: impl Into<String>, next: impl Into<Box<str>>) -> Self {
         let code = code_of(&reason);
         Error {
             reason,
-            message: message.into(),
-            next: next.into(),
+            message: redact(&message.into()).into_owned(),
+            next: redact(&next.into()).into(),
             code,
             metadata: BTreeMap::new(),
             request_id: None,

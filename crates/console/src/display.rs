@@ -1,8 +1,9 @@
 //! Formats times, durations, key states and API messages for display.
 
 use askama::filters::{Html, HtmlSafe};
+pub(crate) use conclave_formats::values::counted;
+use conclave_formats::values::time::UtcTime;
 use conclave_proto::v1::{Key, KeyState};
-use jiff::tz::TimeZone;
 use prost_types::Timestamp;
 use std::fmt;
 
@@ -12,17 +13,17 @@ const DAY: u64 = 24 * HOUR;
 
 /// A timestamp rendered in UTC. A script in the page converts it to the user's time zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct HtmlTime(jiff::Timestamp);
+pub(crate) struct HtmlTime(UtcTime);
 
 impl HtmlTime {
     pub(crate) fn ms(at_ms: u64) -> Option<HtmlTime> {
-        jiff::Timestamp::from_millisecond(at_ms.try_into().ok()?).ok().map(HtmlTime)
+        UtcTime::from_unix_ms(at_ms).map(HtmlTime)
     }
 
     /// Formats the time relative to `now_ms`, such as "in 3 days" or "2 hours ago".
     pub(crate) fn from(self, now_ms: u64) -> String {
         let now_s = i64::try_from(now_ms / 1_000).unwrap_or(i64::MAX);
-        let far_s = self.0.as_second().saturating_sub(now_s);
+        let far_s = self.0.unix().0.saturating_sub(now_s);
         let rough = rough(far_s.unsigned_abs());
         match far_s {
             60.. => format!("in {rough}"),
@@ -32,15 +33,14 @@ impl HtmlTime {
     }
 
     pub(crate) fn day(self) -> String {
-        self.0.to_zoned_datetime(TimeZone::UTC).strftime("%Y-%m-%d").to_string()
+        self.0.format("%Y-%m-%d")
     }
 }
 
 impl fmt::Display for HtmlTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let at = self.0.to_zoned_datetime(TimeZone::UTC);
-        let exact = at.strftime("%Y-%m-%dT%H:%M:%SZ");
-        write!(f, r#"<time datetime="{exact}">{} UTC</time>"#, at.strftime("%Y-%m-%d %H:%M"))
+        let exact = self.0.format("%Y-%m-%dT%H:%M:%SZ");
+        write!(f, r#"<time datetime="{exact}">{} UTC</time>"#, self.0.format("%Y-%m-%d %H:%M"))
     }
 }
 
@@ -48,12 +48,7 @@ impl fmt::Display for HtmlTime {
 impl HtmlSafe for HtmlTime {}
 
 pub(crate) fn time(at: Option<&Timestamp>) -> Option<HtmlTime> {
-    jiff::Timestamp::new(at?.seconds, at?.nanos).ok().map(HtmlTime)
-}
-
-/// Formats a count with a singular or plural unit: "1 key", "2 keys".
-pub(crate) fn counted(count: u64, unit: &str) -> String {
-    format!("{count} {unit}{}", if count == 1 { "" } else { "s" })
+    UtcTime::from_unix(at?.seconds, at?.nanos).map(HtmlTime)
 }
 
 /// A description from the API, rendered as HTML with its timestamps shown in the user's time zone.
@@ -73,9 +68,9 @@ impl fmt::Display for HtmlDescription {
                 f.write_str(" ")?;
             }
             let bare = word.trim_end_matches([',', '.', ';', ':']);
-            match bare.parse::<jiff::Timestamp>() {
-                Ok(instant) => write!(f, "{}{}", HtmlTime(instant), &word[bare.len()..])?,
-                Err(_) => {
+            match UtcTime::from_rfc3339(bare) {
+                Some(instant) => write!(f, "{}{}", HtmlTime(instant), &word[bare.len()..])?,
+                None => {
                     write!(f, "{}", askama::filters::escape(word, Html).map_err(|_| fmt::Error)?)?
                 }
             }

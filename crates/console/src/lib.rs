@@ -1,4 +1,4 @@
-//! The web console, served at `/console` and described in `docs/console.md`.
+//! The web console, served at `/console` and described in `docs/guide/console.md`.
 //!
 //! The console is a front end: each page makes in-process `conclave.v1` calls with the user's credentials, so the usual
 //! roles, limits, approvals and auditing apply. It stores no state: a session is a cluster token, which is valid on

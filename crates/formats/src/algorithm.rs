@@ -103,11 +103,6 @@ impl Algorithm {
         self.spec().name
     }
 
-    /// The algorithm with this name (exact, lower case), if there is one.
-    pub fn from_name(name: &str) -> Option<Algorithm> {
-        Algorithm::ALL.into_iter().find(|algorithm| algorithm.name() == name)
-    }
-
     /// Returns the length, in bytes, of the key material that Conclave generates.
     pub const fn key_len(self) -> usize {
         self.spec().generated_len
@@ -143,13 +138,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_names_lead_back_to_the_algorithm() {
+    fn numbers_lead_back_to_the_algorithm() {
         for algorithm in Algorithm::ALL {
             assert_eq!(Algorithm::from_number(algorithm.number()), Some(algorithm));
-            assert_eq!(Algorithm::from_name(algorithm.name()), Some(algorithm));
         }
         assert_eq!(Algorithm::from_number(0), None);
         assert_eq!(Algorithm::from_number(3), None);
-        assert_eq!(Algorithm::from_name("AES-256-GCM-SIV"), None);
     }
 }

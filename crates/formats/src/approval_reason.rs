@@ -12,7 +12,7 @@ pub const HEADER: &str = "x-conclave-reason";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ApprovalReasonError {
     /// The reason is longer than [`MAX_APPROVAL_REASON`] bytes.
-    #[error("a reason has at most {MAX_APPROVAL_REASON} bytes of UTF-8, and this one has {0}")]
+    #[error("the reason is {0} bytes long; a reason can have at most {MAX_APPROVAL_REASON} bytes")]
     TooLong(usize),
     /// The reason contains a line break or another character for which [`is_hidden`] is true.
     #[error(

@@ -13,9 +13,6 @@ pub enum Form {
     Stream,
 }
 
-/// The number of leading bytes to pass to [`Form::of`], or all of the data if it is shorter.
-pub const PREFIX_LEN: usize = 64;
-
 impl Form {
     /// Detects the format of data that begins with `start`, or returns `None` if it is not a Conclave format.
     /// Whitespace before the text form is ignored.

@@ -6,6 +6,7 @@ use crate::keys::imported;
 use crate::policies;
 use crate::request::{JsonObject, RestRequest};
 use crate::response::{self, ACTION};
+use conclave_formats::ciphertext::TEXT_PREFIX;
 use conclave_proto::{rpc, v1};
 use data_encoding::BASE64;
 use http::StatusCode;
@@ -23,7 +24,8 @@ pub(crate) async fn act(asked: &RestRequest, key: &str, action: &str) -> RestRes
             None => drop(asked.caller.change::<rpc::RotateKey>(request()).await?),
             material => {
                 let into = key.to_owned();
-                let request = v1::ImportKeyRequest { into, material, ..Default::default() };
+                let request =
+                    v1::ImportKeyRequest { into, material, literal: true, ..Default::default() };
                 asked.caller.change::<rpc::ImportKey>(request).await?;
             }
         },
@@ -115,7 +117,11 @@ fn given(asked: &RestRequest) -> Result<(Vec<u8>, Vec<u8>), RestError> {
         return Err(RestError::bad("NO_BODY_ERR", "a request body with a ciphertext is required"));
     }
     let body = asked.object()?;
-    let ciphertext = body.bytes("ciphertext")?;
+    let ciphertext = match body.text("ciphertext")? {
+        // The node also reads the command line's text form.
+        Some(text) if text.starts_with(TEXT_PREFIX) => Some(text.as_bytes().to_vec()),
+        _ => body.bytes("ciphertext")?,
+    };
     let ciphertext =
         ciphertext.ok_or_else(|| RestError::field("ciphertext", "a value is required"))?;
     Ok((ciphertext, associated_data(&body)?))

@@ -50,6 +50,8 @@ pub(crate) async fn create(asked: &RestRequest, overrides: bool) -> RestResult {
                 ring,
                 expires_at,
                 material: Some(material),
+                // Key Protect accepts any bytes.
+                literal: true,
                 ..Default::default()
             };
             asked.caller.change::<rpc::ImportKey>(request).await?

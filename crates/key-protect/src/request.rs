@@ -4,6 +4,7 @@ use crate::error::RestError;
 use conclave_core::ports::platform::Clock;
 use conclave_formats::approval_reason;
 use conclave_formats::limits::MAX_MESSAGE;
+use conclave_formats::text::{InputError, InputText, Syntax};
 use conclave_front::InProcessClient;
 use conclave_front::http_helpers::{fields, path_segments};
 use conclave_proto::{rpc, v1};
@@ -153,7 +154,11 @@ impl RestRequest {
             let message = format!("the body must have at most {MAX_JSON_VALUES} values");
             return Err(RestError::bad("BAD_BODY_ERR", &message));
         }
-        match serde_json::from_slice(&self.body) {
+        let parse = |json: &str| {
+            serde_json::from_str(json).map_err(|_| InputError::Missing { what: "JSON" })
+        };
+        let saved = || InputText::decode(&self.body).parse_structured(Syntax::Json, parse);
+        match serde_json::from_slice(&self.body).or_else(|_| saved()) {
             Ok(Value::Null) => Ok(JsonObject::default()),
             Ok(Value::Object(object)) => Ok(JsonObject(object)),
             // Do not pass on the parser's error: it could echo parts of the body.

@@ -4,6 +4,7 @@
 use crate::error::{RestError, RestResult};
 use crate::request::RestRequest;
 use crate::response;
+use conclave_formats::token::find_bearer;
 use conclave_proto::{rpc, v1};
 use data_encoding::BASE64URL_NOPAD;
 use http::header::AUTHORIZATION;
@@ -24,7 +25,7 @@ pub(crate) async fn login(asked: &RestRequest) -> RestResult {
     let mut form = form_urlencoded::parse(&asked.body);
     let token = form.find(|(name, _)| name == "apikey").map(|(_, token)| token.into_owned());
     let token = token.filter(|it| (1..=MAX_TOKEN_BYTES).contains(&it.len()));
-    let token = token.filter(|it| HeaderValue::from_str(it).is_ok()).ok_or_else(unknown)?;
+    let token = token.and_then(|it| find_bearer(&it.as_str().into()).ok()).ok_or_else(unknown)?;
     // Validate the token with a call that every principal is allowed to make.
     let request = v1::ListApprovalsRequest { limit: 1, ..Default::default() };
     let known = asked.caller.clone().with_token(&token).call::<rpc::ListApprovals>(request).await;
@@ -37,7 +38,7 @@ pub(crate) async fn login(asked: &RestRequest) -> RestResult {
         "sub": "conclave",
         "iat": now_s,
         "exp": now_s + JWT_LIFETIME_S,
-        CLAIM: token,
+        CLAIM: *token,
     });
     let part = |value: Value| BASE64URL_NOPAD.encode(value.to_string().as_bytes());
     // The JWT is unsigned because the embedded token authenticates, but clients expect three parts.

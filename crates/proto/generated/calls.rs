@@ -224,7 +224,7 @@ type Answer = crate::v1::ImpactAnswer;
 const PATH: &'static str = "/conclave.v1.Keys/GetImpact";
 const EFFECT: Effect = Effect::None;
 }
-/// Gives these calls to a macro, after what else it is given.
+/// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! keys_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
 create_key(CreateKeyRequest) -> KeyAnswer: CreateKey;
@@ -370,7 +370,7 @@ type Answer = crate::v1::DeletionFloorAnswer;
 const PATH: &'static str = "/conclave.v1.Instances/GetDeletionFloor";
 const EFFECT: Effect = Effect::None;
 }
-/// Gives these calls to a macro, after what else it is given.
+/// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! instances_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
 create_instance(CreateInstanceRequest) -> InstanceAnswer: CreateInstance;
@@ -459,7 +459,7 @@ type Answer = crate::v1::BatchDecryptAnswer;
 const PATH: &'static str = "/conclave.v1.Crypto/BatchDecrypt";
 const EFFECT: Effect = Effect::None;
 }
-/// Gives these calls to a macro, after what else it is given.
+/// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! crypto_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
 encrypt(EncryptRequest) -> EncryptAnswer: Encrypt;
@@ -687,7 +687,7 @@ type Answer = crate::v1::ReloadAnswer;
 const PATH: &'static str = "/conclave.v1.Operator/Reload";
 const EFFECT: Effect = Effect::None;
 }
-/// Gives these calls to a macro, after what else it is given.
+/// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! operator_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
 init(InitRequest) -> InitAnswer: Init;
@@ -922,7 +922,7 @@ type Answer = crate::v1::CheckRoleAnswer;
 const PATH: &'static str = "/conclave.v1.Access/CheckRole";
 const EFFECT: Effect = Effect::None;
 }
-/// Gives these calls to a macro, after what else it is given.
+/// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! access_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
 create_principal(CreatePrincipalRequest) -> PrincipalAnswer: CreatePrincipal;
@@ -1057,7 +1057,7 @@ type Answer = crate::v1::ApprovalAnswer;
 const PATH: &'static str = "/conclave.v1.Approvals/WithdrawApproval";
 const EFFECT: Effect = Effect::Change;
 }
-/// Gives these calls to a macro, after what else it is given.
+/// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! approvals_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
 list_approval_policies(ListApprovalPoliciesRequest) -> ListApprovalPoliciesAnswer: ListApprovalPolicies;
@@ -1091,7 +1091,7 @@ type Answer = crate::v1::ReadAuditAnswer;
 const PATH: &'static str = "/conclave.v1.Audit/ReadAudit";
 const EFFECT: Effect = Effect::None;
 }
-/// Gives these calls to a macro, after what else it is given.
+/// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! audit_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
 list_audit(ListAuditRequest) -> ListAuditAnswer: ListAudit;
@@ -1133,7 +1133,7 @@ type Answer = crate::v1::TestSubscriptionAnswer;
 const PATH: &'static str = "/conclave.v1.Events/TestSubscription";
 const EFFECT: Effect = Effect::Once;
 }
-/// Gives these calls to a macro, after what else it is given.
+/// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! events_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
 add_subscription(AddSubscriptionRequest) -> SubscriptionAnswer: AddSubscription;
@@ -1159,7 +1159,7 @@ type Answer = crate::v1::CountAnswer;
 const PATH: &'static str = "/conclave.v1.Bench/Count";
 const EFFECT: Effect = Effect::Once;
 }
-/// Gives these calls to a macro, after what else it is given.
+/// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! bench_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
 echo(EchoRequest) -> EchoAnswer: Echo;
@@ -1324,7 +1324,7 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 impl Change for crate::v1::UpdatePrincipalRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
-/// Gives these calls to a macro, after what else it is given.
+/// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! public_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
 create_key(CreateKeyRequest) -> KeyAnswer: CreateKey;

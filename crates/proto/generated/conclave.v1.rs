@@ -30,10 +30,10 @@ pub struct Key {
     /// Name of the principal that created the key.
     #[prost(string, tag = "12")]
     pub created_by: ::prost::alloc::string::String,
-    /// Ascending by version number.
+    /// Sorted by version number, ascending.
     #[prost(message, repeated, tag = "13")]
     pub versions: ::prost::alloc::vec::Vec<KeyVersion>,
-    /// Rises by one with every change of the key.
+    /// Increases by one with every change to the key.
     #[prost(uint64, tag = "14")]
     pub revision: u64,
     #[prost(message, optional, tag = "15")]
@@ -42,61 +42,62 @@ pub struct Key {
     pub rotation: ::core::option::Option<Rotation>,
     #[prost(message, optional, tag = "17")]
     pub deletion_policy: ::core::option::Option<DeletionPolicy>,
-    /// Present while a deletion is under way.
+    /// Set while a deletion is in progress.
     #[prost(message, optional, tag = "18")]
     pub deletion: ::core::option::Option<Deletion>,
-    /// In order of the resource.
+    /// Sorted by resource.
     #[prost(message, repeated, tag = "19")]
     pub registrations: ::prost::alloc::vec::Vec<Registration>,
-    /// Its deletion takes several principals, for good.
+    /// Whether deleting the key requires approval by several principals. Once set, this is permanent.
     #[prost(bool, tag = "20")]
     pub dual_auth: bool,
-    /// Whether ExportKey gives out its material.
+    /// Whether `ExportKey` can return the key material.
     #[prost(bool, tag = "21")]
     pub exportable: bool,
-    /// When it was last changed; absent: never.
+    /// When the key was last changed. Unset if it was never changed.
     #[prost(message, optional, tag = "22")]
     pub updated_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// Of the backups that the node which answers makes by itself: the newest one, if it has the key as it is now. Only
-    /// GetKey and ListKeys tell it.
+    /// The responding node's newest scheduled backup, if it includes the latest change to the key. Returned only by
+    /// `GetKey`, `ListKeys` and `ListUpcoming`.
     #[prost(message, optional, tag = "23")]
     pub backup: ::core::option::Option<Backup>,
-    /// Absent: never.
+    /// Unset if the key was never used.
     #[prost(message, optional, tag = "24")]
     pub last_used_at: ::core::option::Option<::prost_types::Timestamp>,
     #[prost(message, optional, tag = "25")]
     pub usage_limit: ::core::option::Option<UsageLimit>,
 }
-/// How often each version of a key may encrypt. Data keys and rewraps count; decryptions do not.
+/// Limits the number of encryptions per key version. Data key generation and rewraps count; decryptions do not.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UsageLimit {
-    /// 0: no limit.
+    /// 0 means no limit.
     #[prost(uint64, tag = "1")]
     pub uses: u64,
-    /// At the limit the key refuses to encrypt. Otherwise it gets a new version, if it can.
+    /// If true, the key refuses to encrypt at the limit. If false, the key is rotated at the limit, if possible.
     #[prost(bool, tag = "2")]
     pub refuses: bool,
 }
-/// A backup that a node has made by itself, see Operator.ScheduleBackups.
+/// A scheduled backup. See `Operator.ScheduleBackups`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Backup {
-    /// The node that has it.
+    /// ID of the node that holds the backup.
     #[prost(uint32, tag = "1")]
     pub node: u32,
-    /// Path on the host of the node.
+    /// Path on that node's host.
     #[prost(string, tag = "2")]
     pub file: ::prost::alloc::string::String,
-    /// The file has all that had happened by then.
+    /// The backup includes all changes up to this time.
     #[prost(message, optional, tag = "3")]
     pub until: ::core::option::Option<::prost_types::Timestamp>,
 }
+/// A key's rotation schedule.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Rotation {
     #[prost(uint64, tag = "1")]
     pub every_s: u64,
     #[prost(message, optional, tag = "2")]
     pub next_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// Off: the key has as many versions as it can have.
+    /// False if scheduled rotation has stopped because the key has the maximum number of versions.
     #[prost(bool, tag = "3")]
     pub on: bool,
 }
@@ -104,7 +105,7 @@ pub struct Rotation {
 pub struct Deletion {
     #[prost(message, optional, tag = "1")]
     pub requested_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// Name of the principal.
+    /// Name of the principal that requested the deletion.
     #[prost(string, tag = "2")]
     pub requested_by: ::prost::alloc::string::String,
     /// When the grace period ends.
@@ -120,10 +121,12 @@ pub struct Deletion {
     pub purge_at: ::core::option::Option<::prost_types::Timestamp>,
     #[prost(message, optional, tag = "8")]
     pub material_erases_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// After a restore: the key is neither erased nor purged until `ConfirmRestore`, so those times are unset.
+    /// True after the cluster was restored from a backup. The key is neither erased nor purged until `ConfirmRestore` is
+    /// called, so those times are unset.
     #[prost(bool, tag = "9")]
     pub held: bool,
 }
+/// A resource that a key protects.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Registration {
     #[prost(string, tag = "1")]
@@ -132,7 +135,7 @@ pub struct Registration {
     pub description: ::prost::alloc::string::String,
     #[prost(bool, tag = "3")]
     pub prevent_deletion: bool,
-    /// The primary version when it was registered.
+    /// The key's primary version at the time of registration.
     #[prost(uint32, tag = "4")]
     pub version: u32,
     #[prost(message, optional, tag = "5")]
@@ -140,46 +143,55 @@ pub struct Registration {
     #[prost(string, tag = "6")]
     pub registered_by: ::prost::alloc::string::String,
 }
+/// The lifecycle rules of a key. Durations are in seconds.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeletionPolicy {
     /// "layered", "scheduled", "soft-delete", or "custom".
     #[prost(string, tag = "1")]
     pub preset: ::prost::alloc::string::String,
-    /// Time in PendingDeletion.
+    /// The grace period: the time that a key spends in PendingDeletion.
     #[prost(uint64, tag = "2")]
     pub grace_s: u64,
-    /// The others count from destruction.
+    /// How long after destruction the key can be restored.
     #[prost(uint64, tag = "3")]
     pub restore_window_s: u64,
+    /// The minimum time after destruction before `PurgeKey` is allowed.
     #[prost(uint64, tag = "4")]
     pub purge_floor_s: u64,
+    /// The time from destruction to the automatic purge.
     #[prost(uint64, tag = "5")]
     pub auto_purge_s: u64,
-    /// Whether DeleteNow may skip the rest of the grace period.
+    /// Whether `DeleteNow` may skip the rest of the grace period.
     #[prost(bool, tag = "6")]
     pub delete_now: bool,
+    /// Whether scheduled rotation continues while the key is disabled.
     #[prost(bool, tag = "7")]
     pub rotate_while_disabled: bool,
+    /// Whether scheduled rotation continues while the key is pending deletion.
     #[prost(bool, tag = "8")]
     pub rotate_while_pending: bool,
     #[prost(enumeration = "RestoreTo", tag = "9")]
     pub restore_to: i32,
+    /// Whether an expired (Deactivated) key can be disabled.
     #[prost(bool, tag = "10")]
     pub disable_deactivated: bool,
+    /// The minimum time between disabling a key and enabling it again.
     #[prost(uint64, tag = "11")]
     pub enable_cooldown_s: u64,
+    /// The minimum time between destroying a key and restoring it.
     #[prost(uint64, tag = "12")]
     pub restore_cooldown_s: u64,
+    /// The minimum time between the last rotation and a manual rotation.
     #[prost(uint64, tag = "13")]
     pub rotate_cooldown_s: u64,
-    /// Whether the rotation schedule counts from the last rotation; otherwise from the due date.
+    /// If true, the rotation period counts from the last rotation. If false, it counts from the previous due time.
     #[prost(bool, tag = "14")]
     pub rotation_restarts: bool,
 }
-/// A change of a policy: what is absent stays.
+/// A partial update of a `DeletionPolicy`. Unset fields keep their values.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PolicyChange {
-    /// Start from this preset instead of the present policy; empty: do not.
+    /// If set, the changes apply to this preset instead of the current policy.
     #[prost(string, tag = "1")]
     pub preset: ::prost::alloc::string::String,
     #[prost(uint64, optional, tag = "2")]
@@ -213,29 +225,32 @@ pub struct PolicyChange {
 pub struct KeyVersion {
     #[prost(uint32, tag = "1")]
     pub version: u32,
-    /// The version's own switch.
+    /// Whether this version is enabled, regardless of the key's state.
     #[prost(bool, tag = "2")]
     pub enabled: bool,
-    /// Computed: the key is usable and the own switch is on.
+    /// True if the key is usable and this version is enabled.
     #[prost(bool, tag = "3")]
     pub usable: bool,
     #[prost(message, optional, tag = "4")]
     pub created_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// Whether the material is gone for good.
+    /// Whether the key material has been permanently erased.
     #[prost(bool, tag = "5")]
     pub erased: bool,
-    /// Encryptions that count against the usage limit: those that nodes have reserved, used or not.
+    /// Encryptions counted against the usage limit, including those that nodes have reserved but not used.
     #[prost(uint64, optional, tag = "6")]
     pub uses: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CreateKeyRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// Optional: 2 to 90 characters of A-Z a-z 0-9 _ -, not a UUID.
+    /// Optional. 2 to 90 characters from `A-Z a-z 0-9 _ -`. Must not be a UUID.
     #[prost(string, tag = "2")]
     pub alias: ::prost::alloc::string::String,
-    /// Optional; default "aes-256-gcm-siv". "secret": 32 random bytes that Conclave only keeps; always exportable.
+    /// Optional. Default: "aes-256-gcm-siv". "secret" creates 32 random bytes that Conclave stores but does not encrypt
+    /// with; a secret is always exportable.
     #[prost(string, tag = "3")]
     pub algorithm: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]
@@ -245,27 +260,30 @@ pub struct CreateKeyRequest {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// Optional; default "default".
+    /// Optional key ring. Default: "default".
     #[prost(string, tag = "6")]
     pub ring: ::prost::alloc::string::String,
-    /// Optional: from then on the key only decrypts.
+    /// Optional expiry time, after which the key can only decrypt.
     #[prost(message, optional, tag = "7")]
     pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// Optional: rotate by schedule after each such period, 1 to 730 days.
+    /// Optional rotation period in seconds, from 1 to 730 days.
     #[prost(uint64, tag = "8")]
     pub rotate_every_s: u64,
-    /// Whether ExportKey gives out its material; that never changes.
+    /// Whether `ExportKey` can return the key material. Cannot be changed later.
     #[prost(bool, tag = "9")]
     pub exportable: bool,
 }
-/// Like CreateKeyRequest, and the material. Imported keys have no rotation schedule.
+/// The fields of `CreateKeyRequest`, plus the key material. Imported keys have no rotation schedule.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImportKeyRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub alias: ::prost::alloc::string::String,
-    /// Optional; default "aes-256-gcm-siv", with 16, 24 or 32 bytes. "secret": 1 to 7500 bytes that Conclave only keeps.
+    /// Optional. Default: "aes-256-gcm-siv", which requires 16, 24 or 32 bytes. "secret" accepts 1 to 7500 bytes that
+    /// Conclave stores but does not encrypt with.
     #[prost(string, tag = "3")]
     pub algorithm: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]
@@ -281,9 +299,14 @@ pub struct ImportKeyRequest {
     pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
     #[prost(bool, tag = "8")]
     pub exportable: bool,
-    /// Instead of all these: the imported key, by id or alias, that gets the material as its newest version.
+    /// ID or alias of an imported key that receives the material as its newest version. Use instead of the fields that
+    /// describe a new key.
     #[prost(string, tag = "9")]
     pub into: ::prost::alloc::string::String,
+    /// Material for a cipher that looks like hex or base64 text is ambiguous, and is rejected. Set this field to use its
+    /// characters as the bytes of the key.
+    #[prost(bool, tag = "12")]
+    pub literal: bool,
     #[prost(oneof = "import_key_request::Material", tags = "10, 11")]
     pub material: ::core::option::Option<import_key_request::Material>,
 }
@@ -291,7 +314,8 @@ pub struct ImportKeyRequest {
 pub mod import_key_request {
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Material {
-        /// As it is: whoever reads the call has it. A repeat of the request is not compared by it.
+        /// Unwrapped key material, visible to anyone who can read the request. Ignored when a retry is compared with the
+        /// original request.
         #[prost(bytes, tag = "10")]
         Plain(::prost::alloc::vec::Vec<u8>),
         #[prost(message, tag = "11")]
@@ -300,34 +324,38 @@ pub mod import_key_request {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WrappedMaterial {
-    /// Id of the parameters; empty: the newest of the instance.
+    /// ID of the import parameters. Default: the instance's newest.
     #[prost(string, tag = "1")]
     pub params: ::prost::alloc::string::String,
     #[prost(enumeration = "ImportScheme", tag = "2")]
     pub scheme: i32,
     #[prost(bytes = "vec", tag = "3")]
     pub material: ::prost::alloc::vec::Vec<u8>,
-    /// Optional: the nonce of the parameters, encrypted with AES-GCM under the material that is to be imported: it shows
-    /// that the material is what it should be.
+    /// Optional. The nonce of the import parameters, encrypted with AES-GCM under the key material being imported. Lets
+    /// the node verify that it unwrapped the intended material.
     #[prost(bytes = "vec", tag = "4")]
     pub nonce: ::prost::alloc::vec::Vec<u8>,
-    /// The 12 bytes with which that was encrypted.
+    /// The 12-byte IV used to encrypt `nonce`.
     #[prost(bytes = "vec", tag = "5")]
     pub iv: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateImportParamsRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// How long they are good for: 60 seconds to 7 days; 0: one day.
+    /// Lifetime of the parameters in seconds, from 60 seconds to 7 days. Default: one day.
     #[prost(uint64, tag = "2")]
     pub valid_s: u64,
-    /// How often GetImportParams gives them, 1 to 500; 0: as often as it is asked.
+    /// How many times `GetImportParams` may return the parameters, 1 to 500. 0 means no limit.
     #[prost(uint32, tag = "3")]
     pub retrievals: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetImportParamsRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
 }
@@ -335,7 +363,7 @@ pub struct GetImportParamsRequest {
 pub struct ImportParamsAnswer {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// RSA-4096, as the DER of its SubjectPublicKeyInfo.
+    /// An RSA-4096 public key, as a DER-encoded SubjectPublicKeyInfo.
     #[prost(bytes = "vec", tag = "2")]
     pub public_key: ::prost::alloc::vec::Vec<u8>,
     #[prost(bytes = "vec", tag = "3")]
@@ -344,7 +372,7 @@ pub struct ImportParamsAnswer {
     pub created_at: ::core::option::Option<::prost_types::Timestamp>,
     #[prost(message, optional, tag = "5")]
     pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// 0: as often as it is asked.
+    /// How many times `GetImportParams` may return the parameters. 0 means no limit.
     #[prost(uint32, tag = "6")]
     pub retrievals: u32,
     #[prost(uint32, tag = "7")]
@@ -354,6 +382,8 @@ pub struct ImportParamsAnswer {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetVersionEnabledRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -365,16 +395,20 @@ pub struct SetVersionEnabledRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteKeyRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub key: ::prost::alloc::string::String,
-    /// Registered resources do not hold the deletion up; those that prevent it do.
+    /// Delete the key even if it has registrations. A registration with `prevent_deletion` still blocks the deletion.
     #[prost(bool, tag = "3")]
     pub force: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AliasRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -384,37 +418,44 @@ pub struct AliasRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetKeyPolicyRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub key: ::prost::alloc::string::String,
-    /// Absent: the schedule stays. 0: no schedule.
+    /// Rotation period in seconds. 0 removes the schedule. If unset, the schedule is unchanged.
     #[prost(uint64, optional, tag = "3")]
     pub rotate_every_s: ::core::option::Option<u64>,
-    /// Windows can be lengthened; nothing else of the policy changes.
+    /// Lengthens the key's deletion windows. No other part of its deletion policy can be changed.
     #[prost(message, optional, tag = "4")]
     pub windows: ::core::option::Option<PolicyChange>,
-    /// Absent: the limit stays.
+    /// If unset, the limit is unchanged.
     #[prost(message, optional, tag = "5")]
     pub usage_limit: ::core::option::Option<UsageLimit>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RegisterResourceRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub key: ::prost::alloc::string::String,
-    /// A URI, ARN, CRN or the like; 1 to 512 bytes.
+    /// A URI, ARN, CRN or similar identifier, 1 to 512 bytes.
     #[prost(string, tag = "3")]
     pub resource: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]
     pub description: ::prost::alloc::string::String,
-    /// While it stands nothing deletes the key, force neither; only who registered it lifts it.
+    /// Blocks deletion of the key, even with `force`. Only the principal that registered the resource can lift the
+    /// block.
     #[prost(bool, tag = "5")]
     pub prevent_deletion: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UnregisterResourceRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -426,24 +467,24 @@ pub struct UnregisterResourceRequest {
 pub struct HistoryEntry {
     #[prost(message, optional, tag = "1")]
     pub at: ::core::option::Option<::prost_types::Timestamp>,
-    /// Name of the principal; empty: the cluster itself.
+    /// Name of the principal. Empty if the cluster itself acted.
     #[prost(string, tag = "2")]
     pub principal: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub action: ::prost::alloc::string::String,
-    /// Empty: done; otherwise the reason of the refusal.
+    /// The reason code if the command was rejected. Empty if it succeeded.
     #[prost(string, tag = "4")]
     pub refused: ::prost::alloc::string::String,
     #[prost(enumeration = "KeyState", tag = "5")]
     pub from: i32,
     #[prost(enumeration = "KeyState", tag = "6")]
     pub to: i32,
-    /// The primary version after it.
+    /// The primary version after the command.
     #[prost(uint32, tag = "7")]
     pub version: u32,
     #[prost(string, tag = "8")]
     pub request_id: ::prost::alloc::string::String,
-    /// Names of those who have approved it.
+    /// Names of the principals that approved the command.
     #[prost(string, repeated, tag = "9")]
     pub approvals: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -456,25 +497,26 @@ pub struct HistoryAnswer {
     pub log_index: u64,
     #[prost(string, tag = "3")]
     pub key_id: ::prost::alloc::string::String,
-    /// The present aliases of the key.
+    /// The key's current aliases.
     #[prost(string, repeated, tag = "4")]
     pub aliases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UsageAnswer {
-    /// Absent: never.
+    /// Unset if the key was never used.
     #[prost(message, optional, tag = "1")]
     pub last_used_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// In order of their dates.
+    /// Sorted by date.
     #[prost(message, repeated, tag = "2")]
     pub days: ::prost::alloc::vec::Vec<DayUsage>,
-    /// Data keys that the key has given out in the last 24 hours. They work until whoever holds them forgets them.
+    /// The number of data keys issued in the last 24 hours. Disabling or deleting the key does not affect plaintext data
+    /// keys that clients already hold.
     #[prost(uint64, tag = "3")]
     pub data_keys: u64,
     #[prost(uint64, tag = "4")]
     pub log_index: u64,
 }
-/// What one principal did with one version of a key on one day.
+/// How often one principal performed one operation with one key version on one day.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DayUsage {
     /// In UTC, such as "2026-12-24".
@@ -485,16 +527,16 @@ pub struct DayUsage {
     pub operation: ::prost::alloc::string::String,
     #[prost(uint32, tag = "3")]
     pub version: u32,
-    /// Name of the principal; empty: others, of whom there were too many.
+    /// Name of the principal. Empty for the combined count of principals that were too many to list individually.
     #[prost(string, tag = "4")]
     pub principal: ::prost::alloc::string::String,
     #[prost(uint64, tag = "5")]
     pub count: u64,
 }
-/// What one principal did with a key in the last 30 days.
+/// How often one principal performed one operation with a key in the last 30 days.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RecentUse {
-    /// Name of the principal; empty: others, of whom there were too many.
+    /// Name of the principal. Empty for the combined count of principals that were too many to list individually.
     #[prost(string, tag = "1")]
     pub principal: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -510,25 +552,29 @@ pub struct ImpactAnswer {
     pub key_id: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "2")]
     pub registrations: ::prost::alloc::vec::Vec<Registration>,
-    /// "retention", "registrations", "state": what stands in the way of a deletion now.
+    /// What currently blocks deletion: any of "state", "retention" (a registration with `prevent_deletion`) and
+    /// "registrations".
     #[prost(string, repeated, tag = "3")]
     pub blocked_by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// As deletion was requested, or if it were requested now; the present moment: at once.
+    /// The destruction time of the requested deletion or, if there is none, of a deletion requested now. In the second
+    /// case, this field and `purge_at` are unset if the step would happen immediately.
     #[prost(message, optional, tag = "4")]
     pub destroys_at: ::core::option::Option<::prost_types::Timestamp>,
     #[prost(message, optional, tag = "5")]
     pub purge_at: ::core::option::Option<::prost_types::Timestamp>,
     #[prost(uint64, tag = "6")]
     pub log_index: u64,
-    /// The newest use first.
+    /// Most recent use first.
     #[prost(message, repeated, tag = "7")]
     pub recent: ::prost::alloc::vec::Vec<RecentUse>,
-    /// See UsageAnswer.
+    /// See `UsageAnswer.data_keys`.
     #[prost(uint64, tag = "8")]
     pub data_keys: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -536,14 +582,16 @@ pub struct KeyRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpdateKeyRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub key: ::prost::alloc::string::String,
-    /// Absent: left as it is.
+    /// If unset, the description is unchanged.
     #[prost(string, optional, tag = "3")]
     pub description: ::core::option::Option<::prost::alloc::string::String>,
-    /// Labels to set; the other labels stay.
+    /// Labels to set. Other labels are unchanged.
     #[prost(btree_map = "string, string", tag = "4")]
     pub set_labels: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -552,7 +600,7 @@ pub struct UpdateKeyRequest {
     /// Names of labels to remove.
     #[prost(string, repeated, tag = "5")]
     pub remove_labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Move to this key ring; empty: stay.
+    /// If set, moves the key to this key ring.
     #[prost(string, tag = "6")]
     pub ring: ::prost::alloc::string::String,
 }
@@ -563,25 +611,25 @@ pub struct GetKeyRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListKeysRequest {
-    /// Only keys in one of these states; empty: all but Destroyed.
+    /// Return only keys in these states. Default: all states except Destroyed.
     #[prost(enumeration = "KeyState", repeated, tag = "1")]
     pub states: ::prost::alloc::vec::Vec<i32>,
-    /// At most this many keys, 1 to 1000; 0: 100.
+    /// Page size, 1 to 1000. Default: 100.
     #[prost(uint32, tag = "2")]
     pub limit: u32,
-    /// `next_cursor` of the page before; empty: from the start.
+    /// The `next_cursor` of the previous page. Empty for the first page.
     #[prost(string, tag = "3")]
     pub cursor: ::prost::alloc::string::String,
-    /// Only keys in this key ring; empty: in all of the instance.
+    /// Return only keys in this key ring. Default: all key rings of the instance.
     #[prost(string, tag = "4")]
     pub ring: ::prost::alloc::string::String,
-    /// Only the key with this id, and keys with an alias that contains this text.
+    /// Return only the key with this ID and keys with an alias that contains this string.
     #[prost(string, tag = "5")]
     pub search: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListUpcomingRequest {
-    /// At most this many keys, 1 to 1000; 0: 100.
+    /// Maximum number of keys, 1 to 1000. Default: 100.
     #[prost(uint32, tag = "1")]
     pub limit: u32,
 }
@@ -596,7 +644,7 @@ pub struct ListUpcomingAnswer {
 pub struct ListKeysAnswer {
     #[prost(message, repeated, tag = "1")]
     pub keys: ::prost::alloc::vec::Vec<Key>,
-    /// Empty: this was the last page.
+    /// Empty on the last page.
     #[prost(string, tag = "2")]
     pub next_cursor: ::prost::alloc::string::String,
     #[prost(uint64, tag = "3")]
@@ -604,16 +652,16 @@ pub struct ListKeysAnswer {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct KeyAnswer {
-    /// Absent: the key was purged.
+    /// Unset if the key was purged.
     #[prost(message, optional, tag = "1")]
     pub key: ::core::option::Option<Key>,
-    /// Index of the entry that made the change, or of the state that was read.
+    /// Log index of the change, or of the state that was read.
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
-    /// True: the answer of an earlier request with this request id.
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "3")]
     pub replayed: bool,
-    /// The key that was asked about, also when it is gone.
+    /// ID of the key. Set even if the key was purged.
     #[prost(string, tag = "4")]
     pub key_id: ::prost::alloc::string::String,
 }
@@ -623,7 +671,7 @@ pub enum KeyState {
     Unspecified = 0,
     Enabled = 1,
     Disabled = 2,
-    /// Past its expiry date: decrypts only.
+    /// The key has expired and can only decrypt.
     Deactivated = 3,
     PendingDeletion = 4,
     Destroyed = 5,
@@ -685,11 +733,12 @@ impl KeyOrigin {
         }
     }
 }
+/// The state to which a restored key returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum RestoreTo {
     Unspecified = 0,
-    /// The state that deletion was asked from.
+    /// The state that the key had when its deletion was requested.
     Prior = 1,
     Enabled = 2,
 }
@@ -718,11 +767,12 @@ impl RestoreTo {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum ImportScheme {
-    /// Refused.
+    /// Not valid in requests.
     Unspecified = 0,
     /// RSA-OAEP with SHA-256.
     RsaOaepSha256 = 1,
-    /// AES key wrap with padding (RFC 5649) under an AES-256 key; in front of it that key, with RSA-OAEP and SHA-256.
+    /// An AES-256 key encrypted with RSA-OAEP and SHA-256, followed by the key material wrapped under that key with AES
+    /// key wrap with padding (RFC 5649).
     AesKwp = 2,
 }
 impl ImportScheme {
@@ -758,13 +808,16 @@ pub mod keys_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Creates keys and moves them along their lifecycle. Every mutation takes a request id (UUID): a
-    /// repeat with the same id and body gets the first answer, the same id with another body is refused.
-    /// Credential, role and seal of the node come first: a repeat that is refused because of them, or as too
-    /// old, learns nothing of what became of the first one.
-    /// `key` is a key id (UUID) or an alias. Aliases and key rings are looked up in the instance that the
-    /// metadata `x-conclave-instance` names (id or name; absent: `default`); there keys are created and listed,
-    /// too. If it is there, a key id of another instance is unknown.
+    /// Creates keys and manages their lifecycle.
+    ///
+    /// Every mutation accepts an optional `request_id` (a UUID) as an idempotency key. A retry with the same ID and body
+    /// returns the original response; the same ID with a different body is rejected. A request without an ID runs once,
+    /// but cannot be retried safely. The credential, the role and the node's seal are checked first: if a retry fails one
+    /// of these checks or is rejected as too old, the error does not tell whether the original request took effect.
+    ///
+    /// A `key` field is a key ID (UUID) or an alias. The metadata `x-conclave-instance` (ID or name; default: `default`)
+    /// selects the instance in which aliases and key rings are resolved and keys are created and listed. If that metadata
+    /// is set, the ID of a key in another instance is not found.
     #[derive(Debug, Clone)]
     pub struct KeysClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -845,6 +898,7 @@ pub mod keys_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
+        /// Creates a key with generated key material.
         pub async fn create_key(
             &mut self,
             request: impl tonic::IntoRequest<super::CreateKeyRequest>,
@@ -866,7 +920,7 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "CreateKey"));
             self.inner.unary(req, path, codec).await
         }
-        /// Creates a key with material from outside, or a new version of such a key.
+        /// Creates a key from external key material, or adds a version to an imported key.
         pub async fn import_key(
             &mut self,
             request: impl tonic::IntoRequest<super::ImportKeyRequest>,
@@ -888,7 +942,8 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "ImportKey"));
             self.inner.unary(req, path, codec).await
         }
-        /// Makes a public key under which material is wrapped that is to be imported. Of an instance the newest ten are good.
+        /// Creates import parameters: a public key for wrapping the key material to import. Only the ten newest parameter
+        /// sets of an instance are valid.
         pub async fn create_import_params(
             &mut self,
             request: impl tonic::IntoRequest<super::CreateImportParamsRequest>,
@@ -913,7 +968,7 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "CreateImportParams"));
             self.inner.unary(req, path, codec).await
         }
-        /// The newest parameters for imports into an instance.
+        /// Returns the instance's newest import parameters.
         pub async fn get_import_params(
             &mut self,
             request: impl tonic::IntoRequest<super::GetImportParamsRequest>,
@@ -938,6 +993,7 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "GetImportParams"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns a key's metadata, without key material.
         pub async fn get_key(
             &mut self,
             request: impl tonic::IntoRequest<super::GetKeyRequest>,
@@ -956,6 +1012,7 @@ pub mod keys_client {
             req.extensions_mut().insert(GrpcMethod::new("conclave.v1.Keys", "GetKey"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the keys of an instance.
         pub async fn list_keys(
             &mut self,
             request: impl tonic::IntoRequest<super::ListKeysRequest>,
@@ -976,8 +1033,8 @@ pub mod keys_client {
             req.extensions_mut().insert(GrpcMethod::new("conclave.v1.Keys", "ListKeys"));
             self.inner.unary(req, path, codec).await
         }
-        /// Keys of all instances that time will change next, the earliest first: they are destroyed, purged or rotated, or expire.
-        /// Only the next 5000 such changes are looked at, whoever may see them.
+        /// Lists the keys of all instances that are next to be destroyed, purged or rotated, or to expire, earliest first.
+        /// Only the cluster's next 5000 scheduled changes are examined, including those that the caller may not see.
         pub async fn list_upcoming(
             &mut self,
             request: impl tonic::IntoRequest<super::ListUpcomingRequest>,
@@ -1002,7 +1059,7 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "ListUpcoming"));
             self.inner.unary(req, path, codec).await
         }
-        /// Makes a new primary version; older versions still decrypt.
+        /// Creates a new primary version. Older versions can still decrypt.
         pub async fn rotate_key(
             &mut self,
             request: impl tonic::IntoRequest<super::KeyRequest>,
@@ -1024,6 +1081,7 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "RotateKey"));
             self.inner.unary(req, path, codec).await
         }
+        /// Enables a disabled key.
         pub async fn enable_key(
             &mut self,
             request: impl tonic::IntoRequest<super::KeyRequest>,
@@ -1045,7 +1103,7 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "EnableKey"));
             self.inner.unary(req, path, codec).await
         }
-        /// When this has returned, no node serves the key any more.
+        /// Disables a key. After this call returns, no node uses the key.
         pub async fn disable_key(
             &mut self,
             request: impl tonic::IntoRequest<super::KeyRequest>,
@@ -1067,6 +1125,7 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "DisableKey"));
             self.inner.unary(req, path, codec).await
         }
+        /// Changes a key's description, labels or key ring.
         pub async fn update_key(
             &mut self,
             request: impl tonic::IntoRequest<super::UpdateKeyRequest>,
@@ -1088,7 +1147,7 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "UpdateKey"));
             self.inner.unary(req, path, codec).await
         }
-        /// Switches one version on or off. It is usable if the key is, too.
+        /// Enables or disables one key version. An enabled version is usable only if its key is usable.
         pub async fn set_version_enabled(
             &mut self,
             request: impl tonic::IntoRequest<super::SetVersionEnabledRequest>,
@@ -1110,8 +1169,8 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "SetVersionEnabled"));
             self.inner.unary(req, path, codec).await
         }
-        /// Requests deletion. What follows, and when, is in `deletion` of the answer; a policy without any delay
-        /// purges the key at once.
+        /// Requests deletion of a key. The returned key's `deletion` field has the schedule. If the deletion policy has no
+        /// delays, the key is purged immediately.
         pub async fn delete_key(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteKeyRequest>,
@@ -1133,6 +1192,7 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "DeleteKey"));
             self.inner.unary(req, path, codec).await
         }
+        /// Cancels a deletion during its grace period.
         pub async fn cancel_deletion(
             &mut self,
             request: impl tonic::IntoRequest<super::KeyRequest>,
@@ -1154,7 +1214,7 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "CancelDeletion"));
             self.inner.unary(req, path, codec).await
         }
-        /// Skips the rest of the grace period.
+        /// Skips the rest of the grace period and destroys the key.
         pub async fn delete_now(
             &mut self,
             request: impl tonic::IntoRequest<super::KeyRequest>,
@@ -1176,6 +1236,7 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "DeleteNow"));
             self.inner.unary(req, path, codec).await
         }
+        /// Restores a destroyed key during its restore window.
         pub async fn restore_key(
             &mut self,
             request: impl tonic::IntoRequest<super::KeyRequest>,
@@ -1197,7 +1258,7 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "RestoreKey"));
             self.inner.unary(req, path, codec).await
         }
-        /// Removes everything of a destroyed key but a tombstone. Role KeyPurge only.
+        /// Permanently removes a destroyed key, leaving only a tombstone. Requires the KeyPurge role.
         pub async fn purge_key(
             &mut self,
             request: impl tonic::IntoRequest<super::KeyRequest>,
@@ -1259,7 +1320,7 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "RemoveAlias"));
             self.inner.unary(req, path, codec).await
         }
-        /// Changes the rotation schedule, or lengthens the windows of the key.
+        /// Changes a key's rotation schedule or usage limit, or lengthens its deletion windows.
         pub async fn set_key_policy(
             &mut self,
             request: impl tonic::IntoRequest<super::SetKeyPolicyRequest>,
@@ -1281,7 +1342,7 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "SetKeyPolicy"));
             self.inner.unary(req, path, codec).await
         }
-        /// Registers a resource that the key protects, or changes a registration.
+        /// Registers a resource that the key protects, or updates a registration.
         pub async fn register_resource(
             &mut self,
             request: impl tonic::IntoRequest<super::RegisterResourceRequest>,
@@ -1324,7 +1385,7 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "UnregisterResource"));
             self.inner.unary(req, path, codec).await
         }
-        /// What happened to the key, refused commands included; the newest 1000.
+        /// Returns the newest 1000 entries of a key's history, including rejected commands.
         pub async fn get_history(
             &mut self,
             request: impl tonic::IntoRequest<super::GetKeyRequest>,
@@ -1346,7 +1407,7 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "GetHistory"));
             self.inner.unary(req, path, codec).await
         }
-        /// How often the key was used in the last 90 days. Uses of the last seconds may be missing.
+        /// Returns a key's usage counts for the last 90 days. Uses in the last few seconds may be missing.
         pub async fn get_usage(
             &mut self,
             request: impl tonic::IntoRequest<super::GetKeyRequest>,
@@ -1367,7 +1428,7 @@ pub mod keys_client {
             req.extensions_mut().insert(GrpcMethod::new("conclave.v1.Keys", "GetUsage"));
             self.inner.unary(req, path, codec).await
         }
-        /// What a deletion would meet, and when it would lead where.
+        /// Reports what depends on a key, what blocks its deletion, and when a deletion would take effect.
         pub async fn get_impact(
             &mut self,
             request: impl tonic::IntoRequest<super::GetKeyRequest>,
@@ -1404,16 +1465,18 @@ pub mod keys_server {
     /// Generated trait containing gRPC methods that should be implemented for use with KeysServer.
     #[async_trait]
     pub trait Keys: std::marker::Send + std::marker::Sync + 'static {
+        /// Creates a key with generated key material.
         async fn create_key(
             &self,
             request: tonic::Request<super::CreateKeyRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
-        /// Creates a key with material from outside, or a new version of such a key.
+        /// Creates a key from external key material, or adds a version to an imported key.
         async fn import_key(
             &self,
             request: tonic::Request<super::ImportKeyRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
-        /// Makes a public key under which material is wrapped that is to be imported. Of an instance the newest ten are good.
+        /// Creates import parameters: a public key for wrapping the key material to import. Only the ten newest parameter
+        /// sets of an instance are valid.
         async fn create_import_params(
             &self,
             request: tonic::Request<super::CreateImportParamsRequest>,
@@ -1421,7 +1484,7 @@ pub mod keys_server {
             tonic::Response<super::ImportParamsAnswer>,
             tonic::Status,
         >;
-        /// The newest parameters for imports into an instance.
+        /// Returns the instance's newest import parameters.
         async fn get_import_params(
             &self,
             request: tonic::Request<super::GetImportParamsRequest>,
@@ -1429,16 +1492,18 @@ pub mod keys_server {
             tonic::Response<super::ImportParamsAnswer>,
             tonic::Status,
         >;
+        /// Returns a key's metadata, without key material.
         async fn get_key(
             &self,
             request: tonic::Request<super::GetKeyRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
+        /// Lists the keys of an instance.
         async fn list_keys(
             &self,
             request: tonic::Request<super::ListKeysRequest>,
         ) -> std::result::Result<tonic::Response<super::ListKeysAnswer>, tonic::Status>;
-        /// Keys of all instances that time will change next, the earliest first: they are destroyed, purged or rotated, or expire.
-        /// Only the next 5000 such changes are looked at, whoever may see them.
+        /// Lists the keys of all instances that are next to be destroyed, purged or rotated, or to expire, earliest first.
+        /// Only the cluster's next 5000 scheduled changes are examined, including those that the caller may not see.
         async fn list_upcoming(
             &self,
             request: tonic::Request<super::ListUpcomingRequest>,
@@ -1446,49 +1511,53 @@ pub mod keys_server {
             tonic::Response<super::ListUpcomingAnswer>,
             tonic::Status,
         >;
-        /// Makes a new primary version; older versions still decrypt.
+        /// Creates a new primary version. Older versions can still decrypt.
         async fn rotate_key(
             &self,
             request: tonic::Request<super::KeyRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
+        /// Enables a disabled key.
         async fn enable_key(
             &self,
             request: tonic::Request<super::KeyRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
-        /// When this has returned, no node serves the key any more.
+        /// Disables a key. After this call returns, no node uses the key.
         async fn disable_key(
             &self,
             request: tonic::Request<super::KeyRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
+        /// Changes a key's description, labels or key ring.
         async fn update_key(
             &self,
             request: tonic::Request<super::UpdateKeyRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
-        /// Switches one version on or off. It is usable if the key is, too.
+        /// Enables or disables one key version. An enabled version is usable only if its key is usable.
         async fn set_version_enabled(
             &self,
             request: tonic::Request<super::SetVersionEnabledRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
-        /// Requests deletion. What follows, and when, is in `deletion` of the answer; a policy without any delay
-        /// purges the key at once.
+        /// Requests deletion of a key. The returned key's `deletion` field has the schedule. If the deletion policy has no
+        /// delays, the key is purged immediately.
         async fn delete_key(
             &self,
             request: tonic::Request<super::DeleteKeyRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
+        /// Cancels a deletion during its grace period.
         async fn cancel_deletion(
             &self,
             request: tonic::Request<super::KeyRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
-        /// Skips the rest of the grace period.
+        /// Skips the rest of the grace period and destroys the key.
         async fn delete_now(
             &self,
             request: tonic::Request<super::KeyRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
+        /// Restores a destroyed key during its restore window.
         async fn restore_key(
             &self,
             request: tonic::Request<super::KeyRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
-        /// Removes everything of a destroyed key but a tombstone. Role KeyPurge only.
+        /// Permanently removes a destroyed key, leaving only a tombstone. Requires the KeyPurge role.
         async fn purge_key(
             &self,
             request: tonic::Request<super::KeyRequest>,
@@ -1501,12 +1570,12 @@ pub mod keys_server {
             &self,
             request: tonic::Request<super::AliasRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
-        /// Changes the rotation schedule, or lengthens the windows of the key.
+        /// Changes a key's rotation schedule or usage limit, or lengthens its deletion windows.
         async fn set_key_policy(
             &self,
             request: tonic::Request<super::SetKeyPolicyRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
-        /// Registers a resource that the key protects, or changes a registration.
+        /// Registers a resource that the key protects, or updates a registration.
         async fn register_resource(
             &self,
             request: tonic::Request<super::RegisterResourceRequest>,
@@ -1515,29 +1584,32 @@ pub mod keys_server {
             &self,
             request: tonic::Request<super::UnregisterResourceRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
-        /// What happened to the key, refused commands included; the newest 1000.
+        /// Returns the newest 1000 entries of a key's history, including rejected commands.
         async fn get_history(
             &self,
             request: tonic::Request<super::GetKeyRequest>,
         ) -> std::result::Result<tonic::Response<super::HistoryAnswer>, tonic::Status>;
-        /// How often the key was used in the last 90 days. Uses of the last seconds may be missing.
+        /// Returns a key's usage counts for the last 90 days. Uses in the last few seconds may be missing.
         async fn get_usage(
             &self,
             request: tonic::Request<super::GetKeyRequest>,
         ) -> std::result::Result<tonic::Response<super::UsageAnswer>, tonic::Status>;
-        /// What a deletion would meet, and when it would lead where.
+        /// Reports what depends on a key, what blocks its deletion, and when a deletion would take effect.
         async fn get_impact(
             &self,
             request: tonic::Request<super::GetKeyRequest>,
         ) -> std::result::Result<tonic::Response<super::ImpactAnswer>, tonic::Status>;
     }
-    /// Creates keys and moves them along their lifecycle. Every mutation takes a request id (UUID): a
-    /// repeat with the same id and body gets the first answer, the same id with another body is refused.
-    /// Credential, role and seal of the node come first: a repeat that is refused because of them, or as too
-    /// old, learns nothing of what became of the first one.
-    /// `key` is a key id (UUID) or an alias. Aliases and key rings are looked up in the instance that the
-    /// metadata `x-conclave-instance` names (id or name; absent: `default`); there keys are created and listed,
-    /// too. If it is there, a key id of another instance is unknown.
+    /// Creates keys and manages their lifecycle.
+    ///
+    /// Every mutation accepts an optional `request_id` (a UUID) as an idempotency key. A retry with the same ID and body
+    /// returns the original response; the same ID with a different body is rejected. A request without an ID runs once,
+    /// but cannot be retried safely. The credential, the role and the node's seal are checked first: if a retry fails one
+    /// of these checks or is rejected as too old, the error does not tell whether the original request took effect.
+    ///
+    /// A `key` field is a key ID (UUID) or an alias. The metadata `x-conclave-instance` (ID or name; default: `default`)
+    /// selects the instance in which aliases and key rings are resolved and keys are created and listed. If that metadata
+    /// is set, the ID of a key in another instance is not found.
     #[derive(Debug)]
     pub struct KeysServer<T> {
         inner: Arc<T>,
@@ -2747,44 +2819,45 @@ pub struct Instance {
     pub name: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "3")]
     pub deletion_policy: ::core::option::Option<DeletionPolicy>,
-    /// Keys and their versions in each state: what such services bill by. Every state is there, unless the
-    /// caller may not know.
+    /// The number of keys and key versions in each state, for example for billing. Includes every state, unless the
+    /// caller may not see the counts.
     #[prost(message, repeated, tag = "4")]
     pub counts: ::prost::alloc::vec::Vec<StateCount>,
     #[prost(message, optional, tag = "5")]
     pub created_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// Name of the principal.
+    /// Name of the principal that created the instance.
     #[prost(string, tag = "6")]
     pub created_by: ::prost::alloc::string::String,
-    /// Absent: it is open.
+    /// Unset if the instance is open.
     #[prost(message, optional, tag = "7")]
     pub closing: ::core::option::Option<Closing>,
-    /// Absent: none.
+    /// Unset if no quota is set.
     #[prost(message, optional, tag = "8")]
     pub quota: ::core::option::Option<Quota>,
 }
-/// What an instance may take of the cluster. 0: the default, which is 2 000 000 keys and any number of calls.
+/// Resource limits of an instance.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Quota {
-    /// A key counts until it is purged.
+    /// Maximum number of keys. A key counts until it is purged. 0 means the default of 2,000,000.
     #[prost(uint64, tag = "1")]
     pub keys: u64,
-    /// Calls a second about the instance and its keys that a node answers.
+    /// Maximum number of requests per second that each node serves for the instance and its keys. 0 means no limit.
     #[prost(uint32, tag = "2")]
     pub calls_per_second: u32,
 }
-/// An instance that was closed.
+/// Details of a closed instance.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Closing {
     #[prost(message, optional, tag = "1")]
     pub closed_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// Name of the principal.
+    /// Name of the principal that closed the instance.
     #[prost(string, tag = "2")]
     pub closed_by: ::prost::alloc::string::String,
-    /// Until when it can be reopened.
+    /// The deadline for reopening the instance.
     #[prost(message, optional, tag = "3")]
     pub ends_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// After a restore: it can be reopened past `ends_at`, and is not purged until `ConfirmRestore` has set a new end.
+    /// True after the cluster was restored from a backup. The instance can be reopened after `ends_at`, and is not
+    /// purged before `ConfirmRestore` sets a new deadline.
     #[prost(bool, tag = "4")]
     pub held: bool,
 }
@@ -2799,17 +2872,21 @@ pub struct StateCount {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateInstanceRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// 2 to 63 characters of a-z 0-9 -, not a UUID.
+    /// 2 to 63 characters from `a-z 0-9 -`. Must not be a UUID.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
-    /// A change of the preset `layered`.
+    /// The deletion policy, as changes to the `layered` preset.
     #[prost(message, optional, tag = "3")]
     pub policy: ::core::option::Option<PolicyChange>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InstanceRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -2822,26 +2899,28 @@ pub struct GetInstanceRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListInstancesRequest {
-    /// The size of a page, 1 to 1000; 0: the whole list at once. The order holds only within a page.
+    /// Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page.
     #[prost(uint32, tag = "1")]
     pub limit: u32,
-    /// `next_cursor` of the previous page; absent: the first page.
+    /// The `next_cursor` of the previous page. Unset for the first page.
     #[prost(uint64, optional, tag = "2")]
     pub cursor: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListInstancesAnswer {
-    /// Ascending by name.
+    /// Sorted by name.
     #[prost(message, repeated, tag = "1")]
     pub instances: ::prost::alloc::vec::Vec<Instance>,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
-    /// Absent: this is the last page.
+    /// Unset on the last page.
     #[prost(uint64, optional, tag = "3")]
     pub next_cursor: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetInstancePolicyRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -2851,13 +2930,16 @@ pub struct SetInstancePolicyRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetQuotaRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub instance: ::prost::alloc::string::String,
-    /// What is absent stays.
+    /// See `Quota.keys`. If unset, the limit is unchanged.
     #[prost(uint64, optional, tag = "3")]
     pub keys: ::core::option::Option<u64>,
+    /// See `Quota.calls_per_second`. If unset, the limit is unchanged.
     #[prost(uint32, optional, tag = "4")]
     pub calls_per_second: ::core::option::Option<u32>,
 }
@@ -2867,16 +2949,18 @@ pub struct InstanceAnswer {
     pub instance: ::core::option::Option<Instance>,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "3")]
     pub replayed: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeletedAnswer {
-    /// Id of what was deleted.
+    /// ID of the deleted instance or key ring.
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "3")]
     pub replayed: bool,
 }
@@ -2888,7 +2972,7 @@ pub struct KeyRing {
     pub name: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub instance: ::prost::alloc::string::String,
-    /// How many keys lie in it, destroyed ones included.
+    /// The number of keys in the key ring, including destroyed keys.
     #[prost(uint64, tag = "4")]
     pub keys: u64,
     #[prost(message, optional, tag = "5")]
@@ -2898,17 +2982,21 @@ pub struct KeyRing {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyRingRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// 2 to 63 characters of a-z 0-9 -, not a UUID.
+    /// 2 to 63 characters from `a-z 0-9 -`. Must not be a UUID.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteKeyRingRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// Name or id.
+    /// Name or ID.
     #[prost(string, tag = "2")]
     pub ring: ::prost::alloc::string::String,
     #[prost(bool, tag = "3")]
@@ -2920,31 +3008,34 @@ pub struct KeyRingAnswer {
     pub ring: ::core::option::Option<KeyRing>,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "3")]
     pub replayed: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListKeyRingsRequest {
-    /// The size of a page, 1 to 1000; 0: the whole list at once. The order holds only within a page.
+    /// Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page.
     #[prost(uint32, tag = "1")]
     pub limit: u32,
-    /// `next_cursor` of the previous page; absent: the first page.
+    /// The `next_cursor` of the previous page. Unset for the first page.
     #[prost(uint64, optional, tag = "2")]
     pub cursor: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListKeyRingsAnswer {
-    /// Ascending by name.
+    /// Sorted by name.
     #[prost(message, repeated, tag = "1")]
     pub rings: ::prost::alloc::vec::Vec<KeyRing>,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
-    /// Absent: this is the last page.
+    /// Unset on the last page.
     #[prost(uint64, optional, tag = "3")]
     pub next_cursor: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetDeletionFloorRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
@@ -2958,6 +3049,7 @@ pub struct DeletionFloorAnswer {
     pub floor_s: u64,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "3")]
     pub replayed: bool,
 }
@@ -2972,8 +3064,10 @@ pub mod instances_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// `instance` is an id (UUID) or a name. Key rings are looked up in the instance that the metadata
-    /// `x-conclave-instance` names (id or name; absent: `default`).
+    /// Manages instances (tenants) and their key rings.
+    ///
+    /// An `instance` field is an ID (UUID) or a name. The metadata `x-conclave-instance` (ID or name; default: `default`)
+    /// selects the instance in which key rings are resolved.
     #[derive(Debug, Clone)]
     pub struct InstancesClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -3096,8 +3190,8 @@ pub mod instances_client {
                 .insert(GrpcMethod::new("conclave.v1.Instances", "GetInstance"));
             self.inner.unary(req, path, codec).await
         }
-        /// Those in which the caller has a role that reads. Of one that the caller sees only in part (a key ring,
-        /// a key) there are id and name, and nothing else.
+        /// Lists the instances in which the caller has a role that permits reading. If that role covers only a key ring or a
+        /// key, only the instance's ID and name are returned.
         pub async fn list_instances(
             &mut self,
             request: impl tonic::IntoRequest<super::ListInstancesRequest>,
@@ -3122,7 +3216,7 @@ pub mod instances_client {
                 .insert(GrpcMethod::new("conclave.v1.Instances", "ListInstances"));
             self.inner.unary(req, path, codec).await
         }
-        /// Changes what new keys copy; keys that are there keep theirs.
+        /// Changes the deletion policy that new keys copy. Existing keys keep their policies.
         pub async fn set_instance_policy(
             &mut self,
             request: impl tonic::IntoRequest<super::SetInstancePolicyRequest>,
@@ -3144,7 +3238,7 @@ pub mod instances_client {
                 .insert(GrpcMethod::new("conclave.v1.Instances", "SetInstancePolicy"));
             self.inner.unary(req, path, codec).await
         }
-        /// What an instance may take of the cluster. For those who make instances.
+        /// Sets an instance's quota. Requires permission to create instances.
         pub async fn set_quota(
             &mut self,
             request: impl tonic::IntoRequest<super::SetQuotaRequest>,
@@ -3166,8 +3260,8 @@ pub mod instances_client {
                 .insert(GrpcMethod::new("conclave.v1.Instances", "SetQuota"));
             self.inner.unary(req, path, codec).await
         }
-        /// Every key in it must be purged. With the role KeyPurge it is enough that all are destroyed and past
-        /// their purge floor.
+        /// Deletes an instance. All its keys must be purged first. If the caller has the KeyPurge role, it is enough that
+        /// all keys are destroyed and past their purge floor.
         pub async fn delete_instance(
             &mut self,
             request: impl tonic::IntoRequest<super::InstanceRequest>,
@@ -3189,7 +3283,8 @@ pub mod instances_client {
                 .insert(GrpcMethod::new("conclave.v1.Instances", "DeleteInstance"));
             self.inner.unary(req, path, codec).await
         }
-        /// Two must agree. No key in it can be used from then on; once it can no longer be reopened, all are purged.
+        /// Closes an instance, which makes all its keys unusable. Requires approval by two principals. The keys will be
+        /// purged when the period for reopening the instance expires.
         pub async fn close_instance(
             &mut self,
             request: impl tonic::IntoRequest<super::InstanceRequest>,
@@ -3211,6 +3306,7 @@ pub mod instances_client {
                 .insert(GrpcMethod::new("conclave.v1.Instances", "CloseInstance"));
             self.inner.unary(req, path, codec).await
         }
+        /// Reopens a closed instance.
         pub async fn reopen_instance(
             &mut self,
             request: impl tonic::IntoRequest<super::InstanceRequest>,
@@ -3277,7 +3373,8 @@ pub mod instances_client {
                 .insert(GrpcMethod::new("conclave.v1.Instances", "ListKeyRings"));
             self.inner.unary(req, path, codec).await
         }
-        /// No live key may be in it; with force, destroyed ones move to `default`.
+        /// Deletes a key ring. Fails if the key ring has keys that are not destroyed. With `force`, destroyed keys move to
+        /// the key ring `default`.
         pub async fn delete_key_ring(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteKeyRingRequest>,
@@ -3299,8 +3396,8 @@ pub mod instances_client {
                 .insert(GrpcMethod::new("conclave.v1.Instances", "DeleteKeyRing"));
             self.inner.unary(req, path, codec).await
         }
-        /// The least time from a request to delete a key until its material is out of reach (grace and restore
-        /// window together), for every policy that is set from now on.
+        /// Sets the deletion floor: the minimum time from a deletion request until the key material is unrecoverable (grace
+        /// period plus restore window). Applies only to policies that are set afterwards.
         pub async fn set_deletion_floor(
             &mut self,
             request: impl tonic::IntoRequest<super::SetDeletionFloorRequest>,
@@ -3372,8 +3469,8 @@ pub mod instances_server {
             &self,
             request: tonic::Request<super::GetInstanceRequest>,
         ) -> std::result::Result<tonic::Response<super::InstanceAnswer>, tonic::Status>;
-        /// Those in which the caller has a role that reads. Of one that the caller sees only in part (a key ring,
-        /// a key) there are id and name, and nothing else.
+        /// Lists the instances in which the caller has a role that permits reading. If that role covers only a key ring or a
+        /// key, only the instance's ID and name are returned.
         async fn list_instances(
             &self,
             request: tonic::Request<super::ListInstancesRequest>,
@@ -3381,27 +3478,29 @@ pub mod instances_server {
             tonic::Response<super::ListInstancesAnswer>,
             tonic::Status,
         >;
-        /// Changes what new keys copy; keys that are there keep theirs.
+        /// Changes the deletion policy that new keys copy. Existing keys keep their policies.
         async fn set_instance_policy(
             &self,
             request: tonic::Request<super::SetInstancePolicyRequest>,
         ) -> std::result::Result<tonic::Response<super::InstanceAnswer>, tonic::Status>;
-        /// What an instance may take of the cluster. For those who make instances.
+        /// Sets an instance's quota. Requires permission to create instances.
         async fn set_quota(
             &self,
             request: tonic::Request<super::SetQuotaRequest>,
         ) -> std::result::Result<tonic::Response<super::InstanceAnswer>, tonic::Status>;
-        /// Every key in it must be purged. With the role KeyPurge it is enough that all are destroyed and past
-        /// their purge floor.
+        /// Deletes an instance. All its keys must be purged first. If the caller has the KeyPurge role, it is enough that
+        /// all keys are destroyed and past their purge floor.
         async fn delete_instance(
             &self,
             request: tonic::Request<super::InstanceRequest>,
         ) -> std::result::Result<tonic::Response<super::DeletedAnswer>, tonic::Status>;
-        /// Two must agree. No key in it can be used from then on; once it can no longer be reopened, all are purged.
+        /// Closes an instance, which makes all its keys unusable. Requires approval by two principals. The keys will be
+        /// purged when the period for reopening the instance expires.
         async fn close_instance(
             &self,
             request: tonic::Request<super::InstanceRequest>,
         ) -> std::result::Result<tonic::Response<super::InstanceAnswer>, tonic::Status>;
+        /// Reopens a closed instance.
         async fn reopen_instance(
             &self,
             request: tonic::Request<super::InstanceRequest>,
@@ -3417,13 +3516,14 @@ pub mod instances_server {
             tonic::Response<super::ListKeyRingsAnswer>,
             tonic::Status,
         >;
-        /// No live key may be in it; with force, destroyed ones move to `default`.
+        /// Deletes a key ring. Fails if the key ring has keys that are not destroyed. With `force`, destroyed keys move to
+        /// the key ring `default`.
         async fn delete_key_ring(
             &self,
             request: tonic::Request<super::DeleteKeyRingRequest>,
         ) -> std::result::Result<tonic::Response<super::DeletedAnswer>, tonic::Status>;
-        /// The least time from a request to delete a key until its material is out of reach (grace and restore
-        /// window together), for every policy that is set from now on.
+        /// Sets the deletion floor: the minimum time from a deletion request until the key material is unrecoverable (grace
+        /// period plus restore window). Applies only to policies that are set afterwards.
         async fn set_deletion_floor(
             &self,
             request: tonic::Request<super::SetDeletionFloorRequest>,
@@ -3439,8 +3539,10 @@ pub mod instances_server {
             tonic::Status,
         >;
     }
-    /// `instance` is an id (UUID) or a name. Key rings are looked up in the instance that the metadata
-    /// `x-conclave-instance` names (id or name; absent: `default`).
+    /// Manages instances (tenants) and their key rings.
+    ///
+    /// An `instance` field is an ID (UUID) or a name. The metadata `x-conclave-instance` (ID or name; default: `default`)
+    /// selects the instance in which key rings are resolved.
     #[derive(Debug)]
     pub struct InstancesServer<T> {
         inner: Arc<T>,
@@ -4142,18 +4244,18 @@ pub mod instances_server {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EncryptRequest {
-    /// Key id (UUID) or alias.
+    /// Key ID (UUID) or alias.
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
     #[prost(bytes = "vec", tag = "2")]
     pub plaintext: ::prost::alloc::vec::Vec<u8>,
-    /// Authenticated, not encrypted, not stored: decryption needs the same bytes. At most 64 KiB.
+    /// Authenticated, but neither encrypted nor stored. Decryption requires the same bytes. At most 64 KiB.
     #[prost(bytes = "vec", tag = "3")]
     pub associated_data: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EncryptAnswer {
-    /// Binary envelope; its text form is "conclave:v1:" and base64url without padding.
+    /// The binary envelope. Its text form is `conclave:v1:` followed by unpadded base64url.
     #[prost(bytes = "vec", tag = "1")]
     pub ciphertext: ::prost::alloc::vec::Vec<u8>,
     #[prost(string, tag = "2")]
@@ -4163,11 +4265,13 @@ pub struct EncryptAnswer {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DecryptRequest {
+    /// The binary envelope. In JSON, either base64 or the command line's `conclave:v1:…` text form.
     #[prost(bytes = "vec", tag = "1")]
     pub ciphertext: ::prost::alloc::vec::Vec<u8>,
+    /// The associated data that was used for encryption.
     #[prost(bytes = "vec", tag = "2")]
     pub associated_data: ::prost::alloc::vec::Vec<u8>,
-    /// Optional key id or alias: a ciphertext of any other key is refused.
+    /// Optional key ID or alias. If set, a ciphertext of any other key is rejected.
     #[prost(string, tag = "3")]
     pub key: ::prost::alloc::string::String,
 }
@@ -4179,18 +4283,19 @@ pub struct DecryptAnswer {
     pub key_id: ::prost::alloc::string::String,
     #[prost(uint32, tag = "3")]
     pub version: u32,
-    /// The version that encrypts now. If it is another one, Rewrap brings the ciphertext up to date.
+    /// The key's current primary version. If it differs from `version`, use `Rewrap` to update the ciphertext.
     #[prost(uint32, tag = "4")]
     pub primary_version: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RewrapRequest {
+    /// The binary envelope. In JSON, either base64 or the command line's `conclave:v1:…` text form.
     #[prost(bytes = "vec", tag = "1")]
     pub ciphertext: ::prost::alloc::vec::Vec<u8>,
-    /// That of the ciphertext; it stays the same.
+    /// The associated data that was used for encryption. The new ciphertext uses the same.
     #[prost(bytes = "vec", tag = "2")]
     pub associated_data: ::prost::alloc::vec::Vec<u8>,
-    /// Optional key id or alias: a ciphertext of any other key is refused.
+    /// Optional key ID or alias. If set, a ciphertext of any other key is rejected.
     #[prost(string, tag = "3")]
     pub key: ::prost::alloc::string::String,
 }
@@ -4200,19 +4305,19 @@ pub struct RewrapAnswer {
     pub ciphertext: ::prost::alloc::vec::Vec<u8>,
     #[prost(string, tag = "2")]
     pub key_id: ::prost::alloc::string::String,
-    /// The version that has encrypted it now …
+    /// The key version of the new ciphertext.
     #[prost(uint32, tag = "3")]
     pub version: u32,
-    /// … and before.
+    /// The key version of the original ciphertext.
     #[prost(uint32, tag = "4")]
     pub from_version: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExportKeyRequest {
-    /// Key id (UUID) or alias.
+    /// Key ID (UUID) or alias.
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
-    /// 0: the newest version.
+    /// Default: the newest version.
     #[prost(uint32, tag = "2")]
     pub version: u32,
 }
@@ -4232,7 +4337,7 @@ pub struct ExportKeyAnswer {
 pub struct GenerateDataKeyRequest {
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
-    /// Length in bytes: 16 to 64; 0: 32.
+    /// Length of the data key in bytes, 16 to 64. Default: 32.
     #[prost(uint32, tag = "2")]
     pub bytes: u32,
     #[prost(bytes = "vec", tag = "3")]
@@ -4242,7 +4347,7 @@ pub struct GenerateDataKeyRequest {
 pub struct GenerateDataKeyAnswer {
     #[prost(bytes = "vec", tag = "1")]
     pub plaintext: ::prost::alloc::vec::Vec<u8>,
-    /// Binary envelope of the data key; Decrypt returns it.
+    /// The encrypted data key, as a binary envelope. Pass it to `Decrypt` to recover the plaintext.
     #[prost(bytes = "vec", tag = "2")]
     pub wrapped: ::prost::alloc::vec::Vec<u8>,
     #[prost(string, tag = "3")]
@@ -4252,7 +4357,7 @@ pub struct GenerateDataKeyAnswer {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RandomRequest {
-    /// 1 to 1024; 0: 32.
+    /// Number of bytes, 1 to 1024. Default: 32.
     #[prost(uint32, tag = "1")]
     pub bytes: u32,
 }
@@ -4268,7 +4373,7 @@ pub struct BatchEncryptRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BatchEncryptAnswer {
-    /// One for each item, in the same order.
+    /// One result per item, in request order.
     #[prost(message, repeated, tag = "1")]
     pub results: ::prost::alloc::vec::Vec<EncryptResult>,
 }
@@ -4294,7 +4399,7 @@ pub struct BatchDecryptRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BatchDecryptAnswer {
-    /// One for each item, in the same order.
+    /// One result per item, in request order.
     #[prost(message, repeated, tag = "1")]
     pub results: ::prost::alloc::vec::Vec<DecryptResult>,
 }
@@ -4313,19 +4418,19 @@ pub mod decrypt_result {
         Refused(super::ItemRefusal),
     }
 }
-/// Why one item was not done: what the error of a single call says.
+/// The error for one batch item, with the same content as the error of a single call.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ItemRefusal {
-    /// Stable, for example "KEY_STATE".
+    /// A stable reason code, for example "KEY_STATE".
     #[prost(string, tag = "1")]
     pub reason: ::prost::alloc::string::String,
-    /// What is wrong and what is allowed.
+    /// A human-readable description of the error.
     #[prost(string, tag = "2")]
     pub message: ::prost::alloc::string::String,
-    /// What to do.
+    /// The suggested next step.
     #[prost(string, tag = "3")]
     pub next: ::prost::alloc::string::String,
-    /// Facts for programs.
+    /// Machine-readable details.
     #[prost(btree_map = "string, string", tag = "4")]
     pub metadata: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -4343,7 +4448,8 @@ pub mod crypto_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Every operation follows a read barrier: a key disabled before the call is refused on every node.
+    /// Encrypts and decrypts data. Every operation waits for a read barrier, so every node rejects a key that was disabled
+    /// before the call.
     #[derive(Debug, Clone)]
     pub struct CryptoClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -4424,7 +4530,7 @@ pub mod crypto_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// At most 64 KiB of plaintext (TOO_LARGE otherwise); larger data goes under a data key.
+        /// Encrypts at most 64 KiB of plaintext; more fails with `TOO_LARGE`. Encrypt larger data with a data key.
         pub async fn encrypt(
             &mut self,
             request: impl tonic::IntoRequest<super::EncryptRequest>,
@@ -4446,6 +4552,7 @@ pub mod crypto_client {
                 .insert(GrpcMethod::new("conclave.v1.Crypto", "Encrypt"));
             self.inner.unary(req, path, codec).await
         }
+        /// Decrypts a ciphertext or a wrapped data key. The ciphertext identifies its key and key version.
         pub async fn decrypt(
             &mut self,
             request: impl tonic::IntoRequest<super::DecryptRequest>,
@@ -4467,7 +4574,7 @@ pub mod crypto_client {
                 .insert(GrpcMethod::new("conclave.v1.Crypto", "Decrypt"));
             self.inner.unary(req, path, codec).await
         }
-        /// A fresh data key, once in the clear and once encrypted under the key.
+        /// Generates a data key and returns it both in plaintext and encrypted under the key.
         pub async fn generate_data_key(
             &mut self,
             request: impl tonic::IntoRequest<super::GenerateDataKeyRequest>,
@@ -4492,8 +4599,7 @@ pub mod crypto_client {
                 .insert(GrpcMethod::new("conclave.v1.Crypto", "GenerateDataKey"));
             self.inner.unary(req, path, codec).await
         }
-        /// Encrypts again, under the newest version of its key, what any version of it has encrypted. The plaintext stays in the
-        /// node.
+        /// Re-encrypts a ciphertext under the newest version of its key. The plaintext never leaves the node.
         pub async fn rewrap(
             &mut self,
             request: impl tonic::IntoRequest<super::RewrapRequest>,
@@ -4514,7 +4620,7 @@ pub mod crypto_client {
             req.extensions_mut().insert(GrpcMethod::new("conclave.v1.Crypto", "Rewrap"));
             self.inner.unary(req, path, codec).await
         }
-        /// Gives out the material of an exportable key. Role ReaderPlus.
+        /// Returns the key material of an exportable key. Requires the ReaderPlus role.
         pub async fn export_key(
             &mut self,
             request: impl tonic::IntoRequest<super::ExportKeyRequest>,
@@ -4539,6 +4645,7 @@ pub mod crypto_client {
                 .insert(GrpcMethod::new("conclave.v1.Crypto", "ExportKey"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns random bytes.
         pub async fn random(
             &mut self,
             request: impl tonic::IntoRequest<super::RandomRequest>,
@@ -4559,8 +4666,8 @@ pub mod crypto_client {
             req.extensions_mut().insert(GrpcMethod::new("conclave.v1.Crypto", "Random"));
             self.inner.unary(req, path, codec).await
         }
-        /// Up to 1000 encryptions, each judged, counted and recorded as a call of its own: one that is refused spoils
-        /// none of the others. The whole message has at most 1 MiB.
+        /// Encrypts up to 1000 items. Each item is authorized, counted and audited as a separate call, and a failed item
+        /// does not affect the others. The request can be at most 1 MiB.
         pub async fn batch_encrypt(
             &mut self,
             request: impl tonic::IntoRequest<super::BatchEncryptRequest>,
@@ -4585,7 +4692,7 @@ pub mod crypto_client {
                 .insert(GrpcMethod::new("conclave.v1.Crypto", "BatchEncrypt"));
             self.inner.unary(req, path, codec).await
         }
-        /// The same for decryptions.
+        /// Decrypts up to 1000 items, with the same rules as `BatchEncrypt`.
         pub async fn batch_decrypt(
             &mut self,
             request: impl tonic::IntoRequest<super::BatchDecryptRequest>,
@@ -4625,16 +4732,17 @@ pub mod crypto_server {
     /// Generated trait containing gRPC methods that should be implemented for use with CryptoServer.
     #[async_trait]
     pub trait Crypto: std::marker::Send + std::marker::Sync + 'static {
-        /// At most 64 KiB of plaintext (TOO_LARGE otherwise); larger data goes under a data key.
+        /// Encrypts at most 64 KiB of plaintext; more fails with `TOO_LARGE`. Encrypt larger data with a data key.
         async fn encrypt(
             &self,
             request: tonic::Request<super::EncryptRequest>,
         ) -> std::result::Result<tonic::Response<super::EncryptAnswer>, tonic::Status>;
+        /// Decrypts a ciphertext or a wrapped data key. The ciphertext identifies its key and key version.
         async fn decrypt(
             &self,
             request: tonic::Request<super::DecryptRequest>,
         ) -> std::result::Result<tonic::Response<super::DecryptAnswer>, tonic::Status>;
-        /// A fresh data key, once in the clear and once encrypted under the key.
+        /// Generates a data key and returns it both in plaintext and encrypted under the key.
         async fn generate_data_key(
             &self,
             request: tonic::Request<super::GenerateDataKeyRequest>,
@@ -4642,23 +4750,23 @@ pub mod crypto_server {
             tonic::Response<super::GenerateDataKeyAnswer>,
             tonic::Status,
         >;
-        /// Encrypts again, under the newest version of its key, what any version of it has encrypted. The plaintext stays in the
-        /// node.
+        /// Re-encrypts a ciphertext under the newest version of its key. The plaintext never leaves the node.
         async fn rewrap(
             &self,
             request: tonic::Request<super::RewrapRequest>,
         ) -> std::result::Result<tonic::Response<super::RewrapAnswer>, tonic::Status>;
-        /// Gives out the material of an exportable key. Role ReaderPlus.
+        /// Returns the key material of an exportable key. Requires the ReaderPlus role.
         async fn export_key(
             &self,
             request: tonic::Request<super::ExportKeyRequest>,
         ) -> std::result::Result<tonic::Response<super::ExportKeyAnswer>, tonic::Status>;
+        /// Returns random bytes.
         async fn random(
             &self,
             request: tonic::Request<super::RandomRequest>,
         ) -> std::result::Result<tonic::Response<super::RandomAnswer>, tonic::Status>;
-        /// Up to 1000 encryptions, each judged, counted and recorded as a call of its own: one that is refused spoils
-        /// none of the others. The whole message has at most 1 MiB.
+        /// Encrypts up to 1000 items. Each item is authorized, counted and audited as a separate call, and a failed item
+        /// does not affect the others. The request can be at most 1 MiB.
         async fn batch_encrypt(
             &self,
             request: tonic::Request<super::BatchEncryptRequest>,
@@ -4666,7 +4774,7 @@ pub mod crypto_server {
             tonic::Response<super::BatchEncryptAnswer>,
             tonic::Status,
         >;
-        /// The same for decryptions.
+        /// Decrypts up to 1000 items, with the same rules as `BatchEncrypt`.
         async fn batch_decrypt(
             &self,
             request: tonic::Request<super::BatchDecryptRequest>,
@@ -4675,7 +4783,8 @@ pub mod crypto_server {
             tonic::Status,
         >;
     }
-    /// Every operation follows a read barrier: a key disabled before the call is refused on every node.
+    /// Encrypts and decrypts data. Every operation waits for a read barrier, so every node rejects a key that was disabled
+    /// before the call.
     #[derive(Debug)]
     pub struct CryptoServer<T> {
         inner: Arc<T>,
@@ -5144,22 +5253,22 @@ pub mod crypto_server {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InitRequest {
-    /// 1 to 255; 0: 5.
+    /// Number of shares, 1 to 255. Default: 5.
     #[prost(uint32, tag = "1")]
     pub shares: u32,
-    /// 2 to `shares`; 0: 3.
+    /// Number of shares required to unseal, 2 to `shares`. Default: 3.
     #[prost(uint32, tag = "2")]
     pub threshold: u32,
-    /// age recipients ("age1…"), one a share; empty: shares are returned in the clear.
+    /// One age recipient (`age1…`) per share. If empty, the shares are returned unencrypted.
     #[prost(string, repeated, tag = "3")]
     pub recipients: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Life of the first credential in seconds; 0: 24 h.
+    /// Lifetime of the initial admin token in seconds. Default: 24 hours.
     #[prost(uint64, tag = "4")]
     pub admin_ttl_s: u64,
-    /// Only on a node with `development.enabled`: the first credential does not expire.
+    /// If true, the initial admin token does not expire. Requires a node with `development.enabled`.
     #[prost(bool, tag = "5")]
     pub admin_never_expires: bool,
-    /// Permits threshold 1.
+    /// Allows a threshold of 1.
     #[prost(bool, tag = "6")]
     pub allow_single_share: bool,
 }
@@ -5173,10 +5282,10 @@ pub struct InitAnswer {
     pub epoch: u32,
     #[prost(uint32, tag = "4")]
     pub threshold: u32,
-    /// In order of their index: share text, or an age file when recipients were given.
+    /// Sorted by index. Each is a share in text form, or an age file if recipients were given.
     #[prost(message, repeated, tag = "5")]
     pub shares: ::prost::alloc::vec::Vec<DealtShare>,
-    /// The token of principal "admin"; shown once.
+    /// The token of the principal "admin". Returned only once.
     #[prost(string, tag = "6")]
     pub admin_token: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "7")]
@@ -5195,40 +5304,42 @@ pub struct DealtShare {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SubmitShareRequest {
-    /// The share's text form, all of its lines.
+    /// The share in text form, with all its lines.
     #[prost(string, tag = "1")]
     pub share: ::prost::alloc::string::String,
-    /// Id of the rekey, or rotation of the wrapping key, that it is for. Empty: it unseals. A rekey without recipients
-    /// takes shares only with the login of whoever has started it.
+    /// ID of the rekey or wrapping key rotation that the share is for. Empty to unseal. A rekey without recipients
+    /// accepts shares only with the credential of the principal that started it.
     #[prost(string, tag = "2")]
     pub renewal: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SubmitShareAnswer {
-    /// False when the share is good but nothing that can be reached is sealed.
+    /// False if the share is valid but no reachable node is sealed.
     #[prost(bool, tag = "1")]
     pub accepted: bool,
     #[prost(uint32, tag = "2")]
     pub index: u32,
+    /// The number of shares collected so far.
     #[prost(uint32, tag = "3")]
     pub have: u32,
+    /// The number of shares required.
     #[prost(uint32, tag = "4")]
     pub needed: u32,
-    /// Whether the node that answered is unsealed now.
+    /// Whether the responding node is now unsealed.
     #[prost(bool, tag = "5")]
     pub node_unsealed: bool,
     #[prost(message, repeated, tag = "6")]
     pub members: ::prost::alloc::vec::Vec<MemberSeal>,
-    /// Set when the ceremony had to start again (its collector was lost): why.
+    /// If the ceremony had to restart because the node collecting the shares was lost: the reason.
     #[prost(string, tag = "7")]
     pub restarted: ::prost::alloc::string::String,
-    /// With the last share of a rekey: the new shares. No node keeps them.
+    /// The new shares, returned for the last share of a rekey. No node stores them.
     #[prost(message, repeated, tag = "8")]
     pub new_shares: ::prost::alloc::vec::Vec<DealtShare>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetChallengeRequest {
-    /// The first line of the share. Nothing in it is secret.
+    /// The first line of the share, which contains nothing secret.
     #[prost(string, tag = "1")]
     pub header: ::prost::alloc::string::String,
 }
@@ -5236,20 +5347,21 @@ pub struct GetChallengeRequest {
 pub struct GetChallengeAnswer {
     #[prost(string, tag = "1")]
     pub keyspace_id: ::prost::alloc::string::String,
-    /// Good for five minutes, at the node that answered.
+    /// Valid for five minutes, and only on the responding node.
     #[prost(bytes = "vec", tag = "2")]
     pub challenge: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DrillRequest {
-    /// Of the share, as its first line says.
+    /// The share's epoch, from its first line.
     #[prost(uint32, tag = "1")]
     pub epoch: u32,
+    /// The share's index, from its first line.
     #[prost(uint32, tag = "2")]
     pub index: u32,
     #[prost(bytes = "vec", tag = "3")]
     pub challenge: ::prost::alloc::vec::Vec<u8>,
-    /// Ed25519, by the key that follows from the share; docs/formats.md says how.
+    /// An Ed25519 signature by the key derived from the share. See `docs/reference/formats.md`.
     #[prost(bytes = "vec", tag = "4")]
     pub signature: ::prost::alloc::vec::Vec<u8>,
 }
@@ -5266,7 +5378,7 @@ pub struct DrillAnswer {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SubmitProofRequest {
-    /// As in a drill; the signature covers the intent, too.
+    /// The same proof as in a drill, except that the signature also covers the intent.
     #[prost(message, optional, tag = "1")]
     pub proof: ::core::option::Option<DrillRequest>,
     #[prost(oneof = "submit_proof_request::Intent", tags = "2, 3, 4, 5, 6, 7")]
@@ -5276,72 +5388,82 @@ pub struct SubmitProofRequest {
 pub mod submit_proof_request {
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Intent {
-        /// Id of an unseal, a rekey or a rotation of the wrapping key.
+        /// Cancels the unseal, rekey or wrapping key rotation with this ID.
         #[prost(string, tag = "2")]
         Cancel(::prost::alloc::string::String),
-        /// Id of the rekey that has dealt this share.
+        /// Verifies a new share issued by the rekey with this ID.
         #[prost(string, tag = "3")]
         NewShare(::prost::alloc::string::String),
-        /// Starts a recovery after which this token is that of an Administrator for an hour.
+        /// Starts a recovery that will give this token the Administrator role for one hour.
         #[prost(message, tag = "4")]
         RecoverAdmin(super::RecoveryToken),
-        /// Starts a recovery that stands in for the missing approvals of the request with this id.
+        /// Starts a recovery that will replace the missing approvals of the approval request with this ID.
         #[prost(string, tag = "5")]
         RecoverApproval(::prost::alloc::string::String),
-        /// Id of a recovery.
+        /// Signs in favor of the recovery with this ID.
         #[prost(string, tag = "6")]
         SignRecovery(::prost::alloc::string::String),
-        /// Id of a recovery.
+        /// Signs against the recovery with this ID.
         #[prost(string, tag = "7")]
         StopRecovery(::prost::alloc::string::String),
     }
 }
-/// A token that the caller has made and keeps; docs/formats.md has its form.
+/// A token that the caller generated and keeps. See `docs/reference/formats.md` for the format.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RecoveryToken {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// Of its secret.
+    /// The SHA-256 hash of the token's secret.
     #[prost(bytes = "vec", tag = "2")]
     pub sha256: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RekeyRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// 1 to 255; 0: as many as now.
+    /// Number of new shares, 1 to 255. Default: the current number.
     #[prost(uint32, tag = "2")]
     pub shares: u32,
-    /// 2 to `shares`; 0: as now.
+    /// The new threshold, 2 to `shares`. Default: the current threshold.
     #[prost(uint32, tag = "3")]
     pub threshold: u32,
-    /// age recipients ("age1…"), one a share; empty: shares are returned in the clear.
+    /// One age recipient (`age1…`) per share. If empty, the shares are returned unencrypted.
     #[prost(string, repeated, tag = "4")]
     pub recipients: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Permits threshold 1.
+    /// Allows a threshold of 1.
     #[prost(bool, tag = "5")]
     pub allow_single_share: bool,
-    /// Indexes of old shares that are lost or stolen: they can neither be given for this rekey nor cancel it.
+    /// Indexes of lost or stolen old shares. These shares cannot be submitted for this rekey or used to cancel it.
     #[prost(uint32, repeated, tag = "6")]
     pub excluded: ::prost::alloc::vec::Vec<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RotateWrappingKeyRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EndRenewalRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
+    /// ID of the rekey or wrapping key rotation.
     #[prost(string, tag = "2")]
     pub id: ::prost::alloc::string::String,
-    /// The new shares of this epoch become valid, if as many are proven as it takes to unseal. 0: cancel.
+    /// Completes the rekey by activating the new shares of this epoch. At least the threshold number of them must be
+    /// verified. 0 cancels the ceremony instead.
     #[prost(uint32, tag = "3")]
     pub accept_epoch: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StopRecoveryRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -5353,6 +5475,7 @@ pub struct CeremonyAnswer {
     pub id: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "3")]
     pub replayed: bool,
 }
@@ -5360,15 +5483,17 @@ pub struct CeremonyAnswer {
 pub struct MemberSeal {
     #[prost(uint32, tag = "1")]
     pub id: u32,
-    /// Absent: the member could not be reached.
+    /// Unset if the member was unreachable.
     #[prost(bool, optional, tag = "2")]
     pub sealed: ::core::option::Option<bool>,
-    /// After the last share of an unseal: why the member was not unsealed.
+    /// After the last share of an unseal: why the member is still sealed.
     #[prost(string, tag = "3")]
     pub why: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SealRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
 }
@@ -5381,12 +5506,15 @@ pub struct SealAnswer {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AddMemberRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// Number of the node, as in its configuration.
+    /// The node ID from the node's configuration.
     #[prost(uint32, tag = "2")]
     pub node: u32,
-    /// What the log of the node calls it, 16 hex digits: nobody else is let in. Empty: whoever comes as this node.
+    /// The member ID that the node prints in its log (16 hex digits). If set, only that member is admitted. If empty,
+    /// any member with this node ID is admitted.
     #[prost(string, tag = "3")]
     pub member_id: ::prost::alloc::string::String,
 }
@@ -5394,20 +5522,23 @@ pub struct AddMemberRequest {
 pub struct AddMemberAnswer {
     #[prost(uint32, tag = "1")]
     pub node: u32,
-    /// What it is from now on: a node that begins anew is another member. Its own log names it, too.
+    /// The node's member ID, which the node also prints in its log. A node that rejoins with an empty data directory
+    /// gets a new member ID.
     #[prost(string, tag = "2")]
     pub member_id: ::prost::alloc::string::String,
     #[prost(uint64, tag = "3")]
     pub log_index: u64,
-    /// This is the answer of an earlier request with the same id.
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "4")]
     pub replayed: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InviteMemberRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// Number of the node, as in its configuration and its certificate.
+    /// The node ID from the node's configuration and certificate.
     #[prost(uint32, tag = "2")]
     pub node: u32,
 }
@@ -5415,21 +5546,25 @@ pub struct InviteMemberRequest {
 pub struct InviteMemberAnswer {
     #[prost(uint32, tag = "1")]
     pub node: u32,
-    /// For the file that `cluster.join_token_file` names. Shown once: empty if this is the answer of an earlier request.
+    /// The join token, to be saved in the file that `cluster.join_token_file` names. Returned only once: empty in the
+    /// response to a retry.
     #[prost(string, tag = "2")]
     pub token: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "3")]
     pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
     #[prost(uint64, tag = "4")]
     pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "5")]
     pub replayed: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChangeMemberRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// 0, only for the leader: the voter that has most of the log.
+    /// The node ID. For a leadership transfer, 0 selects the most up-to-date voter.
     #[prost(uint32, tag = "2")]
     pub node: u32,
     #[prost(enumeration = "MemberChange", tag = "3")]
@@ -5441,11 +5576,12 @@ pub struct ChangeMemberAnswer {
     pub node: u32,
     #[prost(string, tag = "2")]
     pub member_id: ::prost::alloc::string::String,
-    /// Whether it is done. If not, the leader does it as soon as it can.
+    /// Whether the change is complete. If false, the leader will complete it as soon as possible.
     #[prost(bool, tag = "3")]
     pub done: bool,
     #[prost(uint64, tag = "4")]
     pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "5")]
     pub replayed: bool,
 }
@@ -5469,12 +5605,15 @@ pub struct MemberAddress {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RevokeCertificateRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// SHA-256 of its public key (SubjectPublicKeyInfo): all certificates with that key are refused.
+    /// The SHA-256 hash of the certificate's public key (SubjectPublicKeyInfo). All certificates with that key are
+    /// rejected.
     #[prost(bytes = "vec", tag = "2")]
     pub sha256: ::prost::alloc::vec::Vec<u8>,
-    /// When it expires; then nobody accepts it anyway.
+    /// When the certificate expires, after which it is rejected even without a revocation.
     #[prost(message, optional, tag = "3")]
     pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
 }
@@ -5482,30 +5621,36 @@ pub struct RevokeCertificateRequest {
 pub struct RevokeCertificateAnswer {
     #[prost(uint64, tag = "1")]
     pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "2")]
     pub replayed: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AcceptTimeRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// How far ahead the clocks are: `time_jump.held_s` of a status. If they have gone further since, the rest is not
-    /// accepted.
+    /// How many seconds the clocks are ahead of cluster time: `time_jump.held_s` from `Status`. Any further jump beyond
+    /// this amount is not accepted.
     #[prost(uint64, tag = "2")]
     pub ahead_s: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AcceptTimeAnswer {
-    /// From here on it follows the clocks.
+    /// The new cluster time, which follows the nodes' clocks again.
     #[prost(message, optional, tag = "1")]
     pub cluster_time: ::core::option::Option<::prost_types::Timestamp>,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "3")]
     pub replayed: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ConfirmRestoreRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
 }
@@ -5513,6 +5658,7 @@ pub struct ConfirmRestoreRequest {
 pub struct ConfirmRestoreAnswer {
     #[prost(uint64, tag = "1")]
     pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "2")]
     pub replayed: bool,
 }
@@ -5520,19 +5666,20 @@ pub struct ConfirmRestoreAnswer {
 pub struct ReloadRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReloadAnswer {
-    /// The node that has done it.
+    /// ID of the responding node.
     #[prost(uint32, tag = "1")]
     pub node: u32,
-    /// When its certificate expires.
+    /// When the node's certificate expires.
     #[prost(message, optional, tag = "2")]
     pub certificate_expires_at: ::core::option::Option<::prost_types::Timestamp>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadBackupRequest {
-    /// Empty: a new one, which takes the place of the one before. A node keeps its newest for ten minutes.
+    /// ID of the backup to continue reading. If empty, the node creates a new backup, which replaces the previous one. A
+    /// node keeps its newest backup for ten minutes.
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// From which byte on.
+    /// The byte offset to read from.
     #[prost(uint64, tag = "2")]
     pub offset: u64,
 }
@@ -5540,10 +5687,10 @@ pub struct ReadBackupRequest {
 pub struct ReadBackupAnswer {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// Of the whole backup, in bytes. 0: it is still being made; ask again.
+    /// Total size of the backup in bytes. 0 while the backup is still being created: call again.
     #[prost(uint64, tag = "2")]
     pub length: u64,
-    /// Index of the last log entry in it.
+    /// Index of the last log entry in the backup.
     #[prost(uint64, tag = "3")]
     pub log_index: u64,
     #[prost(message, optional, tag = "4")]
@@ -5554,21 +5701,23 @@ pub struct ReadBackupAnswer {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupSchedule {
-    /// The time from one backup to the next: a minute to a year.
+    /// The interval between backups in seconds, from one minute to one year.
     #[prost(uint64, tag = "1")]
     pub every_s: u64,
-    /// How many each node keeps, the newest included: 1 to 10000.
+    /// The number of backups that each node keeps, including the newest, 1 to 10000.
     #[prost(uint32, tag = "2")]
     pub keep: u32,
-    /// Absolute path of a folder on the host of each node. The node makes it if only its last part is missing.
+    /// Absolute path of a directory on each node's host. The node creates the directory if its parent exists.
     #[prost(string, tag = "3")]
     pub folder: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ScheduleBackupsRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// Absent: nodes make no backups by themselves.
+    /// If unset, scheduled backups are disabled.
     #[prost(message, optional, tag = "2")]
     pub schedule: ::core::option::Option<BackupSchedule>,
 }
@@ -5578,11 +5727,12 @@ pub struct GetBackupScheduleRequest {}
 pub struct BackupScheduleAnswer {
     #[prost(message, optional, tag = "1")]
     pub schedule: ::core::option::Option<BackupSchedule>,
-    /// The newest one of the node that answers.
+    /// The responding node's newest scheduled backup.
     #[prost(message, optional, tag = "2")]
     pub newest: ::core::option::Option<Backup>,
     #[prost(uint64, tag = "3")]
     pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "4")]
     pub replayed: bool,
 }
@@ -5593,15 +5743,16 @@ pub struct PreviewBackupScheduleRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PreviewBackupScheduleAnswer {
-    /// The node that answers.
+    /// ID of the responding node.
     #[prost(uint32, tag = "1")]
     pub node: u32,
-    /// How many files it would delete.
+    /// The number of files that the node would delete.
     #[prost(uint64, tag = "2")]
     pub deleted: u64,
-    /// Names of the oldest and the newest of these files. Empty if there are none.
+    /// Name of the oldest of these files. Empty if there are none.
     #[prost(string, tag = "3")]
     pub oldest: ::prost::alloc::string::String,
+    /// Name of the newest of these files. Empty if there are none.
     #[prost(string, tag = "4")]
     pub newest: ::prost::alloc::string::String,
 }
@@ -5609,7 +5760,7 @@ pub struct PreviewBackupScheduleAnswer {
 pub struct DiagnoseRequest {}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DiagnoseAnswer {
-    /// The node that has looked.
+    /// ID of the node that ran the checks.
     #[prost(uint32, tag = "1")]
     pub node: u32,
     #[prost(message, repeated, tag = "2")]
@@ -5617,20 +5768,20 @@ pub struct DiagnoseAnswer {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Finding {
-    /// A name: "disk_sync", or the kind of an alarm.
+    /// The name of the check, such as "disk_sync", or an alarm kind.
     #[prost(string, tag = "1")]
     pub what: ::prost::alloc::string::String,
     #[prost(enumeration = "FindingLevel", tag = "2")]
     pub level: i32,
     #[prost(string, tag = "3")]
     pub text: ::prost::alloc::string::String,
-    /// What to do; empty: nothing.
+    /// The suggested next step. Empty if no action is needed.
     #[prost(string, tag = "4")]
     pub next: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StatusRequest {
-    /// When set: each node's digest of the state after exactly this index; waits for it until the
+    /// If set, each node reports its state digest at exactly this log index, waiting for that index until the call's
     /// deadline.
     #[prost(uint64, optional, tag = "1")]
     pub at_index: ::core::option::Option<u64>,
@@ -5641,12 +5792,12 @@ pub struct StatusAnswer {
     pub cluster: ::core::option::Option<ClusterStatus>,
     #[prost(message, optional, tag = "2")]
     pub seal: ::core::option::Option<SealStatus>,
-    /// Empty without credentials.
+    /// Empty for unauthenticated clients.
     #[prost(message, repeated, tag = "3")]
     pub nodes: ::prost::alloc::vec::Vec<NodeStatus>,
-    /// True when the caller has shown no credential, or one without a role: only cluster.initialized,
-    /// cluster.sealed, cluster.quorum, cluster.waits_for, seal.epoch, seal.threshold, seal.ceremony,
-    /// seal.renewal, seal.recoveries and seal.sealed_nodes are filled.
+    /// True if the caller is unauthenticated or has no role. Then only these fields are set: `cluster.initialized`,
+    /// `cluster.sealed`, `cluster.quorum`, `cluster.waits_for`, `seal.epoch`, `seal.threshold`, `seal.ceremony`,
+    /// `seal.renewal`, `seal.recoveries` and `seal.sealed_nodes`.
     #[prost(bool, tag = "4")]
     pub short_form: bool,
 }
@@ -5654,7 +5805,7 @@ pub struct StatusAnswer {
 pub struct ClusterStatus {
     #[prost(bool, tag = "1")]
     pub initialized: bool,
-    /// No reachable node is unsealed.
+    /// True if no reachable node is unsealed.
     #[prost(bool, tag = "2")]
     pub sealed: bool,
     #[prost(string, tag = "3")]
@@ -5663,10 +5814,10 @@ pub struct ClusterStatus {
     pub keyspace_id: ::prost::alloc::string::String,
     #[prost(string, tag = "5")]
     pub name: ::prost::alloc::string::String,
-    /// How many more nodes may fail while the others go on serving.
+    /// How many more nodes can fail before the cluster stops serving requests.
     #[prost(uint32, tag = "6")]
     pub failures_survivable: u32,
-    /// Node id of the leader, if one answers and has a quorum.
+    /// Node ID of the leader, if a leader responds and has a quorum.
     #[prost(uint32, optional, tag = "7")]
     pub leader: ::core::option::Option<u32>,
     #[prost(uint64, tag = "8")]
@@ -5681,38 +5832,40 @@ pub struct ClusterStatus {
     pub feature_level: u32,
     #[prost(message, repeated, tag = "13")]
     pub alarms: ::prost::alloc::vec::Vec<Alarm>,
-    /// Whether a leader that reaches a majority of the voters has answered. Without one nothing is served.
+    /// Whether a leader that reaches a majority of the voters responded. Without a quorum, the cluster serves no
+    /// requests.
     #[prost(bool, tag = "14")]
     pub quorum: bool,
-    /// Node ids that do not answer while the cluster has never begun: it begins when all of its nodes run.
+    /// Before the cluster first forms: IDs of the nodes that do not respond. The cluster forms when all its initial
+    /// nodes are running.
     #[prost(uint32, repeated, tag = "15")]
     pub waits_for: ::prost::alloc::vec::Vec<u32>,
-    /// Absent: cluster time follows the clocks of most nodes.
+    /// Unset while cluster time follows the clocks of a majority of nodes.
     #[prost(message, optional, tag = "16")]
     pub time_jump: ::core::option::Option<TimeJump>,
 }
-/// The clocks of most nodes are further ahead of cluster time than anything explains.
+/// A clock jump: the clocks of a majority of nodes are implausibly far ahead of cluster time.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TimeJump {
-    /// So far, in seconds.
+    /// How far ahead the clocks currently are, in seconds.
     #[prost(uint64, tag = "1")]
     pub held_s: u64,
     #[prost(message, optional, tag = "2")]
     pub since: ::core::option::Option<::prost_types::Timestamp>,
 }
-/// Something that is wrong with a node. docs/operations.md lists the kinds.
+/// A problem with a node or the cluster. `docs/operations/monitoring.md` lists the alarm kinds.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Alarm {
     #[prost(string, tag = "1")]
     pub kind: ::prost::alloc::string::String,
-    /// 0: with the cluster as a whole.
+    /// ID of the affected node. 0 if the alarm concerns the whole cluster.
     #[prost(uint32, tag = "2")]
     pub node: u32,
     #[prost(message, optional, tag = "3")]
     pub since: ::core::option::Option<::prost_types::Timestamp>,
     #[prost(string, tag = "4")]
     pub text: ::prost::alloc::string::String,
-    /// What to do.
+    /// The suggested next step.
     #[prost(string, tag = "5")]
     pub next: ::prost::alloc::string::String,
 }
@@ -5736,11 +5889,11 @@ pub struct SealStatus {
     pub rewrap: ::core::option::Option<RewrapProgress>,
     #[prost(message, repeated, tag = "9")]
     pub recoveries: ::prost::alloc::vec::Vec<Recovery>,
-    /// How many of the nodes that answer are sealed.
+    /// The number of reachable nodes that are sealed.
     #[prost(uint32, tag = "10")]
     pub sealed_nodes: u32,
 }
-/// A rekey, or a rotation of the wrapping key.
+/// A rekey or wrapping key rotation in progress.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Renewal {
     #[prost(string, tag = "1")]
@@ -5748,29 +5901,32 @@ pub struct Renewal {
     /// "rekey" or "rotate".
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
-    /// In this order: "collecting", "proving" (only a rekey), "distributing", "rewrapping".
+    /// In order: "collecting", "proving" (rekey only), "distributing", "rewrapping".
     #[prost(string, tag = "3")]
     pub stage: ::prost::alloc::string::String,
-    /// By when the custodians must be done; absent: they are.
+    /// The deadline for the custodians. Unset once they have finished.
     #[prost(message, optional, tag = "4")]
     pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// What a rekey deals.
+    /// For a rekey: the number of new shares.
     #[prost(uint32, tag = "5")]
     pub shares: u32,
+    /// For a rekey: the new threshold.
     #[prost(uint32, tag = "6")]
     pub threshold: u32,
+    /// For a rekey: the age recipients of the new shares.
     #[prost(string, repeated, tag = "7")]
     pub recipients: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// While new shares are proven: their epoch, and the indexes of those that are.
+    /// While new shares are being verified: their epoch.
     #[prost(uint32, tag = "8")]
     pub epoch: u32,
+    /// While new shares are being verified: the indexes of those verified so far.
     #[prost(uint32, repeated, tag = "9")]
     pub proven: ::prost::alloc::vec::Vec<u32>,
-    /// Old shares that take no part.
+    /// Indexes of the old shares that are excluded from the rekey.
     #[prost(uint32, repeated, tag = "10")]
     pub excluded: ::prost::alloc::vec::Vec<u32>,
 }
-/// How many key versions have moved to the new wrapping key.
+/// How many key versions have been rewrapped under the new wrapping key.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RewrapProgress {
     #[prost(uint64, tag = "1")]
@@ -5778,25 +5934,28 @@ pub struct RewrapProgress {
     #[prost(uint64, tag = "2")]
     pub total: u64,
 }
-/// A recovery of authority.
+/// A recovery, in which custodians restore administrator access or replace missing approvals.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Recovery {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// The request whose approvals it stands in for; empty: it makes an Administrator.
+    /// ID of the approval request whose missing approvals the recovery replaces. Empty if the recovery creates an
+    /// Administrator token.
     #[prost(string, tag = "2")]
     pub approval: ::prost::alloc::string::String,
-    /// Indexes of shares: the one that has started it, those for it, those against it.
+    /// Index of the share that started the recovery.
     #[prost(uint32, tag = "3")]
     pub started_by: u32,
+    /// Indexes of the shares that signed in favor.
     #[prost(uint32, repeated, tag = "4")]
     pub signed: ::prost::alloc::vec::Vec<u32>,
+    /// Indexes of the shares that signed against.
     #[prost(uint32, repeated, tag = "5")]
     pub against: ::prost::alloc::vec::Vec<u32>,
-    /// By when enough must have signed; absent: they have.
+    /// The deadline for collecting enough signatures. Unset once enough custodians have signed.
     #[prost(message, optional, tag = "6")]
     pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// End of the public delay; absent: it has not begun.
+    /// When the publicly visible waiting period ends. Unset if it has not started.
     #[prost(message, optional, tag = "7")]
     pub due_at: ::core::option::Option<::prost_types::Timestamp>,
 }
@@ -5807,7 +5966,7 @@ pub struct Ceremony {
     /// "init", "unseal", "rekey" or "rotate".
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
-    /// Node id of the node that collects the shares.
+    /// ID of the node that collects the shares.
     #[prost(uint32, tag = "3")]
     pub collector: u32,
     /// Indexes of the shares accepted so far, ascending.
@@ -5817,7 +5976,7 @@ pub struct Ceremony {
     pub needed: u32,
     #[prost(message, optional, tag = "6")]
     pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// The collector does not answer, or has restarted: the shares must be given again.
+    /// True if the collector is unreachable or has restarted. The shares must then be submitted again.
     #[prost(bool, tag = "7")]
     pub collector_lost: bool,
 }
@@ -5825,7 +5984,7 @@ pub struct Ceremony {
 pub struct Custodian {
     #[prost(uint32, tag = "1")]
     pub index: u32,
-    /// Absent: never proven.
+    /// When the share was last verified. Unset if it never was.
     #[prost(message, optional, tag = "2")]
     pub last_proven_at: ::core::option::Option<::prost_types::Timestamp>,
 }
@@ -5841,7 +6000,7 @@ pub struct NodeStatus {
     pub voter: bool,
     #[prost(enumeration = "NodeState", tag = "5")]
     pub state: i32,
-    /// The rest is absent for an unreachable node.
+    /// Unset if the node is unreachable, as are the other fields that the node itself reports.
     #[prost(bool, optional, tag = "6")]
     pub sealed: ::core::option::Option<bool>,
     #[prost(string, optional, tag = "7")]
@@ -5852,7 +6011,7 @@ pub struct NodeStatus {
     pub commit_index: ::core::option::Option<u64>,
     #[prost(uint64, optional, tag = "10")]
     pub applied_index: ::core::option::Option<u64>,
-    /// Hex digest of the state after exactly `applied_index` (or after `at_index`).
+    /// Digest of the state, in hex, at exactly `applied_index`, or at `at_index` if the request set it.
     #[prost(string, optional, tag = "11")]
     pub state_digest: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(int64, optional, tag = "12")]
@@ -5973,7 +6132,7 @@ pub mod operator_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// What operators and custodians do, and how the cluster is.
+    /// Calls for operators and custodians, and the cluster's status.
     #[derive(Debug, Clone)]
     pub struct OperatorClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -6054,8 +6213,9 @@ pub mod operator_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Makes the root key and deals its shares. Needs an operator certificate that the node's
-        /// configuration accepts. Confirmed by the first unseal; until then it may be run again.
+        /// Initializes the cluster: generates the root key and splits it into shares. Requires an operator certificate that
+        /// the node's configuration accepts. The first unseal confirms the initialization; until then, `Init` can be run
+        /// again.
         pub async fn init(
             &mut self,
             request: impl tonic::IntoRequest<super::InitRequest>,
@@ -6076,7 +6236,7 @@ pub mod operator_client {
             req.extensions_mut().insert(GrpcMethod::new("conclave.v1.Operator", "Init"));
             self.inner.unary(req, path, codec).await
         }
-        /// Hands one share to the running ceremony. Needs no login.
+        /// Submits one share to the ceremony in progress. Requires no authentication.
         pub async fn submit_share(
             &mut self,
             request: impl tonic::IntoRequest<super::SubmitShareRequest>,
@@ -6101,7 +6261,7 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "SubmitShare"));
             self.inner.unary(req, path, codec).await
         }
-        /// What a share is to sign, for Drill or SubmitProof. Needs no login.
+        /// Returns a challenge to sign with a share, for `Drill` or `SubmitProof`. Requires no authentication.
         pub async fn get_challenge(
             &mut self,
             request: impl tonic::IntoRequest<super::GetChallengeRequest>,
@@ -6126,7 +6286,8 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "GetChallenge"));
             self.inner.unary(req, path, codec).await
         }
-        /// Takes what a share has signed: it is there, and never left its custodian. Needs no login.
+        /// Verifies a signed challenge, which proves that a custodian still has a share without sending the share. Requires
+        /// no authentication.
         pub async fn drill(
             &mut self,
             request: impl tonic::IntoRequest<super::DrillRequest>,
@@ -6148,7 +6309,7 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "Drill"));
             self.inner.unary(req, path, codec).await
         }
-        /// Takes a custodian's decision, signed by a share that is not sent. Needs no login.
+        /// Submits a custodian's decision, signed with a share. The share itself is not sent. Requires no authentication.
         pub async fn submit_proof(
             &mut self,
             request: impl tonic::IntoRequest<super::SubmitProofRequest>,
@@ -6170,8 +6331,8 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "SubmitProof"));
             self.inner.unary(req, path, codec).await
         }
-        /// Starts a rekey: a new root key with new shares, and a new wrapping key. Custodians then give their shares with
-        /// SubmitShare, and the new custodians prove theirs with SubmitProof.
+        /// Starts a rekey, which creates a new root key, new shares and a new wrapping key. The current custodians then
+        /// submit their shares with `SubmitShare`, and the new custodians verify theirs with `SubmitProof`.
         pub async fn rekey(
             &mut self,
             request: impl tonic::IntoRequest<super::RekeyRequest>,
@@ -6193,7 +6354,7 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "Rekey"));
             self.inner.unary(req, path, codec).await
         }
-        /// Starts a rotation of the wrapping key. Custodians then give their shares with SubmitShare.
+        /// Starts a rotation of the wrapping key. Custodians then submit their shares with `SubmitShare`.
         pub async fn rotate_wrapping_key(
             &mut self,
             request: impl tonic::IntoRequest<super::RotateWrappingKeyRequest>,
@@ -6215,7 +6376,8 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "RotateWrappingKey"));
             self.inner.unary(req, path, codec).await
         }
-        /// Cancels either of them without a share, or finishes a rekey without all proofs. Others must agree.
+        /// Cancels a rekey or wrapping key rotation without a share, or completes a rekey before all new shares are
+        /// verified. Requires approval.
         pub async fn end_renewal(
             &mut self,
             request: impl tonic::IntoRequest<super::EndRenewalRequest>,
@@ -6237,7 +6399,7 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "EndRenewal"));
             self.inner.unary(req, path, codec).await
         }
-        /// A Manager stops a recovery of authority.
+        /// Stops a recovery that custodians have started. Requires the Manager role.
         pub async fn stop_recovery(
             &mut self,
             request: impl tonic::IntoRequest<super::StopRecoveryRequest>,
@@ -6259,7 +6421,7 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "StopRecovery"));
             self.inner.unary(req, path, codec).await
         }
-        /// Every node forgets its keys.
+        /// Seals the cluster: every node erases its keys from memory.
         pub async fn seal(
             &mut self,
             request: impl tonic::IntoRequest<super::SealRequest>,
@@ -6280,7 +6442,7 @@ pub mod operator_client {
             req.extensions_mut().insert(GrpcMethod::new("conclave.v1.Operator", "Seal"));
             self.inner.unary(req, path, codec).await
         }
-        /// Without credentials only the short form: see the fields.
+        /// Returns the status of the cluster. Unauthenticated clients get a subset; see `StatusAnswer.short_form`.
         pub async fn status(
             &mut self,
             request: impl tonic::IntoRequest<super::StatusRequest>,
@@ -6302,8 +6464,8 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "Status"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lets a node take part that waits with an empty data directory. It catches up first; if it had a vote before it lost
-        /// its data, it gets it back.
+        /// Adds a node that is waiting with an empty data directory. The node first catches up with the log. If it was a
+        /// voter before it lost its data, it then becomes a voter again.
         pub async fn add_member(
             &mut self,
             request: impl tonic::IntoRequest<super::AddMemberRequest>,
@@ -6328,7 +6490,8 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "AddMember"));
             self.inner.unary(req, path, codec).await
         }
-        /// Makes a join token: a new node shows it once and takes part. It gets no vote by itself.
+        /// Creates a single-use join token with which a new node joins the cluster. The node does not become a voter
+        /// automatically.
         pub async fn invite_member(
             &mut self,
             request: impl tonic::IntoRequest<super::InviteMemberRequest>,
@@ -6353,8 +6516,8 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "InviteMember"));
             self.inner.unary(req, path, codec).await
         }
-        /// Gives a node a vote, lets it lead, or removes it for good. The leader sees to it; the answer comes when it is done,
-        /// or when the time of the call is over.
+        /// Promotes a node to voter, transfers leadership to it, or removes it permanently. The leader applies the change.
+        /// The call returns when the change is complete or the call's deadline is reached.
         pub async fn change_member(
             &mut self,
             request: impl tonic::IntoRequest<super::ChangeMemberRequest>,
@@ -6379,7 +6542,7 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "ChangeMember"));
             self.inner.unary(req, path, codec).await
         }
-        /// Where the nodes are. For nodes that join: needs the certificate of a node.
+        /// Returns the members' addresses to a joining node. Requires a node certificate.
         pub async fn find_members(
             &mut self,
             request: impl tonic::IntoRequest<super::FindMembersRequest>,
@@ -6404,7 +6567,7 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "FindMembers"));
             self.inner.unary(req, path, codec).await
         }
-        /// From now on nobody is known by this certificate, on open connections neither.
+        /// Revokes a certificate immediately, including on open connections.
         pub async fn revoke_certificate(
             &mut self,
             request: impl tonic::IntoRequest<super::RevokeCertificateRequest>,
@@ -6429,8 +6592,9 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "RevokeCertificate"));
             self.inner.unary(req, path, codec).await
         }
-        /// Says that the clocks of most nodes are right, though cluster time does not follow them. What is due by then happens
-        /// at once: keys are destroyed. Others must agree.
+        /// Accepts a clock jump: confirms that the clocks of a majority of nodes are correct although cluster time has not
+        /// followed them. Everything that is due by the new time happens immediately, including the destruction of keys.
+        /// Requires approval.
         pub async fn accept_time(
             &mut self,
             request: impl tonic::IntoRequest<super::AcceptTimeRequest>,
@@ -6455,7 +6619,8 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "AcceptTime"));
             self.inner.unary(req, path, codec).await
         }
-        /// After a restore, restarts the timers of destroyed keys and closed instances, each with its full window.
+        /// After a restore from a backup, restarts the timers of destroyed keys and closed instances, each with its full
+        /// window.
         pub async fn confirm_restore(
             &mut self,
             request: impl tonic::IntoRequest<super::ConfirmRestoreRequest>,
@@ -6480,8 +6645,8 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "ConfirmRestore"));
             self.inner.unary(req, path, codec).await
         }
-        /// Makes a backup of the whole state on the node that answers, and gives it in parts: ask the same node until
-        /// `offset` has reached `length`. Key material in it is wrapped. Needs an unsealed node.
+        /// Creates a backup of the whole state on the responding node and returns it in chunks. Call the same node until
+        /// `offset` reaches `length`. Key material in the backup is wrapped. Requires an unsealed node.
         pub async fn read_backup(
             &mut self,
             request: impl tonic::IntoRequest<super::ReadBackupRequest>,
@@ -6506,8 +6671,8 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "ReadBackup"));
             self.inner.unary(req, path, codec).await
         }
-        /// Says how often each unsealed node makes a backup by itself, and where to. To the newest one it adds every change
-        /// within seconds.
+        /// Sets how often each unsealed node writes a backup, and to which directory. Each node also appends every change to
+        /// its newest backup within seconds.
         pub async fn schedule_backups(
             &mut self,
             request: impl tonic::IntoRequest<super::ScheduleBackupsRequest>,
@@ -6556,7 +6721,7 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "GetBackupSchedule"));
             self.inner.unary(req, path, codec).await
         }
-        /// Which of its backup files the node that answers would delete if this schedule were set now.
+        /// Reports which backup files the responding node would delete if this schedule were set now.
         pub async fn preview_backup_schedule(
             &mut self,
             request: impl tonic::IntoRequest<super::PreviewBackupScheduleRequest>,
@@ -6583,7 +6748,7 @@ pub mod operator_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// The node that answers looks at its machine and at the other nodes, and says what to do about what it finds.
+        /// Checks the responding node's host and the other nodes, and returns findings with suggested next steps.
         pub async fn diagnose(
             &mut self,
             request: impl tonic::IntoRequest<super::DiagnoseRequest>,
@@ -6605,7 +6770,7 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("conclave.v1.Operator", "Diagnose"));
             self.inner.unary(req, path, codec).await
         }
-        /// The node that answers reads its certificate and the trusted authorities again.
+        /// Makes the responding node reload its certificate and trusted CAs.
         pub async fn reload(
             &mut self,
             request: impl tonic::IntoRequest<super::ReloadRequest>,
@@ -6642,13 +6807,14 @@ pub mod operator_server {
     /// Generated trait containing gRPC methods that should be implemented for use with OperatorServer.
     #[async_trait]
     pub trait Operator: std::marker::Send + std::marker::Sync + 'static {
-        /// Makes the root key and deals its shares. Needs an operator certificate that the node's
-        /// configuration accepts. Confirmed by the first unseal; until then it may be run again.
+        /// Initializes the cluster: generates the root key and splits it into shares. Requires an operator certificate that
+        /// the node's configuration accepts. The first unseal confirms the initialization; until then, `Init` can be run
+        /// again.
         async fn init(
             &self,
             request: tonic::Request<super::InitRequest>,
         ) -> std::result::Result<tonic::Response<super::InitAnswer>, tonic::Status>;
-        /// Hands one share to the running ceremony. Needs no login.
+        /// Submits one share to the ceremony in progress. Requires no authentication.
         async fn submit_share(
             &self,
             request: tonic::Request<super::SubmitShareRequest>,
@@ -6656,7 +6822,7 @@ pub mod operator_server {
             tonic::Response<super::SubmitShareAnswer>,
             tonic::Status,
         >;
-        /// What a share is to sign, for Drill or SubmitProof. Needs no login.
+        /// Returns a challenge to sign with a share, for `Drill` or `SubmitProof`. Requires no authentication.
         async fn get_challenge(
             &self,
             request: tonic::Request<super::GetChallengeRequest>,
@@ -6664,54 +6830,57 @@ pub mod operator_server {
             tonic::Response<super::GetChallengeAnswer>,
             tonic::Status,
         >;
-        /// Takes what a share has signed: it is there, and never left its custodian. Needs no login.
+        /// Verifies a signed challenge, which proves that a custodian still has a share without sending the share. Requires
+        /// no authentication.
         async fn drill(
             &self,
             request: tonic::Request<super::DrillRequest>,
         ) -> std::result::Result<tonic::Response<super::DrillAnswer>, tonic::Status>;
-        /// Takes a custodian's decision, signed by a share that is not sent. Needs no login.
+        /// Submits a custodian's decision, signed with a share. The share itself is not sent. Requires no authentication.
         async fn submit_proof(
             &self,
             request: tonic::Request<super::SubmitProofRequest>,
         ) -> std::result::Result<tonic::Response<super::DrillAnswer>, tonic::Status>;
-        /// Starts a rekey: a new root key with new shares, and a new wrapping key. Custodians then give their shares with
-        /// SubmitShare, and the new custodians prove theirs with SubmitProof.
+        /// Starts a rekey, which creates a new root key, new shares and a new wrapping key. The current custodians then
+        /// submit their shares with `SubmitShare`, and the new custodians verify theirs with `SubmitProof`.
         async fn rekey(
             &self,
             request: tonic::Request<super::RekeyRequest>,
         ) -> std::result::Result<tonic::Response<super::CeremonyAnswer>, tonic::Status>;
-        /// Starts a rotation of the wrapping key. Custodians then give their shares with SubmitShare.
+        /// Starts a rotation of the wrapping key. Custodians then submit their shares with `SubmitShare`.
         async fn rotate_wrapping_key(
             &self,
             request: tonic::Request<super::RotateWrappingKeyRequest>,
         ) -> std::result::Result<tonic::Response<super::CeremonyAnswer>, tonic::Status>;
-        /// Cancels either of them without a share, or finishes a rekey without all proofs. Others must agree.
+        /// Cancels a rekey or wrapping key rotation without a share, or completes a rekey before all new shares are
+        /// verified. Requires approval.
         async fn end_renewal(
             &self,
             request: tonic::Request<super::EndRenewalRequest>,
         ) -> std::result::Result<tonic::Response<super::CeremonyAnswer>, tonic::Status>;
-        /// A Manager stops a recovery of authority.
+        /// Stops a recovery that custodians have started. Requires the Manager role.
         async fn stop_recovery(
             &self,
             request: tonic::Request<super::StopRecoveryRequest>,
         ) -> std::result::Result<tonic::Response<super::CeremonyAnswer>, tonic::Status>;
-        /// Every node forgets its keys.
+        /// Seals the cluster: every node erases its keys from memory.
         async fn seal(
             &self,
             request: tonic::Request<super::SealRequest>,
         ) -> std::result::Result<tonic::Response<super::SealAnswer>, tonic::Status>;
-        /// Without credentials only the short form: see the fields.
+        /// Returns the status of the cluster. Unauthenticated clients get a subset; see `StatusAnswer.short_form`.
         async fn status(
             &self,
             request: tonic::Request<super::StatusRequest>,
         ) -> std::result::Result<tonic::Response<super::StatusAnswer>, tonic::Status>;
-        /// Lets a node take part that waits with an empty data directory. It catches up first; if it had a vote before it lost
-        /// its data, it gets it back.
+        /// Adds a node that is waiting with an empty data directory. The node first catches up with the log. If it was a
+        /// voter before it lost its data, it then becomes a voter again.
         async fn add_member(
             &self,
             request: tonic::Request<super::AddMemberRequest>,
         ) -> std::result::Result<tonic::Response<super::AddMemberAnswer>, tonic::Status>;
-        /// Makes a join token: a new node shows it once and takes part. It gets no vote by itself.
+        /// Creates a single-use join token with which a new node joins the cluster. The node does not become a voter
+        /// automatically.
         async fn invite_member(
             &self,
             request: tonic::Request<super::InviteMemberRequest>,
@@ -6719,8 +6888,8 @@ pub mod operator_server {
             tonic::Response<super::InviteMemberAnswer>,
             tonic::Status,
         >;
-        /// Gives a node a vote, lets it lead, or removes it for good. The leader sees to it; the answer comes when it is done,
-        /// or when the time of the call is over.
+        /// Promotes a node to voter, transfers leadership to it, or removes it permanently. The leader applies the change.
+        /// The call returns when the change is complete or the call's deadline is reached.
         async fn change_member(
             &self,
             request: tonic::Request<super::ChangeMemberRequest>,
@@ -6728,7 +6897,7 @@ pub mod operator_server {
             tonic::Response<super::ChangeMemberAnswer>,
             tonic::Status,
         >;
-        /// Where the nodes are. For nodes that join: needs the certificate of a node.
+        /// Returns the members' addresses to a joining node. Requires a node certificate.
         async fn find_members(
             &self,
             request: tonic::Request<super::FindMembersRequest>,
@@ -6736,7 +6905,7 @@ pub mod operator_server {
             tonic::Response<super::FindMembersAnswer>,
             tonic::Status,
         >;
-        /// From now on nobody is known by this certificate, on open connections neither.
+        /// Revokes a certificate immediately, including on open connections.
         async fn revoke_certificate(
             &self,
             request: tonic::Request<super::RevokeCertificateRequest>,
@@ -6744,8 +6913,9 @@ pub mod operator_server {
             tonic::Response<super::RevokeCertificateAnswer>,
             tonic::Status,
         >;
-        /// Says that the clocks of most nodes are right, though cluster time does not follow them. What is due by then happens
-        /// at once: keys are destroyed. Others must agree.
+        /// Accepts a clock jump: confirms that the clocks of a majority of nodes are correct although cluster time has not
+        /// followed them. Everything that is due by the new time happens immediately, including the destruction of keys.
+        /// Requires approval.
         async fn accept_time(
             &self,
             request: tonic::Request<super::AcceptTimeRequest>,
@@ -6753,7 +6923,8 @@ pub mod operator_server {
             tonic::Response<super::AcceptTimeAnswer>,
             tonic::Status,
         >;
-        /// After a restore, restarts the timers of destroyed keys and closed instances, each with its full window.
+        /// After a restore from a backup, restarts the timers of destroyed keys and closed instances, each with its full
+        /// window.
         async fn confirm_restore(
             &self,
             request: tonic::Request<super::ConfirmRestoreRequest>,
@@ -6761,8 +6932,8 @@ pub mod operator_server {
             tonic::Response<super::ConfirmRestoreAnswer>,
             tonic::Status,
         >;
-        /// Makes a backup of the whole state on the node that answers, and gives it in parts: ask the same node until
-        /// `offset` has reached `length`. Key material in it is wrapped. Needs an unsealed node.
+        /// Creates a backup of the whole state on the responding node and returns it in chunks. Call the same node until
+        /// `offset` reaches `length`. Key material in the backup is wrapped. Requires an unsealed node.
         async fn read_backup(
             &self,
             request: tonic::Request<super::ReadBackupRequest>,
@@ -6770,8 +6941,8 @@ pub mod operator_server {
             tonic::Response<super::ReadBackupAnswer>,
             tonic::Status,
         >;
-        /// Says how often each unsealed node makes a backup by itself, and where to. To the newest one it adds every change
-        /// within seconds.
+        /// Sets how often each unsealed node writes a backup, and to which directory. Each node also appends every change to
+        /// its newest backup within seconds.
         async fn schedule_backups(
             &self,
             request: tonic::Request<super::ScheduleBackupsRequest>,
@@ -6786,7 +6957,7 @@ pub mod operator_server {
             tonic::Response<super::BackupScheduleAnswer>,
             tonic::Status,
         >;
-        /// Which of its backup files the node that answers would delete if this schedule were set now.
+        /// Reports which backup files the responding node would delete if this schedule were set now.
         async fn preview_backup_schedule(
             &self,
             request: tonic::Request<super::PreviewBackupScheduleRequest>,
@@ -6794,18 +6965,18 @@ pub mod operator_server {
             tonic::Response<super::PreviewBackupScheduleAnswer>,
             tonic::Status,
         >;
-        /// The node that answers looks at its machine and at the other nodes, and says what to do about what it finds.
+        /// Checks the responding node's host and the other nodes, and returns findings with suggested next steps.
         async fn diagnose(
             &self,
             request: tonic::Request<super::DiagnoseRequest>,
         ) -> std::result::Result<tonic::Response<super::DiagnoseAnswer>, tonic::Status>;
-        /// The node that answers reads its certificate and the trusted authorities again.
+        /// Makes the responding node reload its certificate and trusted CAs.
         async fn reload(
             &self,
             request: tonic::Request<super::ReloadRequest>,
         ) -> std::result::Result<tonic::Response<super::ReloadAnswer>, tonic::Status>;
     }
-    /// What operators and custodians do, and how the cluster is.
+    /// Calls for operators and custodians, and the cluster's status.
     #[derive(Debug)]
     pub struct OperatorServer<T> {
         inner: Arc<T>,
@@ -8001,7 +8172,7 @@ pub struct Principal {
     pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "5")]
     pub credentials: ::prost::alloc::vec::Vec<Credential>,
-    /// Where it gets mail; empty: nowhere.
+    /// The address for notifications. Empty if there is none.
     #[prost(string, tag = "6")]
     pub email: ::prost::alloc::string::String,
 }
@@ -8010,43 +8181,50 @@ pub struct Credential {
     /// "cert", "jwt", "signing-key" or "token".
     #[prost(string, tag = "1")]
     pub kind: ::prost::alloc::string::String,
-    /// Token id, SAN URI of the certificate, "jwt:ISSUER:SUBJECT" or "ed25519:KEY" in hex.
+    /// A token ID, a certificate's SAN URI, `jwt:ISSUER:SUBJECT`, or `ed25519:KEY` with the key in hex.
     #[prost(string, tag = "2")]
     pub id: ::prost::alloc::string::String,
-    /// Absent: does not expire (certificates and JWTs carry their own dates).
+    /// Unset if the credential does not expire. Certificates and JWTs carry their own expiry times.
     #[prost(message, optional, tag = "3")]
     pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreatePrincipalRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// 1 to 64 characters of a-z 0-9 . _ @ -
+    /// 1 to 64 characters from `a-z 0-9 . _ @ -`.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
-    /// Optional: SAN URI of client certificates that stand for this principal.
+    /// Optional SAN URI of the client certificates that authenticate as this principal.
     #[prost(string, tag = "3")]
     pub cert_san: ::prost::alloc::string::String,
-    /// Optional: there it is told when a key changes its state on which it has a role, and what waits for it.
+    /// Optional address for notifications about state changes of keys on which the principal has a role, and about
+    /// requests that await its approval.
     #[prost(string, tag = "4")]
     pub email: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UpdatePrincipalRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// Name or id.
+    /// Name or ID.
     #[prost(string, tag = "2")]
     pub principal: ::prost::alloc::string::String,
-    /// Empty: it gets no mail any more.
+    /// The address for notifications. An empty string removes the address.
     #[prost(string, tag = "3")]
     pub email: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AddCredentialRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// Name or id.
+    /// Name or ID.
     #[prost(string, tag = "2")]
     pub principal: ::prost::alloc::string::String,
     #[prost(oneof = "add_credential_request::Credential", tags = "3, 4, 5")]
@@ -8059,58 +8237,63 @@ pub mod add_credential_request {
         /// SAN URI of client certificates.
         #[prost(string, tag = "3")]
         CertSan(::prost::alloc::string::String),
-        /// "ISSUER:SUBJECT": the name of an issuer here, and the claim `sub` of its JWTs.
+        /// `ISSUER:SUBJECT`: the name of a trusted issuer and the `sub` claim of its JWTs.
         #[prost(string, tag = "4")]
         JwtSubject(::prost::alloc::string::String),
-        /// An Ed25519 public key, 32 bytes: it signs approvals; nobody can authenticate with it.
+        /// A 32-byte Ed25519 public key for signing approvals. It cannot be used to authenticate.
         #[prost(bytes, tag = "5")]
         SigningKey(::prost::alloc::vec::Vec<u8>),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RevokeCredentialRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// Id of the credential, as `Credential` has it. Tokens are revoked by `RevokeToken`.
+    /// The `Credential.id` of the credential. To revoke a token, use `RevokeToken`.
     #[prost(string, tag = "2")]
     pub id: ::prost::alloc::string::String,
 }
-/// An issuer of JWTs.
+/// A trusted issuer of JWTs.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Issuer {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// The claim `iss`. If the cluster stores no keys of the issuer, nodes fetch them: from the `jwks_uri` that
-    /// URL/.well-known/openid-configuration names.
+    /// The `iss` claim. If the cluster stores no keys for the issuer, nodes fetch them from the `jwks_uri` in
+    /// `URL/.well-known/openid-configuration`.
     #[prost(string, tag = "2")]
     pub url: ::prost::alloc::string::String,
-    /// The claim `aud`.
+    /// The required `aud` claim.
     #[prost(string, tag = "3")]
     pub audience: ::prost::alloc::string::String,
-    /// By which algorithms its JWTs may be signed.
+    /// The accepted signature algorithms.
     #[prost(string, repeated, tag = "4")]
     pub algorithms: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Whether its keys are kept here.
+    /// Whether the cluster stores the issuer's public keys.
     #[prost(bool, tag = "5")]
     pub has_keys: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AddIssuerRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// 1 to 64 characters of a-z 0-9 . _ @ -
+    /// 1 to 64 characters from `a-z 0-9 . _ @ -`.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
-    /// <https://…,> as the claim `iss` has it; http only for a loopback address.
+    /// An HTTPS URL, as it appears in the `iss` claim. HTTP is accepted only for loopback addresses.
     #[prost(string, tag = "3")]
     pub url: ::prost::alloc::string::String,
-    /// Empty: "conclave".
+    /// The required `aud` claim. Default: "conclave".
     #[prost(string, tag = "4")]
     pub audience: ::prost::alloc::string::String,
-    /// EdDSA, ES256, ES384, RS256, RS384, RS512, PS256, PS384, PS512; none: EdDSA, ES256 and RS256.
+    /// The accepted signature algorithms: any of EdDSA, ES256, ES384, RS256, RS384, RS512, PS256, PS384 and PS512.
+    /// Default: EdDSA, ES256 and RS256.
     #[prost(string, repeated, tag = "5")]
     pub algorithms: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Its public keys, a JSON Web Key Set; empty: they are fetched from the URL.
+    /// The issuer's public keys, as a JSON Web Key Set. If empty, nodes fetch the keys from the issuer.
     #[prost(string, tag = "6")]
     pub jwks: ::prost::alloc::string::String,
 }
@@ -8118,7 +8301,7 @@ pub struct AddIssuerRequest {
 pub struct ListIssuersRequest {}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListIssuersAnswer {
-    /// Ascending by name.
+    /// Sorted by name.
     #[prost(message, repeated, tag = "1")]
     pub issuers: ::prost::alloc::vec::Vec<Issuer>,
     #[prost(uint64, tag = "2")]
@@ -8126,6 +8309,8 @@ pub struct ListIssuersAnswer {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveIssuerRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -8133,19 +8318,22 @@ pub struct RemoveIssuerRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IssuerAnswer {
-    /// Absent: removed.
+    /// Unset if the issuer was removed.
     #[prost(message, optional, tag = "1")]
     pub issuer: ::core::option::Option<Issuer>,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "3")]
     pub replayed: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PrincipalRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// Name or id.
+    /// Name or ID.
     #[prost(string, tag = "2")]
     pub principal: ::prost::alloc::string::String,
 }
@@ -8156,9 +8344,10 @@ pub struct GetPrincipalRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListPrincipalsRequest {
-    /// 1 to 1000; 0: 100.
+    /// Page size, 1 to 1000. Default: 100.
     #[prost(uint32, tag = "1")]
     pub limit: u32,
+    /// The `next_cursor` of the previous page. Empty for the first page.
     #[prost(string, tag = "2")]
     pub cursor: ::prost::alloc::string::String,
 }
@@ -8166,11 +8355,14 @@ pub struct ListPrincipalsRequest {
 pub struct ListPrincipalsAnswer {
     #[prost(message, repeated, tag = "1")]
     pub principals: ::prost::alloc::vec::Vec<Principal>,
+    /// Empty on the last page.
     #[prost(string, tag = "2")]
     pub next_cursor: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -8184,6 +8376,7 @@ pub struct PrincipalAnswer {
     pub principal: ::core::option::Option<Principal>,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "3")]
     pub replayed: bool,
 }
@@ -8196,28 +8389,31 @@ pub struct Token {
     pub principal: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "3")]
     pub created_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// Absent: does not expire.
+    /// Unset if the token does not expire.
     #[prost(message, optional, tag = "4")]
     pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
     #[prost(bool, tag = "5")]
     pub revoked: bool,
-    /// SHA-256 of the client certificate it is bound to, hex; empty: not bound.
+    /// The SHA-256 hash, in hex, of the client certificate to which the token is bound. Empty if the token is not bound.
     #[prost(string, tag = "6")]
     pub bound_certificate: ::prost::alloc::string::String,
-    /// Whether somebody has signed in with it.
+    /// Whether this is a session token, created by `SignIn`.
     #[prost(bool, tag = "7")]
     pub session: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateTokenRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub principal: ::prost::alloc::string::String,
-    /// Life in seconds, 60 to 31536000; 0: 30 days.
+    /// Lifetime in seconds, 60 to 31536000. Default: 30 days.
     #[prost(uint64, tag = "3")]
     pub ttl_s: u64,
-    /// Optional SHA-256 (32 bytes) of the DER of a client certificate: the token works only beside it.
+    /// Optional SHA-256 hash (32 bytes) of a DER-encoded client certificate. If set, the token works only together with
+    /// that certificate.
     #[prost(bytes = "vec", tag = "4")]
     pub bind_certificate_sha256: ::prost::alloc::vec::Vec<u8>,
 }
@@ -8225,41 +8421,50 @@ pub struct CreateTokenRequest {
 pub struct CreateTokenAnswer {
     #[prost(message, optional, tag = "1")]
     pub token: ::core::option::Option<Token>,
-    /// The token itself (`cnclv_…`); empty when the answer is a repeat: it was shown once.
+    /// The bearer token (`cnclv_…`). Returned only once: empty in the response to a retry.
     #[prost(string, tag = "2")]
     pub secret: ::prost::alloc::string::String,
     #[prost(uint64, tag = "3")]
     pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "4")]
     pub replayed: bool,
-    /// If others must agree first: the id of the approval. The token works once they have; `token` is absent until then.
+    /// ID of the approval request, if creating the token requires approval. In that case `token` is unset, and the
+    /// secret works only after the request is approved.
     #[prost(string, tag = "5")]
     pub approval: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RenewTokenRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// Life from now on in seconds, 60 to 31536000; 0: 30 days. A token lives for a year at most, however often renewed.
+    /// New lifetime in seconds from now, 60 to 31536000. Default: 30 days. Renewals cannot extend a token's total
+    /// lifetime beyond one year.
     #[prost(uint64, tag = "2")]
     pub ttl_s: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SignInRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SignOutRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// Id of the token of the session.
+    /// ID of the session token.
     #[prost(string, tag = "2")]
     pub token_id: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListPermissionsRequest {
-    /// Where, as in `BindRoleRequest`.
+    /// A scope, as in `BindRoleRequest`.
     #[prost(string, tag = "1")]
     pub scope: ::prost::alloc::string::String,
 }
@@ -8268,10 +8473,11 @@ pub struct ListPermissionsAnswer {
     /// Name of the caller.
     #[prost(string, tag = "1")]
     pub principal: ::prost::alloc::string::String,
-    /// What a role permits there, or lets the caller ask others for.
+    /// The actions that the caller's roles permit in the scope, directly or subject to approval.
     #[prost(message, repeated, tag = "2")]
     pub permissions: ::prost::alloc::vec::Vec<Permission>,
-    /// For a key: what its state allows now, whoever asks; for example "Encrypt", "Disable" or "CancelDeletion".
+    /// For a key: the operations that its current state allows, regardless of the caller. For example "Encrypt",
+    /// "Disable" or "CancelDeletion".
     #[prost(string, repeated, tag = "3")]
     pub allowed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(uint64, tag = "4")]
@@ -8282,20 +8488,20 @@ pub struct Permission {
     /// For example "DisableKey".
     #[prost(string, tag = "1")]
     pub action: ::prost::alloc::string::String,
-    /// How many principals must agree, the caller included; 0: nobody else is asked. A command that could get around the
-    /// approvals of others needs approvals, too, and does not say so here.
+    /// The number of principals that must approve, including the caller. 0 if no policy covers the action. A command
+    /// that could bypass an approval policy also requires approval, which this field does not show.
     #[prost(uint32, tag = "2")]
     pub approvers: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListTokensRequest {
-    /// Optional name or id.
+    /// Optional name or ID. If set, only this principal's tokens are returned.
     #[prost(string, tag = "1")]
     pub principal: ::prost::alloc::string::String,
-    /// The size of a page, 1 to 1000; 0: the whole list at once. The order holds only within a page.
+    /// Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page.
     #[prost(uint32, tag = "2")]
     pub limit: u32,
-    /// `next_cursor` of the previous page; absent: the first page.
+    /// The `next_cursor` of the previous page. Unset for the first page.
     #[prost(uint64, optional, tag = "3")]
     pub cursor: ::core::option::Option<u64>,
 }
@@ -8303,12 +8509,14 @@ pub struct ListTokensRequest {
 pub struct ListTokensAnswer {
     #[prost(message, repeated, tag = "1")]
     pub tokens: ::prost::alloc::vec::Vec<Token>,
-    /// Absent: this is the last page.
+    /// Unset on the last page.
     #[prost(uint64, optional, tag = "2")]
     pub next_cursor: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RevokeTokenRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -8320,35 +8528,42 @@ pub struct TokenAnswer {
     pub token: ::core::option::Option<Token>,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "3")]
     pub replayed: bool,
 }
-/// Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator, Administrator.
+/// A role granted to a principal or group in a scope.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Binding {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
+    /// Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator or Administrator.
     #[prost(string, tag = "2")]
     pub role: ::prost::alloc::string::String,
-    /// "principal:NAME" or "group:NAME".
+    /// `principal:NAME` or `group:NAME`.
     #[prost(string, tag = "3")]
     pub subject: ::prost::alloc::string::String,
-    /// "cluster", "instance:NAME", "ring:INSTANCE/NAME" or "key:ID"; an id where the object is gone.
+    /// `cluster`, `instance:NAME`, `ring:INSTANCE/NAME` or `key:ID`. An ID replaces the name if the object no longer
+    /// exists.
     #[prost(string, tag = "4")]
     pub scope: ::prost::alloc::string::String,
+    /// When the binding expires. Unset if it does not expire.
     #[prost(message, optional, tag = "5")]
     pub until: ::core::option::Option<::prost_types::Timestamp>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BindRoleRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub role: ::prost::alloc::string::String,
-    /// "cluster" (the default), "instance:I", "ring:R" or "key:K", by id or name; rings and aliases are
-    /// looked up in the instance that the metadata `x-conclave-instance` names.
+    /// `cluster` (the default), `instance:INSTANCE`, `ring:RING` or `key:KEY`, with an ID or a name. Key rings and
+    /// aliases are resolved in the instance that the metadata `x-conclave-instance` selects.
     #[prost(string, tag = "5")]
     pub scope: ::prost::alloc::string::String,
+    /// Optional expiry time of the binding.
     #[prost(message, optional, tag = "6")]
     pub until: ::core::option::Option<::prost_types::Timestamp>,
     #[prost(oneof = "bind_role_request::Subject", tags = "3, 4")]
@@ -8360,13 +8575,16 @@ pub mod bind_role_request {
     pub enum Subject {
         #[prost(string, tag = "3")]
         Principal(::prost::alloc::string::String),
-        /// "ISSUER:GROUP" is a group that the JWTs of an issuer assert: its roles hold for every call but those that approve.
+        /// A group name, or `ISSUER:GROUP` for a group asserted by an issuer's JWTs. The roles of an issuer's group apply
+        /// to all calls except approvals.
         #[prost(string, tag = "4")]
         Group(::prost::alloc::string::String),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UnbindRoleRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -8392,15 +8610,16 @@ pub struct BindingAnswer {
     pub binding: ::core::option::Option<Binding>,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "3")]
     pub replayed: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListBindingsRequest {
-    /// The size of a page, 1 to 1000; 0: the whole list at once. The order holds only within a page.
+    /// Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page.
     #[prost(uint32, tag = "1")]
     pub limit: u32,
-    /// `next_cursor` of the previous page; absent: the first page.
+    /// The `next_cursor` of the previous page. Unset for the first page.
     #[prost(uint64, optional, tag = "2")]
     pub cursor: ::core::option::Option<u64>,
 }
@@ -8408,7 +8627,7 @@ pub struct ListBindingsRequest {
 pub struct ListBindingsAnswer {
     #[prost(message, repeated, tag = "1")]
     pub bindings: ::prost::alloc::vec::Vec<Binding>,
-    /// Absent: this is the last page.
+    /// Unset on the last page.
     #[prost(uint64, optional, tag = "2")]
     pub next_cursor: ::core::option::Option<u64>,
 }
@@ -8419,7 +8638,7 @@ pub struct CheckRoleRequest {
     /// An action, for example "Encrypt" or "DisableKey".
     #[prost(string, tag = "2")]
     pub action: ::prost::alloc::string::String,
-    /// Optional key id or alias.
+    /// Optional key ID or alias.
     #[prost(string, tag = "3")]
     pub key: ::prost::alloc::string::String,
 }
@@ -8427,6 +8646,7 @@ pub struct CheckRoleRequest {
 pub struct CheckRoleAnswer {
     #[prost(bool, tag = "1")]
     pub allowed: bool,
+    /// A human-readable explanation of the result.
     #[prost(string, tag = "2")]
     pub because: ::prost::alloc::string::String,
 }
@@ -8441,7 +8661,7 @@ pub mod access_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Principals and groups, how they log in, and which roles they have where.
+    /// Manages principals, groups, credentials and role bindings.
     #[derive(Debug, Clone)]
     pub struct AccessClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -8618,7 +8838,7 @@ pub mod access_client {
                 .insert(GrpcMethod::new("conclave.v1.Access", "UpdatePrincipal"));
             self.inner.unary(req, path, codec).await
         }
-        /// All credentials of the principal stop working at once.
+        /// Disables a principal. All its credentials stop working immediately.
         pub async fn disable_principal(
             &mut self,
             request: impl tonic::IntoRequest<super::PrincipalRequest>,
@@ -8691,7 +8911,7 @@ pub mod access_client {
                 .insert(GrpcMethod::new("conclave.v1.Access", "RemoveFromGroup"));
             self.inner.unary(req, path, codec).await
         }
-        /// One more credential that stands for the principal.
+        /// Adds a credential to a principal.
         pub async fn add_credential(
             &mut self,
             request: impl tonic::IntoRequest<super::AddCredentialRequest>,
@@ -8716,7 +8936,7 @@ pub mod access_client {
                 .insert(GrpcMethod::new("conclave.v1.Access", "AddCredential"));
             self.inner.unary(req, path, codec).await
         }
-        /// It stops working at once, on connections that are open, too.
+        /// Revokes a credential immediately, including on open connections.
         pub async fn revoke_credential(
             &mut self,
             request: impl tonic::IntoRequest<super::RevokeCredentialRequest>,
@@ -8808,9 +9028,9 @@ pub mod access_client {
                 .insert(GrpcMethod::new("conclave.v1.Access", "RemoveIssuer"));
             self.inner.unary(req, path, codec).await
         }
-        /// Begins a session of the caller, as the console has them: a token that lasts for eight hours, and is over when the cluster
-        /// is sealed, or with what the caller has shown here. It works only beside the client certificate that was shown, or from
-        /// the same network, and gives nobody a credential.
+        /// Starts a session for the caller, as the web console does. The session token expires after eight hours, when the
+        /// cluster is sealed, or when the credential used to sign in becomes invalid. The token works only with the client
+        /// certificate used to sign in or, without one, from the same network. It cannot be used to create credentials.
         pub async fn sign_in(
             &mut self,
             request: impl tonic::IntoRequest<super::SignInRequest>,
@@ -8834,7 +9054,7 @@ pub mod access_client {
             req.extensions_mut().insert(GrpcMethod::new("conclave.v1.Access", "SignIn"));
             self.inner.unary(req, path, codec).await
         }
-        /// Ends a session of the caller: nothing is left of its token.
+        /// Ends one of the caller's sessions and deletes its token.
         pub async fn sign_out(
             &mut self,
             request: impl tonic::IntoRequest<super::SignOutRequest>,
@@ -8856,7 +9076,7 @@ pub mod access_client {
                 .insert(GrpcMethod::new("conclave.v1.Access", "SignOut"));
             self.inner.unary(req, path, codec).await
         }
-        /// Who the caller is, and what it may do somewhere.
+        /// Returns the caller's name and permissions in a scope.
         pub async fn list_permissions(
             &mut self,
             request: impl tonic::IntoRequest<super::ListPermissionsRequest>,
@@ -8881,7 +9101,7 @@ pub mod access_client {
                 .insert(GrpcMethod::new("conclave.v1.Access", "ListPermissions"));
             self.inner.unary(req, path, codec).await
         }
-        /// The token is in the answer once; a repeat of the request says that it was shown.
+        /// Creates a token. The secret is returned only once: the response to a retry omits it.
         pub async fn create_token(
             &mut self,
             request: impl tonic::IntoRequest<super::CreateTokenRequest>,
@@ -8951,8 +9171,8 @@ pub mod access_client {
                 .insert(GrpcMethod::new("conclave.v1.Access", "RevokeToken"));
             self.inner.unary(req, path, codec).await
         }
-        /// Gives the caller's own token a new secret and a later end. It stays the same token, with the same id and age. The
-        /// former secret works for another hour, but not past the former end.
+        /// Gives the caller's own token a new secret and a later expiry time. The token keeps its ID and creation time. The
+        /// previous secret works for one more hour, but not beyond the previous expiry time.
         pub async fn renew_token(
             &mut self,
             request: impl tonic::IntoRequest<super::RenewTokenRequest>,
@@ -8977,6 +9197,7 @@ pub mod access_client {
                 .insert(GrpcMethod::new("conclave.v1.Access", "RenewToken"));
             self.inner.unary(req, path, codec).await
         }
+        /// Grants a role to a principal or group in a scope.
         pub async fn bind_role(
             &mut self,
             request: impl tonic::IntoRequest<super::BindRoleRequest>,
@@ -8998,6 +9219,7 @@ pub mod access_client {
                 .insert(GrpcMethod::new("conclave.v1.Access", "BindRole"));
             self.inner.unary(req, path, codec).await
         }
+        /// Removes a role binding.
         pub async fn unbind_role(
             &mut self,
             request: impl tonic::IntoRequest<super::UnbindRoleRequest>,
@@ -9043,6 +9265,7 @@ pub mod access_client {
                 .insert(GrpcMethod::new("conclave.v1.Access", "ListBindings"));
             self.inner.unary(req, path, codec).await
         }
+        /// Checks whether a principal's roles permit an action.
         pub async fn check_role(
             &mut self,
             request: impl tonic::IntoRequest<super::CheckRoleRequest>,
@@ -9101,7 +9324,7 @@ pub mod access_server {
             &self,
             request: tonic::Request<super::UpdatePrincipalRequest>,
         ) -> std::result::Result<tonic::Response<super::PrincipalAnswer>, tonic::Status>;
-        /// All credentials of the principal stop working at once.
+        /// Disables a principal. All its credentials stop working immediately.
         async fn disable_principal(
             &self,
             request: tonic::Request<super::PrincipalRequest>,
@@ -9114,12 +9337,12 @@ pub mod access_server {
             &self,
             request: tonic::Request<super::GroupRequest>,
         ) -> std::result::Result<tonic::Response<super::PrincipalAnswer>, tonic::Status>;
-        /// One more credential that stands for the principal.
+        /// Adds a credential to a principal.
         async fn add_credential(
             &self,
             request: tonic::Request<super::AddCredentialRequest>,
         ) -> std::result::Result<tonic::Response<super::PrincipalAnswer>, tonic::Status>;
-        /// It stops working at once, on connections that are open, too.
+        /// Revokes a credential immediately, including on open connections.
         async fn revoke_credential(
             &self,
             request: tonic::Request<super::RevokeCredentialRequest>,
@@ -9140,9 +9363,9 @@ pub mod access_server {
             &self,
             request: tonic::Request<super::RemoveIssuerRequest>,
         ) -> std::result::Result<tonic::Response<super::IssuerAnswer>, tonic::Status>;
-        /// Begins a session of the caller, as the console has them: a token that lasts for eight hours, and is over when the cluster
-        /// is sealed, or with what the caller has shown here. It works only beside the client certificate that was shown, or from
-        /// the same network, and gives nobody a credential.
+        /// Starts a session for the caller, as the web console does. The session token expires after eight hours, when the
+        /// cluster is sealed, or when the credential used to sign in becomes invalid. The token works only with the client
+        /// certificate used to sign in or, without one, from the same network. It cannot be used to create credentials.
         async fn sign_in(
             &self,
             request: tonic::Request<super::SignInRequest>,
@@ -9150,12 +9373,12 @@ pub mod access_server {
             tonic::Response<super::CreateTokenAnswer>,
             tonic::Status,
         >;
-        /// Ends a session of the caller: nothing is left of its token.
+        /// Ends one of the caller's sessions and deletes its token.
         async fn sign_out(
             &self,
             request: tonic::Request<super::SignOutRequest>,
         ) -> std::result::Result<tonic::Response<super::TokenAnswer>, tonic::Status>;
-        /// Who the caller is, and what it may do somewhere.
+        /// Returns the caller's name and permissions in a scope.
         async fn list_permissions(
             &self,
             request: tonic::Request<super::ListPermissionsRequest>,
@@ -9163,7 +9386,7 @@ pub mod access_server {
             tonic::Response<super::ListPermissionsAnswer>,
             tonic::Status,
         >;
-        /// The token is in the answer once; a repeat of the request says that it was shown.
+        /// Creates a token. The secret is returned only once: the response to a retry omits it.
         async fn create_token(
             &self,
             request: tonic::Request<super::CreateTokenRequest>,
@@ -9182,8 +9405,8 @@ pub mod access_server {
             &self,
             request: tonic::Request<super::RevokeTokenRequest>,
         ) -> std::result::Result<tonic::Response<super::TokenAnswer>, tonic::Status>;
-        /// Gives the caller's own token a new secret and a later end. It stays the same token, with the same id and age. The
-        /// former secret works for another hour, but not past the former end.
+        /// Gives the caller's own token a new secret and a later expiry time. The token keeps its ID and creation time. The
+        /// previous secret works for one more hour, but not beyond the previous expiry time.
         async fn renew_token(
             &self,
             request: tonic::Request<super::RenewTokenRequest>,
@@ -9191,10 +9414,12 @@ pub mod access_server {
             tonic::Response<super::CreateTokenAnswer>,
             tonic::Status,
         >;
+        /// Grants a role to a principal or group in a scope.
         async fn bind_role(
             &self,
             request: tonic::Request<super::BindRoleRequest>,
         ) -> std::result::Result<tonic::Response<super::BindingAnswer>, tonic::Status>;
+        /// Removes a role binding.
         async fn unbind_role(
             &self,
             request: tonic::Request<super::UnbindRoleRequest>,
@@ -9206,12 +9431,13 @@ pub mod access_server {
             tonic::Response<super::ListBindingsAnswer>,
             tonic::Status,
         >;
+        /// Checks whether a principal's roles permit an action.
         async fn check_role(
             &self,
             request: tonic::Request<super::CheckRoleRequest>,
         ) -> std::result::Result<tonic::Response<super::CheckRoleAnswer>, tonic::Status>;
     }
-    /// Principals and groups, how they log in, and which roles they have where.
+    /// Manages principals, groups, credentials and role bindings.
     #[derive(Debug)]
     pub struct AccessServer<T> {
         inner: Arc<T>,
@@ -10345,24 +10571,25 @@ pub mod access_server {
 pub struct ApprovalPolicy {
     #[prost(string, tag = "1")]
     pub scope: ::prost::alloc::string::String,
-    /// `dual-delete` or `dual-destructive`; empty: the actions are named.
+    /// `dual-delete` or `dual-destructive`. Empty if the policy lists its actions explicitly.
     #[prost(string, tag = "2")]
     pub preset: ::prost::alloc::string::String,
     #[prost(string, repeated, tag = "3")]
     pub actions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// How many principals must agree, whoever asks included.
+    /// The number of principals that must approve, including the requester.
     #[prost(uint32, tag = "4")]
     pub approvers: u32,
-    /// What those need who agree after the first.
+    /// The role that approvers other than the requester must have.
     #[prost(string, tag = "5")]
     pub role: ::prost::alloc::string::String,
-    /// How long a call waits for them.
+    /// How long an approval request stays open, in seconds.
     #[prost(uint64, tag = "6")]
     pub life_s: u64,
-    /// Whether each of them must sign.
+    /// Whether approvals must be signed.
     #[prost(bool, tag = "7")]
     pub signed: bool,
-    /// In lists: how many more principals must have the role and a valid credential, both accepted, for the policy to be met.
+    /// How many more principals need the role and a valid credential, both accepted, before the policy can be met. Set
+    /// only in list responses.
     #[prost(uint32, tag = "8")]
     pub missing_approvers: u32,
 }
@@ -10377,9 +10604,10 @@ pub struct ListApprovalPoliciesAnswer {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListKeyApprovalPoliciesRequest {
-    /// 1 to 1000; 0: 100.
+    /// Page size, 1 to 1000. Default: 100.
     #[prost(uint32, tag = "1")]
     pub limit: u32,
+    /// The `next_cursor` of the previous page. Empty for the first page.
     #[prost(string, tag = "2")]
     pub cursor: ::prost::alloc::string::String,
 }
@@ -10387,17 +10615,19 @@ pub struct ListKeyApprovalPoliciesRequest {
 pub struct ListKeyApprovalPoliciesAnswer {
     #[prost(message, repeated, tag = "1")]
     pub policies: ::prost::alloc::vec::Vec<ApprovalPolicy>,
+    /// Empty on the last page.
     #[prost(string, tag = "2")]
     pub next_cursor: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListUnacceptedApproversRequest {
-    /// `instance:I` or `key:K`.
+    /// `instance:INSTANCE` or `key:KEY`.
     #[prost(string, tag = "1")]
     pub scope: ::prost::alloc::string::String,
-    /// 1 to 1000; 0: 100.
+    /// Page size, 1 to 1000. Default: 100.
     #[prost(uint32, tag = "2")]
     pub limit: u32,
+    /// The `next_cursor` of the previous page. Empty for the first page.
     #[prost(string, tag = "3")]
     pub cursor: ::prost::alloc::string::String,
 }
@@ -10405,16 +10635,17 @@ pub struct ListUnacceptedApproversRequest {
 pub struct ListUnacceptedApproversAnswer {
     #[prost(message, repeated, tag = "1")]
     pub entitlements: ::prost::alloc::vec::Vec<Entitlement>,
+    /// Empty on the last page.
     #[prost(string, tag = "2")]
     pub next_cursor: ::prost::alloc::string::String,
 }
-/// A role, group membership, credential or issuer that a principal's vote depends on.
+/// A role, group membership, credential or issuer that a principal's approval depends on.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Entitlement {
     /// Name of the principal.
     #[prost(string, tag = "1")]
     pub principal: ::prost::alloc::string::String,
-    /// Log index of the entry that gave it.
+    /// Log index of the change that granted the entitlement.
     #[prost(uint64, tag = "2")]
     pub index: u64,
     #[prost(string, tag = "3")]
@@ -10422,15 +10653,17 @@ pub struct Entitlement {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AcceptApproversRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// `instance:I` or `key:K`.
+    /// `instance:INSTANCE` or `key:KEY`.
     #[prost(string, tag = "2")]
     pub scope: ::prost::alloc::string::String,
-    /// Ids or names. Everything that is not accepted of them yet is accepted, as of this call.
+    /// IDs or names. All entitlements that these principals have at the time of the call are accepted.
     #[prost(string, repeated, tag = "3")]
     pub principals: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// If given, only the entitlements with these indexes.
+    /// If set, only the entitlements with these indexes are accepted.
     #[prost(uint64, repeated, tag = "4")]
     pub indexes: ::prost::alloc::vec::Vec<u64>,
 }
@@ -10441,34 +10674,38 @@ pub struct GetApprovalPolicyRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetApprovalPolicyRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub scope: ::prost::alloc::string::String,
-    /// Either a preset, or actions with the number of approvers.
+    /// Set either `preset`, or `actions` and `approvers`.
     #[prost(string, tag = "3")]
     pub preset: ::prost::alloc::string::String,
     #[prost(string, repeated, tag = "4")]
     pub actions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// 2 to 8. 0: what the preset says.
+    /// The number of principals that must approve, 2 to 8. Default: the preset's number.
     #[prost(uint32, tag = "5")]
     pub approvers: u32,
-    /// Empty: Manager.
+    /// The role that approvers must have. Default: Manager.
     #[prost(string, tag = "6")]
     pub role: ::prost::alloc::string::String,
-    /// 1 hour to 90 days; 0: 7 days.
+    /// How long an approval request stays open, in seconds, from 1 hour to 90 days. Default: 7 days.
     #[prost(uint64, tag = "7")]
     pub life_s: u64,
-    /// Whether each approver must sign with a key of its own, see `AddCredential`.
+    /// Whether each approver must sign with their own signing key. See `Access.AddCredential`.
     #[prost(bool, tag = "8")]
     pub signed: bool,
-    /// For an instance: its existing keys get the policy too, permanently. A key with a policy of its own keeps its
-    /// approvers, and gets the actions.
+    /// For an instance: also apply the policy to its existing keys, permanently. A key that has its own policy keeps its
+    /// approvers and gains the actions.
     #[prost(bool, tag = "9")]
     pub existing_keys: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveApprovalPolicyRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -10476,74 +10713,76 @@ pub struct RemoveApprovalPolicyRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ApprovalPolicyAnswer {
-    /// Absent: there is none.
+    /// Unset if the scope has no policy.
     #[prost(message, optional, tag = "1")]
     pub policy: ::core::option::Option<ApprovalPolicy>,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "3")]
     pub replayed: bool,
-    /// After `SetApprovalPolicy` on an instance: how many of its keys the policy does not cover. With `existing_keys`, the
-    /// cluster is still working on them.
+    /// After `SetApprovalPolicy` on an instance: the number of its keys that the policy does not cover. With
+    /// `existing_keys`, the cluster is still applying the policy to these keys.
     #[prost(uint64, optional, tag = "4")]
     pub uncovered_keys: ::core::option::Option<u64>,
 }
-/// A call that waits for others, or has waited.
+/// An approval request, open or closed.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Approval {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// The call as audit records name it.
+    /// The name of the call, as it appears in audit records.
     #[prost(string, tag = "2")]
     pub command: ::prost::alloc::string::String,
-    /// On what it acts.
+    /// The object that the call acts on.
     #[prost(string, tag = "3")]
     pub target: ::prost::alloc::string::String,
-    /// What it does, in words.
+    /// A human-readable description of the call.
     #[prost(string, tag = "4")]
     pub description: ::prost::alloc::string::String,
-    /// Name of the principal.
+    /// Name of the requester.
     #[prost(string, tag = "5")]
     pub requested_by: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "6")]
     pub requested_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// Who has agreed since.
+    /// The approvals given since the request was created.
     #[prost(message, repeated, tag = "7")]
     pub agreements: ::prost::alloc::vec::Vec<Agreement>,
-    /// How many principals must agree, `requested_by` included.
+    /// The number of principals that must approve, including `requested_by`.
     #[prost(uint32, tag = "8")]
     pub needed: u32,
-    /// open, granted, executed, failed, rejected, withdrawn, expired or void. A use of a key is granted: `requested_by`
-    /// repeats the call, and it works once.
+    /// "open", "granted", "executed", "failed", "rejected", "withdrawn", "expired" or "void". An approved request to use
+    /// a key becomes "granted": the requester then repeats the call, which succeeds once.
     #[prost(string, tag = "9")]
     pub state: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "10")]
     pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// Log index of the entry that has carried it out.
+    /// Log index at which the call was executed.
     #[prost(uint64, optional, tag = "11")]
     pub executed_index: ::core::option::Option<u64>,
-    /// Why it has failed: the reason.
+    /// The reason code, if execution failed.
     #[prost(string, tag = "12")]
     pub failure: ::prost::alloc::string::String,
-    /// What is agreed to, as one number: 32 bytes in hex. It differs if anything about it does.
+    /// The digest of `statement`: 32 bytes in hex. Any difference in what is approved changes the digest.
     #[prost(string, tag = "13")]
     pub digest: ::prost::alloc::string::String,
-    /// The role that approvers need.
+    /// The role that approvers must have.
     #[prost(string, tag = "14")]
     pub role: ::prost::alloc::string::String,
-    /// What is agreed to, in full: what signatures are made of.
+    /// The full content that approvers sign.
     #[prost(message, optional, tag = "15")]
     pub statement: ::core::option::Option<Statement>,
-    /// Whether approvals must be signed. Then `requested_by` has not agreed before signing, too.
+    /// Whether approvals must be signed. If true, the requester also counts only after signing.
     #[prost(bool, tag = "16")]
     pub signed: bool,
-    /// Whether it waits for the caller: it could agree, and has not.
+    /// True if the caller can approve the request and has not yet done so.
     #[prost(bool, tag = "17")]
     pub waits_for_caller: bool,
-    /// When custodians have stood in for the missing approvals.
+    /// When a recovery by custodians replaced the missing approvals.
     #[prost(message, optional, tag = "18")]
     pub recovered_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// While it is open: how many more approvals it needs. A requester whom a policy has not accepted does not count.
+    /// The number of approvals that an open request still needs. A requester whom a policy has not accepted does not
+    /// count.
     #[prost(uint32, optional, tag = "30")]
     pub missing: ::core::option::Option<u32>,
     /// The requester's reason, from the metadata `x-conclave-reason`. Untrusted text, which signatures do not cover.
@@ -10552,14 +10791,14 @@ pub struct Approval {
     /// Name of the instance in which the call acts. Empty for a call on the cluster.
     #[prost(string, tag = "20")]
     pub instance: ::prost::alloc::string::String,
-    /// Id of the key on which the call acts, if there is one.
+    /// ID of the key on which the call acts, if there is one.
     #[prost(string, tag = "21")]
     pub key_id: ::prost::alloc::string::String,
     /// The current aliases of that key.
     #[prost(string, repeated, tag = "22")]
     pub key_aliases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// That key as it is now. Only `GetApproval` returns it: while the request is open, and to a caller who can approve
-    /// it or may read the key.
+    /// The current state of that key. Returned only by `GetApproval`, while the request is open, to a caller who can
+    /// approve the request or read the key.
     #[prost(message, optional, tag = "23")]
     pub key_details: ::core::option::Option<KeyDetails>,
 }
@@ -10573,6 +10812,7 @@ pub struct KeyDetails {
     #[prost(message, optional, tag = "2")]
     pub impact: ::core::option::Option<ImpactAnswer>,
 }
+/// One principal's approval of a request.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Agreement {
     #[prost(string, tag = "1")]
@@ -10582,29 +10822,31 @@ pub struct Agreement {
     #[prost(message, optional, tag = "3")]
     pub signature: ::core::option::Option<Signature>,
 }
-/// What is agreed to. `Approval.digest` is its digest: `Statement::digest` in crates/core/src/approvals/statement.rs.
+/// The content that approvers sign. `Approval.digest` is its digest, as computed by `ApprovalStatement::digest` in
+/// `crates/core/src/approvals/statement.rs`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Statement {
-    /// Id of the cluster's keys.
+    /// ID of the cluster's keyspace.
     #[prost(string, tag = "1")]
     pub keyspace: ::prost::alloc::string::String,
-    /// The command as the log has it: CBOR.
+    /// The command in CBOR, as stored in the Raft log.
     #[prost(bytes = "vec", tag = "2")]
     pub command: ::prost::alloc::vec::Vec<u8>,
-    /// Id of the principal that has asked.
+    /// ID of the requester.
     #[prost(string, tag = "3")]
     pub requested_by: ::prost::alloc::string::String,
-    /// How many principals must agree.
+    /// The number of principals that must approve.
     #[prost(uint32, tag = "4")]
     pub approvers: u32,
-    /// When the request lapses, in milliseconds since the Unix epoch.
+    /// When the request expires, in milliseconds since the Unix epoch.
     #[prost(uint64, tag = "5")]
     pub expires_at_ms: u64,
-    /// 32 bytes that stand for the key, its state and the policies, as they were.
+    /// A 32-byte hash of the request's preconditions, such as the key's state and the applicable policies, at the time
+    /// of the request.
     #[prost(bytes = "vec", tag = "6")]
     pub basis: ::prost::alloc::vec::Vec<u8>,
 }
-/// By an Ed25519 key, over "conclave approval v1", a line feed and the 32 bytes of the digest.
+/// An Ed25519 signature over the string "conclave approval v1", a line feed and the 32 bytes of the digest.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Signature {
     #[prost(bytes = "vec", tag = "1")]
@@ -10614,20 +10856,22 @@ pub struct Signature {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListApprovalsRequest {
-    /// Empty: all.
+    /// Return only requests in this state. Default: all states.
     #[prost(string, tag = "1")]
     pub state: ::prost::alloc::string::String,
-    /// 1 to 1000; 0: 100.
+    /// Page size, 1 to 1000. Default: 100.
     #[prost(uint32, tag = "2")]
     pub limit: u32,
+    /// The `next_cursor` of the previous page. Empty for the first page.
     #[prost(string, tag = "3")]
     pub cursor: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListApprovalsAnswer {
-    /// The oldest first.
+    /// Oldest first.
     #[prost(message, repeated, tag = "1")]
     pub approvals: ::prost::alloc::vec::Vec<Approval>,
+    /// Empty on the last page.
     #[prost(string, tag = "2")]
     pub next_cursor: ::prost::alloc::string::String,
 }
@@ -10638,20 +10882,24 @@ pub struct GetApprovalRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ApproveRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// Of the approval.
+    /// ID of the approval request.
     #[prost(string, tag = "2")]
     pub id: ::prost::alloc::string::String,
-    /// By a signing key of the caller; a policy may ask for it.
+    /// A signature by one of the caller's signing keys. Required if a policy requires signed approvals.
     #[prost(message, optional, tag = "3")]
     pub signature: ::core::option::Option<Signature>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DecideRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// Of the approval.
+    /// ID of the approval request.
     #[prost(string, tag = "2")]
     pub id: ::prost::alloc::string::String,
 }
@@ -10661,6 +10909,7 @@ pub struct ApprovalAnswer {
     pub approval: ::core::option::Option<Approval>,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "3")]
     pub replayed: bool,
 }
@@ -10675,11 +10924,13 @@ pub mod approvals_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// A call that others must agree to is answered with `APPROVAL_REQUIRED` and the id of an approval, which waits for them.
-    /// The agreement that completes the count carries the call out. The metadata `x-conclave-reason` of that call tells the
-    /// approvers why it is wanted: one line of at most 500 bytes, as percent-encoded UTF-8.
+    /// Manages approval policies and approval requests.
     ///
-    /// `scope` is `cluster`, `instance:I` or `key:K`, by id or name.
+    /// A call that requires approval fails with `APPROVAL_REQUIRED` and the ID of a new approval request. The last
+    /// required approval executes the call. The metadata `x-conclave-reason` of the original call is shown to approvers:
+    /// one line of at most 500 bytes, as percent-encoded UTF-8.
+    ///
+    /// A `scope` field is `cluster`, `instance:INSTANCE` or `key:KEY`, with an ID or a name.
     #[derive(Debug, Clone)]
     pub struct ApprovalsClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -10760,7 +11011,7 @@ pub mod approvals_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// The policies of the cluster and of the instances that the caller may read.
+        /// Lists the policies of the cluster and of the instances that the caller may read.
         pub async fn list_approval_policies(
             &mut self,
             request: impl tonic::IntoRequest<super::ListApprovalPoliciesRequest>,
@@ -10787,7 +11038,7 @@ pub mod approvals_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// The policies of keys, except those that equal the current policy of the key's instance.
+        /// Lists the policies of keys, except those that equal the current policy of the key's instance.
         pub async fn list_key_approval_policies(
             &mut self,
             request: impl tonic::IntoRequest<super::ListKeyApprovalPoliciesRequest>,
@@ -10838,7 +11089,8 @@ pub mod approvals_client {
                 .insert(GrpcMethod::new("conclave.v1.Approvals", "GetApprovalPolicy"));
             self.inner.unary(req, path, codec).await
         }
-        /// An instance's policy applies to keys created from then on, unless `existing_keys` is set. A key's cannot be removed.
+        /// Sets the policy of a scope. An instance's policy applies only to keys created afterwards, unless `existing_keys`
+        /// is set. A key's policy cannot be removed.
         pub async fn set_approval_policy(
             &mut self,
             request: impl tonic::IntoRequest<super::SetApprovalPolicyRequest>,
@@ -10889,7 +11141,8 @@ pub mod approvals_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Roles and credentials that do not count for the policies of an instance or a key, because they are newer.
+        /// Lists the roles and credentials that do not count toward the policies of an instance or a key, because they are
+        /// newer than those policies.
         pub async fn list_unaccepted_approvers(
             &mut self,
             request: impl tonic::IntoRequest<super::ListUnacceptedApproversRequest>,
@@ -10916,7 +11169,7 @@ pub mod approvals_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Lets them count. It requires the approvals of those policies.
+        /// Makes such roles and credentials count. Requires approval under the same policies.
         pub async fn accept_approvers(
             &mut self,
             request: impl tonic::IntoRequest<super::AcceptApproversRequest>,
@@ -10941,7 +11194,7 @@ pub mod approvals_client {
                 .insert(GrpcMethod::new("conclave.v1.Approvals", "AcceptApprovers"));
             self.inner.unary(req, path, codec).await
         }
-        /// Those that the caller has asked for, or has a role for.
+        /// Lists the approval requests that the caller created or has a role for.
         pub async fn list_approvals(
             &mut self,
             request: impl tonic::IntoRequest<super::ListApprovalsRequest>,
@@ -10987,7 +11240,8 @@ pub mod approvals_client {
                 .insert(GrpcMethod::new("conclave.v1.Approvals", "GetApproval"));
             self.inner.unary(req, path, codec).await
         }
-        /// Counts once for each principal; whoever has asked has agreed already, unless a policy asks for signatures.
+        /// Approves a request. Each principal counts once. The requester counts as having approved, unless a policy requires
+        /// signatures.
         pub async fn approve(
             &mut self,
             request: impl tonic::IntoRequest<super::ApproveRequest>,
@@ -11009,7 +11263,7 @@ pub mod approvals_client {
                 .insert(GrpcMethod::new("conclave.v1.Approvals", "Approve"));
             self.inner.unary(req, path, codec).await
         }
-        /// One who could approve is enough to end it.
+        /// Rejects a request. A rejection by one eligible approver is final.
         pub async fn reject_approval(
             &mut self,
             request: impl tonic::IntoRequest<super::DecideRequest>,
@@ -11031,6 +11285,8 @@ pub mod approvals_client {
                 .insert(GrpcMethod::new("conclave.v1.Approvals", "RejectApproval"));
             self.inner.unary(req, path, codec).await
         }
+        /// Withdraws a request. Allowed for the requester and for any principal that could request the same change. Only the
+        /// requester can withdraw a request to use a key.
         pub async fn withdraw_approval(
             &mut self,
             request: impl tonic::IntoRequest<super::DecideRequest>,
@@ -11067,7 +11323,7 @@ pub mod approvals_server {
     /// Generated trait containing gRPC methods that should be implemented for use with ApprovalsServer.
     #[async_trait]
     pub trait Approvals: std::marker::Send + std::marker::Sync + 'static {
-        /// The policies of the cluster and of the instances that the caller may read.
+        /// Lists the policies of the cluster and of the instances that the caller may read.
         async fn list_approval_policies(
             &self,
             request: tonic::Request<super::ListApprovalPoliciesRequest>,
@@ -11075,7 +11331,7 @@ pub mod approvals_server {
             tonic::Response<super::ListApprovalPoliciesAnswer>,
             tonic::Status,
         >;
-        /// The policies of keys, except those that equal the current policy of the key's instance.
+        /// Lists the policies of keys, except those that equal the current policy of the key's instance.
         async fn list_key_approval_policies(
             &self,
             request: tonic::Request<super::ListKeyApprovalPoliciesRequest>,
@@ -11090,7 +11346,8 @@ pub mod approvals_server {
             tonic::Response<super::ApprovalPolicyAnswer>,
             tonic::Status,
         >;
-        /// An instance's policy applies to keys created from then on, unless `existing_keys` is set. A key's cannot be removed.
+        /// Sets the policy of a scope. An instance's policy applies only to keys created afterwards, unless `existing_keys`
+        /// is set. A key's policy cannot be removed.
         async fn set_approval_policy(
             &self,
             request: tonic::Request<super::SetApprovalPolicyRequest>,
@@ -11105,7 +11362,8 @@ pub mod approvals_server {
             tonic::Response<super::ApprovalPolicyAnswer>,
             tonic::Status,
         >;
-        /// Roles and credentials that do not count for the policies of an instance or a key, because they are newer.
+        /// Lists the roles and credentials that do not count toward the policies of an instance or a key, because they are
+        /// newer than those policies.
         async fn list_unaccepted_approvers(
             &self,
             request: tonic::Request<super::ListUnacceptedApproversRequest>,
@@ -11113,7 +11371,7 @@ pub mod approvals_server {
             tonic::Response<super::ListUnacceptedApproversAnswer>,
             tonic::Status,
         >;
-        /// Lets them count. It requires the approvals of those policies.
+        /// Makes such roles and credentials count. Requires approval under the same policies.
         async fn accept_approvers(
             &self,
             request: tonic::Request<super::AcceptApproversRequest>,
@@ -11121,7 +11379,7 @@ pub mod approvals_server {
             tonic::Response<super::ApprovalPolicyAnswer>,
             tonic::Status,
         >;
-        /// Those that the caller has asked for, or has a role for.
+        /// Lists the approval requests that the caller created or has a role for.
         async fn list_approvals(
             &self,
             request: tonic::Request<super::ListApprovalsRequest>,
@@ -11133,26 +11391,31 @@ pub mod approvals_server {
             &self,
             request: tonic::Request<super::GetApprovalRequest>,
         ) -> std::result::Result<tonic::Response<super::ApprovalAnswer>, tonic::Status>;
-        /// Counts once for each principal; whoever has asked has agreed already, unless a policy asks for signatures.
+        /// Approves a request. Each principal counts once. The requester counts as having approved, unless a policy requires
+        /// signatures.
         async fn approve(
             &self,
             request: tonic::Request<super::ApproveRequest>,
         ) -> std::result::Result<tonic::Response<super::ApprovalAnswer>, tonic::Status>;
-        /// One who could approve is enough to end it.
+        /// Rejects a request. A rejection by one eligible approver is final.
         async fn reject_approval(
             &self,
             request: tonic::Request<super::DecideRequest>,
         ) -> std::result::Result<tonic::Response<super::ApprovalAnswer>, tonic::Status>;
+        /// Withdraws a request. Allowed for the requester and for any principal that could request the same change. Only the
+        /// requester can withdraw a request to use a key.
         async fn withdraw_approval(
             &self,
             request: tonic::Request<super::DecideRequest>,
         ) -> std::result::Result<tonic::Response<super::ApprovalAnswer>, tonic::Status>;
     }
-    /// A call that others must agree to is answered with `APPROVAL_REQUIRED` and the id of an approval, which waits for them.
-    /// The agreement that completes the count carries the call out. The metadata `x-conclave-reason` of that call tells the
-    /// approvers why it is wanted: one line of at most 500 bytes, as percent-encoded UTF-8.
+    /// Manages approval policies and approval requests.
     ///
-    /// `scope` is `cluster`, `instance:I` or `key:K`, by id or name.
+    /// A call that requires approval fails with `APPROVAL_REQUIRED` and the ID of a new approval request. The last
+    /// required approval executes the call. The metadata `x-conclave-reason` of the original call is shown to approvers:
+    /// one line of at most 500 bytes, as percent-encoded UTF-8.
+    ///
+    /// A `scope` field is `cluster`, `instance:INSTANCE` or `key:KEY`, with an ID or a name.
     #[derive(Debug)]
     pub struct ApprovalsServer<T> {
         inner: Arc<T>,
@@ -11816,25 +12079,27 @@ pub mod approvals_server {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListAuditRequest {
-    /// Absent: from the beginning.
+    /// Start of the time range. Default: the beginning of the audit log.
     #[prost(message, optional, tag = "1")]
     pub from: ::core::option::Option<::prost_types::Timestamp>,
-    /// Exclusive; absent: now. For the next page: `looked_back_to` of the answer before.
+    /// End of the time range, exclusive. Default: now. For the next page, pass `looked_back_to` from the previous
+    /// response.
     #[prost(message, optional, tag = "2")]
     pub before: ::core::option::Option<::prost_types::Timestamp>,
-    /// Name or id of who did it; empty: anybody.
+    /// Return only records of the principal with this name or ID.
     #[prost(string, tag = "3")]
     pub principal: ::prost::alloc::string::String,
-    /// Id or alias; empty: any, or none. The id of a purged key is good, too.
+    /// Return only records of the key with this ID or alias. The ID of a purged key also works.
     #[prost(string, tag = "4")]
     pub key: ::prost::alloc::string::String,
-    /// Name of a command or operation, such as "DisableKey" or "Decrypt"; empty: any.
+    /// Return only records of this command or operation, such as "DisableKey" or "Decrypt".
     #[prost(string, tag = "5")]
     pub action: ::prost::alloc::string::String,
-    /// About so many, 1 to 1000; 0: 100. What happened in one millisecond stays together.
+    /// Approximate page size, 1 to 1000. Default: 100. Records of the same millisecond are never split across pages.
     #[prost(uint32, tag = "6")]
     pub limit: u32,
-    /// Also the anchors ("AnchorAudit"): every few seconds the cluster writes down how far the chains of uses have come.
+    /// Include anchors ("AnchorAudit"): the checkpoints in which the cluster records the head of each chain of use
+    /// records every few seconds.
     #[prost(bool, tag = "7")]
     pub anchors: bool,
 }
@@ -11842,134 +12107,139 @@ pub struct ListAuditRequest {
 pub struct ListAuditAnswer {
     #[prost(message, repeated, tag = "1")]
     pub records: ::prost::alloc::vec::Vec<AuditRecord>,
-    /// All records from then on are there. If it is after `from`, there is more before it.
+    /// The search covered the range from this time onward. If this time is after `from`, older records remain to be
+    /// searched.
     #[prost(message, optional, tag = "2")]
     pub looked_back_to: ::core::option::Option<::prost_types::Timestamp>,
-    /// Nodes that have not said what they have recorded.
+    /// IDs of the nodes that did not return their records.
     #[prost(uint32, repeated, tag = "3")]
     pub missing_nodes: ::prost::alloc::vec::Vec<u32>,
-    /// Some older records had to make room; absent: none of those that could be there.
+    /// Set if records older than this time have been deleted by retention and the search could have included them.
     #[prost(message, optional, tag = "4")]
     pub kept_since: ::core::option::Option<::prost_types::Timestamp>,
-    /// Nodes with damaged records, which are left out.
+    /// IDs of the nodes with damaged records. Damaged records are omitted.
     #[prost(uint32, repeated, tag = "5")]
     pub damaged_nodes: ::prost::alloc::vec::Vec<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadAuditRequest {
-    /// Which records. `limit` is about how many come at once.
+    /// Selects the records. Its `limit` is the approximate batch size.
     #[prost(message, optional, tag = "1")]
     pub filter: ::core::option::Option<ListAuditRequest>,
-    /// `next` of the answer before; empty: this is the first time.
+    /// The `next` cursor from the previous response. Empty in the first request.
     #[prost(bytes = "vec", tag = "2")]
     pub after: ::prost::alloc::vec::Vec<u8>,
-    /// The first time: only what is recorded from now on.
+    /// In the first request: skip existing records and return only those written from now on.
     #[prost(bool, tag = "3")]
     pub only_new: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReadAuditAnswer {
-    /// Those of each chain are in its order.
+    /// Records of the same hash chain are in chain order.
     #[prost(message, repeated, tag = "1")]
     pub records: ::prost::alloc::vec::Vec<AuditRecord>,
-    /// Where to go on. What a node has not said now comes later.
+    /// The cursor for the next request. Later responses will include the records of nodes that are missing now.
     #[prost(bytes = "vec", tag = "2")]
     pub next: ::prost::alloc::vec::Vec<u8>,
-    /// Nodes that have not said what they have recorded.
+    /// IDs of the nodes that did not return their records.
     #[prost(uint32, repeated, tag = "3")]
     pub missing_nodes: ::prost::alloc::vec::Vec<u32>,
-    /// There are no more now.
+    /// True if no more records are available at the moment.
     #[prost(bool, tag = "4")]
     pub is_end: bool,
-    /// Nodes with damaged records, which are left out.
+    /// IDs of the nodes with damaged records. Damaged records are omitted.
     #[prost(uint32, repeated, tag = "5")]
     pub damaged_nodes: ::prost::alloc::vec::Vec<u32>,
 }
-/// Records form chains: one of all changes of the cluster, and one of uses for each thread of a node.
+/// One audit record. Records form hash chains: one chain of change records for the cluster, and one chain of use
+/// records for each thread of each node.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AuditRecord {
-    /// Place in its chain, from 0.
+    /// Position in the record's chain, starting at 0.
     #[prost(uint64, tag = "1")]
     pub seq: u64,
-    /// Hash of the record before.
+    /// Hash of the previous record in the chain.
     #[prost(bytes = "vec", tag = "2")]
     pub prev: ::prost::alloc::vec::Vec<u8>,
     #[prost(bytes = "vec", tag = "3")]
     pub hash: ::prost::alloc::vec::Vec<u8>,
     #[prost(message, optional, tag = "4")]
     pub at: ::core::option::Option<::prost_types::Timestamp>,
-    /// The node that has recorded a use, and which of its threads; node 0: a change of the cluster. Thread 0 holds refused
-    /// calls, and thread 99 copies of the state.
+    /// ID of the node that wrote a use record. 0 for a change record.
     #[prost(uint32, tag = "5")]
     pub node: u32,
+    /// The thread that wrote a use record. Thread 0 holds rejected calls, and thread 99 holds the records of backups and
+    /// snapshots.
     #[prost(uint32, tag = "6")]
     pub thread: u32,
-    /// Index of the log entry, or of the state that the use was judged by.
+    /// Log index of the change, or of the state against which the use was authorized.
     #[prost(uint64, tag = "7")]
     pub log_index: u64,
-    /// Name of who did it; empty: a custodian, a timer, or somebody who could not be told.
+    /// Name of the caller. Empty for a custodian, a timer or an unidentified client.
     #[prost(string, tag = "8")]
     pub principal: ::prost::alloc::string::String,
     #[prost(string, tag = "9")]
     pub action: ::prost::alloc::string::String,
     #[prost(string, tag = "10")]
     pub key_id: ::prost::alloc::string::String,
-    /// Of the key; 0: none.
+    /// The key version. 0 if none applies.
     #[prost(uint32, tag = "11")]
     pub version: u32,
     #[prost(enumeration = "AuditVerdict", tag = "12")]
     pub verdict: i32,
-    /// Why not.
+    /// The reason code, if the call was rejected or failed.
     #[prost(string, tag = "13")]
     pub reason: ::prost::alloc::string::String,
-    /// As the caller gave it.
+    /// The request ID that the caller sent.
     #[prost(string, tag = "14")]
     pub request_id: ::prost::alloc::string::String,
-    /// Size of what was given or asked for; absent: it did not come so far, or it is a change.
+    /// Size of the data sent or requested. Unset in change records, and if the call failed before the size was known.
     #[prost(uint64, optional, tag = "15")]
     pub bytes: ::core::option::Option<u64>,
-    /// Id of who did it; empty as `principal` is.
+    /// ID of the caller. Empty whenever `principal` is empty.
     #[prost(string, tag = "16")]
     pub principal_id: ::prost::alloc::string::String,
-    /// How far the chains of uses had come, in a record of the chain of changes. So nobody can change them unnoticed.
+    /// In a change record: the heads of the chains of use records, which make tampering with those records detectable.
     #[prost(message, repeated, tag = "17")]
     pub chains: ::prost::alloc::vec::Vec<AuditChainEnd>,
-    /// Further facts that the hash covers, by ids: "role", "principal", "scope", "token", "instance", "source", "approved_by"
-    /// and others.
+    /// Further details that the hash covers, with objects given by ID: "role", "principal", "scope", "token",
+    /// "instance", "source", "approved_by" and others.
     #[prost(btree_map = "string, string", tag = "18")]
     pub about: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
-    /// The same for people, with names, and without the facts that have a field below.
+    /// `about` in human-readable form, with names instead of IDs. Omits the details that have their own field.
     #[prost(string, tag = "19")]
     pub about_text: ::prost::alloc::string::String,
-    /// The caller's IP address, a copy of `about\["source"\]`; empty: there was no caller, or an older release wrote the record.
+    /// The caller's IP address, copied from `about\["source"\]`. Empty if there was no caller or an older release wrote
+    /// the record.
     #[prost(string, tag = "20")]
     pub source: ::prost::alloc::string::String,
     /// The names of the approvers in `about\["approved_by"\]`.
     #[prost(string, repeated, tag = "21")]
     pub approved_by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The aliases that the key has now, and the name of its instance; empty if it was purged. No hash covers them.
+    /// The key's current aliases. Empty if the key was purged. Not covered by the hash.
     #[prost(string, repeated, tag = "22")]
     pub key_aliases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Name of the key's instance. Empty if the key was purged. Not covered by the hash.
     #[prost(string, tag = "23")]
     pub key_instance: ::prost::alloc::string::String,
 }
-/// How far a chain of uses had come.
+/// The head of a chain of use records at the time of a checkpoint.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AuditChainEnd {
-    /// The member that writes it, and which node and thread that is.
+    /// ID of the member that writes the chain.
     #[prost(uint64, tag = "1")]
     pub member: u64,
     #[prost(uint32, tag = "2")]
     pub node: u32,
     #[prost(uint32, tag = "3")]
     pub thread: u32,
-    /// How many records it had.
+    /// The number of records in the chain.
     #[prost(uint64, tag = "4")]
     pub records: u64,
-    /// The first half of the hash of the last one.
+    /// The first half of the last record's hash.
     #[prost(bytes = "vec", tag = "5")]
     pub hash: ::prost::alloc::vec::Vec<u8>,
 }
@@ -11978,9 +12248,9 @@ pub struct AuditChainEnd {
 pub enum AuditVerdict {
     Unspecified = 0,
     Ok = 1,
-    /// Understood and denied.
+    /// The request was understood and rejected.
     Refused = 2,
-    /// The node could not do it.
+    /// The node could not complete the request.
     Failed = 3,
 }
 impl AuditVerdict {
@@ -12018,7 +12288,8 @@ pub mod audit_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Records of everything that was done or refused: changes of the cluster, and uses of keys on each node.
+    /// Reads the audit log, which records successful and rejected calls. Change records cover replicated commands; use
+    /// records cover the data-plane calls on each node.
     #[derive(Debug, Clone)]
     pub struct AuditClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -12099,7 +12370,7 @@ pub mod audit_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// The newest records first. The node that answers asks the others for what they have recorded.
+        /// Searches the audit log, newest records first. The responding node also collects the records of the other nodes.
         pub async fn list_audit(
             &mut self,
             request: impl tonic::IntoRequest<super::ListAuditRequest>,
@@ -12124,7 +12395,7 @@ pub mod audit_client {
                 .insert(GrpcMethod::new("conclave.v1.Audit", "ListAudit"));
             self.inner.unary(req, path, codec).await
         }
-        /// Records in the order in which they were written, a portion at a time: for whoever follows them, or keeps a copy.
+        /// Reads records in batches, in the order in which they were written. Use it to follow or export the audit log.
         pub async fn read_audit(
             &mut self,
             request: impl tonic::IntoRequest<super::ReadAuditRequest>,
@@ -12164,18 +12435,19 @@ pub mod audit_server {
     /// Generated trait containing gRPC methods that should be implemented for use with AuditServer.
     #[async_trait]
     pub trait Audit: std::marker::Send + std::marker::Sync + 'static {
-        /// The newest records first. The node that answers asks the others for what they have recorded.
+        /// Searches the audit log, newest records first. The responding node also collects the records of the other nodes.
         async fn list_audit(
             &self,
             request: tonic::Request<super::ListAuditRequest>,
         ) -> std::result::Result<tonic::Response<super::ListAuditAnswer>, tonic::Status>;
-        /// Records in the order in which they were written, a portion at a time: for whoever follows them, or keeps a copy.
+        /// Reads records in batches, in the order in which they were written. Use it to follow or export the audit log.
         async fn read_audit(
             &self,
             request: tonic::Request<super::ReadAuditRequest>,
         ) -> std::result::Result<tonic::Response<super::ReadAuditAnswer>, tonic::Status>;
     }
-    /// Records of everything that was done or refused: changes of the cluster, and uses of keys on each node.
+    /// Reads the audit log, which records successful and rejected calls. Change records cover replicated commands; use
+    /// records cover the data-plane calls on each node.
     #[derive(Debug)]
     pub struct AuditServer<T> {
         inner: Arc<T>,
@@ -12380,12 +12652,14 @@ pub mod audit_server {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AddSubscriptionRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// 1 to 64 characters of a-z 0-9 . _ @ -; unique among the subscriptions of the caller.
+    /// 1 to 64 characters from `a-z 0-9 . _ @ -`. Must be unique among the caller's subscriptions.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
-    /// Only these, such as "key.state_changed"; none: all.
+    /// The event types to deliver, such as "key.state_changed". Default: all.
     #[prost(string, repeated, tag = "5")]
     pub events: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(oneof = "add_subscription_request::To", tags = "3, 4")]
@@ -12403,11 +12677,11 @@ pub mod add_subscription_request {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Webhook {
-    /// <https://…;> http only for a loopback address. The configuration of the nodes must allow it.
+    /// An HTTPS URL that the nodes' configuration allows. HTTP is accepted only for loopback addresses.
     #[prost(string, tag = "1")]
     pub url: ::prost::alloc::string::String,
-    /// "whsec\_" and 24 to 64 bytes in base64: messages are signed with it as Standard Webhooks has it. A repeat of the request
-    /// is not compared by it.
+    /// The signing secret: `whsec_` followed by 24 to 64 bytes in base64. Notifications are signed as specified by
+    /// Standard Webhooks. Ignored when a retry is compared with the original request.
     #[prost(string, tag = "2")]
     pub secret: ::prost::alloc::string::String,
 }
@@ -12415,10 +12689,10 @@ pub struct Webhook {
 pub struct Subscription {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// Name of the principal that has made it.
+    /// Name of the principal that created the subscription.
     #[prost(string, tag = "2")]
     pub owner: ::prost::alloc::string::String,
-    /// Host of the webhook; empty: it is told by mail.
+    /// Host of the webhook. Empty for an email subscription.
     #[prost(string, tag = "3")]
     pub webhook: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]
@@ -12427,34 +12701,37 @@ pub struct Subscription {
     pub events: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "6")]
     pub created_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// Events that it has yet to be told of, up to 1000.
+    /// The number of undelivered events, up to 1000.
     #[prost(uint64, tag = "7")]
     pub waiting: u64,
-    /// When last some events had to make room, or became too old, before it could be told; absent: never.
+    /// When undelivered events were last dropped because the queue was full or they were too old. Unset if none were
+    /// dropped.
     #[prost(message, optional, tag = "8")]
     pub missed_at: ::core::option::Option<::prost_types::Timestamp>,
-    /// Since when it cannot be told, and why.
+    /// When delivery started failing. Unset if delivery is not failing.
     #[prost(message, optional, tag = "9")]
     pub failing_since: ::core::option::Option<::prost_types::Timestamp>,
+    /// Why delivery is failing.
     #[prost(string, tag = "10")]
     pub why: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SubscriptionAnswer {
-    /// Absent: it was removed.
+    /// Unset if the subscription was removed.
     #[prost(message, optional, tag = "1")]
     pub subscription: ::core::option::Option<Subscription>,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
     #[prost(bool, tag = "3")]
     pub replayed: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListSubscriptionsRequest {
-    /// The size of a page, 1 to 1000; 0: the whole list at once. The order holds only within a page.
+    /// Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page.
     #[prost(uint32, tag = "1")]
     pub limit: u32,
-    /// `next_cursor` of the previous page; absent: the first page.
+    /// The `next_cursor` of the previous page. Unset for the first page.
     #[prost(uint64, optional, tag = "2")]
     pub cursor: ::core::option::Option<u64>,
 }
@@ -12464,27 +12741,29 @@ pub struct ListSubscriptionsAnswer {
     pub subscriptions: ::prost::alloc::vec::Vec<Subscription>,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
-    /// Absent: this is the last page.
+    /// Unset on the last page.
     #[prost(uint64, optional, tag = "3")]
     pub next_cursor: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveSubscriptionRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// NAME, or OWNER/NAME if several principals use that name.
+    /// `NAME`, or `OWNER/NAME` if several principals use that name.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TestSubscriptionRequest {
-    /// NAME, or OWNER/NAME if several principals use that name.
+    /// `NAME`, or `OWNER/NAME` if several principals use that name.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TestSubscriptionAnswer {
-    /// What went wrong; empty: the message has arrived.
+    /// Why delivery failed. Empty if the notification was delivered.
     #[prost(string, tag = "1")]
     pub why_not: ::prost::alloc::string::String,
 }
@@ -12499,8 +12778,8 @@ pub mod events_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Subscriptions to events. Each tells of what whoever has made it may know. A principal with a mail address needs none: it
-    /// gets mail about all that concerns it.
+    /// Manages subscriptions to event notifications. A subscription delivers only events that its owner may see. A
+    /// principal with an email address needs no subscription: it receives email about all events that concern it.
     #[derive(Debug, Clone)]
     pub struct EventsClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -12605,7 +12884,7 @@ pub mod events_client {
                 .insert(GrpcMethod::new("conclave.v1.Events", "AddSubscription"));
             self.inner.unary(req, path, codec).await
         }
-        /// Those of the caller; all, if it manages principals.
+        /// Lists the caller's subscriptions, or all subscriptions if the caller may manage principals.
         pub async fn list_subscriptions(
             &mut self,
             request: impl tonic::IntoRequest<super::ListSubscriptionsRequest>,
@@ -12654,7 +12933,7 @@ pub mod events_client {
                 .insert(GrpcMethod::new("conclave.v1.Events", "RemoveSubscription"));
             self.inner.unary(req, path, codec).await
         }
-        /// Sends a message now, and says what became of it.
+        /// Sends a test notification now and reports whether it was delivered.
         pub async fn test_subscription(
             &mut self,
             request: impl tonic::IntoRequest<super::TestSubscriptionRequest>,
@@ -12701,7 +12980,7 @@ pub mod events_server {
             tonic::Response<super::SubscriptionAnswer>,
             tonic::Status,
         >;
-        /// Those of the caller; all, if it manages principals.
+        /// Lists the caller's subscriptions, or all subscriptions if the caller may manage principals.
         async fn list_subscriptions(
             &self,
             request: tonic::Request<super::ListSubscriptionsRequest>,
@@ -12716,7 +12995,7 @@ pub mod events_server {
             tonic::Response<super::SubscriptionAnswer>,
             tonic::Status,
         >;
-        /// Sends a message now, and says what became of it.
+        /// Sends a test notification now and reports whether it was delivered.
         async fn test_subscription(
             &self,
             request: tonic::Request<super::TestSubscriptionRequest>,
@@ -12725,8 +13004,8 @@ pub mod events_server {
             tonic::Status,
         >;
     }
-    /// Subscriptions to events. Each tells of what whoever has made it may know. A principal with a mail address needs none: it
-    /// gets mail about all that concerns it.
+    /// Manages subscriptions to event notifications. A subscription delivers only events that its owner may see. A
+    /// principal with an email address needs no subscription: it receives email about all events that concern it.
     #[derive(Debug)]
     pub struct EventsServer<T> {
         inner: Arc<T>,
@@ -13030,7 +13309,7 @@ pub struct EchoRequest {
     pub payload: ::prost::alloc::vec::Vec<u8>,
     #[prost(enumeration = "EchoDepth", tag = "2")]
     pub depth: i32,
-    /// Key id or alias, from ECHO_DEPTH_PERMITTED on.
+    /// Key ID or alias. Used at `ECHO_DEPTH_PERMITTED` and higher depths.
     #[prost(string, tag = "3")]
     pub key: ::prost::alloc::string::String,
 }
@@ -13043,23 +13322,23 @@ pub struct EchoAnswer {
 pub struct CountRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CountAnswer {
-    /// How often something was made durable: files and directories.
+    /// The number of file and directory syncs.
     #[prost(uint64, tag = "1")]
     pub syncs: u64,
 }
-/// How much of an Encrypt is done before the answer.
+/// How much of the work of `Encrypt` is done before the response is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum EchoDepth {
-    /// Nothing: TLS, HTTP/2, gRPC and the boundary that every service is behind.
+    /// Only TLS, HTTP/2, gRPC and the middleware that all services share.
     Bare = 0,
-    /// The headers are read, and the credential is checked in the state at hand.
+    /// The headers are parsed, and the credential is checked against the node's local state.
     Authenticated = 1,
-    /// A read barrier comes first.
+    /// The node first waits for a read barrier.
     Barrier = 2,
-    /// The role is checked, and key and version are looked up: may it be used?
+    /// The role is checked, and the key and its version are looked up and checked for usability.
     Permitted = 3,
-    /// The payload is encrypted, and the ciphertext is dropped.
+    /// The payload is encrypted, and the ciphertext is discarded.
     Encrypted = 4,
     /// The operation is written to the audit log, as an Encrypt, before the response is sent.
     Audited = 5,
@@ -13103,8 +13382,7 @@ pub mod bench_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Served only by nodes whose configuration says development.enabled: the first depth asks for no
-    /// credential.
+    /// Served only by nodes with `development.enabled`, because `ECHO_DEPTH_BARE` requires no credential.
     #[derive(Debug, Clone)]
     pub struct BenchClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -13185,7 +13463,7 @@ pub mod bench_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Answers with the payload. Every depth does all that the ones above it do, each as Encrypt does it.
+        /// Returns the payload. Each depth includes the work of all lower depths, done as `Encrypt` does it.
         pub async fn echo(
             &mut self,
             request: impl tonic::IntoRequest<super::EchoRequest>,
@@ -13204,7 +13482,7 @@ pub mod bench_client {
             req.extensions_mut().insert(GrpcMethod::new("conclave.v1.Bench", "Echo"));
             self.inner.unary(req, path, codec).await
         }
-        /// What this node has done since it started.
+        /// Returns this node's counters since it started.
         pub async fn count(
             &mut self,
             request: impl tonic::IntoRequest<super::CountRequest>,
@@ -13238,19 +13516,18 @@ pub mod bench_server {
     /// Generated trait containing gRPC methods that should be implemented for use with BenchServer.
     #[async_trait]
     pub trait Bench: std::marker::Send + std::marker::Sync + 'static {
-        /// Answers with the payload. Every depth does all that the ones above it do, each as Encrypt does it.
+        /// Returns the payload. Each depth includes the work of all lower depths, done as `Encrypt` does it.
         async fn echo(
             &self,
             request: tonic::Request<super::EchoRequest>,
         ) -> std::result::Result<tonic::Response<super::EchoAnswer>, tonic::Status>;
-        /// What this node has done since it started.
+        /// Returns this node's counters since it started.
         async fn count(
             &self,
             request: tonic::Request<super::CountRequest>,
         ) -> std::result::Result<tonic::Response<super::CountAnswer>, tonic::Status>;
     }
-    /// Served only by nodes whose configuration says development.enabled: the first depth asks for no
-    /// credential.
+    /// Served only by nodes with `development.enabled`, because `ECHO_DEPTH_BARE` requires no credential.
     #[derive(Debug)]
     pub struct BenchServer<T> {
         inner: Arc<T>,

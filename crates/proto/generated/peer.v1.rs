@@ -103,7 +103,7 @@ pub mod peer_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// One question, one answer.
+        /// One request and one response.
         pub async fn call(
             &mut self,
             request: impl tonic::IntoRequest<super::Frame>,
@@ -122,7 +122,7 @@ pub mod peer_client {
             req.extensions_mut().insert(GrpcMethod::new("peer.v1.Peer", "Call"));
             self.inner.unary(req, path, codec).await
         }
-        /// Short questions and their answers, many at a time; an answer carries the number of its question.
+        /// Multiplexes short requests and responses. A response carries the `number` of its request.
         pub async fn exchange(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::Letter>,
@@ -144,7 +144,7 @@ pub mod peer_client {
             req.extensions_mut().insert(GrpcMethod::new("peer.v1.Peer", "Exchange"));
             self.inner.streaming(req, path, codec).await
         }
-        /// A pipelined stream of append requests, answered in order.
+        /// A pipelined stream of append requests, with responses in the same order.
         pub async fn append(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::Frame>,
@@ -166,7 +166,7 @@ pub mod peer_client {
             req.extensions_mut().insert(GrpcMethod::new("peer.v1.Peer", "Append"));
             self.inner.streaming(req, path, codec).await
         }
-        /// The first frame says what the snapshot is, the others are its bytes.
+        /// Transfers a snapshot. The first frame describes the snapshot, and the other frames carry its bytes.
         pub async fn snapshot(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::Frame>,
@@ -200,7 +200,7 @@ pub mod peer_server {
     /// Generated trait containing gRPC methods that should be implemented for use with PeerServer.
     #[async_trait]
     pub trait Peer: std::marker::Send + std::marker::Sync + 'static {
-        /// One question, one answer.
+        /// One request and one response.
         async fn call(
             &self,
             request: tonic::Request<super::Frame>,
@@ -211,7 +211,7 @@ pub mod peer_server {
             >
             + std::marker::Send
             + 'static;
-        /// Short questions and their answers, many at a time; an answer carries the number of its question.
+        /// Multiplexes short requests and responses. A response carries the `number` of its request.
         async fn exchange(
             &self,
             request: tonic::Request<tonic::Streaming<super::Letter>>,
@@ -222,12 +222,12 @@ pub mod peer_server {
             >
             + std::marker::Send
             + 'static;
-        /// A pipelined stream of append requests, answered in order.
+        /// A pipelined stream of append requests, with responses in the same order.
         async fn append(
             &self,
             request: tonic::Request<tonic::Streaming<super::Frame>>,
         ) -> std::result::Result<tonic::Response<Self::AppendStream>, tonic::Status>;
-        /// The first frame says what the snapshot is, the others are its bytes.
+        /// Transfers a snapshot. The first frame describes the snapshot, and the other frames carry its bytes.
         async fn snapshot(
             &self,
             request: tonic::Request<tonic::Streaming<super::Frame>>,

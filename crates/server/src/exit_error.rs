@@ -1,5 +1,6 @@
 //! The top-level error type of `conclave server` and `conclave dev`.
 
+use conclave_formats::text::redact;
 use std::fmt;
 
 use conclave_cli::error_advice::with_cli_names;
@@ -70,7 +71,7 @@ impl From<ConfigErrors> for ExitError {
 
 impl fmt::Display for ExitError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
+        f.write_str(&redact(&self.text))
     }
 }
 

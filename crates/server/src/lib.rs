@@ -21,7 +21,6 @@ mod migrate;
 mod node;
 mod offline;
 mod outbound_client;
-mod plural;
 mod process;
 mod restore;
 mod tls;
@@ -107,5 +106,56 @@ mod tests {
             let parsed = ConclaveArgs::try_parse_from(example.split(' '));
             assert!(parsed.is_ok(), "{example}: {}", parsed.err().unwrap());
         }
+    }
+
+    /// Returns the first subcommand or option of `line` that does not exist. Values and placeholders are not checked.
+    fn unknown_word<'a>(root: &clap::Command, line: &'a str) -> Option<&'a str> {
+        let mut command = root;
+        let mut words =
+            line.split_whitespace().take_while(|word| !["|", ">", "<", "&&"].contains(word));
+        while let Some(word) = words.next() {
+            if let Some(option) = word.strip_prefix("--") {
+                let name = option.split('=').next();
+                let Some(arg) = command.get_arguments().find(|arg| arg.get_long() == name) else {
+                    return Some(word);
+                };
+                if command.has_subcommands() && arg.get_action().takes_values() {
+                    words.next();
+                }
+            } else if let Some(subcommand) = command.find_subcommand(word) {
+                command = subcommand;
+            } else if command.is_subcommand_required_set() {
+                return word.starts_with(char::is_lowercase).then_some(word);
+            }
+        }
+        None
+    }
+
+    /// The commands in code blocks are run by `tests/manual`. This checks those in the text.
+    #[test]
+    fn every_command_that_the_manual_mentions_exists() {
+        let mut command = ConclaveArgs::command();
+        command.build();
+        assert_eq!(unknown_word(&command, "key get orders"), Some("get"));
+        assert_eq!(unknown_word(&command, "key show KEY --all"), Some("--all"));
+        let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let (mut paths, mut wrong, mut checked) =
+            (vec![root.join("README.md"), root.join("docs")], Vec::new(), 0);
+        while let Some(path) = paths.pop() {
+            paths.extend(
+                std::fs::read_dir(&path).into_iter().flatten().map(|entry| entry.unwrap().path()),
+            );
+            let page = std::fs::read_to_string(&path).unwrap_or_default();
+            let spans =
+                page.split("```").step_by(2).flat_map(|prose| prose.split('`').skip(1).step_by(2));
+            for line in spans.filter_map(|span| span.strip_prefix("conclave ")) {
+                checked += 1;
+                wrong.extend(
+                    unknown_word(&command, line)
+                        .map(|word| format!("{}: {line}: {word}", path.display())),
+                );
+            }
+        }
+        assert!(checked > 50 && wrong.is_empty(), "{checked} checked: {wrong:#?}");
     }
 }

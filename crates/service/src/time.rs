@@ -1,6 +1,6 @@
-//! Converts state records to API response messages.
+//! Converts the times of the state to those of API responses.
 
-use jiff::Timestamp as Instant;
+use conclave_formats::values::time::UtcTime;
 use prost_types::Timestamp;
 
 /// Converts milliseconds since the Unix epoch to a protobuf timestamp.
@@ -13,5 +13,5 @@ pub fn timestamp(ms: u64) -> Timestamp {
 
 /// Formats milliseconds since the Unix epoch as RFC 3339. Returns `None` beyond the year 9999.
 pub fn rfc3339(ms: u64) -> Option<String> {
-    Instant::from_millisecond(i64::try_from(ms).ok()?).ok().map(|time| time.to_string())
+    UtcTime::from_unix_ms(ms).map(|time| time.to_string())
 }

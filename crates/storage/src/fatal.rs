@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// A callback invoked once, with the reason, when a write cannot be made durable or a stored record is corrupt
-/// (invariant 12: the node stops rather than continue with unreliable data).
+/// (invariant 11: the node stops rather than continue with unreliable data).
 ///
 /// In production the hook terminates the process. In simulation and tests it records the reason or panics. The caller
 /// never continues: [`FatalHook::stop`] unwinds if the hook returns. The hook fires once across all clones.

@@ -175,7 +175,7 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "mutants",
-        about: "revocation finds each known bug of the read path (needs --mutant-bin)",
+        about: "revocation finds each mutant of the read path (needs --mutant-bin)",
         run: mutants::run,
     },
 ];

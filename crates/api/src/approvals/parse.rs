@@ -4,6 +4,7 @@ use conclave_core::access::roles::Action;
 use conclave_core::approvals::ApprovalState;
 use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalQuorum, CoveredActions};
 use conclave_core::approvals::statement::ApproverSignature;
+use conclave_formats::values::name::choose;
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
 use conclave_service::request::validate::role;
@@ -70,12 +71,6 @@ pub fn signature(given: Option<&v1::Signature>) -> Result<Option<ApproverSignatu
 
 /// Validates the name of an approval request state. An empty string yields `None`.
 pub fn approval_state(text: &str) -> Result<Option<&str>, ApiError> {
-    match text {
-        "" => Ok(None),
-        known if ApprovalState::NAMES.contains(&known) => Ok(Some(known)),
-        _ => Err(ApiError::field(
-            "state",
-            format!("expected one of {}", ApprovalState::NAMES.join(", ")),
-        )),
-    }
+    let state = (!text.is_empty()).then(|| choose("state", text, ApprovalState::NAMES));
+    state.transpose().map_err(|error| ApiError::field("state", error))
 }

@@ -2,10 +2,12 @@
 
 use crate::handler_macro::handlers;
 use conclave_core::access::roles::Action;
+use conclave_core::audit::actions;
 use conclave_core::audit::journal::search::{
     AuditSearchQuery, AuditSearchResult, NewestRecordCollector, merged,
 };
 use conclave_core::state::State;
+use conclave_formats::values::name::choose;
 use conclave_proto::v1;
 use conclave_proto::v1::audit_server::Audit;
 use conclave_service::audit::incremental_read;
@@ -120,13 +122,16 @@ impl AuditService {
             }
             None => None,
         };
+        let action = Some(&request.action).filter(|action| !action.is_empty());
+        let action = action.map(|action| choose("action", action, actions::names())).transpose();
+        let action = action.map_err(|error| ApiError::field("action", error))?;
         let before_ms = validate::time("before", request.before)?.unwrap_or(u64::MAX);
         Ok(AuditSearchQuery {
             from_ms: validate::time("from", request.from)?.unwrap_or(0),
             before_ms,
             principal,
             key,
-            action: Some(request.action.clone()).filter(|action| !action.is_empty()),
+            action: action.map(str::to_owned),
             limit: u32::try_from(validate::limit(request.limit)?).unwrap_or(u32::MAX),
             anchors: Some(request.anchors),
         })

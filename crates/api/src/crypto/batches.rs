@@ -62,7 +62,7 @@ impl CryptoService {
         let outcome = match draft.requested(request).and_then(|()| self.ctx.call(request)) {
             Ok(call) => {
                 let outcome = use_it(&call, &mut draft).await;
-                outcome.inspect_err(|error| draft.failed(&self.ctx, &call, error))
+                outcome.map_err(|error| draft.failed(&self.ctx, &call, error))
             }
             Err(error) => Err(error),
         };

@@ -10,7 +10,7 @@ use conclave_core::ports::platform::Entropy;
 use conclave_core::state::State;
 use conclave_crypto::algorithm::aead::{AeadKey, DecryptError, EncryptError};
 use conclave_formats::Reason;
-use conclave_formats::ciphertext::{Envelope, EnvelopeError};
+use conclave_formats::ciphertext::{self, Envelope, EnvelopeError};
 use conclave_formats::limits::{MAX_ASSOCIATED_DATA, MAX_ENVELOPE, MAX_PLAINTEXT, MAX_RANDOM};
 use conclave_proto::v1::crypto_server::Crypto;
 use conclave_proto::{dispatch, v1};
@@ -23,6 +23,7 @@ use conclave_service::limits::{DATA_KEY_BYTES, DATA_KEY_DEFAULT, RANDOM_DEFAULT}
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::node_context::NodeContext;
 use conclave_service::request::validate::{self, KeySelector};
+use std::borrow::Cow;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 use zeroize::Zeroizing;
@@ -67,7 +68,7 @@ macro_rules! answered {
             Ok(call) => {
                 let request = $request.into_inner();
                 let outcome = CryptoService::$method($holder, &call, request, &mut draft).await;
-                outcome.inspect_err(|error| draft.failed(&$holder.ctx, &call, error))
+                outcome.map_err(|error| draft.failed(&$holder.ctx, &call, error))
             }
             Err(error) => Err(error),
         };
@@ -171,10 +172,10 @@ impl CryptoService {
         request: v1::DecryptRequest,
         draft: &mut AuditDraft,
     ) -> Result<Unaudited<v1::DecryptAnswer>, ApiError> {
-        let (envelope, only) =
+        let (binary, envelope, only) =
             read_ciphertext(&request.ciphertext, &request.associated_data, &request.key)?;
         let target = wanted(&envelope, only.as_ref());
-        let purpose = DecryptPurpose(&request.ciphertext);
+        let purpose = DecryptPurpose(&binary);
         let decision = self.key_use.permit_use(call, &purpose, &target, draft).await?;
         let decrypted = self.key_use.with_key(&decision, |data_key: &AeadKey| {
             data_key.decrypt(&envelope, &request.associated_data)
@@ -194,11 +195,11 @@ impl CryptoService {
         request: v1::RewrapRequest,
         draft: &mut AuditDraft,
     ) -> Result<Unaudited<v1::RewrapAnswer>, ApiError> {
-        let (envelope, only) =
+        let (binary, envelope, only) =
             read_ciphertext(&request.ciphertext, &request.associated_data, &request.key)?;
         let aad = &request.associated_data;
         let target = wanted(&envelope, only.as_ref());
-        let purpose = RewrapPurpose(&request.ciphertext);
+        let purpose = RewrapPurpose(&binary);
         let old = self.key_use.permit_use(call, &purpose, &target, draft).await?;
         let missing = || ApiError::alarm("no permit was issued for the primary version");
         let new = old.for_newest().ok_or_else(missing)?;
@@ -270,16 +271,17 @@ impl CryptoService {
 }
 
 /// Parses the ciphertext of a decrypt or rewrap request, and the optional key that it must belong to.
-fn read_ciphertext(
-    ciphertext: &[u8],
+/// Also returns the binary form, which identifies the ciphertext in an approval request.
+fn read_ciphertext<'a>(
+    given: &'a [u8],
     associated_data: &[u8],
     key: &str,
-) -> Result<(Envelope, Option<KeySelector>), ApiError> {
+) -> Result<(Cow<'a, [u8]>, Envelope, Option<KeySelector>), ApiError> {
     within("associated_data", associated_data.len(), MAX_ASSOCIATED_DATA)?;
     let only = validate::optional_key(key)?;
-    let envelope =
-        Envelope::decode(ciphertext).map_err(|error| unreadable(error, ciphertext.len()))?;
-    Ok((envelope, only))
+    let binary = ciphertext::find(given).map_err(|error| unreadable(error, given.len()))?;
+    let envelope = Envelope::decode(&binary).map_err(|error| unreadable(error, binary.len()))?;
+    Ok((binary, envelope, only))
 }
 
 fn wanted<'a>(envelope: &Envelope, only: Option<&'a KeySelector>) -> KeyVersionSelector<'a> {
@@ -292,7 +294,7 @@ fn unreadable(error: EnvelopeError, len: usize) -> ApiError {
         error => ApiError::new(
             Reason::CiphertextInvalid,
             error.to_string(),
-            "pass the ciphertext exactly as Encrypt returned it (in binary form)",
+            "send the ciphertext as Encrypt returned it",
         ),
     }
 }

@@ -5,6 +5,7 @@ use conclave_core::limits::URL_BYTES;
 use conclave_crypto::SecretBytes;
 use conclave_crypto::identity::webhook::SECRET_BYTES;
 use conclave_formats::names;
+use conclave_formats::values::name::choose_by;
 use conclave_service::error::ApiError;
 use data_encoding::BASE64;
 use http::Uri;
@@ -26,10 +27,8 @@ pub fn subscription(name: &str) -> Result<(), ApiError> {
 
 pub fn topics(names: &[String]) -> Result<BTreeSet<Topic>, ApiError> {
     let topic = |name: &String| {
-        Topic::named(name).ok_or_else(|| {
-            let known = Topic::ALL.map(Topic::name).join(", ");
-            ApiError::field("events", format!("unknown event {name:?}; expected one of {known}"))
-        })
+        let topic = choose_by("event", name, Topic::ALL, |topic| topic.name());
+        topic.map_err(|error| ApiError::field("events", error))
     };
     names.iter().map(topic).collect()
 }

@@ -49,7 +49,12 @@ impl KeysService {
         let (action, on) = (Action::CreateKey, AccessTarget::Ring(&ring));
         let given = match given {
             Some(given) => {
-                Some(import::material(algorithm, &self.opened(call, given, action, on).await?)?)
+                let is_literal = given.is_literal;
+                Some(import::material(
+                    algorithm,
+                    &self.opened(call, given, action, on).await?,
+                    is_literal,
+                )?)
             }
             None => None,
         };
@@ -102,6 +107,7 @@ impl KeysService {
         given: Option<ImportedMaterial>,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let (action, on) = (Action::RotateKey, AccessTarget::Key(selector));
+        let is_literal = given.as_ref().is_some_and(|given| given.is_literal);
         let given = match given {
             Some(given) => Some(self.opened(call, given, action, on).await?),
             None => None,
@@ -113,7 +119,7 @@ impl KeysService {
                 let (key, version, algorithm) = (key.id, key.next_version(), key.algorithm);
                 let material = match &given {
                     Some(given) => {
-                        let given = import::material(algorithm, given)?;
+                        let given = import::material(algorithm, given, is_literal)?;
                         self.key_use.wrap(basis.point, key, version, &given)?
                     }
                     None => self.key_use.fresh_material(basis.point, key, version, algorithm)?,

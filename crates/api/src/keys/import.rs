@@ -42,20 +42,21 @@ impl KeysService {
         call: &CallContext,
         mut request: v1::ImportKeyRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
-        let given = match request.material.take() {
+        let form = match request.material.take() {
             Some(Material::Plain(mut plain)) => {
                 let secret = SecretBytes::copy_from(&plain);
                 plain.zeroize();
                 // Exclude the material from the request digest, which is logged and would allow guessing a secret.
                 request.material = Some(Material::Plain(Vec::new()));
-                ImportedMaterial::Plain(secret)
+                MaterialForm::Plain(secret)
             }
             Some(Material::Wrapped(wrapped)) => {
                 request.material = Some(Material::Wrapped(wrapped.clone()));
-                ImportedMaterial::Wrapped(wrapped)
+                MaterialForm::Wrapped(wrapped)
             }
             None => return Err(ApiError::field("material", "specify `plain` or `wrapped`")),
         };
+        let given = ImportedMaterial { form, is_literal: request.literal };
         let asked = call.asked::<rpc::ImportKey>(&request)?;
         let Some(into) = validate::optional_key(&request.into)? else {
             let new = v1::CreateKeyRequest {
@@ -74,6 +75,7 @@ impl KeysService {
             request_id: String::new(),
             into: String::new(),
             material: None,
+            literal: false,
             ..request
         }) != v1::ImportKeyRequest::default()
         {
@@ -91,9 +93,9 @@ impl KeysService {
         action: Action,
         on: AccessTarget<'_>,
     ) -> Result<SecretBytes, ApiError> {
-        let wrapped = match given {
-            ImportedMaterial::Plain(secret) => return Ok(secret),
-            ImportedMaterial::Wrapped(wrapped) => wrapped,
+        let wrapped = match given.form {
+            MaterialForm::Plain(secret) => return Ok(secret),
+            MaterialForm::Wrapped(wrapped) => wrapped,
         };
         let scheme = scheme(wrapped.scheme())?;
         let point = self.ctx.fresh(call).await?;
@@ -253,7 +255,13 @@ fn new_pair() -> Option<ImportKeyPair> {
 }
 
 /// Key material that a caller supplies for import, in plaintext or wrapped.
-pub(super) enum ImportedMaterial {
+pub(super) struct ImportedMaterial {
+    form: MaterialForm,
+    /// Whether material that looks like hex or base64 is meant as it is.
+    pub(super) is_literal: bool,
+}
+
+enum MaterialForm {
     Plain(SecretBytes),
     Wrapped(v1::WrappedMaterial),
 }
@@ -295,7 +303,18 @@ fn scheme(given: v1::ImportScheme) -> Result<ImportWrapScheme, ApiError> {
 pub(super) fn material(
     algorithm: Algorithm,
     secret: &SecretBytes,
+    is_literal: bool,
 ) -> Result<KeyMaterial, ApiError> {
+    if let Some(encoding) =
+        text_encoding(secret.expose()).filter(|_| algorithm.is_cipher() && !is_literal)
+    {
+        let problem =
+            format!("the {} bytes look like {encoding} text, not like raw key bytes", secret.len());
+        let next = format!(
+            "decode the {encoding} first; if the characters themselves are the key, set `literal`"
+        );
+        return Err(ApiError::field("material", problem).with_next(next));
+    }
     let copy = SecretBytes::copy_from(secret.expose());
     KeyMaterial::from_secret(algorithm, copy).map_err(|_| match algorithm.spec().imported {
         ImportedLen::UpTo(_) if secret.is_empty() => {
@@ -306,4 +325,18 @@ pub(super) fn material(
             ApiError::field("material", format!("{rule}, not {}", secret.len()))
         }
     })
+}
+
+/// Names the text encoding that `material` seems to have. A random key of 16 bytes passes for one with probability 2^-56.
+fn text_encoding(material: &[u8]) -> Option<&'static str> {
+    let text = material.trim_ascii();
+    let is_base64 = |c: &u8| c.is_ascii_alphanumeric() || b"+/-_".contains(c);
+    let unpadded = text.strip_suffix(b"==").or(text.strip_suffix(b"="));
+    if text.len() < 16 {
+        None
+    } else if text.iter().all(u8::is_ascii_hexdigit) {
+        Some("hex")
+    } else {
+        unpadded.filter(|text| text.iter().all(is_base64)).map(|_| "base64")
+    }
 }

@@ -1,11 +1,11 @@
 //! Reads X.509 certificates from PEM files.
 
-use crate::io::output_file;
+use crate::io::text_file;
 use std::path::Path;
 
 use aws_lc_rs::digest;
+use conclave_formats::text::InputError;
 use x509_parser::extensions::GeneralName;
-use x509_parser::pem::Pem;
 
 use crate::error::CliError;
 
@@ -23,16 +23,11 @@ pub(crate) struct Certificate {
 
 /// The first certificate in a PEM file.
 pub(crate) fn read(path: &Path) -> Result<Certificate, CliError> {
-    let pem = output_file::read(path)?;
-    let first = Pem::iter_from_buffer(&pem).next().and_then(Result::ok);
-    let section = first.filter(|section| section.label == "CERTIFICATE");
-    let parsed = section.as_ref().and_then(|section| section.parse_x509().ok());
-    let (Some(section), Some(parsed)) = (&section, parsed) else {
-        return Err(CliError::usage(
-            format!("{} does not start with a PEM certificate", path.display()),
-            "pass the certificate file, not its private key",
-        ));
-    };
+    let invalid =
+        |error| text_file::invalid(path, error, "pass the certificate file, not its private key");
+    let der = text_file::read(path)?.certificates().map_err(invalid)?.swap_remove(0);
+    let (_, parsed) = x509_parser::parse_x509_certificate(&der)
+        .map_err(|_| invalid(InputError::Damaged { what: "certificate" }))?;
     let san = parsed.subject_alternative_name().ok().flatten();
     let names = san.iter().flat_map(|san| &san.value.general_names);
     let uri = |name: &GeneralName<'_>| match name {
@@ -40,7 +35,7 @@ pub(crate) fn read(path: &Path) -> Result<Certificate, CliError> {
         _ => None,
     };
     Ok(Certificate {
-        sha256: sha256(&section.contents),
+        sha256: sha256(&der),
         key_sha256: sha256(parsed.public_key().raw),
         ends_s: parsed.validity().not_after.timestamp(),
         names: names.filter_map(uri).collect(),

@@ -2,40 +2,52 @@
 
 use crate::error::CliError;
 use crate::io::prompt::{self, NoEchoGuard};
-use crate::io::{output, output_file};
+use crate::io::{output, text_file};
 use conclave_client::{Error, Reason};
 use std::path::Path;
 
 use aws_lc_rs::signature::Ed25519KeyPair;
+use conclave_formats::text::{InputError, InputText, find_marker, unwrap_fixed};
 use ssh_key::private::KeypairData;
 use ssh_key::public::Ed25519PublicKey;
 use ssh_key::{PrivateKey, PublicKey};
-use x509_parser::pem::Pem;
 use zeroize::Zeroizing;
 
 /// The DER `SubjectPublicKeyInfo` prefix that precedes the 32 bytes of an Ed25519 public key (RFC 8410).
 const SPKI: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
 
+/// The key type in an OpenSSH public key line, and the length of the base64 that follows it.
+pub(crate) const OPENSSH_TYPE: &str = "ssh-ed25519";
+const OPENSSH_CHARS: usize = 68;
+const PRIVATE_LABELS: [&str; 2] = ["PRIVATE KEY", "OPENSSH PRIVATE KEY"];
+const KEY: &str = "Ed25519 key";
+const NOT_ED25519: InputError = InputError::Missing { what: "valid Ed25519 key" };
+
 /// Reads an Ed25519 public key from an OpenSSH or PEM file.
 pub(crate) fn public_key(path: &Path) -> Result<[u8; 32], CliError> {
-    let content = output_file::read(path)?;
-    let text = String::from_utf8_lossy(&content);
-    if text.contains("PRIVATE KEY") {
+    let text = text_file::read(path)?;
+    if text.pem(&PRIVATE_LABELS, KEY).is_ok() {
         return Err(CliError::usage(
             format!("{} holds a private key", path.display()),
-            "give the public one; ssh-keygen keeps it in a file with the ending .pub",
+            "pass the public key; ssh-keygen writes it to a file that ends in .pub",
         ));
     }
-    let of_pem = || {
-        let pem = Pem::iter_from_buffer(&content).next()?.ok()?;
-        pem.contents.strip_prefix(&SPKI)?.try_into().ok()
-    };
-    of_openssh(text.trim()).or_else(of_pem).ok_or_else(|| no_key(path))
+    let of_openssh = text.parse(|text| {
+        let rest = find_marker(text, OPENSSH_TYPE).and_then(|marker| text.get(marker.end..));
+        rest.and_then(of_openssh).ok_or(())
+    });
+    of_openssh.or_else(|()| {
+        let der = text.pem(&["PUBLIC KEY"], KEY).map_err(|error| no_key(path, error))?;
+        let key = der[0].strip_prefix(&SPKI).and_then(|key| key.try_into().ok());
+        key.ok_or_else(|| no_key(path, NOT_ED25519))
+    })
 }
 
-/// Parses an OpenSSH public key line, `ssh-ed25519 AAAA… comment`.
-pub(crate) fn of_openssh(line: &str) -> Option<[u8; 32]> {
-    let key = PublicKey::from_openssh(line).ok()?;
+/// Parses the base64 that follows `ssh-ed25519` in an OpenSSH public key line.
+pub(crate) fn of_openssh(text: &str) -> Option<[u8; 32]> {
+    let base64 =
+        unwrap_fixed(text, OPENSSH_CHARS, |c| c.is_ascii_alphanumeric() || "+/".contains(c));
+    let key = PublicKey::from_openssh(&format!("{OPENSSH_TYPE} {}", *base64)).ok()?;
     key.key_data().ed25519().map(|key| key.0)
 }
 
@@ -47,47 +59,42 @@ pub(crate) fn to_openssh(key: &[u8; 32]) -> String {
 
 /// Reads an Ed25519 private key from a file, prompting for the passphrase if the key is encrypted.
 pub(crate) async fn private_key(path: &Path) -> Result<Ed25519KeyPair, CliError> {
-    let content = Zeroizing::new(output_file::read(path)?);
-    let pem = Pem::iter_from_buffer(&content).next();
-    if let Some(Ok(pem)) = pem
-        && pem.label == "PRIVATE KEY"
-    {
-        let der = Zeroizing::new(pem.contents);
-        return Ed25519KeyPair::from_pkcs8_maybe_unchecked(&der).map_err(|_| no_key(path));
+    let der =
+        text_file::read(path)?.pem(&PRIVATE_LABELS, KEY).map_err(|error| no_key(path, error))?;
+    if let Ok(pair) = Ed25519KeyPair::from_pkcs8_maybe_unchecked(&der[0]) {
+        return Ok(pair);
     }
-    let mut key = PrivateKey::from_openssh(&content).map_err(|_| no_key(path))?;
+    let unusable = || no_key(path, NOT_ED25519);
+    let mut key = PrivateKey::from_bytes(&der[0]).map_err(|_| unusable())?;
     if key.is_encrypted() {
         let passphrase = ask_for_passphrase(path).await?;
-        key = key.decrypt(passphrase.trim_end_matches(['\r', '\n'])).map_err(|_| {
-            let text = format!("the passphrase does not open {}", path.display());
+        let decrypt = |text: &str| key.decrypt(text.trim_end_matches('\n')).map_err(|_| ());
+        key = passphrase.parse_exact(decrypt).map_err(|()| {
+            let text = format!("wrong passphrase for {}", path.display());
             Error::new(Reason::LocalFile, text, "try again")
         })?;
     }
-    let KeypairData::Ed25519(pair) = key.key_data() else { return Err(no_key(path)) };
+    let KeypairData::Ed25519(pair) = key.key_data() else { return Err(unusable()) };
     let seed = Zeroizing::new(pair.private.to_bytes());
-    let made = Ed25519KeyPair::from_seed_and_public_key(&seed[..], &pair.public.0);
-    made.map_err(|_| no_key(path))
+    Ed25519KeyPair::from_seed_and_public_key(&seed[..], &pair.public.0).map_err(|_| unusable())
 }
 
-async fn ask_for_passphrase(path: &Path) -> Result<Zeroizing<String>, CliError> {
+async fn ask_for_passphrase(path: &Path) -> Result<InputText, CliError> {
     let needed = || {
         let text =
             format!("{} has a passphrase, and there is no terminal to ask on", path.display());
-        CliError::usage(text, "run the command on a terminal, or give a key without a passphrase")
+        CliError::usage(text, "run the command on a terminal, or use a key without a passphrase")
     };
     if !output::can_prompt() {
         return Err(needed());
     }
     let _hidden = NoEchoGuard::start()?;
-    let question = format!("Passphrase of {}: ", path.display());
+    let question = format!("Passphrase for {}: ", path.display());
     prompt::line(&question).await?.ok_or_else(needed)
 }
 
-fn no_key(path: &Path) -> CliError {
-    CliError::usage(
-        format!("{} holds no Ed25519 key", path.display()),
-        "make one: ssh-keygen -t ed25519",
-    )
+fn no_key(path: &Path, error: InputError) -> CliError {
+    text_file::invalid(path, error, "pass an Ed25519 key, or create one: ssh-keygen -t ed25519")
 }
 
 #[cfg(test)]

@@ -1,10 +1,11 @@
 //! `conclave issuer …`: manages the OpenID Connect issuers whose JWTs the cluster trusts.
 
+use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput, change_json};
-use crate::io::{output_file, table};
-use conclave_client::{Error, Reason, v1};
-use std::path::PathBuf;
+use crate::io::{table, text_file};
+use conclave_client::v1;
+use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use serde_json::{Value, json};
@@ -49,12 +50,7 @@ pub(crate) async fn run(verb: IssuerSubcommand, globals: &GlobalArgs) -> CliResu
             return Ok(CommandOutput::new(json, list_text(&answer.issuers)));
         }
         IssuerSubcommand::Add { name, url, jwks_file, audience, algorithm: algorithms } => {
-            let jwks =
-                jwks_file.map(|path| output_file::read(&path)).transpose()?.unwrap_or_default();
-            let jwks = String::from_utf8(jwks).map_err(|_| {
-                let text = "the --jwks-file is not valid JSON: it is not UTF-8";
-                Error::new(Reason::LocalFile, text, "pass a file that contains a JSON Web Key Set")
-            })?;
+            let jwks = jwks_file.as_deref().map(key_set).transpose()?.unwrap_or_default();
             let request =
                 v1::AddIssuerRequest { request_id, name, url, audience, algorithms, jwks };
             client.add_issuer(request).await?
@@ -69,6 +65,14 @@ pub(crate) async fn run(verb: IssuerSubcommand, globals: &GlobalArgs) -> CliResu
         None => "Removed the issuer. Its JWTs are no longer accepted.".to_owned(),
     };
     Ok(CommandOutput::new(json, text))
+}
+
+/// Reads a JSON Web Key Set. An empty file is an error, because without keys the nodes would fetch them from the URL.
+fn key_set(path: &Path) -> Result<String, CliError> {
+    let set = text_file::json::<Value>(&text_file::read(path)?, "invalid JSON");
+    let next =
+        "pass a JSON Web Key Set, or omit --jwks-file to fetch the keys from the issuer's URL";
+    set.map(|set| set.to_string()).map_err(|error| text_file::invalid(path, error, next))
 }
 
 fn issuer_json(issuer: &v1::Issuer) -> Value {

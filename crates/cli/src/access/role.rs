@@ -1,11 +1,11 @@
 //! `conclave role …`.
 
 use crate::globals::GlobalArgs;
+use crate::io::choice;
 use crate::io::output::{CliResult, CommandOutput, change_json};
 use crate::io::pagination::{self, PageArgs};
 use crate::io::table;
 use crate::io::value_formats::{parse_time, time_json, time_or_empty};
-use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 use conclave_client::v1;
 use serde_json::{Value, json};
@@ -51,7 +51,7 @@ pub enum RoleSubcommand {
 #[derive(Debug, Args)]
 pub struct RoleSubjectScopeArgs {
     /// The role
-    #[arg(value_parser = PossibleValuesParser::new(ROLES))]
+    #[arg(value_parser = choice::one_of(ROLES))]
     role: String,
     #[command(flatten)]
     subject: SubjectArgs,
@@ -78,13 +78,14 @@ pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult
             use v1::bind_role_request::Subject::{Group, Principal};
             let subject = subject.principal.map(Principal).or(subject.group.map(Group));
             let request = v1::BindRoleRequest { request_id, role, subject, scope, until };
-            Ok(binding_answer(client.bind_role(request).await?))
+            Ok(binding_answer(client.bind_role(request).await?, bindings_text))
         }
         RoleSubcommand::Unbind(RoleSubjectScopeArgs { role, subject, scope }) => {
             use v1::unbind_role_request::Subject::{Group, Principal};
             let subject = subject.principal.map(Principal).or(subject.group.map(Group));
             let request = v1::UnbindRoleRequest { request_id, role, subject, scope };
-            Ok(binding_answer(client.unbind_role(request).await?))
+            let text = format!("Removed the {} role in scope {}.", request.role, request.scope);
+            Ok(binding_answer(client.unbind_role(request).await?, |_| text))
         }
         RoleSubcommand::List(args) => {
             let (bindings, next) = match args.wanted() {
@@ -111,11 +112,14 @@ pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult
     }
 }
 
-fn binding_answer(answer: v1::BindingAnswer) -> CommandOutput {
+fn binding_answer(
+    answer: v1::BindingAnswer,
+    text: impl FnOnce(&[v1::Binding]) -> String,
+) -> CommandOutput {
     let bindings: Vec<v1::Binding> = answer.binding.into_iter().collect();
     let shown: Vec<Value> = bindings.iter().map(binding_json).collect();
     let json = change_json!(answer, "bindings": shown);
-    CommandOutput::new(json, bindings_text(&bindings))
+    CommandOutput::new(json, text(&bindings))
 }
 
 fn binding_json(binding: &v1::Binding) -> Value {

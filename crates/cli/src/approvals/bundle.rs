@@ -3,7 +3,7 @@
 use crate::access::ed25519_key_file;
 use crate::error::CliError;
 use crate::io::output::{CliResult, CommandOutput};
-use crate::io::output_file::{self, AtomicOutputFile, OverwritePolicy};
+use crate::io::output_file::{AtomicOutputFile, OverwritePolicy};
 use crate::io::table;
 use conclave_client::{Error, Reason, v1};
 use conclave_core::approvals::description::{NameResolver, describe};
@@ -12,11 +12,13 @@ use conclave_core::approvals::statement::{ApprovalStatement, ApproverSignature};
 use conclave_core::codec;
 use conclave_core::ids::{ApprovalId, KeyspaceId, PrincipalId};
 use conclave_core::machine::command::Command;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 
+use super::trust_file;
+use crate::io::text_file;
+use conclave_formats::values::time::UtcTime;
 use data_encoding::{BASE64, HEXLOWER};
-use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use uuid::Uuid;
@@ -74,7 +76,7 @@ struct OfflineNameResolver;
 
 impl NameResolver for OfflineNameResolver {
     fn time(&self, at_ms: u64) -> String {
-        let time = i64::try_from(at_ms).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
+        let time = UtcTime::from_unix_ms(at_ms);
         time.map_or_else(|| "after the year 9999".to_owned(), |time| time.to_string())
     }
 }
@@ -116,14 +118,16 @@ pub(super) fn write(approval: &v1::Approval, path: &Path) -> Result<(), CliError
 
 /// Verifies the signatures in a bundle against the trusted public keys in the file `trust`.
 pub(super) fn verify(bundle: &Path, trust: &Path) -> CliResult {
+    const CREATE_ONE: &str = "create one: conclave approval show ID --bundle FILE";
     let path = bundle;
     let damaged = || {
         let text = format!("{} is not a valid approval bundle", path.display());
-        CliError::usage(text, "create one: conclave approval show ID --bundle FILE")
+        CliError::usage(text, CREATE_ONE)
     };
     let bundle: ApprovalBundle =
-        serde_json::from_slice(&output_file::read(path)?).map_err(|_| damaged())?;
-    let known = trusted(trust)?;
+        text_file::json(&text_file::read(path)?, "not a valid approval bundle")
+            .map_err(|error| text_file::invalid(path, error, CREATE_ONE))?;
+    let known = trust_file::read(trust)?;
     let (statement, signatures) = parts(&bundle).ok_or_else(damaged)?;
     let mut approvers = BTreeSet::new();
     for signature in &signatures {
@@ -188,33 +192,6 @@ fn parts(bundle: &ApprovalBundle) -> Option<(ApprovalStatement, Vec<ApproverSign
     };
     let signatures = bundle.signatures.iter().map(signature).collect::<Option<Vec<_>>>()?;
     (bundle.format == FORMAT).then_some((statement, signatures))
-}
-
-/// Reads signer names by public key from an ssh-keygen `allowed_signers` file (`NAME ssh-ed25519 KEY` lines).
-fn trusted(path: &Path) -> Result<BTreeMap<[u8; 32], String>, CliError> {
-    let content = output_file::read(path)?;
-    let text = String::from_utf8_lossy(&content);
-    let mut known = BTreeMap::new();
-    for (number, line) in (1..).zip(text.lines()) {
-        let line = line.trim();
-        if line.is_empty() || line.starts_with('#') {
-            continue;
-        }
-        let found = line.split_once(char::is_whitespace).and_then(|(name, rest)| {
-            // A key with ssh-keygen options is trusted only for some purposes, so such lines are rejected.
-            Some((ed25519_key_file::of_openssh(rest.trim())?, name.to_owned()))
-        });
-        let (key, name) = found.ok_or_else(|| {
-            let text =
-                format!("line {number} of {} is not a valid Ed25519 key entry", path.display());
-            CliError::usage(
-                text,
-                "use the format NAME ssh-ed25519 AAAA…, with the key from the .pub file",
-            )
-        })?;
-        known.insert(key, name);
-    }
-    Ok(known)
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 mod bundle;
 pub(crate) mod policy;
+mod trust_file;
 
 use crate::access::ed25519_key_file;
 use crate::error::CliError;
@@ -17,7 +18,7 @@ use conclave_core::codec;
 use conclave_core::machine::command::{Command, KeyUsePurpose};
 use std::path::{Path, PathBuf};
 
-use clap::builder::PossibleValuesParser;
+use crate::io::choice;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
@@ -30,7 +31,7 @@ pub enum ApprovalSubcommand {
     /// List the approval requests that you can view; closed requests are kept for 30 days
     List {
         /// List only requests in this state
-        #[arg(long, value_parser = PossibleValuesParser::new(STATES))]
+        #[arg(long, value_parser = choice::one_of(STATES))]
         state: Option<String>,
     },
     /// Show an approval request
@@ -309,7 +310,15 @@ fn text(approval: &v1::Approval) -> String {
         ("next", granted.unwrap_or_default()),
         (
             "approvals",
-            format!("{} of {}: {}{note}", votes(approval), approval.needed, agreed.join(", ")),
+            match agreed.is_empty() {
+                true => format!("{} of {}{note}", votes(approval), approval.needed),
+                false => format!(
+                    "{} of {}: {}{note}",
+                    votes(approval),
+                    approval.needed,
+                    agreed.join(", ")
+                ),
+            },
         ),
         (
             "recovered",

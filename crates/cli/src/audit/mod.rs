@@ -3,6 +3,7 @@
 mod export;
 mod tail;
 
+use conclave_formats::values::duration::{self, DurationError};
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -104,11 +105,12 @@ enum SinceArg {
 }
 
 fn parse_since(text: &str) -> Result<SinceArg, String> {
-    match parse_time(text) {
-        Ok(time) => Ok(SinceArg::At(time)),
-        Err(_) => parse_seconds(text).map(SinceArg::Ago).map_err(|_| {
-            format!("`{text}` is not a duration or a time; use, for example, 7d or 2027-03-01")
-        }),
+    match duration::parse(text) {
+        // Eight digits are a date.
+        Err(DurationError::NoUnit(10_000_000..) | DurationError::Syntax) => {
+            parse_time(text).map(SinceArg::At)
+        }
+        _ => parse_seconds(text.strip_suffix(" ago").unwrap_or(text)).map(SinceArg::Ago),
     }
 }
 

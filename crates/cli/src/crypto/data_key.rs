@@ -12,7 +12,7 @@ use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::input::AadArgs;
 use crate::io::output::{CliResult, CommandOutput};
-use crate::io::output_file::{AtomicOutputFile, OverwritePolicy};
+use crate::io::output_file::{AtomicOutputFile, OverwritePolicy, is_same_file};
 use crate::io::table;
 
 /// Maximum length of a data key in bytes (the API's limit).
@@ -40,7 +40,7 @@ pub struct DataKeyArgs {
 pub(crate) async fn run(args: DataKeyArgs, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let aad = args.aad.bytes()?;
-    if args.plain_out.as_ref() == Some(&args.wrapped_out) {
+    if args.plain_out.as_deref().is_some_and(|plain| is_same_file(plain, &args.wrapped_out)) {
         return Err(CliError::usage(
             "--plain-out and --wrapped-out name the same file",
             "use two different files",

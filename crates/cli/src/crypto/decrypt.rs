@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use clap::Args;
 use conclave_client::{Client, Error, Reason};
-use conclave_formats::ciphertext::{self, Envelope};
+use conclave_formats::ciphertext::{self, Envelope, EnvelopeError};
 use conclave_formats::form::Form;
-use conclave_formats::limits::{MAX_ENVELOPE, MAX_PLAINTEXT};
+use conclave_formats::limits::MAX_PLAINTEXT;
 use conclave_formats::stream::StreamHeader;
 use data_encoding::BASE64;
 use serde_json::{Value, json};
@@ -20,11 +20,6 @@ use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::input::{AadArgs, Input, InputPrefix};
 use crate::io::output::{CliResult, CommandOutput};
-
-/// Maximum size of a text-form ciphertext in bytes: the longest envelope plus ample surrounding whitespace.
-const MAX_TEXT: usize = ciphertext::TEXT_PREFIX.len() + MAX_ENVELOPE.div_ceil(3) * 4 + 4096;
-
-const UNKNOWN_FORM: &str = "the format is not one that `conclave encrypt` writes";
 
 /// Arguments of `decrypt`.
 #[derive(Debug, Args)]
@@ -76,39 +71,29 @@ pub(super) enum CiphertextInput {
 
 impl CiphertextInput {
     pub(super) async fn read(input: Input) -> Result<Self, CliError> {
-        let (start, rest) = match input.start(MAX_TEXT).await? {
+        let (start, rest) = match input.start(ciphertext::MAX_SAVED_LEN).await? {
             InputPrefix::Whole(bytes) => (bytes, Input::empty()),
-            InputPrefix::Partial(bytes, rest) if Form::of(&bytes) == Some(Form::Stream) => {
-                (bytes, rest)
-            }
-            InputPrefix::Partial(bytes, _) => {
-                let why = match Form::of(&bytes) {
-                    Some(_) => "it exceeds the maximum length for its format",
-                    None => UNKNOWN_FORM,
-                };
-                return Err(invalid(why));
-            }
+            InputPrefix::Partial(bytes, rest) => (bytes, rest),
         };
-        let (envelope, form) = match Form::of(&start) {
+        let form = match Form::of(&start) {
             Some(Form::Stream) => return Ok(Self::Stream(start, rest)),
-            Some(Form::Binary) => (start.to_vec(), Form::Binary),
-            Some(Form::Text) => (envelope_of_text(&start)?, Form::Text),
-            None => return Err(invalid(UNKNOWN_FORM)),
+            Some(Form::Binary) => Form::Binary,
+            None if start.len() > ciphertext::MAX_SAVED_LEN => {
+                return Err(invalid(&EnvelopeError::NotACiphertext.to_string()));
+            }
+            Some(Form::Text) | None => Form::Text,
         };
+        let envelope = ciphertext::find(&start).map_err(|error| invalid(&error.to_string()))?;
         Envelope::decode(&envelope).map_err(|error| invalid(&error.to_string()))?;
-        Ok(Self::Envelope(envelope, form))
+        Ok(Self::Envelope(envelope.into_owned(), form))
     }
 }
 
 /// Returns the part of an encrypted file that the cluster decrypts: the envelope, or a stream's wrapped data key.
 pub(crate) async fn envelope_of(path: &Path) -> Result<Vec<u8>, CliError> {
-    let (InputPrefix::Whole(start) | InputPrefix::Partial(start, _)) =
-        Input::open(Some(path))?.start(MAX_TEXT).await?;
-    match Form::of(&start) {
-        Some(Form::Stream) => Ok(header_of(&start)?.wrapped_data_key),
-        Some(Form::Binary) => Ok(start.to_vec()),
-        Some(Form::Text) => envelope_of_text(&start),
-        None => Err(invalid(UNKNOWN_FORM)),
+    match CiphertextInput::read(Input::open(Some(path))?).await? {
+        CiphertextInput::Envelope(envelope, _) => Ok(envelope),
+        CiphertextInput::Stream(start, _) => Ok(header_of(&start)?.wrapped_data_key),
     }
 }
 
@@ -153,16 +138,11 @@ fn shape(plaintext: Value, key_id: &str, version: u32) -> Value {
     json!({"plaintext": plaintext, "key_id": key_id, "version": version})
 }
 
-fn envelope_of_text(bytes: &[u8]) -> Result<Vec<u8>, CliError> {
-    let text = std::str::from_utf8(bytes).map_err(|_| invalid("it contains invalid characters"))?;
-    ciphertext::bytes_of_text(text).map_err(|error| invalid(&error.to_string()))
-}
-
 fn invalid(why: &str) -> CliError {
     Error::new(
         Reason::CiphertextInvalid,
-        format!("the input is not a valid ciphertext: {why}"),
-        "pass the ciphertext exactly as `conclave encrypt` wrote it",
+        format!("invalid input: {why}"),
+        "pass a complete ciphertext from `conclave encrypt` or from the API",
     )
     .into()
 }

@@ -1,5 +1,6 @@
 //! `conclave encrypt`.
 
+use crate::io::choice;
 use std::path::PathBuf;
 
 use super::OutputTarget;
@@ -28,7 +29,7 @@ pub struct EncryptArgs {
     aad: AadArgs,
     /// Format of the ciphertext [default: text up to 64 KiB, binary above]. Text is one line
     /// `conclave:v1:…`; binary has no length limit
-    #[arg(long, value_enum)]
+    #[arg(long, value_parser = choice::variant::<CiphertextEncoding>())]
     format: Option<CiphertextEncoding>,
 }
 
@@ -45,6 +46,9 @@ pub(crate) async fn run(args: EncryptArgs, globals: &GlobalArgs) -> CliResult {
     let target = OutputTarget::open(args.out.as_deref())?;
     let (start, rest) = match input.start(MAX_PLAINTEXT).await? {
         InputPrefix::Whole(plain) if args.format != Some(CiphertextEncoding::Binary) => {
+            if plain.is_empty() {
+                output::warn("the input is empty");
+            }
             let answer = client.encrypt(&args.key, take(plain), aad).await?;
             return put_text(&answer, target, globals);
         }

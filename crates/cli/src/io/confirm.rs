@@ -2,6 +2,7 @@
 
 use super::{output, prompt};
 use crate::error::CliError;
+use conclave_formats::text::typed;
 
 /// A confirmation prompt for one command, which `--yes` skips.
 pub(crate) struct ConfirmationPrompt<'a> {
@@ -25,7 +26,8 @@ impl<'a> ConfirmationPrompt<'a> {
         }
         output::note(impact);
         let answer = prompt::line("Continue? Type yes: ").await?;
-        if answer.is_some_and(|answer| answer.trim() == "yes") {
+        let is_yes = |text: &str| typed(text).eq_ignore_ascii_case("yes").then_some(()).ok_or(());
+        if answer.is_some_and(|answer| answer.parse(is_yes).is_ok()) {
             return Ok(());
         }
         Err(CliError::usage(format!("{} was not confirmed", self.command), "nothing was changed"))

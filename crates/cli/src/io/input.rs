@@ -113,7 +113,7 @@ impl Drop for CancelOnDrop {
     }
 }
 
-/// Associated data, as two flags give it.
+/// The options that supply associated data.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct AadArgs {
     /// Associated data: authenticated, not encrypted, needed again to decrypt
@@ -136,7 +136,7 @@ impl AadArgs {
             return Err(Error::new(
                 Reason::TooLarge,
                 format!(
-                    "the associated data has {} bytes; the limit is {MAX_ASSOCIATED_DATA}",
+                    "the associated data is {} bytes long; the limit is {MAX_ASSOCIATED_DATA}",
                     bytes.len()
                 ),
                 "use a short name or a digest of the data as associated data",
@@ -158,7 +158,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
         Ok(result) => result.map_err(CliError::from),
         Err(_) => {
             let reason = Reason::Other("INTERNAL".into());
-            Err(Error::new(reason, "a thread of the command has crashed", "report this").into())
+            Err(Error::new(reason, "a worker thread crashed", "report this as a bug").into())
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Reading arguments, files and prompts, and writing results.
 
+pub(crate) mod choice;
 pub(crate) mod confirm;
 pub(crate) mod input;
 pub(crate) mod output;
@@ -7,4 +8,5 @@ pub(crate) mod output_file;
 pub(crate) mod pagination;
 pub(crate) mod prompt;
 pub(crate) mod table;
+pub(crate) mod text_file;
 pub(crate) mod value_formats;

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::Write;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
@@ -108,9 +109,17 @@ pub(crate) fn make_private_dir(path: &Path) -> Result<(), CliError> {
         .map_err(|error| CliError::file(path, "created", &error))
 }
 
-/// Reads a whole file.
+/// Reads a small file unchanged, such as associated data or a wrapped key.
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>, CliError> {
-    std::fs::read(path).map_err(|error| CliError::file(path, "read", &error))
+    let bytes = conclave_formats::text::read_bytes(path);
+    bytes.map(|bytes| bytes.to_vec()).map_err(|error| CliError::file(path, "read", &error))
+}
+
+/// Whether two paths name the same file, which need not exist yet.
+pub(crate) fn is_same_file(a: &Path, b: &Path) -> bool {
+    let id = |path: &Path| std::fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
+    let is_same = |a, b| id(a).is_some() && id(a) == id(b);
+    is_same(a, b) || a.file_name() == b.file_name() && is_same(directory(a), directory(b))
 }
 
 /// Returns the directory that contains `target`.

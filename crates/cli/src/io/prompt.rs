@@ -1,5 +1,6 @@
 //! Terminal prompts: the prompt is written to stderr and the reply is read from stdin.
 
+use conclave_formats::text::InputText;
 use std::io::{self, BufRead};
 
 use conclave_client::{Error, Reason};
@@ -11,7 +12,7 @@ use super::output;
 use crate::error::CliError;
 
 /// Prints the prompt `question` and reads one line; `None` at the end of input.
-pub(crate) async fn line(question: &str) -> Result<Option<Zeroizing<String>>, CliError> {
+pub(crate) async fn line(question: &str) -> Result<Option<InputText>, CliError> {
     output::note_raw(question);
     let open = PromptLineGuard;
     let line = blocking(read_line).await;
@@ -38,8 +39,8 @@ impl NoEchoGuard {
     /// Turns off echo on stdin, which must be a terminal.
     pub(crate) fn start() -> Result<Self, CliError> {
         let failed = |error: rustix::io::Errno| {
-            let text = format!("cannot turn off the echo of the terminal: {error}");
-            CliError::from(Error::new(Reason::LocalFile, text, "give the share with --share-file"))
+            let text = format!("cannot turn off terminal echo: {error}");
+            CliError::from(Error::new(Reason::LocalFile, text, "pass the share with --share-file"))
         };
         let before = tcgetattr(io::stdin()).map_err(failed)?;
         let mut hidden = before.clone();
@@ -58,11 +59,11 @@ impl Drop for NoEchoGuard {
     }
 }
 
-fn read_line() -> Result<Option<Zeroizing<String>>, Error> {
-    let mut line = Zeroizing::new(String::with_capacity(256));
-    match io::stdin().lock().read_line(&mut line) {
+fn read_line() -> Result<Option<InputText>, Error> {
+    let mut line = Zeroizing::new(Vec::with_capacity(4096));
+    match io::stdin().lock().read_until(b'\n', &mut line) {
         Ok(0) => Ok(None),
-        Ok(_) => Ok(Some(line)),
+        Ok(_) => Ok(Some(InputText::decode(&line))),
         Err(error) => Err(Error::new(Reason::LocalFile, format!("cannot read stdin: {error}"), "")),
     }
 }

@@ -3,50 +3,52 @@
 use std::time::Duration;
 
 use conclave_client::v1;
-use jiff::Timestamp;
+pub(crate) use conclave_formats::values::counted;
+use conclave_formats::values::duration;
+pub(crate) use conclave_formats::values::duration::format as seconds_text;
+use conclave_formats::values::time::UtcTime;
 use serde_json::{Value, json};
 
-/// Parses a non-zero duration such as `30s`, `15m`, `72h` or `30d`.
+use super::output;
+
+/// Parses a duration of one or more whole seconds, such as `30s`, `1h30m` or `90 days`.
 ///
 /// # Errors
-/// Returns a message that describes the accepted format or range.
+/// Returns a message that names the cause and a valid form.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    match parse_seconds(text)? {
-        0 => Err(out_of_range(text)),
-        seconds => Ok(Duration::from_secs(seconds)),
+    not_zero(Duration::from_secs(parse_seconds(text)?))
+}
+
+/// Parses a duration that may have a fraction of a second.
+pub(crate) fn parse_timeout(text: &str) -> Result<Duration, String> {
+    not_zero(duration::parse(text).map_err(|error| error.to_string())?)
+}
+
+fn not_zero(duration: Duration) -> Result<Duration, String> {
+    if duration.is_zero() {
+        Err("the duration must be more than 0s".to_owned())
+    } else {
+        Ok(duration)
     }
 }
 
-/// Parses a duration that may be zero (`0s`) into whole seconds.
+/// Parses a duration that may be zero into whole seconds.
 pub(crate) fn parse_seconds(text: &str) -> Result<u64, String> {
-    let wrong =
-        || format!("`{text}` is not a duration: write a number with s, m, h or d, such as 30s");
-    let (number, seconds) = match text.char_indices().next_back() {
-        Some((at, 's')) => (&text[..at], 1),
-        Some((at, 'm')) => (&text[..at], 60),
-        Some((at, 'h')) => (&text[..at], 60 * 60),
-        Some((at, 'd')) => (&text[..at], 24 * 60 * 60),
-        _ => return Err(wrong()),
-    };
-    if number.is_empty() || !number.bytes().all(|digit| digit.is_ascii_digit()) {
-        return Err(wrong());
+    let duration = duration::parse(text).map_err(|error| error.to_string())?;
+    if duration.subsec_nanos() != 0 {
+        return Err("the duration must be a whole number of seconds".to_owned());
     }
-    let count: u64 = number.parse().map_err(|_| wrong())?;
-    count.checked_mul(seconds).ok_or_else(|| out_of_range(text))
+    let is_plain =
+        text.strip_suffix(['s', 'm', 'h', 'd']).is_some_and(|it| it.parse::<u64>().is_ok());
+    if !is_plain {
+        confirm_reading(text, &seconds_text(duration.as_secs()));
+    }
+    Ok(duration.as_secs())
 }
 
-fn out_of_range(text: &str) -> String {
-    format!("`{text}` is out of range: it must be more than 0s and fit into 64 bits")
-}
-
-/// Formats a duration in the largest unit that represents it exactly, such as `90s`, or `3d` for 72 hours.
-pub(crate) fn seconds_text(seconds: u64) -> String {
-    let exact = |unit: &u64| seconds != 0 && seconds.is_multiple_of(*unit);
-    let units = [(86_400, 'd'), (3_600, 'h'), (60, 'm')];
-    match units.iter().find(|(unit, _)| exact(unit)) {
-        Some((unit, letter)) => format!("{}{letter}", seconds / unit),
-        None => format!("{seconds}s"),
-    }
+/// Tells the user how a value was understood.
+fn confirm_reading(text: &str, meant: &str) {
+    output::note(&format!("note: \"{text}\" was read as {meant}"));
 }
 
 /// Formats a boolean as `yes` or `no`.
@@ -54,12 +56,16 @@ pub(crate) fn yes_no(value: bool) -> &'static str {
     if value { "yes" } else { "no" }
 }
 
-/// Reads a time such as `2026-12-31T00:00:00Z`.
+/// Parses a time such as `2027-03-01`, `2027-03-01 12:00` or `in 90d`.
 pub(crate) fn parse_time(text: &str) -> Result<prost_types::Timestamp, String> {
-    let time: Timestamp = text
-        .parse()
-        .map_err(|_| format!("`{text}` is not a time: write it like 2026-12-31T00:00:00Z"))?;
-    Ok(prost_types::Timestamp { seconds: time.as_second(), nanos: time.subsec_nanosecond() })
+    let now = UtcTime::from_unix(jiff::Timestamp::now().as_second(), 0);
+    let now = now.ok_or("this machine's clock is set before 1970")?;
+    let time = UtcTime::parse(text, now).map_err(|error| error.to_string())?;
+    if UtcTime::from_rfc3339(text).is_none() {
+        confirm_reading(text, &time.format("%Y-%m-%d %H:%M:%S UTC"));
+    }
+    let (seconds, nanos) = time.unix();
+    Ok(prost_types::Timestamp { seconds, nanos })
 }
 
 /// Reads a label, `name=value`.
@@ -73,13 +79,13 @@ pub(crate) fn parse_label(text: &str) -> Result<(String, String), String> {
 /// Formats a timestamp as RFC 3339 in UTC; `None` if it is absent or invalid.
 pub(crate) fn time_text(time: Option<prost_types::Timestamp>) -> Option<String> {
     let time = time?;
-    Timestamp::new(time.seconds, time.nanos).ok().map(|time| time.to_string())
+    UtcTime::from_unix(time.seconds, time.nanos).map(|time| time.to_string())
 }
 
 /// Formats a timestamp to the minute, for tables: `2026-11-24 10:00Z`.
 pub(crate) fn minute_text(time: &prost_types::Timestamp) -> Option<String> {
-    let time = Timestamp::new(time.seconds, time.nanos).ok()?;
-    Some(time.strftime("%Y-%m-%d %H:%MZ").to_string())
+    let time = UtcTime::from_unix(time.seconds, time.nanos)?;
+    Some(time.format("%Y-%m-%d %H:%MZ"))
 }
 
 /// Formats a timestamp as RFC 3339 in UTC; empty if it is absent or invalid.
@@ -97,11 +103,6 @@ pub(crate) fn text_json(text: &str) -> Value {
     if text.is_empty() { Value::Null } else { Value::String(text.to_owned()) }
 }
 
-/// Formats a count with a singular or plural noun: `1 failure`, `2 failures`.
-pub(crate) fn counted(count: u64, what: &str) -> String {
-    if count == 1 { format!("1 {what}") } else { format!("{count} {what}s") }
-}
-
 /// Formats the description of a node's scheduled backup as JSON.
 pub(crate) fn backup_json(backup: &v1::Backup) -> Value {
     let v1::Backup { node, file, until } = backup;
@@ -111,7 +112,7 @@ pub(crate) fn backup_json(backup: &v1::Backup) -> Value {
 /// Formats the description of a node's scheduled backup as human-readable text.
 pub(crate) fn backup_text(backup: &v1::Backup) -> String {
     let until = time_or_empty(backup.until);
-    format!("{} on node {}, with all changes until {until}", backup.file, backup.node)
+    format!("{} on node {}, with all changes up to {until}", backup.file, backup.node)
 }
 
 #[cfg(test)]
@@ -123,8 +124,7 @@ mod tests {
         for (text, seconds) in [("30s", 30), ("15m", 900), ("72h", 259_200), ("30d", 2_592_000)] {
             assert_eq!(parse_duration(text), Ok(Duration::from_secs(seconds)), "{text}");
         }
-        for text in ["", "s", "0s", "10", "10 s", "-1s", "+1s", "1.5h", "1w", "10ms", "5µ", "9é"]
-        {
+        for text in ["", "s", "0s", "10", "-1s", "1.5s", "10ms", "5µ", "9é"] {
             assert!(parse_duration(text).is_err(), "{text}");
         }
         assert!(parse_duration("99999999999999999999d").is_err());
@@ -135,7 +135,6 @@ mod tests {
     fn durations_that_may_be_none() {
         assert_eq!(parse_seconds("0s"), Ok(0));
         assert_eq!(parse_seconds("72h"), Ok(259_200));
-        assert!(parse_seconds("0").is_err());
         for (seconds, text) in
             [(0, "0s"), (90, "90s"), (120, "2m"), (5_400, "90m"), (7_200, "2h"), (259_200, "3d")]
         {

@@ -1,4 +1,4 @@
-//! The one or two lines that report a change to a key: what the command did, and what follows from it.
+//! The few lines that report a change to a key: what the command did, and what follows from it.
 
 use conclave_client::v1::{self, KeyState};
 
@@ -136,10 +136,10 @@ fn settings(key: &v1::Key) -> String {
 fn policy(key: &v1::Key) -> String {
     let rotation = key.rotation.as_ref().map_or_else(|| "off".to_owned(), text::rotation);
     let mut parts = vec![format!("Rotation {rotation}")];
-    parts.extend(key.usage_limit.map(|it| format!("usage limit {} per version", it.uses)));
+    parts.extend(key.usage_limit.map(|it| format!("Usage limit {} per version", it.uses)));
     let windows = key.deletion_policy.as_ref().map(windows_text);
-    parts.extend(windows.map(|windows| format!("deletion policy {windows}")));
-    format!("{}.", parts.join("; "))
+    parts.extend(windows.map(|windows| format!("Deletion policy {windows}")));
+    format!("{}.", parts.join(".\n"))
 }
 
 /// Returns the key as the argument of a suggested command. Outside the default instance that is the ID, which needs no

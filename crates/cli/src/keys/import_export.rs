@@ -5,12 +5,14 @@
 use super::create::KeyAttributeArgs;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
+use crate::io::choice;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::output_file::{self, AtomicOutputFile, OverwritePolicy};
-use crate::io::table;
 use crate::io::value_formats::{time_json, time_or_empty};
+use crate::io::{table, text_file};
 use conclave_client::v1::import_key_request::Material;
 use conclave_client::{Client, Error, Reason, v1};
+use conclave_formats::text::{InputError, find_marker};
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
@@ -20,6 +22,10 @@ use zeroize::Zeroizing;
 
 /// The first word of an import parameters file, which identifies the format.
 const MAGIC: &str = "conclave-import-params-v1";
+/// The name of the first line in errors.
+const HEADER: &str = "`conclave-import-params-v1` line";
+/// The length of the ID that follows [`MAGIC`], a UUID.
+const ID_CHARS: usize = 36;
 /// Number of characters per line in PEM.
 const PEM_LINE: usize = 64;
 
@@ -27,7 +33,7 @@ const PEM_LINE: usize = 64;
 #[derive(Debug, Args)]
 pub struct ImportParamsArgs {
     /// Wrapping scheme; key material longer than 446 bytes requires `aes-kwp`
-    #[arg(long, value_enum, default_value_t = ImportWrapSchemeArg::RsaOaepSha256)]
+    #[arg(long, value_parser = choice::variant::<ImportWrapSchemeArg>(), default_value = "rsa-oaep-sha256")]
     scheme: ImportWrapSchemeArg,
     /// Write the public key to this file, as PEM
     #[arg(long, value_name = "FILE")]
@@ -57,6 +63,9 @@ pub struct ImportArgs {
     /// Import as the new primary version of this imported key, instead of creating a key
     #[arg(long, value_name = "KEY")]
     pub(super) into: Option<String>,
+    /// Accept key material that looks like hex or base64 text, and use its characters as the key
+    #[arg(long)]
+    literal: bool,
 }
 
 /// Arguments of `key export`.
@@ -113,6 +122,12 @@ pub(super) async fn import(
 ) -> Result<v1::KeyAnswer, CliError> {
     let (params, scheme) = read_params(&args.params)?;
     let material = output_file::read(&args.wrapped_file)?;
+    if material.is_ascii() && material.len() > PEM_LINE {
+        return Err(CliError::usage(
+            format!("{} is text, but a wrapped key is binary", args.wrapped_file.display()),
+            "pass the wrapping tool's raw output; if the file is base64, decode it with `base64 -d`",
+        ));
+    }
     let wrapped = v1::WrappedMaterial {
         params,
         scheme: scheme.into(),
@@ -131,6 +146,7 @@ pub(super) async fn import(
         exportable: new.exportable,
         into: args.into.unwrap_or_default(),
         material: Some(Material::Wrapped(wrapped)),
+        literal: args.literal,
     };
     Ok(client.import_key(request).await?)
 }
@@ -159,24 +175,26 @@ pub(super) async fn export(args: ExportArgs, client: &Client) -> CliResult {
 
 /// Reads the parameter id and the wrapping scheme from an import parameters file.
 fn read_params(path: &std::path::Path) -> Result<(String, v1::ImportScheme), CliError> {
-    let bytes = output_file::read(path)?;
-    let text = String::from_utf8_lossy(&bytes);
-    let mut words = text.split_whitespace();
-    let (magic, id, scheme) = (words.next(), words.next(), words.next());
     let known = [
         (ImportWrapSchemeArg::RsaOaepSha256, v1::ImportScheme::RsaOaepSha256),
         (ImportWrapSchemeArg::AesKwp, v1::ImportScheme::AesKwp),
     ];
-    let scheme = known.into_iter().find(|(name, _)| scheme == Some(&scheme_name(*name)));
-    match (magic, id, scheme) {
-        (Some(MAGIC), Some(id), Some((_, scheme))) => Ok((id.to_owned(), scheme)),
-        _ => {
-            let text = format!("{} is not an import parameters file", path.display());
-            let next =
-                "pass the unmodified file written by `conclave key import-params --out FILE`";
-            Err(Error::new(Reason::LocalFile, text, next).into())
-        }
-    }
+    let input = text_file::read(path)?;
+    let params = input.parse(|text| {
+        let rest = find_marker(text, MAGIC).and_then(|marker| text.get(marker.end..));
+        let words: String = rest.ok_or_else(|| input.missing(HEADER))?.split_whitespace().collect();
+        let damaged = InputError::Damaged { what: HEADER };
+        let (id, rest) = words.split_at_checked(ID_CHARS).ok_or(damaged)?;
+        let (_, scheme) = known
+            .into_iter()
+            .find(|(name, _)| rest.starts_with(&scheme_name(*name)))
+            .ok_or(damaged)?;
+        Ok((id.to_owned(), scheme))
+    });
+    params.map_err(|error: InputError| {
+        let next = "pass the file that `conclave key import-params` wrote";
+        Error::new(Reason::LocalFile, format!("{}: {error}", path.display()), next).into()
+    })
 }
 
 /// Returns the command-line name of the wrapping scheme.

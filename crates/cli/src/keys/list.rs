@@ -3,6 +3,7 @@
 use super::json::key as key_json;
 use super::state_names::{KeyStateArg, STATES};
 use super::text;
+use crate::io::choice;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::table;
 use crate::io::value_formats::text_json;
@@ -17,7 +18,7 @@ pub struct ListArgs {
     #[arg(long, default_value = "", hide_default_value = true)]
     ring: String,
     /// Only keys in one of these states [default: all but Destroyed]
-    #[arg(long = "state", value_name = "STATE[,…]", value_delimiter = ',', value_enum)]
+    #[arg(long = "state", value_name = "STATE[,…]", value_delimiter = ',', value_parser = choice::variant::<KeyStateArg>())]
     states: Vec<KeyStateArg>,
     /// Keys in every state, including Destroyed
     #[arg(long, conflicts_with = "states")]

@@ -5,6 +5,7 @@ use super::change_summary::KeyChange;
 use super::deletion_policy::{DeletionWindowArgs, WINDOW_FLAGS};
 use crate::approvals::policy;
 use crate::globals::GlobalArgs;
+use crate::io::choice;
 use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::CliResult;
 use crate::io::value_formats::parse_duration;
@@ -26,7 +27,7 @@ pub struct PolicyArgs {
     #[arg(long, value_name = "N|off", value_parser = parse_uses)]
     max_uses: Option<u64>,
     /// Action when a version reaches --max-uses [default: rotate; an imported key refuses]
-    #[arg(long, value_parser = ["rotate", "refuse"], requires = "max_uses")]
+    #[arg(long, value_parser = choice::one_of(["rotate", "refuse"]), requires = "max_uses")]
     at_limit: Option<String>,
     #[command(flatten)]
     windows: DeletionWindowArgs,
@@ -87,7 +88,7 @@ fn parse_uses(text: &str) -> Result<u64, &'static str> {
 
 /// Parses a duration into seconds, or `off` as 0.
 fn parse_period(text: &str) -> Result<u64, String> {
-    if text == "off" {
+    if text.eq_ignore_ascii_case("off") {
         return Ok(0);
     }
     let period = parse_duration(text)

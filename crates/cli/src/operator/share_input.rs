@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use conclave_client::{Error, Reason};
 use conclave_formats::limits::{MAX_SHARE_TEXT, MAX_SHARES};
-use conclave_formats::share_text::{ShareText, ShareTextError};
+use conclave_formats::share_text::{ShareText, ShareTextError, SharesTextError};
+use conclave_formats::text::{InputError, InputText};
 use zeroize::Zeroizing;
 
 use crate::error::CliError;
@@ -21,8 +22,8 @@ const NUMBERED_LINES: usize = 3;
 /// Where the shares of a command come from.
 #[derive(Debug, Args)]
 pub struct ShareInputArgs {
-    /// File with one or more shares, separated by blank lines; `-`: stdin. May be given several times.
-    /// Without this option you type one share on the terminal; it is not shown
+    /// File with one or more shares, or `-` for stdin; can be repeated. Without this option, you are prompted
+    /// for one share, and your input is hidden
     #[arg(long = "share-file", value_name = "FILE")]
     pub(super) share_files: Vec<PathBuf>,
 }
@@ -35,7 +36,7 @@ impl ShareInputArgs {
         }
         Err(CliError::usage(
             "there is no terminal to type a share on",
-            "give --share-file FILE, or --share-file - and the share on stdin",
+            "pass --share-file FILE, or --share-file - with the share on stdin",
         ))
     }
 
@@ -56,7 +57,9 @@ impl ShareInputArgs {
     pub(super) async fn read_one(&self) -> Result<ShareText, CliError> {
         let mut shares = self.read().await?;
         let only = shares.pop().filter(|_| shares.is_empty());
-        only.ok_or_else(|| CliError::usage("several shares were given", "give only your own share"))
+        only.ok_or_else(|| {
+            CliError::usage("several shares were given", "submit only your own share")
+        })
     }
 }
 
@@ -64,29 +67,27 @@ impl ShareInputArgs {
 async fn in_file(path: &Path) -> Result<Vec<ShareText>, CliError> {
     let name = if path == Path::new("-") { "stdin".to_owned() } else { path.display().to_string() };
     let InputPrefix::Whole(bytes) = Input::open(Some(path))?.start(MAX_FILE).await? else {
-        return Err(damaged(&format!("{name} is longer than {MAX_SHARES} shares can be")));
+        return Err(damaged(&format!("{name} is too large to be a share file")));
     };
     parse_shares(&name, &bytes)
 }
 
 /// Parses the shares in `bytes` and validates each line. `name` identifies the source in errors.
 fn parse_shares(name: &str, bytes: &[u8]) -> Result<Vec<ShareText>, CliError> {
-    let text = std::str::from_utf8(bytes)
-        .map_err(|_| damaged(&format!("{name} does not contain shares in text form")))?;
-    if text.starts_with("-----BEGIN AGE") {
-        return Err(damaged(&format!(
-            "{name} is encrypted: decrypt it first, and give what `age -d -i KEY {name}` writes with \
+    ShareText::find_all(&InputText::decode(bytes)).map_err(|error| match error {
+        SharesTextError::Unreadable(InputError::AgeEncrypted) => damaged(&format!(
+            "{name} is encrypted with age; pipe the output of `age -d -i KEY {name}` to this command, with \
              --share-file -"
-        )));
-    }
-    ShareText::parse_many(text).map_err(|error| damaged(&format!("{name}: {error}")))
+        )),
+        error => damaged(&format!("{name}: {error}")),
+    })
 }
 
 /// Asks for one share on the terminal. Each line is checked as soon as it is typed; a wrong line has to be
 /// typed again.
 async fn on_terminal() -> Result<ShareText, CliError> {
     let _hidden = NoEchoGuard::start()?;
-    output::note("Type the share, line by line; it is not shown.");
+    output::note("Type or paste the share, line by line. Your input is hidden.");
     let mut typed = TypedShareLines::new();
     loop {
         let place = typed.next();
@@ -107,7 +108,11 @@ async fn ask_line(place: usize) -> Result<Zeroizing<String>, CliError> {
         let Some(line) = prompt::line(&question).await? else {
             return Err(damaged("the input ended before the share was complete"));
         };
-        if !line.trim().is_empty() {
+        let cleaned = |text: &str| match text.trim() {
+            "" => Err(InputError::Empty),
+            text => Ok(Zeroizing::new(text.to_owned())),
+        };
+        if let Ok(line) = line.parse(cleaned) {
             return Ok(line);
         }
     }
@@ -132,6 +137,10 @@ impl TypedShareLines {
 
     /// Stores the line at index `place` and returns the share once complete. An error says which lines to retype.
     fn take(&mut self, place: usize, line: Zeroizing<String>) -> Result<Option<ShareText>, String> {
+        // A chat program may have joined the whole share into one line.
+        if let Ok(share) = ShareText::find_one(&line) {
+            return Ok(Some(share));
+        }
         self.lines[place] = line;
         let text = self.text();
         let checked = match self.lines.iter().any(|line| line.is_empty()) {
@@ -200,7 +209,7 @@ fn damaged(what: &str) -> CliError {
     Error::new(
         Reason::ShareDamaged,
         what,
-        "nothing was sent; compare the share with what its custodian holds",
+        "nothing was sent; compare the share with the custodian's original",
     )
     .into()
 }

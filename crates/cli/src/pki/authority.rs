@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use conclave_client::{Error, Reason};
 use conclave_formats::names;
+use conclave_formats::text::{InputError, InputText};
 use jiff::Timestamp;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType,
 };
 use x509_parser::extensions::GeneralName;
-use x509_parser::pem::Pem;
 use zeroize::Zeroizing;
 
 use super::{CertFiles, internal, write_pair};
@@ -51,12 +51,11 @@ impl ClusterCa {
     /// Reads `ca.pem` and `ca.key` in `dir`.
     pub(super) fn read(dir: &Path) -> Result<Self, Error> {
         let cert_path = dir.join("ca.pem");
-        let pem = read(&cert_path)?;
+        let der = read(&cert_path)?.certificates();
+        let der = der.map_err(|error| unusable(&cert_path, &error.to_string()))?.swap_remove(0);
         let unusable =
             || unusable(&cert_path, "it is not the CA certificate of a Conclave cluster");
-        let section =
-            Pem::iter_from_buffer(&pem).next().and_then(Result::ok).ok_or_else(unusable)?;
-        let parsed = section.parse_x509().map_err(|_| unusable())?;
+        let (_, parsed) = x509_parser::parse_x509_certificate(&der).map_err(|_| unusable())?;
         let cluster = parsed
             .subject_alternative_name()
             .ok()
@@ -65,15 +64,14 @@ impl ClusterCa {
             .ok_or_else(unusable)?;
         let ends_s = parsed.validity().not_after.timestamp();
         let key_path = dir.join("ca.key");
-        let key_pem = Zeroizing::new(read(&key_path)?);
-        let key = std::str::from_utf8(&key_pem)
-            .ok()
-            .and_then(|text| KeyPair::from_pem(text).ok())
-            .ok_or_else(|| self::unusable(&key_path, "it is not a private key in PEM format"))?;
+        let key = read(&key_path)?.private_key().and_then(|der| {
+            KeyPair::try_from(&der[..]).map_err(|_| InputError::Damaged { what: "private key" })
+        });
+        let key = key.map_err(|error| self::unusable(&key_path, &error.to_string()))?;
         if parsed.public_key().subject_public_key.data.as_ref() != key.public_key_raw() {
             return Err(self::unusable(&key_path, "the key does not match ca.pem"));
         }
-        let der = section.contents.clone().into();
+        let der = der.clone().into();
         let issuer = Issuer::from_ca_cert_der(&der, key).map_err(|error| internal(&error))?;
         Ok(Self { cluster, issuer, ends_s })
     }
@@ -122,8 +120,8 @@ fn cluster_of(name: &GeneralName<'_>) -> Option<String> {
     Some(cluster.to_owned())
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, Error> {
-    std::fs::read(path).map_err(|error| {
+fn read(path: &Path) -> Result<InputText, Error> {
+    InputText::read(path).map_err(|error| {
         Error::new(
             Reason::LocalFile,
             format!("{} cannot be read: {error}", path.display()),

@@ -90,7 +90,7 @@ pub(crate) fn run(verb: PkiSubcommand) -> CliResult {
                 "ca_cert": files.cert.display().to_string(),
                 "ca_key": files.key.display().to_string(),
             });
-            Ok(CommandOutput::new(json, text(&files)))
+            Ok(CommandOutput::new(json, text(&files, None)))
         }
         PkiSubcommand::Issue(args) => {
             let subject = subject(args.subject, args.hosts)?;
@@ -103,7 +103,7 @@ pub(crate) fn run(verb: PkiSubcommand) -> CliResult {
                 "expires_at": time_json(Some(ends)),
             });
             let expires = ("expires", time_or_empty(Some(ends)));
-            Ok(CommandOutput::new(json, text(&files) + &table::fields(&[expires])))
+            Ok(CommandOutput::new(json, text(&files, Some(expires))))
         }
     }
 }
@@ -121,11 +121,10 @@ fn subject(args: SubjectArgs, hosts: Vec<String>) -> Result<CertificateSubject, 
     }
 }
 
-fn text(files: &CertFiles) -> String {
-    table::fields(&[
-        ("certificate", files.cert.display().to_string()),
-        ("key", files.key.display().to_string()),
-    ])
+fn text(files: &CertFiles, more: Option<(&'static str, String)>) -> String {
+    let paths = [("certificate", &files.cert), ("key", &files.key)];
+    let paths = paths.map(|(name, path)| (name, path.display().to_string()));
+    table::fields(&paths.into_iter().chain(more).collect::<Vec<_>>())
 }
 
 /// Writes key and certificate: both or none. Existing files are not overwritten.

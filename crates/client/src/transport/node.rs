@@ -1,5 +1,6 @@
 //! One node of the cluster as the client sees it: its address and, once used, a connection.
 
+use conclave_formats::values::address::{Address, AddressError};
 use std::sync::Arc;
 
 use http::Uri;
@@ -30,36 +31,36 @@ pub(crate) struct ConnectionHandle {
 }
 
 impl NodeEndpoint {
-    /// Parses `addr` as `HOST:PORT`. An IPv6 host must be in brackets.
+    /// Parses `addr` as `HOST:PORT` or `https://HOST:PORT`. An IPv6 host must be in brackets.
     pub(crate) fn new(addr: &str) -> Result<Self, Error> {
-        Self::parse(addr).ok_or_else(|| {
-            Error::new(
-                Reason::InvalidArgument,
-                format!("`{addr}` is not an address: HOST:PORT is expected"),
-                "write for example kms-1.example.org:7400, 10.0.0.1:7400 or [::1]:7400",
-            )
-        })
-    }
-
-    fn parse(addr: &str) -> Option<Self> {
-        let (host, port) = addr.rsplit_once(':')?;
-        let port: u16 = port.parse().ok().filter(|port| *port != 0)?;
-        let bare = match host.strip_prefix('[') {
-            Some(rest) => rest.strip_suffix(']')?,
-            None if host.contains(':') => return None,
-            None => host,
+        let invalid = |error: AddressError| {
+            // Do not repeat a URL's user name and password.
+            let shown = addr.rsplit('@').next().unwrap_or_default();
+            let with_port = format!("{}:7400", shown.trim_end_matches('/'));
+            let next = match Address::parse(&with_port) {
+                Ok(meant) if error == AddressError::NoPort => {
+                    format!("add the API port, by default {meant}")
+                }
+                _ => "write, for example, kms-1.example.org:7400 or [::1]:7400".to_owned(),
+            };
+            let message = format!("`{shown}` is not a HOST:PORT address: {}", error.problem());
+            Error::new(Reason::InvalidArgument, message, next)
         };
-        Some(NodeEndpoint {
-            addr: addr.to_owned(),
-            host: bare.to_owned(),
-            port,
-            name: ServerName::try_from(bare.to_owned()).ok()?,
-            origin: format!("https://{addr}").parse().ok()?,
+        let address = Address::parse(addr).map_err(invalid)?;
+        let name = ServerName::try_from(address.host.clone());
+        Ok(NodeEndpoint {
+            addr: address.to_string(),
+            name: name.map_err(|_| invalid(AddressError::NoHost))?,
+            origin: format!("https://{address}")
+                .parse()
+                .map_err(|_| invalid(AddressError::NoHost))?,
+            host: address.host,
+            port: address.port,
             open: Mutex::new(None),
         })
     }
 
-    /// The address as it was given.
+    /// The address as `HOST:PORT`.
     pub(crate) fn addr(&self) -> &str {
         &self.addr
     }
@@ -99,7 +100,9 @@ mod tests {
 
     #[test]
     fn addresses() {
-        for good in ["localhost:7400", "10.0.0.1:1", "[::1]:7400", "kms-1.example.org:65535"] {
+        for good in
+            ["localhost:7400", "10.0.0.1:1", "https://[::1]:7400/", "kms-1.example.org:65535"]
+        {
             assert!(NodeEndpoint::new(good).is_ok(), "{good}");
         }
         for bad in ["", "localhost", "localhost:", "localhost:0", "localhost:65536", ":7400"] {

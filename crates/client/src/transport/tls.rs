@@ -3,10 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use rustls::pki_types::pem::PemObject;
+use conclave_formats::text::{InputError, InputText};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
-use zeroize::Zeroizing;
 
 use crate::error::Error;
 use crate::error_reason::Reason;
@@ -50,26 +49,22 @@ pub(crate) fn client_config(
 }
 
 fn certificates(path: &Path, what: &str) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let pem = read(path, what)?;
-    let certs = CertificateDer::pem_slice_iter(&pem)
-        .collect::<Result<Vec<_>, _>>()
-        .map_err(|error| unusable(path, what, &error))?;
-    if certs.is_empty() {
-        return Err(unusable(path, what, &"it holds no certificate in PEM form"));
-    }
-    Ok(certs)
+    let certs = read(path, what)?.certificates().map_err(|error| unusable(path, what, &error))?;
+    Ok(certs.into_iter().map(CertificateDer::from).collect())
 }
 
 fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, Error> {
-    let pem = Zeroizing::new(read(path, "client key")?);
-    PrivateKeyDer::from_pem_slice(&pem).map_err(|error| unusable(path, "client key", &error))
+    const WHAT: &str = "client key";
+    let der = read(path, WHAT)?.private_key().map_err(|error| unusable(path, WHAT, &error))?;
+    let key = PrivateKeyDer::try_from(&der[..]).map(|key| key.clone_key());
+    key.map_err(|_| unusable(path, WHAT, &InputError::Damaged { what: "private key" }))
 }
 
-fn read(path: &Path, what: &str) -> Result<Vec<u8>, Error> {
-    std::fs::read(path).map_err(|error| {
+fn read(path: &Path, what: &str) -> Result<InputText, Error> {
+    InputText::read(path).map_err(|error| {
         Error::new(
             Reason::LocalFile,
-            format!("the {what} {} cannot be read: {error}", path.display()),
+            format!("cannot read the {what} {}: {error}", path.display()),
             "check the path and its permissions",
         )
     })
@@ -78,8 +73,8 @@ fn read(path: &Path, what: &str) -> Result<Vec<u8>, Error> {
 fn unusable(path: &Path, what: &str, why: &dyn std::fmt::Display) -> Error {
     Error::new(
         Reason::InvalidArgument,
-        format!("the {what} {} is not usable: {why}", path.display()),
-        "give a PEM file",
+        format!("cannot use the {what} {}: {why}", path.display()),
+        format!("pass the PEM file that holds the {what}"),
     )
 }
 
@@ -97,6 +92,6 @@ mod tests {
         std::fs::write(&path, "hello").unwrap();
         let error = client_config(&path, None).unwrap_err();
         assert_eq!(error.reason, Reason::InvalidArgument);
-        assert!(error.message.contains("holds no certificate"), "{}", error.message);
+        assert!(error.message.contains("no PEM certificate"), "{}", error.message);
     }
 }

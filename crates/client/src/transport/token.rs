@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use conclave_formats::token::Token;
+use conclave_formats::text::InputText;
+use conclave_formats::token::find_bearer;
 use http::HeaderValue;
 use tonic::codegen::Bytes;
 use zeroize::Zeroizing;
@@ -13,32 +14,21 @@ use crate::error_reason::Reason;
 /// Reads the token in `path` as an `authorization` header value. The bytes are zeroized when the last clone is dropped.
 /// The value is marked sensitive, so it is neither printed by `Debug` nor stored in HTTP/2's HPACK table.
 pub(crate) fn bearer_from_file(path: &Path) -> Result<HeaderValue, Error> {
-    let content = std::fs::read(path).map(Zeroizing::new).map_err(|error| {
+    let text = InputText::read(path).map_err(|error| {
         Error::new(
             Reason::LocalFile,
-            format!("the token file {} cannot be read: {error}", path.display()),
+            format!("cannot read the token file {}: {error}", path.display()),
             "give the path of a token file: `token_file`",
         )
     })?;
-    let refused = |why: &dyn std::fmt::Display| {
+    let token = find_bearer(&text).map_err(|error| {
         Error::new(
             Reason::Unauthenticated,
-            format!("the token file {} holds no usable token: {why}", path.display()),
-            "give the file in which the token was kept when it was made",
+            format!("cannot use the token file {}: {error}", path.display()),
+            "use the file that was written when the token was created",
         )
-    };
-    let text = std::str::from_utf8(&content).map_err(|error| refused(&error))?;
-    if !is_jwt(text.trim_ascii()) {
-        Token::parse(text).map_err(|error| refused(&error))?;
-    }
-    bearer(text.trim_ascii().as_bytes())
-}
-
-/// Whether `text` looks like a signed JWT: three parts, of which the first is Base64-encoded JSON. The nodes do the
-/// actual validation.
-fn is_jwt(text: &str) -> bool {
-    let symbol = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    text.starts_with("eyJ") && text.split('.').count() == 3 && text.chars().all(symbol)
+    })?;
+    bearer(token.as_bytes())
 }
 
 fn bearer(token: &[u8]) -> Result<HeaderValue, Error> {
@@ -46,7 +36,7 @@ fn bearer(token: &[u8]) -> Result<HeaderValue, Error> {
     text.extend_from_slice(b"Bearer ");
     text.extend_from_slice(token);
     let mut value = HeaderValue::from_maybe_shared(Bytes::from_owner(text)).map_err(|_| {
-        Error::new(Reason::InvalidArgument, "the token holds characters that no token has", "")
+        Error::new(Reason::InvalidArgument, "the token has an invalid character", "")
     })?;
     value.set_sensitive(true);
     Ok(value)
@@ -55,6 +45,7 @@ fn bearer(token: &[u8]) -> Result<HeaderValue, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use conclave_formats::token::Token;
 
     fn token() -> Zeroizing<String> {
         Token::new(uuid::Uuid::from_u128(1), Box::new(Zeroizing::new([7; 32]))).encode()
@@ -86,9 +77,11 @@ mod tests {
         assert_eq!(bearer_from_file(&path).unwrap_err().reason, Reason::LocalFile);
         let good = token();
         let damaged = good.replace("cnclv_a", "cnclv_b");
-        let twice = format!("{0}\n{0}\n", *good);
+        let other =
+            Token::new(uuid::Uuid::from_u128(2), Box::new(Zeroizing::new([7; 32]))).encode();
+        let two = format!("{}\n{}\n", *good, *other);
         let jwts = "eyJh.eyJz.c2ln\neyJh.eyJz.c2ln";
-        for content in ["", "\n", "hunter2", "eyJh.eyJz", jwts, &damaged, &twice, &good[..80]] {
+        for content in ["", "\n", "hunter2", "eyJh.eyJz", jwts, &damaged, &two, &good[..80]] {
             std::fs::write(&path, content).unwrap();
             let error = bearer_from_file(&path).unwrap_err();
             assert_eq!(error.reason, Reason::Unauthenticated, "{content:?}");

@@ -6,8 +6,9 @@ use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;
-use conclave_core::access::roles::Action;
+use conclave_core::audit::actions;
 use conclave_formats::Reason;
+use conclave_formats::values::time::UtcTime;
 use conclave_front::CallError;
 use conclave_proto::{rpc, v1};
 use futures::stream;
@@ -57,42 +58,31 @@ struct AuditRow {
 fn filter(visit: &ConsoleRequest, limit: u32) -> Result<v1::ListAuditRequest, ConsoleError> {
     let before = match visit.query("before") {
         // The `until` date is inclusive, so end the range at the start of the next day.
-        "" => day(visit.query("until"))?
-            .map(|at| Timestamp { seconds: at.seconds + 24 * 3_600, ..at }),
+        "" => day(visit, "until")?.map(|at| Timestamp { seconds: at.seconds + 24 * 3_600, ..at }),
         ms => ms.parse::<i64>().ok().map(|ms| Timestamp {
             seconds: ms.div_euclid(1_000),
             nanos: (ms.rem_euclid(1_000) * 1_000_000) as i32,
         }),
     };
     Ok(v1::ListAuditRequest {
-        from: day(visit.query("from"))?,
+        from: day(visit, "from")?,
         before,
         principal: visit.query("who").trim().to_owned(),
         key: visit.query("key").trim().to_owned(),
-        action: named(visit.query("action")),
+        action: visit.query("action").trim().to_owned(),
         limit,
         anchors: false,
     })
 }
 
-/// Converts a displayed action name to its API name: "Disable key" becomes `DisableKey`.
-fn named(words: &str) -> String {
-    let capital = |word: &str| {
-        let mut letters = word.chars();
-        letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).collect::<String>()
-    };
-    words.split_whitespace().map(capital).collect()
-}
-
-fn day(text: &str) -> Result<Option<Timestamp>, ConsoleError> {
-    if text.is_empty() {
-        return Ok(None);
-    }
-    let at = format!("{text}T00:00:00Z").parse::<jiff::Timestamp>();
-    let at = at.map_err(|_| {
-        PageError::field("Invalid date. Use the format YYYY-MM-DD, such as 2030-12-31.")
-    })?;
-    Ok(Some(Timestamp { seconds: at.as_second(), nanos: 0 }))
+/// Parses the date in the query parameter `name`, if there is one.
+fn day(visit: &ConsoleRequest, name: &str) -> Result<Option<Timestamp>, ConsoleError> {
+    let now = UtcTime::from_unix_ms(visit.clock.wall_ms());
+    let Some(now) = now.filter(|_| !visit.query(name).is_empty()) else { return Ok(None) };
+    let time = UtcTime::parse(visit.query(name), now);
+    let (seconds, nanos) =
+        time.map_err(|error| PageError::field(&format!("Date: {error}.")))?.unix();
+    Ok(Some(Timestamp { seconds, nanos }))
 }
 
 pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
@@ -126,7 +116,7 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
         older,
         export: format!("{ROOT}/audit/records.jsonl?{given}"),
         missing: silent.join(", "),
-        actions: Action::ALL.map(|action| words(&format!("{action:?}"))).into(),
+        actions: actions::names().map(words).collect(),
     }))
 }
 
@@ -182,7 +172,7 @@ pub(super) async fn export(visit: &ConsoleRequest) -> PageResult {
 }
 
 fn line(record: &v1::AuditRecord) -> String {
-    let at = record.at.and_then(|at| jiff::Timestamp::new(at.seconds, at.nanos).ok());
+    let at = record.at.and_then(|at| UtcTime::from_unix(at.seconds, at.nanos));
     let line = json!({
         "at": at.map(|at| at.to_string()),
         "principal": record.principal,
@@ -201,21 +191,4 @@ fn line(record: &v1::AuditRecord) -> String {
         "key_instance": record.key_instance,
     });
     format!("{line}\n")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn actions_are_found_as_they_are_shown() {
-        for (given, expected) in [
-            ("Disable key", "DisableKey"),
-            ("DisableKey", "DisableKey"),
-            (" decrypt ", "Decrypt"),
-            ("", ""),
-        ] {
-            assert_eq!(named(given), expected);
-        }
-    }
 }

@@ -6,6 +6,7 @@ use crate::layout::{PageLayout, UserPermissions};
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;
+use conclave_formats::values::duration::{self, DurationError};
 use conclave_proto::{rpc, v1};
 use futures::try_join;
 
@@ -130,18 +131,23 @@ pub(super) async fn new(visit: &ConsoleRequest) -> PageResult {
 }
 
 pub(super) async fn create(visit: &ConsoleRequest) -> PageResult {
-    let days = match visit.form("rotate_days") {
+    let rotate_every_s = match visit.form("rotate_days") {
         "" => 0,
-        days => days.parse::<u64>().ok().filter(|days| *days <= 3_650).ok_or_else(|| {
-            PageError::field("The rotation interval must be a whole number of days, at most 3650.")
-        })?,
+        text => match duration::parse(text) {
+            Ok(period) => period.as_secs(),
+            // The field's label names the unit.
+            Err(DurationError::NoUnit(days)) => days.saturating_mul(DAY_S),
+            Err(error) => {
+                return Err(PageError::field(&format!("Rotation period: {error}.")).into());
+            }
+        },
     };
     let request = v1::CreateKeyRequest {
         request_id: visit.form("request_id").to_owned(),
         alias: visit.form("alias").to_owned(),
         description: visit.form("description").to_owned(),
         ring: visit.form("ring").to_owned(),
-        rotate_every_s: days * DAY_S,
+        rotate_every_s,
         ..Default::default()
     };
     let caller = visit.with_reason(visit.within(visit.form("instance"))?)?;

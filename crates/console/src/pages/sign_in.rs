@@ -6,6 +6,7 @@ use crate::layout::FlashMessage;
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;
+use conclave_formats::token::find_bearer;
 use conclave_proto::{rpc, v1};
 use uuid::Uuid;
 
@@ -77,7 +78,11 @@ fn within_console(to: &str) -> &str {
 pub(super) async fn sign_in(visit: &ConsoleRequest) -> PageResult {
     let caller = match visit.form("token") {
         "" => visit.without_session.clone(),
-        token => visit.without_session.clone().with_token(token),
+        // If no token is found, the node reports what is wrong with the text.
+        text => {
+            let token = find_bearer(&text.into());
+            visit.without_session.clone().with_token(token.as_ref().map_or(text, |it| it.as_str()))
+        }
     };
     let request = v1::SignInRequest { request_id: visit.form("request_id").to_owned() };
     // Show an invalid credential as an error on the form, not as a missing session.

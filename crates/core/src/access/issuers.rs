@@ -1,6 +1,7 @@
 //! Trusted issuers of the JWTs that authenticate principals.
 
 use crate::codec::Encodable;
+use conclave_formats::values::name::{UnknownName, choose};
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -81,13 +82,9 @@ impl fmt::Display for JwtAlgorithm {
 }
 
 impl FromStr for JwtAlgorithm {
-    type Err = String;
+    type Err = UnknownName;
 
-    fn from_str(name: &str) -> Result<Self, String> {
-        let found = Self::ALL.into_iter().find(|known| known.to_string() == name);
-        found.ok_or_else(|| {
-            let all = Self::ALL.map(|known| known.to_string()).join(", ");
-            format!("unsupported JWT algorithm {name:?}; expected one of {all}")
-        })
+    fn from_str(name: &str) -> Result<Self, UnknownName> {
+        choose("JWT algorithm", name, Self::ALL)
     }
 }

@@ -1,6 +1,7 @@
 //! Roles and the actions they permit: the single permission matrix.
 
 use crate::feature_levels::{AUDIT, IMPORTS};
+use conclave_formats::values::name::{UnknownName, choose};
 use minicbor::{Decode, Encode};
 use std::fmt;
 use std::str::FromStr;
@@ -95,21 +96,11 @@ impl fmt::Display for Role {
     }
 }
 
-/// The error for a string that is not the name of a role.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "unknown role {0:?}; the roles are Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator, Administrator"
-)]
-pub struct UnknownRole(pub String);
-
 impl FromStr for Role {
-    type Err = UnknownRole;
+    type Err = UnknownName;
 
-    fn from_str(name: &str) -> Result<Self, Self::Err> {
-        Self::ALL
-            .into_iter()
-            .find(|role| role.to_string() == name)
-            .ok_or_else(|| UnknownRole(name.to_owned()))
+    fn from_str(name: &str) -> Result<Self, UnknownName> {
+        choose("role", name, Self::ALL)
     }
 }
 
@@ -315,22 +306,10 @@ impl fmt::Display for Action {
     }
 }
 
-/// The error for a string that is not the name of an action.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown action {0:?}; the actions are {list}", list = action_list())]
-pub struct UnknownAction(pub String);
-
 impl FromStr for Action {
-    type Err = UnknownAction;
+    type Err = UnknownName;
 
-    fn from_str(name: &str) -> Result<Self, Self::Err> {
-        Action::ALL
-            .into_iter()
-            .find(|action| action.to_string() == name)
-            .ok_or_else(|| UnknownAction(name.to_owned()))
+    fn from_str(name: &str) -> Result<Self, UnknownName> {
+        choose("action", name, Self::ALL)
     }
-}
-
-fn action_list() -> String {
-    Action::ALL.map(|action| action.to_string()).join(", ")
 }

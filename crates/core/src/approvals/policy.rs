@@ -3,6 +3,7 @@
 use crate::access::roles::{Action, Role};
 use crate::codec::Encodable;
 use crate::keys::operation::Operation;
+use conclave_formats::values::name::{UnknownName, choose};
 use minicbor::{Decode, Decoder, Encode, Encoder};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -82,13 +83,10 @@ impl fmt::Display for ApprovalPreset {
 }
 
 impl FromStr for ApprovalPreset {
-    type Err = String;
+    type Err = UnknownName;
 
-    fn from_str(name: &str) -> Result<Self, String> {
-        let found = Self::ALL.into_iter().find(|preset| preset.to_string() == name);
-        found.ok_or_else(|| {
-            format!("unknown preset {name:?}; the presets are dual-delete and dual-destructive")
-        })
+    fn from_str(name: &str) -> Result<Self, UnknownName> {
+        choose("preset", name, Self::ALL)
     }
 }
 

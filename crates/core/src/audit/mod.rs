@@ -1,6 +1,7 @@
 //! The control-plane audit log: a hash chain with one record per applied command, including refused ones. Every replica
 //! computes the same chain. Records refer to keys by id only and never contain payloads.
 
+pub mod actions;
 pub mod attributes;
 pub(crate) mod commands;
 pub mod journal;
@@ -45,6 +46,11 @@ pub(crate) fn append_with(
     journals: Option<Vec<WorkerAuditLogHead>>,
     about: AuditFacts,
 ) {
+    debug_assert!(
+        actions::names().any(|name| name == draft.action),
+        "{} is not in actions.rs",
+        draft.action
+    );
     // Members of older releases do not store the attributes.
     let is_kept = machine.feature_level() >= AUDIT_FILES && !about.0.is_empty();
     let record = AuditRecord {

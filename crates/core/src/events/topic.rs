@@ -73,11 +73,6 @@ impl Topic {
         }
     }
 
-    /// The topic with this name.
-    pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|topic| topic.name() == name)
-    }
-
     /// Returns the actions of which a principal must be permitted at least one to be notified about this topic.
     pub(crate) fn required_actions(self) -> &'static [Action] {
         match self {

@@ -1,4 +1,4 @@
-//! The node's Ed25519 key, which signs receipts, audit anchors and hand-over keys for others to verify. Each use has
+//! The node's Ed25519 key, which signs statements, such as hand-over keys, for others to verify. Each use has
 //! its own domain separation label, so a signature for one use is invalid for any other.
 
 use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};

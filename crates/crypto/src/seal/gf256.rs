@@ -2,7 +2,7 @@
 //!
 //! The code is constant-time: no table index or branch depends on an operand, so timing and memory accesses are the
 //! same for all values. `black_box` keeps the compiler from noticing that a mask has only two values and turning it
-//! back into a branch. See docs/adr/0003-shamir-arithmetic.md.
+//! back into a branch. See docs/design/cryptography.md#shamir-arithmetic.
 
 use std::hint::black_box;
 

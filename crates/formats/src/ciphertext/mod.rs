@@ -81,9 +81,7 @@ pub enum EnvelopeError {
         found: u8,
     },
     /// The text form is not base64url.
-    #[error(
-        "the ciphertext is not valid base64; copy all of it, unchanged"
-    )]
+    #[error("the ciphertext is not valid base64; copy all of it, unchanged")]
     Base64,
     /// The input is an encrypted stream, which only a client can decrypt.
     #[error(

@@ -32,7 +32,9 @@ pub fn find(input: &[u8]) -> Result<Cow<'_, [u8]>, EnvelopeError> {
     let input = InputText::decode(input);
     let found = input.parse(in_text)?;
     found.map(Cow::Owned).ok_or_else(|| match input.missing("ciphertext") {
-        InputError::Missing { .. } | InputError::Binary { .. } | InputError::Der => EnvelopeError::NotACiphertext,
+        InputError::Missing { .. } | InputError::Binary { .. } | InputError::Der => {
+            EnvelopeError::NotACiphertext
+        }
         other => other.into(),
     })
 }

@@ -16,9 +16,7 @@ pub enum NameError {
     #[error("an alias must have {MIN_ALIAS} to {MAX_ALIAS} characters from A-Z a-z 0-9 _ -")]
     Alias,
     /// An alias that is a UUID.
-    #[error(
-        "an alias must not look like a UUID, which would be mistaken for a key ID"
-    )]
+    #[error("an alias must not look like a UUID, which would be mistaken for a key ID")]
     AliasIsUuid,
     /// The principal name has an invalid character or length.
     #[error(

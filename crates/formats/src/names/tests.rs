@@ -59,7 +59,7 @@ fn a_free_text_reads_as_it_is() {
         assert_eq!(label("k", &text), refused, "{c:?}");
     }
     let override_of_direction = NameError::Hidden('\u{202e}').to_string();
-    assert!(override_of_direction.starts_with("U+202E cannot be seen"), "{override_of_direction}");
+    assert!(override_of_direction.starts_with("U+202E is an invisible"), "{override_of_direction}");
     for text in ["", "مفتاح الطلبات", "می‌خواهم", "क्‍ष", "👩‍💻 ❤️", "naïve – «ok»"]
     {
         assert_eq!(description(text), Ok(()), "{text}");

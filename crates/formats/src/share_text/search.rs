@@ -26,7 +26,9 @@ impl ShareText {
                 if position > usize::from(MAX_SHARES) {
                     return Err(SharesTextError::TooMany);
                 }
-                shares.extend(in_part(part).map_err(|error| SharesTextError::Share { position, error })?);
+                shares.extend(
+                    in_part(part).map_err(|error| SharesTextError::Share { position, error })?,
+                );
             }
             Ok(shares)
         })?;
@@ -87,7 +89,9 @@ fn in_part(part: &str) -> Result<Option<ShareText>, ShareTextError> {
 
 fn is_first_numbered_line(line: &str) -> bool {
     let symbols = line.strip_prefix(NUMBERS[0]).map(|rest| rest.bytes().filter(|c| *c != b' '));
-    symbols.is_some_and(|mut it| it.clone().count() == LINE_SYMBOLS + 2 && it.all(|c| c.is_ascii_alphanumeric()))
+    symbols.is_some_and(|mut it| {
+        it.clone().count() == LINE_SYMBOLS + 2 && it.all(|c| c.is_ascii_alphanumeric())
+    })
 }
 
 /// Takes the first four lines, and adds line numbers that were left out.

@@ -174,7 +174,10 @@ fn several_shares_are_read_from_one_text() {
         ShareText::find_all(&damaged.as_str().into()).unwrap_err(),
         SharesTextError::Share { position: 2, error }
     );
-    assert_eq!(ShareText::find_all(&" \n".into()).unwrap_err(), SharesTextError::Unreadable(crate::text::InputError::Empty));
+    assert_eq!(
+        ShareText::find_all(&" \n".into()).unwrap_err(),
+        SharesTextError::Unreadable(crate::text::InputError::Empty)
+    );
     let many = one.repeat(256);
     assert_eq!(ShareText::find_all(&many.as_str().into()).unwrap_err(), SharesTextError::TooMany);
 }

@@ -55,30 +55,26 @@ pub struct StreamHeader {
 #[derive(Debug, thiserror::Error)]
 pub enum StreamError {
     /// The input does not start with the stream's magic bytes.
-    #[error("this is not a Conclave stream; a stream begins with `CNCS`")]
+    #[error("not a Conclave stream; a stream begins with `CNCS`")]
     NotAStream,
     /// The stream is truncated inside the header or inside a chunk's tag.
-    #[error("the stream is cut off; copy it whole")]
+    #[error("the stream is truncated; copy the whole file")]
     CutOff,
     /// A format version that this program does not know.
-    #[error(
-        "the stream has format version {found}, known is {FORMAT_VERSION}; use a newer release of Conclave"
-    )]
+    #[error("the stream has the unknown format version {found}; use a newer release of Conclave")]
     FormatVersion {
         /// The version in the stream.
         found: u8,
     },
     /// An algorithm number that this program does not know.
-    #[error(
-        "the stream has algorithm number {found}, which is not known; use a newer release of Conclave"
-    )]
+    #[error("the stream has the unknown algorithm number {found}; use a newer release of Conclave")]
     Algorithm {
         /// The number in the stream.
         found: u8,
     },
     /// A chunk size out of bounds.
     #[error(
-        "the stream has chunks of {found} bytes, allowed are {MIN_STREAM_CHUNK} to {MAX_STREAM_CHUNK}; the file is damaged"
+        "the stream has chunks of {found} bytes instead of {MIN_STREAM_CHUNK} to {MAX_STREAM_CHUNK}; the file is damaged"
     )]
     ChunkSize {
         /// The size in the stream.
@@ -86,14 +82,14 @@ pub enum StreamError {
     },
     /// A wrapped data key that is too long.
     #[error(
-        "the wrapped data key has {found} bytes, the most is {MAX_WRAPPED_DATA_KEY}; the file is damaged"
+        "the wrapped data key has {found} bytes, more than the limit of {MAX_WRAPPED_DATA_KEY}; the file is damaged"
     )]
     WrappedDataKey {
         /// The length in the stream or in the header that is to be written.
         found: usize,
     },
     /// The stream has more chunks than the 32-bit chunk counter allows.
-    #[error("the stream has more chunks than can be numbered; split the file")]
+    #[error("the stream has too many chunks; split the file")]
     TooLong,
     /// The reader failed.
     #[error("the stream cannot be read: {0}")]

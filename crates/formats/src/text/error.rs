@@ -42,7 +42,8 @@ impl InputError {
     /// Explains why `text` has no `what`.
     pub(crate) fn missing(text: &str, what: &'static str) -> Self {
         let text = text.trim();
-        let is_binary = || text.chars().any(|c| c.is_control() && !c.is_whitespace() && c != '\x1b');
+        let is_binary =
+            || text.chars().any(|c| c.is_control() && !c.is_whitespace() && c != '\x1b');
         if text.is_empty() {
             Self::Empty
         } else if text.starts_with("age-encryption.org/") || text.contains("BEGIN AGE ENCRYPTED") {

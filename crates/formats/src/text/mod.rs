@@ -25,8 +25,8 @@ pub use pasted::typed;
 pub use pem::{Der, PRIVATE_KEY_LABELS};
 pub use redact::redact;
 pub use structured::Syntax;
+pub(crate) use wrapped::unwrap_base64;
 pub use wrapped::{find_marker, unwrap_fixed};
-pub(crate) use wrapped::{Unwrapped, unwrap_base64};
 
 /// Decoded text with `\n` line ends, which may be secret. Zeroized on drop.
 pub struct InputText {

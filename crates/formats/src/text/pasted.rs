@@ -67,7 +67,8 @@ pub(super) fn clean(text: &str) -> Zeroizing<String> {
 fn plain_characters(mut rest: &str) -> Zeroizing<String> {
     let mut text = Zeroizing::new(String::with_capacity(rest.len()));
     loop {
-        let escape = |(escape, meant): &(&str, &'static str)| Some((rest.strip_prefix(escape)?, *meant));
+        let escape =
+            |(escape, meant): &(&str, &'static str)| Some((rest.strip_prefix(escape)?, *meant));
         if rest.starts_with('\\')
             && let Some((after, meant)) = ESCAPES.iter().find_map(escape)
         {

@@ -3,9 +3,9 @@
 use base64ct::{Base64, Encoding};
 use zeroize::Zeroizing;
 
+use super::InputText;
 use super::error::InputError;
 use super::wrapped::find_marker;
-use super::InputText;
 
 /// The labels of unencrypted private keys: PKCS #8, SEC 1 and PKCS #1.
 pub const PRIVATE_KEY_LABELS: [&str; 3] = ["PRIVATE KEY", "EC PRIVATE KEY", "RSA PRIVATE KEY"];

@@ -43,6 +43,9 @@ fn secret_length(text: &str) -> Option<usize> {
     // The numbered lines of a share: "01", then groups of five base32 characters.
     let groups = text.strip_prefix("01 ")?.as_bytes().get(..12)?;
     let is_symbol = |c: &u8| c.is_ascii_uppercase() || (b'2'..=b'7').contains(c);
-    let is_share = groups.chunks(6).all(|group| group[..5].iter().all(is_symbol) && group[5] == b' ');
-    is_share.then(|| run(&|c| c.is_ascii_alphanumeric() || " \n\r\\".contains(c)).min(SHARE_LINES_CHARS))
+    let is_share =
+        groups.chunks(6).all(|group| group[..5].iter().all(is_symbol) && group[5] == b' ');
+    is_share.then(|| {
+        run(&|c| c.is_ascii_alphanumeric() || " \n\r\\".contains(c)).min(SHARE_LINES_CHARS)
+    })
 }

@@ -20,7 +20,11 @@ enum Context {
     Outside,
     Comment,
     /// In a string that ends with `quote`. If it began with a typographic quote, it may also end with one.
-    String { quote: char, is_typographic: bool, is_escaped: bool },
+    String {
+        quote: char,
+        is_typographic: bool,
+        is_escaped: bool,
+    },
 }
 
 impl Context {

@@ -93,7 +93,9 @@ fn secrets_in_a_message_are_replaced() {
         assert!(shown.starts_with("é ") && shown.ends_with(": no such file"), "{shown}");
         assert!(!["abcde", "ABCDE", "J3JFL"].iter().any(|part| shown.contains(part)), "{shown}");
     }
-    for harmless in ["tokens begin with `cnclv_`", "line 01 is missing", "-----BEGIN PRIVATE KEY-----"] {
+    for harmless in
+        ["tokens begin with `cnclv_`", "line 01 is missing", "-----BEGIN PRIVATE KEY-----"]
+    {
         assert_eq!(redact(harmless), harmless);
     }
 }

@@ -51,7 +51,8 @@ pub(crate) fn unwrap_base64(
     also: &str,
     is_complete: impl Fn(&str) -> bool,
 ) -> Unwrapped {
-    let in_alphabet = |c: char| c.is_ascii_alphanumeric() || "+/-_=".contains(c) || also.contains(c);
+    let in_alphabet =
+        |c: char| c.is_ascii_alphanumeric() || "+/-_=".contains(c) || also.contains(c);
     let piece_of = |text: &'_ str| text.find(|c| !in_alphabet(c)).unwrap_or(text.len());
     let (before, mut rest) = text.split_at_checked(start).unwrap_or((text, ""));
     let mut payload = Zeroizing::new(String::with_capacity(rest.len()));
@@ -68,9 +69,12 @@ pub(crate) fn unwrap_base64(
         if next.is_empty() || payload.ends_with('=') && !next.starts_with('=') {
             break;
         }
-        let spacing = rest.bytes().take(rest.len() - following.len()).filter(|c| *c == b'\n').count();
+        let spacing =
+            rest.bytes().take(rest.len() - following.len()).filter(|c| *c == b'\n').count();
         let is_wrapped = match previous {
-            Some((previous_width, previous_spacing)) => width >= previous_width && spacing == previous_spacing,
+            Some((previous_width, previous_spacing)) => {
+                width >= previous_width && spacing == previous_spacing
+            }
             None => next.len() >= LONGER_THAN_A_WORD || spacing < 2 && !is_word(next),
         };
         if is_complete(&payload) {

@@ -50,11 +50,14 @@ pub fn parse(text: &str) -> Result<Duration, DurationError> {
 
 /// Parses what `jiff` does not: a count beyond its calendar, and a fraction of days or weeks.
 fn one_unit(text: &str) -> Option<Result<Duration, DurationError>> {
-    let (number, unit) = text.split_at_checked(text.find(|c: char| !c.is_ascii_digit() && c != '.')?)?;
-    let unit = span(&format!("1{unit}")).ok().filter(|_| unit.trim().chars().all(char::is_alphabetic))?;
+    let (number, unit) =
+        text.split_at_checked(text.find(|c: char| !c.is_ascii_digit() && c != '.')?)?;
+    let unit =
+        span(&format!("1{unit}")).ok().filter(|_| unit.trim().chars().all(char::is_alphabetic))?;
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let scale = 10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
-    let nanos = format!("{whole}{fraction}").parse::<u128>().ok()?.checked_mul(unit.as_nanos())? / scale;
+    let nanos =
+        format!("{whole}{fraction}").parse::<u128>().ok()?.checked_mul(unit.as_nanos())? / scale;
     let seconds = u64::try_from(nanos / 1_000_000_000).map_err(|_| DurationError::TooLong);
     Some(seconds.map(|seconds| Duration::new(seconds, (nanos % 1_000_000_000) as u32)))
 }
@@ -90,7 +93,10 @@ mod tests {
         for (seconds, spellings) in [
             (0, &["0", "0s", "PT0S"][..]),
             (30, &["30s", "30 s", "30 sec", "30 seconds", "PT30S", "+30s"]),
-            (5_400, &["90m", "1h30m", "1h 30m", "1.5h", "1 hour and 30 minutes", "01:30:00", "PT1H30M"]),
+            (
+                5_400,
+                &["90m", "1h30m", "1h 30m", "1.5h", "1 hour and 30 minutes", "01:30:00", "PT1H30M"],
+            ),
             (36 * 3_600, &["1.5d", "1d12h", "1 day, 12 hours"]),
             (84 * DAY, &["12w", "12 weeks", "P12W"]),
             (90 * DAY, &["90d", "90D", "90 days", "90\u{a0}Days", " '90d' ", "P90D", "p90d"]),

@@ -8,3 +8,8 @@ pub mod duration;
 pub mod name;
 #[cfg(feature = "time")]
 pub mod time;
+
+/// Formats a count with a singular or plural noun: `1 key`, `2 keys`.
+pub fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}

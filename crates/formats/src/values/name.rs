@@ -47,7 +47,9 @@ fn position(what: &str, text: &str, names: &[String]) -> Result<usize, UnknownNa
     let shown: String = redact(text).chars().take(MAX_SHOWN_CHARS).collect();
     let (unknown, all) = (format!("unknown {what} {shown:?}"), names.join(", "));
     Err(UnknownName(match nearest(text, &names) {
-        Some(meant) if names.len() > MAX_LISTED_NAMES => format!("{unknown} (did you mean {meant}?)"),
+        Some(meant) if names.len() > MAX_LISTED_NAMES => {
+            format!("{unknown} (did you mean {meant}?)")
+        }
         Some(meant) => format!("{unknown} (did you mean {meant}?); valid values: {all}"),
         None => format!("{unknown}; valid values: {all}"),
     }))
@@ -64,10 +66,12 @@ pub fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
         return None;
     }
     let last = |name: &str| name.rsplit('.').next().unwrap_or_default().to_owned();
-    let edits = |a: &str, b: &str| strsim::damerau_levenshtein(&a.to_lowercase(), &b.to_lowercase());
+    let edits =
+        |a: &str, b: &str| strsim::damerau_levenshtein(&a.to_lowercase(), &b.to_lowercase());
     let distance =
         |candidate: &str| edits(name, candidate).min(edits(&last(name), &last(candidate)) + 1);
-    let best = known.iter().min_by_key(|candidate| (distance(candidate), edits(name, candidate)))?;
+    let best =
+        known.iter().min_by_key(|candidate| (distance(candidate), edits(name, candidate)))?;
     (distance(best) <= 1 + last(name).chars().count() / 4).then_some(*best)
 }
 
@@ -95,7 +99,10 @@ mod tests {
     fn an_unknown_name_gets_the_nearest_known_one() {
         let error = |text| choose("role", text, NAMES).unwrap_err().to_string();
         let valid = "valid values: Reader, ReaderPlus, soft-delete";
-        assert_eq!(error("raeder"), format!("unknown role \"raeder\" (did you mean Reader?); {valid}"));
+        assert_eq!(
+            error("raeder"),
+            format!("unknown role \"raeder\" (did you mean Reader?); {valid}")
+        );
         assert_eq!(error("boss"), format!("unknown role \"boss\"; {valid}"));
         assert!(error(&"x".repeat(100_000)).len() < 200);
     }

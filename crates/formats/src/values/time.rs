@@ -16,11 +16,25 @@ const EPOCH: DateTime = date(1970, 1, 1).at(0, 0, 0, 0);
 const YEARS: RangeInclusive<i16> = 1970..=9999;
 /// Date formats. A date that two of them read differently is ambiguous.
 const DATES: [&str; 15] = [
-    "%Y-%m-%d", "%Y/%m/%d", "%Y.%m.%d", "%Y%m%d", "%d.%m.%Y", "%d/%m/%Y", "%m/%d/%Y", "%d-%m-%Y", "%m-%d-%Y",
-    "%d %B %Y", "%d %b %Y", "%d. %B %Y", "%B %d %Y", "%b %d %Y", "%d-%b-%Y",
+    "%Y-%m-%d",
+    "%Y/%m/%d",
+    "%Y.%m.%d",
+    "%Y%m%d",
+    "%d.%m.%Y",
+    "%d/%m/%Y",
+    "%m/%d/%Y",
+    "%d-%m-%Y",
+    "%m-%d-%Y",
+    "%d %B %Y",
+    "%d %b %Y",
+    "%d. %B %Y",
+    "%B %d %Y",
+    "%b %d %Y",
+    "%d-%b-%Y",
 ];
 const CLOCKS: [&str; 4] = ["%H:%M", "%I:%M%p", "%I:%M:%S%p", "%I%p"];
-const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
+const WEEKDAYS: [&str; 7] =
+    ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
 /// A point in time from 1970 to 9999. `Display` writes RFC 3339 in UTC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,7 +45,9 @@ pub struct UtcTime(DateTime);
 #[non_exhaustive]
 #[allow(missing_docs, reason = "the messages describe the variants")]
 pub enum TimeError {
-    #[error("not a valid time; write, for example, 2027-03-01, '2027-03-01 12:00' (UTC) or 'in 90d'")]
+    #[error(
+        "not a valid time; write, for example, 2027-03-01, '2027-03-01 12:00' (UTC) or 'in 90d'"
+    )]
     Syntax,
     #[error("day and month are ambiguous; write {0} or {1}")]
     DayOrMonth(Date, Date),
@@ -46,13 +62,19 @@ pub enum TimeError {
 impl UtcTime {
     /// Returns the time that is `seconds` and `nanos` after the Unix epoch, or `None` if it is out of range.
     pub fn from_unix(seconds: i64, nanos: i32) -> Option<Self> {
-        let since = SignedDuration::from_secs(seconds).checked_add(SignedDuration::from_nanos(nanos.into()))?;
+        let since = SignedDuration::from_secs(seconds)
+            .checked_add(SignedDuration::from_nanos(nanos.into()))?;
         Self::in_range(EPOCH.checked_add(since).ok()?)
     }
 
     /// Like [`UtcTime::from_unix`], for milliseconds.
     pub fn from_unix_ms(ms: u64) -> Option<Self> {
         Self::in_range(EPOCH.checked_add(Duration::from_millis(ms)).ok()?)
+    }
+
+    /// Parses only the form that `Display` writes.
+    pub fn from_rfc3339(text: &str) -> Option<Self> {
+        Self::in_range(text.strip_suffix('Z')?.parse().ok()?)
     }
 
     /// Returns the seconds and nanoseconds since the Unix epoch.
@@ -135,7 +157,8 @@ fn written(text: &str) -> Result<Option<DateTime>, TimeError> {
 
 /// Splits `2027-03-01t12:00` at its `t`.
 fn split_date_and_time(word: &str) -> [&str; 2] {
-    let is_iso = |(date, time): &(&str, &str)| date.ends_with(char::is_numeric) && time.contains(':');
+    let is_iso =
+        |(date, time): &(&str, &str)| date.ends_with(char::is_numeric) && time.contains(':');
     word.split_once('t').filter(is_iso).map_or([word, ""], Into::into)
 }
 
@@ -146,7 +169,8 @@ fn without_ordinal(word: &str) -> &str {
 
 /// Parses `utc`, `z`, `+01:00`, `-0500` or `utc+1`.
 fn offset_of(word: &str) -> Option<SignedDuration> {
-    let offset = ["utc", "gmt", "z"].iter().find_map(|name| word.strip_prefix(name)).unwrap_or(word);
+    let offset =
+        ["utc", "gmt", "z"].iter().find_map(|name| word.strip_prefix(name)).unwrap_or(word);
     let Some(digits) = offset.strip_prefix(['+', '-']) else {
         return offset.is_empty().then_some(SignedDuration::ZERO);
     };
@@ -180,7 +204,17 @@ mod tests {
 
     #[test]
     fn every_unambiguous_spelling_is_read() {
-        let midnight = ["2027-03-01", "2027-3-1", "2027/03/01", "20270301", "01.03.2027", "2027–03–01", "1 March 2027", "March 1st, 2027", "1-Mar-2027"];
+        let midnight = [
+            "2027-03-01",
+            "2027-3-1",
+            "2027/03/01",
+            "20270301",
+            "01.03.2027",
+            "2027–03–01",
+            "1 March 2027",
+            "March 1st, 2027",
+            "1-Mar-2027",
+        ];
         let noon = [
             "2027-03-01T12:00:00Z",
             "2027-03-01t12:00:00z",

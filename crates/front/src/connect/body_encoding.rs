@@ -1,8 +1,8 @@
 //! Converts between HTTP bodies (proto3 JSON or binary protobuf) and gRPC message frames.
 
 use super::error_response::ConnectError;
-use super::json_item_limit;
 use super::parse_errors::explain;
+use super::{json_item_limit, saved_json};
 use conclave_proto::dispatch::too_many_items;
 
 use prost::Message;
@@ -65,15 +65,29 @@ impl RpcMessageTypes {
     /// Parses a JSON request body. An empty body is treated as an empty message.
     fn read_json(&self, json: &[u8]) -> Result<DynamicMessage, ConnectError> {
         let json = if json.is_empty() { b"{}" } else { json };
+        match self.parse(json) {
+            Ok(message) => Ok(message),
+            Err(_) => {
+                let repaired = saved_json::repair(&self.request, json)?;
+                self.parse(&repaired).map_err(|error| match error {
+                    None => ConnectError::field("items", &too_many_items(), None),
+                    Some(error) => explain(&self.request, &repaired, &error),
+                })
+            }
+        }
+    }
+
+    /// Parses strict proto3 JSON. The error is `None` if the body has too many items.
+    fn parse(&self, json: &[u8]) -> Result<DynamicMessage, Option<serde_json::Error>> {
         if json_item_limit::has_too_many(json) {
-            return Err(ConnectError::field("items", &too_many_items(), None));
+            return Err(None);
         }
         let mut reader = serde_json::Deserializer::from_slice(json);
         let options = DeserializeOptions::new().deny_unknown_fields(true);
-        let read =
-            DynamicMessage::deserialize_with_options(self.request.clone(), &mut reader, &options);
-        let read = read.and_then(|message| reader.end().map(|()| message));
-        read.map_err(|error| explain(&self.request, json, &error))
+        let message =
+            DynamicMessage::deserialize_with_options(self.request.clone(), &mut reader, &options)?;
+        reader.end()?;
+        Ok(message)
     }
 
     /// Converts a gRPC response frame to an HTTP response body.
@@ -108,5 +122,5 @@ fn frame(length: usize) -> Vec<u8> {
 }
 
 fn broken() -> ConnectError {
-    Status::internal("the answer could not be written").into()
+    Status::internal("the response could not be encoded").into()
 }

@@ -43,7 +43,7 @@ impl ConnectError {
 
     /// Returns the error for an invalid field or header. The default for `next` is to correct it.
     pub(super) fn field(name: &str, sentence: &str, next: Option<&str>) -> Self {
-        let correct = format!("correct the field {name} and send the request again");
+        let correct = format!("correct the field {name} and retry");
         let facts = [("field", name), ("next", next.unwrap_or(&correct))];
         Self::new(Reason::InvalidArgument, &format!("{name}: {sentence}"), &facts)
     }
@@ -52,14 +52,14 @@ impl ConnectError {
     pub(super) fn unknown<'a>(path: &str, calls: impl Iterator<Item = &'a String>) -> Self {
         let calls: Vec<&str> = calls.map(String::as_str).collect();
         let next = match nearest(path, &calls) {
-            Some(call) => format!("did you mean {call}? All calls are in /openapi.json"),
-            None => "all calls are in /openapi.json".to_owned(),
+            Some(call) => format!("did you mean {call}? /openapi.json lists all calls"),
+            None => "/openapi.json lists all calls".to_owned(),
         };
-        Self::new(Reason::NotFound, "there is no such path here", &[("next", &next)])
+        Self::new(Reason::NotFound, "unknown path", &[("next", &next)])
     }
 
     pub(super) fn method(given: &Method, allowed: &'static str) -> Self {
-        let message = format!("this path takes {allowed}, not {given}");
+        let message = format!("this path requires the method {allowed}, not {given}");
         let next = match allowed {
             "POST" => "send a POST with a JSON object as the body",
             _ => "send a GET without a body",
@@ -75,20 +75,20 @@ impl ConnectError {
 
     pub(super) fn encoding() -> Self {
         let message = "the body must not be compressed";
-        let next = "leave the header `content-encoding` out, and send the JSON as it is";
+        let next = "omit the header `content-encoding`, and send uncompressed JSON";
         Self::invalid(StatusCode::UNSUPPORTED_MEDIA_TYPE, message, next)
     }
 
     pub(super) fn too_large(bytes: usize) -> Self {
         let (given, limit) = (bytes.to_string(), MAX_MESSAGE.to_string());
-        let message = format!("the body has {given} bytes, allowed are {limit}");
+        let message = format!("the body is {given} bytes long; the limit is {limit}");
         let next = "encrypt larger data as a stream under a data key, or send less at once";
         let facts = [("field", "the body"), ("given", &given), ("limit", &limit), ("next", next)];
         Self::new(Reason::TooLarge, &message, &facts)
     }
 
     pub(super) fn timeout() -> Self {
-        let sentence = "a whole number of milliseconds is needed, with at most 8 digits";
+        let sentence = "must be a whole number of milliseconds, with at most 8 digits";
         Self::field("connect-timeout-ms", sentence, None)
     }
 

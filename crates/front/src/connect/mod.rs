@@ -8,6 +8,7 @@ mod body_encoding;
 mod error_response;
 mod json_item_limit;
 mod parse_errors;
+mod saved_json;
 
 use crate::http_helpers::response;
 use crate::in_process_client::InProcessClient;

@@ -1,6 +1,7 @@
 //! Explains why a JSON body does not match its message type. Errors never echo values, which may be secret.
 
 use conclave_formats::nearest;
+use conclave_formats::text::redact;
 use data_encoding::{BASE64, BASE64URL};
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::Value;
@@ -19,25 +20,24 @@ pub(super) fn explain(
     json: &[u8],
     error: &serde_json::Error,
 ) -> ConnectError {
-    let place =
-        |error: &serde_json::Error| format!("line {}, column {}", error.line(), error.column());
-    let read =
-        (json.len() <= MAX_EXPLAINED_BODY_BYTES).then(|| serde_json::from_slice::<Value>(json));
-    let sentence = match read {
-        Some(Err(error)) => {
-            return wrong("body", format!("the JSON is broken at {}", place(&error)));
-        }
-        Some(Ok(value)) => in_message(message, &value, ""),
-        None => None,
-    };
+    let value = (json.len() <= MAX_EXPLAINED_BODY_BYTES).then(|| serde_json::from_slice(json).ok());
+    let sentence = value.flatten().and_then(|value| in_message(message, &value, ""));
     let (field, what) = sentence.unwrap_or_else(|| {
-        ("body".to_owned(), format!("the JSON does not fit {} at {}", message.name(), place(error)))
+        (
+            "body".to_owned(),
+            format!(
+                "line {}, column {}: the JSON is not a valid {}",
+                error.line(),
+                error.column(),
+                message.name()
+            ),
+        )
     });
     wrong(&field, what)
 }
 
 fn wrong(field: &str, what: String) -> ConnectError {
-    let next = "correct it and send the request again; /openapi.json describes every call";
+    let next = "correct the request and retry; /openapi.json describes every call";
     ConnectError::field(field, &what, Some(next))
 }
 
@@ -49,14 +49,14 @@ fn in_message(message: &MessageDescriptor, value: &Value, path: &str) -> Option<
     let here = || if path.is_empty() { "body".to_owned() } else { path.to_owned() };
     if message.full_name().starts_with("google.protobuf.") {
         let form = match message.name() {
-            "Timestamp" => "a time such as \"2026-12-01T08:00:00Z\" is needed",
-            "Duration" => "a time span such as \"3600s\" is needed",
+            "Timestamp" => "must be a time such as \"2026-12-01T08:00:00Z\"",
+            "Duration" => "must be a duration such as \"3600s\"",
             _ => return None,
         };
         return (!value.is_string()).then(|| (here(), form.to_owned()));
     }
     let Value::Object(given) = value else {
-        return Some((here(), "an object is needed: { … }".to_owned()));
+        return Some((here(), "must be an object: { … }".to_owned()));
     };
     let fields: Vec<FieldDescriptor> = message.fields().collect();
     for (name, value) in given {
@@ -65,9 +65,9 @@ fn in_message(message: &MessageDescriptor, value: &Value, path: &str) -> Option<
             let known: Vec<&str> = fields.iter().map(FieldDescriptor::json_name).collect();
             let meant = nearest(name, &known);
             let meant = meant.map(|meant| format!(" (did you mean {meant}?)")).unwrap_or_default();
-            let name: String = name.chars().take(MAX_ECHOED_NAME_CHARS).collect();
+            let name: String = redact(name).chars().take(MAX_ECHOED_NAME_CHARS).collect();
             let all = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-            return Some((at(&name), format!("there is no such field{meant}; allowed: {all}")));
+            return Some((at(&name), format!("unknown field{meant}; valid fields: {all}")));
         };
         let found = in_field(field, value, &at(field.json_name()));
         if found.is_some() {
@@ -85,12 +85,12 @@ fn in_field(field: &FieldDescriptor, value: &Value, path: &str) -> Option<JsonFi
             let kind = entry.map_entry_value_field();
             entries.iter().find_map(|(key, value)| in_value(&kind, value, &format!("{path}.{key}")))
         }
-        (_, _) if field.is_map() => needs("an object is needed: { \"name\": … }"),
+        (_, _) if field.is_map() => needs("must be an object: { \"name\": … }"),
         (Value::Array(items), _) if field.is_list() => {
             let item = |(at, item)| in_value(field, item, &format!("{path}[{at}]"));
             items.iter().enumerate().find_map(item)
         }
-        (_, _) if field.is_list() => needs("a list is needed: [ … ]"),
+        (_, _) if field.is_list() => needs("must be an array: [ … ]"),
         _ => in_value(field, value, path),
     }
 }
@@ -108,9 +108,9 @@ fn in_value(field: &FieldDescriptor, value: &Value, path: &str) -> Option<JsonFi
     };
     let (is_right, needed) = match field.kind() {
         Kind::Message(message) => return in_message(&message, value, path),
-        Kind::String => (text.is_some(), "a text is needed: \"…\"".to_owned()),
-        Kind::Bytes => (text.is_some_and(is_base64), "bytes are needed, in base64".to_owned()),
-        Kind::Bool => (value.is_boolean(), "true or false is needed".to_owned()),
+        Kind::String => (text.is_some(), "must be a string".to_owned()),
+        Kind::Bytes => (text.is_some_and(is_base64), "must be bytes in base64".to_owned()),
+        Kind::Bool => (value.is_boolean(), "must be true or false".to_owned()),
         Kind::Enum(list) => (is_listed(&list, value), allowed(&list)),
         Kind::Uint32 | Kind::Fixed32 => whole(is_whole, 0, u32::MAX.into()),
         Kind::Uint64 | Kind::Fixed64 => whole(is_whole, 0, u64::MAX.into()),
@@ -120,13 +120,13 @@ fn in_value(field: &FieldDescriptor, value: &Value, path: &str) -> Option<JsonFi
         Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => {
             whole(is_whole, i64::MIN.into(), i64::MAX.into())
         }
-        Kind::Double | Kind::Float => (value.is_number(), "a number is needed".to_owned()),
+        Kind::Double | Kind::Float => (value.is_number(), "must be a number".to_owned()),
     };
     (!is_right).then(|| (path.to_owned(), needed))
 }
 
 fn whole(is_whole: impl Fn(i128, i128) -> bool, least: i128, most: i128) -> (bool, String) {
-    (is_whole(least, most), format!("a whole number from {least} to {most} is needed"))
+    (is_whole(least, most), format!("must be an integer from {least} to {most}"))
 }
 
 fn is_listed(list: &EnumDescriptor, value: &Value) -> bool {
@@ -136,5 +136,5 @@ fn is_listed(list: &EnumDescriptor, value: &Value) -> bool {
 
 fn allowed(list: &EnumDescriptor) -> String {
     let names = list.values().filter(|it| it.number() != 0).map(|it| it.name().to_owned());
-    format!("one of these is needed: {}", names.collect::<Vec<_>>().join(", "))
+    format!("must be one of {}", names.collect::<Vec<_>>().join(", "))
 }

@@ -134,10 +134,10 @@ impl StateScrub {
         let (found, expected) = (self.sum, applied.digest);
         Ok((found != expected).then(|| {
             format!(
-                "STATE_DAMAGED: the state's records hash to {found} instead of {expected} at log index {:?}. This \
+                "STATE_DAMAGED: the state's records hash to {found} instead of {expected} at log index {}. This \
                  member is stopping; the other members are unaffected. Check its disk, keep its data directory for \
                  analysis and do not start it again",
-                applied.index()
+                applied.index().unwrap_or_default()
             )
         }))
     }

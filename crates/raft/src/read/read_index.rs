@@ -12,7 +12,7 @@
 //! may still be truncated, and readers would then wait forever.
 //!
 //! *Why not openraft's ReadIndex.* That sends each follower a heartbeat on a separate stream, through the Raft task on
-//! both sides; see `docs/adr/0019-barrier-rounds.md`.
+//! both sides; see `docs/design/consensus.md#confirming-the-leader`.
 
 use super::{ROUND_TIMEOUT, ReadBarrier};
 use crate::replication::leader_state::LeaderState;

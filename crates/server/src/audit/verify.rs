@@ -1,6 +1,8 @@
 //! `conclave audit verify`: checks a copy of a node's audit log files, or the output of `conclave audit export`.
 
+use conclave_formats::text::{InputError, InputText, Syntax};
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -20,7 +22,7 @@ use serde::Deserialize;
 use serde_json::json;
 use uuid::Uuid;
 
-use crate::plural::counted;
+use conclave_formats::values::counted;
 
 /// The name of the manifest file in an audit export.
 const EXPORT_MANIFEST_FILE: &str = "export.json";
@@ -81,9 +83,13 @@ pub fn check(directory: &Path, anchors: Option<&Path>) -> OfflineResult {
     let checked = match about.exists() {
         false => verify(directory, &anchors),
         true => {
-            let text = fs::read_to_string(&about).map_err(|e| unusable(&about, &e.to_string()))?;
-            let about: AuditExportManifest =
-                serde_json::from_str(&text).map_err(|e| unusable(&about, &e.to_string()))?;
+            let text = InputText::read(&about).map_err(|e| unusable(&about, &e.to_string()))?;
+            let parse = |json: &str| {
+                serde_json::from_str(json).map_err(|_| InputError::Damaged { what: "manifest" })
+            };
+            let about: AuditExportManifest = text
+                .parse_structured(Syntax::Json, parse)
+                .map_err(|e| unusable(&about, &e.to_string()))?;
             left_out.extend(about.missing_nodes.iter().chain(&about.damaged_nodes).copied());
             exported(directory, &about, &anchors)
         }
@@ -140,19 +146,23 @@ fn exported(
             record,
             reason,
         };
-        let text = match fs::read_to_string(directory.join(name)) {
+        let text = match fs::read(directory.join(name)) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 return Err(broken(0, "the file is missing".to_owned()));
             }
-            text => text?,
+            bytes => InputText::decode(&bytes?),
         };
-        if text.lines().count() as u64 != *count {
+        let Ok(records) = text.parse_exact(|text| {
+            let lines = text.lines().filter(|line| !line.trim().is_empty());
+            Ok::<Vec<_>, Infallible>(lines.map(read).collect())
+        });
+        if records.len() as u64 != *count {
             return Err(broken(0, format!("the record count differs from the manifest's {count}")));
         }
         let mut last: Option<AuditSearchRecord> = None;
-        for line in text.lines() {
+        for record in records {
             let next = last.as_ref().map_or(0, |last| last.seq + 1);
-            let record = read(line).map_err(|what| broken(next, what))?;
+            let record = record.map_err(|what| broken(next, what.to_owned()))?;
             if record.recompute_hash() != Some(record.hash) {
                 return Err(broken(
                     record.seq,
@@ -223,31 +233,37 @@ fn exported(
 
 /// Reads externally stored audit records from `file`, for use as anchors.
 fn kept(file: &Path) -> Result<Anchors, Error> {
-    let text = fs::read_to_string(file).map_err(|error| unusable(file, &error.to_string()))?;
-    let mut anchors = Anchors::new();
-    for (number, line) in (1..).zip(text.lines()) {
-        let record =
-            read(line).map_err(|what| unusable(file, &format!("line {number}: {what}")))?;
-        let anchor = Anchor { hash: record.hash.to_vec(), at_ms: record.at_ms };
-        anchors.insert((record.chain, record.seq), anchor);
-    }
-    Ok(anchors)
+    let bytes = fs::read(file).map_err(|error| unusable(file, &error.to_string()))?;
+    let input = InputText::decode(&bytes);
+    let anchors = input.parse_exact(|text| {
+        let mut anchors = Anchors::new();
+        // A line without any JSON is text around the records.
+        for (line, text) in (1..).zip(text.lines()).filter(|(_, it)| it.contains(['{', '}', '"'])) {
+            let parse =
+                |json: &str| read(json).map_err(|problem| InputError::Line { line, problem });
+            let record = InputText::from(text).parse_structured(Syntax::Json, parse)?;
+            let anchor = Anchor { hash: record.hash.to_vec(), at_ms: record.at_ms };
+            anchors.insert((record.chain, record.seq), anchor);
+        }
+        if anchors.is_empty() { Err(input.missing("audit record")) } else { Ok(anchors) }
+    });
+    anchors.map_err(|error| unusable(file, &error.to_string()))
 }
 
-fn read(line: &str) -> Result<AuditSearchRecord, String> {
+fn read(line: &str) -> Result<AuditSearchRecord, &'static str> {
     let line: ExportedAuditRecord =
-        serde_json::from_str(line).map_err(|error| error.to_string())?;
+        serde_json::from_str(line).map_err(|_| "not a complete audit record in JSON")?;
     let at: Timestamp = line.at.parse().map_err(|_| "`at` is not a valid timestamp")?;
     let source = line.about.as_ref().and_then(|about| about.get(AuditFacts::SOURCE));
     if line.source.is_some() && line.source.as_ref() != source {
-        return Err("`source` differs from `about.source`".to_owned());
+        return Err("`source` differs from `about.source`");
     }
     let ends = line.chains.map(|ends| ends.into_iter().map(end).collect::<Result<_, _>>());
     Ok(AuditSearchRecord {
         chain: line.node.zip(line.thread).map(|(node, worker)| JournalId { node, worker }),
         seq: line.seq,
-        prev: hex("prev", &line.prev)?,
-        hash: hex("hash", &line.hash)?,
+        prev: hex(&line.prev)?,
+        hash: hex(&line.hash)?,
         at_ms: u64::try_from(at.as_millisecond()).unwrap_or_default(),
         index: line.index,
         principal: line.principal_id.map_or(PrincipalId::NOBODY, PrincipalId),
@@ -266,16 +282,16 @@ fn read(line: &str) -> Result<AuditSearchRecord, String> {
     })
 }
 
-fn end(end: ExportedChainHead) -> Result<WorkerAuditLogHead, String> {
+fn end(end: ExportedChainHead) -> Result<WorkerAuditLogHead, &'static str> {
     let ExportedChainHead { member, node, thread: worker, records, hash } = end;
     let member = member.parse().map_err(|_| "`member` is not a number")?;
-    Ok(WorkerAuditLogHead { member, node, worker, records, link: hex("hash", &hash)? })
+    Ok(WorkerAuditLogHead { member, node, worker, records, link: hex(&hash)? })
 }
 
-fn hex<const N: usize>(field: &str, text: &str) -> Result<[u8; N], String> {
+fn hex<const N: usize>(text: &str) -> Result<[u8; N], &'static str> {
     let bytes = data_encoding::HEXLOWER.decode(text.as_bytes()).ok();
     let bytes = bytes.and_then(|bytes| bytes.try_into().ok());
-    bytes.ok_or_else(|| format!("`{field}` must be {} hex digits", 2 * N))
+    bytes.ok_or("a hash is not hex, or has the wrong length")
 }
 
 fn unusable(path: &Path, why: &str) -> Error {

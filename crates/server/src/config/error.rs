@@ -1,5 +1,6 @@
 //! Configuration errors, worded for operators.
 
+use conclave_formats::text::redact;
 use std::fmt;
 use std::path::Path;
 
@@ -90,7 +91,9 @@ impl fmt::Display for ConfigErrors {
         let file = self.file.as_ref().map(|file| format!("{file}: ")).unwrap_or_default();
         for (at, error) in self.errors.iter().enumerate() {
             let line_end = if at == 0 { "" } else { "\n" };
-            write!(f, "{line_end}error: {file}{}\nnext: {}", error.message, error.next)?;
+            let text = format!("{line_end}error: {file}{}\nnext: {}", error.message, error.next);
+            // A setting may hold a secret in place of the path of its file.
+            f.write_str(&redact(&text))?;
         }
         Ok(())
     }

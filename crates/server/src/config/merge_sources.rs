@@ -2,6 +2,8 @@
 
 use super::error::{ConfigError, ConfigErrors};
 use super::schema::{self, ConfigField, FIELDS};
+use super::spelling;
+use conclave_formats::text::{InputError, InputText, Syntax};
 use std::path::Path;
 
 use toml::{Table, Value};
@@ -16,8 +18,8 @@ pub fn environment() -> impl Iterator<Item = (String, String)> {
 }
 
 /// Reads the file.
-pub fn read(file: &Path) -> Result<String, ConfigErrors> {
-    std::fs::read_to_string(file).map_err(|error| {
+pub fn read(file: &Path) -> Result<InputText, ConfigErrors> {
+    InputText::read(file).map_err(|error| {
         ConfigErrors::one(
             format!("{}: cannot read the configuration: {error}", file.display()),
             "pass the path of a readable TOML file with --config",
@@ -27,20 +29,36 @@ pub fn read(file: &Path) -> Result<String, ConfigErrors> {
 
 /// Parses the TOML text, applies the environment overrides, and validates each field individually.
 pub fn table(
-    text: &str,
+    text: &InputText,
     environment: impl IntoIterator<Item = (String, String)>,
 ) -> Result<Table, ConfigErrors> {
-    let mut table: Table = text.parse().map_err(|error: toml::de::Error| {
+    let mut table: Table = text.parse_structured(Syntax::Toml, parse).map_err(|error| {
         ConfigErrors::one(
-            format!("invalid TOML: {}", error.to_string().trim_end()),
+            format!("invalid TOML: {error}"),
             "correct the line; compare with deploy/conclave.example.toml",
         )
     })?;
     let mut errors = override_fields(&mut table, environment);
+    spelling::normalize(&mut table, &FIELDS);
     errors.extend(unknown_fields(&table, ""));
     errors.extend(FIELDS.iter().flat_map(|field| check_field(&table, field)));
     ConfigErrors::unless_empty(errors)?;
     Ok(table)
+}
+
+/// Parses TOML. The parser's own message quotes the line, which is a secret if the wrong file was given.
+fn parse(text: &str) -> Result<Table, InputError> {
+    text.parse().map_err(|error: toml::de::Error| {
+        let before = text.get(..error.span().map_or(0, |span| span.start)).unwrap_or_default();
+        let problem = match error.message() {
+            message if message.contains("duplicate") => "the setting or section appears twice",
+            message if message.contains("quoted") => "a string must be in quotes",
+            message if message.contains("escape") => "a backslash in double quotes must be doubled",
+            _ => "expected `name = value` or `[section]`, with all quotes and brackets closed",
+        };
+        let column = before.rsplit('\n').next().unwrap_or_default().chars().count() + 1;
+        InputError::Position { line: before.matches('\n').count() + 1, column, problem }
+    })
 }
 
 fn override_fields(

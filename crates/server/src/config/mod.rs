@@ -4,18 +4,22 @@
 //! closest known name as a hint. Relative paths are resolved against the process's working directory.
 //!
 //! Reading order: [`Config`] (the settings), [`declare`] (the macro that declares them), [`schema`] (allowed values),
-//! [`merge_sources`] (merges file and environment into one table), [`cross_field_checks`] (cross-field rules).
+//! [`merge_sources`] (merges file and environment into one table), [`spelling`] (other spellings of values),
+//! [`cross_field_checks`] (cross-field rules).
 
 mod cross_field_checks;
 mod declare;
 mod error;
 mod merge_sources;
 mod schema;
+mod spelling;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
+use conclave_formats::text::InputText;
+use conclave_formats::values::address::Address;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
@@ -302,10 +306,7 @@ impl TryFrom<String> for AuditSinkAddress {
 
     fn try_from(text: String) -> Result<Self, &'static str> {
         let path = |path: &str| PathBuf::from(format!("/{path}"));
-        let server = |address: &str| match schema::host_port_problem(address) {
-            Some(problem) => Err(problem),
-            None => Ok(address.to_owned()),
-        };
+        let server = |address: &str| schema::reachable(address).map(|it: Address| it.to_string());
         if let Some(rest) = text.strip_prefix("file:///") {
             return Ok(Self::File(path(rest)));
         }
@@ -378,9 +379,9 @@ impl TryFrom<String> for AllowedDestination {
         if let Ok(IpNetwork(network)) = IpNetwork::try_from(text.clone()) {
             return Ok(Self::Network(network));
         }
-        match schema::host_port_problem(&format!("{text}:1")) {
-            Some(_) => Err("neither a network nor a host"),
-            None => Ok(Self::Host(text.to_ascii_lowercase())),
+        match schema::is_host(&text) {
+            false => Err("neither a network nor a host"),
+            true => Ok(Self::Host(text.to_ascii_lowercase())),
         }
     }
 }
@@ -416,7 +417,7 @@ impl Config {
     }
 
     fn parse(
-        text: &str,
+        text: &InputText,
         environment: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Config, ConfigErrors> {
         let table = merge_sources::table(text, environment)?;

@@ -1,6 +1,8 @@
 //! The values that configuration fields accept, and the errors for other values and for unknown names.
 
+use conclave_formats::values::address::{Address, AddressError};
 use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
 use std::sync::LazyLock;
 
 use conclave_formats::{names, nearest};
@@ -205,8 +207,19 @@ impl ValueKind {
             (_, Value::String(text)) => self.text_problem(text),
             _ => Some("wrong type"),
         };
-        let error =
-            |problem| ConfigError::value(name, &value.to_string(), problem, &self.allowed());
+        let meant = match (self, value) {
+            (Self::OneOf(words), Value::String(text)) => nearest(text, words),
+            _ => None,
+        };
+        let meant = meant.map(|word| format!(" (did you mean \"{word}\"?)")).unwrap_or_default();
+        let error = |problem| {
+            ConfigError::value(
+                name,
+                &value.to_string(),
+                &format!("{problem}{meant}"),
+                &self.allowed(),
+            )
+        };
         problem.map(error).into_iter().collect()
     }
 
@@ -215,8 +228,12 @@ impl ValueKind {
             Self::ClusterName => {
                 names::cluster_name(text).is_err().then_some("not a valid cluster name")
             }
+            // A path that exists is meant as it is.
+            Self::Path if text.contains(names::is_hidden) && !Path::new(text).exists() => {
+                Some("the path has an invisible character")
+            }
             Self::Path | Self::Text => text.is_empty().then_some("empty"),
-            Self::Host => host_port_problem(&format!("{text}:1")).map(|_| "not a host"),
+            Self::Host => (!is_host(text)).then_some("not a host"),
             Self::Mail => names::mail(text).is_err().then_some("not an email address"),
             Self::Listen => listen_address(text).is_none().then_some("not a valid listen address"),
             Self::Loopback => {
@@ -224,7 +241,7 @@ impl ValueKind {
                     listen_address(text).is_some_and(|address| address.ip().is_loopback());
                 (!loopback).then_some("not a loopback address")
             }
-            Self::HostPort => host_port_problem(text),
+            Self::HostPort => reachable(text).err(),
             Self::OneOf(words) => (!words.contains(&text)).then_some("not a known value"),
             Self::SinkAddress => AuditSinkAddress::try_from(text.to_owned()).err(),
             _ => Some("wrong type"),
@@ -268,22 +285,17 @@ fn listen_address(text: &str) -> Option<SocketAddr> {
     text.parse().ok().filter(|address: &SocketAddr| address.port() != 0)
 }
 
-pub(super) fn host_port_problem(text: &str) -> Option<&'static str> {
-    let Some((host, port)) = text.rsplit_once(':') else {
-        return Some("the port is missing");
-    };
-    if !port.parse::<u16>().is_ok_and(|port| port != 0) {
-        return Some("the port must be from 1 to 65535");
+/// Parses an address to which other machines can connect.
+pub(super) fn reachable(text: &str) -> Result<Address, &'static str> {
+    let address = Address::parse(text).map_err(AddressError::problem)?;
+    match address.host.parse::<IpAddr>() {
+        Ok(ip) if ip.is_unspecified() => Err("a wildcard address"),
+        _ => Ok(address),
     }
-    let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-    match bare.parse::<IpAddr>() {
-        Ok(ip) if ip.is_unspecified() => Some("a wildcard address"),
-        Ok(ip) if ip.is_ipv6() && bare == host => Some("an IPv6 address without [ ]"),
-        Ok(_) => None,
-        Err(_) if host.is_empty() || !host.chars().all(plain) => {
-            Some("the host is missing or invalid")
-        }
-        Err(_) => None,
-    }
+}
+
+/// Whether `text` is exactly a host name or an IP address.
+pub(super) fn is_host(text: &str) -> bool {
+    let with_port = format!("{text}:1");
+    reachable(&with_port).is_ok_and(|address| address.to_string() == with_port)
 }

@@ -19,12 +19,12 @@ ca = "ca.pem"
 "#;
 
 fn parse(text: &str) -> Result<Config, ConfigErrors> {
-    Config::parse(text, [])
+    Config::parse(&text.into(), [])
 }
 
 fn with(variables: &[(&str, &str)]) -> Result<Config, ConfigErrors> {
     let environment = variables.iter().map(|(name, value)| ((*name).into(), (*value).into()));
-    Config::parse(GOOD, environment.collect::<Vec<_>>())
+    Config::parse(&GOOD.into(), environment.collect::<Vec<_>>())
 }
 
 /// Applies `line` to a valid configuration and returns the single resulting error message.
@@ -138,7 +138,8 @@ fn a_variable_can_stand_for_a_required_field() {
     let error = parse(&text).unwrap_err();
     assert!(error.messages()[0].starts_with("missing field \"cluster.name\"; allowed: 1 to 63"));
     assert!(error.to_string().contains("set cluster.name, or CONCLAVE__CLUSTER__NAME in the env"));
-    Config::parse(&text, [("CONCLAVE__CLUSTER__NAME".into(), "prod".into())]).unwrap();
+    Config::parse(&text.as_str().into(), [("CONCLAVE__CLUSTER__NAME".into(), "prod".into())])
+        .unwrap();
 }
 
 #[test]

@@ -2,6 +2,8 @@
 //! the folder, which is acceptable for development only.
 
 use super::certs_and_configs;
+use conclave_formats::share_text::ShareText;
+use conclave_formats::text::InputText;
 use std::future::Future;
 use std::time::Duration;
 
@@ -154,13 +156,15 @@ impl DevCeremonyRunner<'_> {
 
     fn share(&self, index: u32) -> Result<Zeroizing<String>, Error> {
         let path = self.folder.share(index);
-        std::fs::read_to_string(&path).map(Zeroizing::new).map_err(|error| {
+        let unusable = |error: &dyn std::fmt::Display| {
             Error::new(
                 Reason::ShareDamaged,
                 format!("{}: the share cannot be read: {error}", path.display()),
                 "restore the file, or choose another directory with --dir",
             )
-        })
+        };
+        let text = InputText::read(&path).map_err(|error| unusable(&error))?;
+        Ok(ShareText::find_all(&text).map_err(|error| unusable(&error))?[0].encode())
     }
 
     /// Waits until every node is unsealed. Returns `None` if a node is still sealed at the timeout.

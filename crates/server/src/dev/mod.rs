@@ -24,8 +24,8 @@ use clap::Args;
 
 use crate::exit;
 use crate::exit_error::ExitError;
-use crate::plural::counted;
 use crate::process::signals::StopSignals;
+use conclave_formats::values::counted;
 use folder::DevClusterFolder;
 use nodes::DevNodeProcesses;
 use port_layout::DevPortLayout;

@@ -120,7 +120,7 @@ pub fn screen(
         failures => format!("{failures} failures"),
     };
     let mut text = format!(
-        "\nA {}-node cluster is running in {root}: unsealed, tolerates {survives}.\n\n  \
+        "\nA {}-node cluster is running in {root}: unsealed, survives {survives}.\n\n  \
          node  API              pid      log\n",
         layout.nodes.len()
     );

@@ -1,5 +1,6 @@
 //! Sends notification emails over SMTP.
 
+use conclave_formats::text::InputText;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -14,7 +15,6 @@ use lettre::transport::smtp::client::{AsyncSmtpConnection, AsyncTokioStream, Tls
 use lettre::transport::smtp::extension::ClientId;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::timeout;
-use zeroize::Zeroizing;
 
 use super::UNREACHABLE;
 use crate::config::{SmtpConfig, SmtpTls};
@@ -64,9 +64,11 @@ pub(super) async fn send(smtp: &SmtpConfig, mail: MailNotification) -> Result<()
         }
         if let (Some(user), Some(file)) = (&smtp.user, &smtp.password_file) {
             // Read the password for each email, because it may have been rotated.
-            let password = std::fs::read_to_string(file).map(Zeroizing::new);
-            let password = password.map_err(|error| format!("{}: {error}", file.display()))?;
-            let credentials = Credentials::new(user.clone(), password.trim().to_owned());
+            let unusable =
+                |error: &dyn std::fmt::Display| format!("notice.smtp.password_file: {error}");
+            let password = InputText::read(file).map_err(|error| unusable(&error))?;
+            let password = password.password().map_err(|error| unusable(&error))?;
+            let credentials = Credentials::new(user.clone(), password.to_string());
             let ways = [Mechanism::Plain, Mechanism::Login];
             server.auth(&ways, &credentials).await.map_err(refused)?;
         }

@@ -174,7 +174,7 @@ impl WebhookAllowlist {
         let refused = format!("this node's configuration does not allow webhooks to {host}");
         match self.names(host) {
             true => format!(
-                "{refused}: the name must resolve, and a local address requires a network entry such as 127.0.0.0/8"
+                "{host} does not resolve, or resolves to a local address, which requires a network entry such as 127.0.0.0/8 in notice.allow"
             ),
             false => refused,
         }

@@ -1,6 +1,6 @@
 //! Joining a running cluster: one of its nodes supplies the member addresses, and a join token authorises this node.
 
-use std::fs;
+use conclave_formats::text::{FileError, InputText};
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -56,22 +56,24 @@ pub async fn find_members(config: &Config, address: &str) -> Result<Vec<InitialM
 ///
 /// # Errors
 /// Fails if the file cannot be read or does not hold a valid token.
-pub fn secret(file: Option<&Path>) -> Result<Option<JoinSecret>, ExitError> {
+pub fn secret(file: Option<&Path>, node: u32) -> Result<Option<JoinSecret>, ExitError> {
     let Some(path) = file else { return Ok(None) };
     let refused = |why: &dyn std::fmt::Display| {
         ExitError::refused(
             format!("cluster.join_token_file = \"{}\": {why}", path.display()),
-            "create a new token: conclave operator members add NODE --token-out FILE",
+            format!(
+                "create a new token: conclave operator members add {node} --token-out join.token"
+            ),
         )
     };
-    let text = match fs::read_to_string(path) {
-        Ok(text) => zeroize::Zeroizing::new(text),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+    let text = match InputText::read(path) {
+        Ok(text) => text,
+        Err(FileError::Io(error)) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => {
             let problem = format!("cluster.join_token_file = \"{}\": {error}", path.display());
             return Err(ExitError::refused(problem, "make the file readable by the node's user"));
         }
     };
-    let token = Token::parse(&text).map_err(|error| refused(&error))?;
+    let token = Token::find(&text).map_err(|error| refused(&error))?;
     Ok(Some(JoinSecret(*token.secret())))
 }

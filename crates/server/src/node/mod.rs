@@ -286,7 +286,7 @@ fn start(
         joins: known.joined.is_some(),
         is_forced_new,
         lost_state: repair::has_lost_its_state(&config.node.data_dir),
-        join_secret: join::secret(config.cluster.join_token_file.as_deref())?,
+        join_secret: join::secret(config.cluster.join_token_file.as_deref(), config.node.id)?,
         heartbeat: Duration::from_millis(config.raft.heartbeat_ms),
         election: Duration::from_millis(config.raft.election_ms),
         log_kept: LOG_KEPT,
@@ -416,7 +416,8 @@ fn ready(config: &Config) {
 fn handle_fatal_error(config: &Config, reason: &str, lost: Option<DataLossKind>) {
     if let Some(lost) = lost {
         let why_not = repair::restart_for_repair(config, lost, reason);
-        tracing::error!(%why_not, "automatic repair is not possible: {LOST_NODE}");
+        let next = LOST_NODE.replace("NODE", &config.node.id.to_string());
+        tracing::error!(%why_not, "automatic repair is not possible: {next}");
     }
     tracing::error!(reason, code = exit::FATAL, "fatal error; the node is exiting");
     std::process::exit(exit::FATAL.into())

@@ -3,6 +3,9 @@
 //! Plaintext passes through network stack buffers that no Conclave type owns; in measurements without this allocator,
 //! hundreds of copies remained in freed memory. Live allocations, stacks and kernel buffers are not covered.
 //!
+//! It wraps mimalloc: the C library's allocator is slower, and jemalloc needs `make`. Free lists of our own would save a
+//! few percent of CPU, but put more `unsafe` code under every secret.
+//!
 //! This module also returns free memory to the OS, so that the node shrinks again after a burst of requests.
 #![allow(unsafe_code)]
 

@@ -5,7 +5,7 @@ mod summary;
 
 use crate::node::data_dir::new_cluster_marker::{READY, RESTORE_MARKER_FILE, UNFINISHED};
 use crate::node::repair;
-use crate::plural::counted;
+use conclave_formats::values::counted;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, Write};
 use std::os::unix::fs::FileExt;
@@ -313,7 +313,7 @@ async fn build(
         json!({"backup": backup.json(), "data_dir": disk.root(), "log_index": begun.index});
     summary.add_to(&mut json);
     let text = format!(
-        "Restored the cluster to {} as of {}.\n{}\
+        "Restored the cluster into the directory {}, as of {}.\n{}\
          Next: start the node, unseal it with {}, then join the other nodes to it.\n",
         disk.root().display(),
         time(backup.header.at_ms),
@@ -348,7 +348,7 @@ fn read_ledgers(paths: &[PathBuf], cluster: Uuid) -> Result<(LedgerSet, Vec<Stri
     for path in paths {
         let name = path.display();
         let file = fs::read(path).map_err(|error| unusable(&name, &error))?;
-        let dropped = ledgers.read(&file, cluster).map_err(|error| {
+        let dropped = ledgers.read_copy(&file, cluster).map_err(|error| {
             let next = "use the `ledger` file of another node of the old cluster";
             Error::new(Reason::LocalFile, format!("{name}: {error}"), next)
         })?;

@@ -6,7 +6,7 @@ use conclave_core::restore::command_rules::ReappliedChange;
 use serde_json::{Map, Value, json};
 
 use super::time;
-use crate::plural::counted;
+use conclave_formats::values::counted;
 
 /// The maximum number of key ids in the text output. The JSON output lists all of them.
 const MAX_IDS_SHOWN: usize = 10;

@@ -3,10 +3,9 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use conclave_formats::text::{InputError, InputText};
 use rustls::RootCertStore;
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use zeroize::Zeroizing;
 
 use crate::config::ConfigErrors;
 
@@ -23,20 +22,16 @@ pub fn certificates(
     field: &str,
     path: &Path,
 ) -> Result<Vec<CertificateDer<'static>>, ConfigErrors> {
-    let pem = read(field, path)?;
-    let parsed: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
-    match parsed {
-        Ok(chain) if !chain.is_empty() => Ok(chain),
-        Ok(_) => Err(not_pem(field, path, "it holds no certificate")),
-        Err(error) => Err(not_pem(field, path, &error.to_string())),
-    }
+    let chain = read(field, path)?.certificates().map_err(|error| not_pem(field, path, &error))?;
+    Ok(chain.into_iter().map(CertificateDer::from).collect())
 }
 
 /// Reads the trusted CA certificates from a PEM file.
 pub fn roots(path: &Path) -> Result<RootCertStore, ConfigErrors> {
     let mut roots = RootCertStore::empty();
     for certificate in certificates("tls.ca", path)? {
-        roots.add(certificate).map_err(|error| not_pem("tls.ca", path, &error.to_string()))?;
+        let damaged = InputError::Damaged { what: "certificate" };
+        roots.add(certificate).map_err(|_| not_pem("tls.ca", path, &damaged))?;
     }
     Ok(roots)
 }
@@ -44,19 +39,21 @@ pub fn roots(path: &Path) -> Result<RootCertStore, ConfigErrors> {
 /// Reads the private key. Fails if the file is accessible to anyone but its owner.
 pub fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, ConfigErrors> {
     const FIELD: &str = "tls.key";
-    let pem = Zeroizing::new(read(FIELD, path)?);
+    let pem = read(FIELD, path)?;
     let mode = std::fs::metadata(path).map_err(|error| unreadable(FIELD, path, &error))?.mode();
     if mode & others(path) != 0 {
         return Err(ConfigErrors::one(
             format!(
-                "{FIELD}: {}: mode {:04o} lets other users in; allowed: 0600",
+                "{FIELD}: {}: mode {:04o} gives other users access; allowed: 0600",
                 path.display(),
                 mode & 0o7777
             ),
             format!("chmod 600 '{}'", path.display()),
         ));
     }
-    PrivateKeyDer::from_pem_slice(&pem).map_err(|error| not_pem(FIELD, path, &error.to_string()))
+    let der = pem.private_key().map_err(|error| not_pem(FIELD, path, &error))?;
+    let key = PrivateKeyDer::try_from(&der[..]).map(|key| key.clone_key());
+    key.map_err(|_| not_pem(FIELD, path, &InputError::Damaged { what: "private key" }))
 }
 
 /// The permission bits that a private key must not have.
@@ -66,21 +63,21 @@ fn others(path: &Path) -> u32 {
     if is_credential { OTHERS & !ACCESS_LIST } else { OTHERS }
 }
 
-fn read(field: &str, path: &Path) -> Result<Vec<u8>, ConfigErrors> {
-    std::fs::read(path).map_err(|error| unreadable(field, path, &error))
+fn read(field: &str, path: &Path) -> Result<InputText, ConfigErrors> {
+    InputText::read(path).map_err(|error| unreadable(field, path, &error))
 }
 
-fn unreadable(field: &str, path: &Path, error: &std::io::Error) -> ConfigErrors {
+fn unreadable(field: &str, path: &Path, error: &dyn std::fmt::Display) -> ConfigErrors {
     ConfigErrors::one(
         format!("{field}: {}: the file cannot be read: {error}", path.display()),
-        format!("correct {field} or the permissions; `conclave pki issue` makes the files"),
+        format!("correct {field} or the permissions; `conclave pki issue` creates the files"),
     )
 }
 
-fn not_pem(field: &str, path: &Path, problem: &str) -> ConfigErrors {
+fn not_pem(field: &str, path: &Path, problem: &InputError) -> ConfigErrors {
     let allowed = if field == "tls.key" { "one private key" } else { "certificates" };
     ConfigErrors::one(
-        format!("{field}: {}: not usable: {problem}; allowed: {allowed} in PEM", path.display()),
-        format!("correct {field}; `conclave pki issue` makes the files"),
+        format!("{field}: {}: {problem}; allowed: {allowed} in PEM", path.display()),
+        format!("correct {field}; `conclave pki issue` creates the files"),
     )
 }

@@ -15,9 +15,14 @@ use http::Extensions;
 use tonic::Code;
 
 impl AuditDraft {
-    /// Adds what `call` knows of the caller and the key, when the operation has not succeeded.
-    pub fn failed(&mut self, ctx: &NodeContext, call: &CallContext, error: &ApiError) {
-        ctx.attribute(call, error, &mut self.recorded);
+    /// Adds what `call` knows of the caller and the key, when the operation has not succeeded. Returns the error for the
+    /// caller.
+    pub fn failed(&mut self, ctx: &NodeContext, call: &CallContext, error: ApiError) -> ApiError {
+        ctx.attribute(call, &error, &mut self.recorded);
+        if let Some(key) = self.recorded.key {
+            call.is_about(RefusalAuditTarget::Key(key));
+        }
+        ctx.with_advice_values(call, error)
     }
 }
 

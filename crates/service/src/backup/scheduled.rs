@@ -266,7 +266,9 @@ fn checked(schedule: &v1::BackupSchedule) -> Result<BackupSchedule, ApiError> {
         ));
     }
     if !Path::new(folder).is_absolute() || folder.len() > FOLDER_BYTES {
-        let why = "must be an absolute path, such as /var/lib/conclave/backups";
+        let why = format!(
+            "must be an absolute path of at most {FOLDER_BYTES} bytes, such as /var/lib/conclave/backups"
+        );
         return Err(ApiError::field("folder", why));
     }
     let (every_ms, keep, folder) = (every_s * 1_000, *keep, folder.clone());

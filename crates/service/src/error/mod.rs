@@ -8,6 +8,7 @@ use conclave_core::ids::ApprovalId;
 use conclave_core::machine::outcome::{CeremonyProblem, ObjectKind, Refusal};
 use conclave_core::ports::replica::{ProposeError, Unavailable};
 use conclave_formats::Reason;
+use conclave_formats::text::redact;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -47,7 +48,7 @@ impl ApiError {
             matches!(reason, Reason::NoQuorum | Reason::OutcomeUnknown).then_some(RETRY_AFTER);
         Self {
             reason: Some(reason),
-            message: message.into(),
+            message: redacted(message.into()),
             next: next.into(),
             metadata: BTreeMap::new(),
             retry_after,
@@ -64,7 +65,12 @@ impl ApiError {
     /// Creates a `TOO_LARGE` error for a field of `given` bytes that exceeds `limit`.
     pub fn too_large(name: &str, given: usize, limit: usize) -> Self {
         let message = format!("{name} is {given} bytes long; the limit is {limit}");
-        let next = "encrypt larger data as a stream under a data key, or send less at once";
+        let next = match name {
+            "plaintext" => {
+                "encrypt larger data as a stream under a data key, or send less at once".to_owned()
+            }
+            _ => format!("send at most {limit} bytes in {name}"),
+        };
         Self::new(Reason::TooLarge, message, next)
             .with("field", name)
             .with("given", given.to_string())
@@ -127,13 +133,13 @@ impl ApiError {
 
     /// Adds a metadata entry to the error.
     pub fn with(mut self, name: &str, value: impl Into<String>) -> Self {
-        self.metadata.insert(name.to_owned(), value.into());
+        self.metadata.insert(name.to_owned(), redacted(value.into().into()).into_owned());
         self
     }
 
     /// Adds the name or id that the caller supplied to the error's message and metadata.
     pub fn naming(mut self, given: impl std::fmt::Display) -> Self {
-        self.message = Cow::Owned(format!("{}: {given}", self.message));
+        self.message = redacted(format!("{}: {given}", self.message).into());
         self.with("name", given.to_string())
     }
 
@@ -193,11 +199,19 @@ impl ApiError {
     }
 }
 
-/// Returns the `MAX_RATE_LIMIT_BUCKETS` status for a connection or source address with too many calls or bytes in flight.
+/// Returns the `RATE_LIMITED` status for a connection or source address with too many calls or bytes in flight.
 pub fn too_many_in_flight() -> Status {
     let message = "too many requests are in progress from this connection or address";
     let next = "wait for the pending requests to finish, then retry";
     ApiError::new(Reason::RateLimited, message, next).with_retry_after(RETRY_AFTER).into()
+}
+
+/// Removes secrets that a caller has put in place of a name. A constant text has none.
+fn redacted(text: Cow<'static, str>) -> Cow<'static, str> {
+    match text {
+        Cow::Owned(text) => Cow::Owned(redact(&text).into_owned()),
+        constant => constant,
+    }
 }
 
 /// Maps a reason to its gRPC code. `OUTCOME_UNKNOWN` maps to `DEADLINE_EXCEEDED`, which in gRPC means that the call may

@@ -13,7 +13,7 @@ use conclave_core::keys::timers::DeletionTimes;
 use conclave_core::limits::VERSIONS_PER_KEY;
 use conclave_core::seal::recovery_model::RecoveryGoal;
 use conclave_core::state::State;
-use jiff::Timestamp;
+use conclave_formats::values::time::UtcTime;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -528,8 +528,8 @@ fn day(at_ms: u64) -> String {
 }
 
 fn shown(form: &str, at_ms: u64) -> String {
-    let at = i64::try_from(at_ms).ok().and_then(|at| Timestamp::from_millisecond(at).ok());
-    at.map_or_else(|| "(date out of range)".to_owned(), |at| at.strftime(form).to_string())
+    let at = UtcTime::from_unix_ms(at_ms);
+    at.map_or_else(|| "(date out of range)".to_owned(), |at| at.format(form))
 }
 
 #[cfg(test)]

@@ -58,7 +58,7 @@ impl NodeComponents {
         entropy: Arc<dyn Entropy>,
         node_key: NodeKey,
     ) -> Self {
-        let ctx = Arc::new(NodeContext::new(config, clock));
+        let ctx = Arc::new(NodeContext::new(config, clock, entropy.clone()));
         let seal = Arc::<WrappingKeyStore>::default();
         let prover = ProposalSigner::new(ctx.clone(), seal.clone());
         let mutations = Arc::new(MutationPipeline::new(ctx.clone(), entropy.clone(), prover));

@@ -12,7 +12,7 @@ use crate::config::ApiConfig;
 use crate::error::ApiError;
 use conclave_core::codec::canonical_hash::CanonicalHasher;
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RequestId};
-use conclave_core::ports::platform::Clock;
+use conclave_core::ports::platform::{Clock, Entropy, random_uuid};
 use conclave_formats::approval_reason;
 use conclave_proto::rpc::{Change, Rpc};
 use http::{Extensions, HeaderMap};
@@ -62,6 +62,7 @@ pub struct CallContext {
     /// Verifies JWTs against the keys of the trusted issuers.
     pub(crate) issuers: Arc<JwtVerifier>,
     quota: Arc<CallRateLimits>,
+    entropy: Arc<dyn Entropy>,
     principal: OnceLock<PrincipalId>,
     /// The key or instance that the call targets, once resolved.
     object: OnceLock<RefusalAuditTarget>,
@@ -87,7 +88,11 @@ impl CallContext {
         // Reject a caller without a credential before processing a possibly large message.
         self.credential()?;
         let (id, rest) = request.take_apart();
-        let id = validate::request_id(&id)?;
+        let id = match id.is_empty() {
+            // The request runs once, and its caller cannot retry it safely.
+            true => RequestId(random_uuid(&*self.entropy)),
+            false => validate::request_id(&id)?,
+        };
         let instance = self.instance.as_ref().map(ToString::to_string);
         let mut form = CanonicalHasher::new("conclave request v2");
         form.text(R::PATH).optional(instance.as_deref().map(str::as_bytes));
@@ -102,6 +107,7 @@ impl CallContext {
         clock: &Arc<dyn Clock>,
         issuers: Arc<JwtVerifier>,
         quota: Arc<CallRateLimits>,
+        entropy: Arc<dyn Entropy>,
     ) -> Result<Self, ApiError> {
         let peer: PeerIdentity = extensions.get().cloned().unwrap_or_default();
         quota.count_source(peer.source, clock.elapsed_ms())?;
@@ -115,6 +121,7 @@ impl CallContext {
             rounds: extensions.get().cloned().unwrap_or_default(),
             issuers,
             quota,
+            entropy,
             principal: OnceLock::new(),
             object: OnceLock::new(),
             is_in_chain: AtomicBool::new(false),

@@ -1,6 +1,7 @@
 //! The context that every request handler uses. It holds the latest view of the state, issues read barriers, and
 //! provides the single consistent view against which a call is authorized.
 
+use super::call_context::RefusalAuditTarget;
 use super::call_context::{CallContext, MIN_INDEX};
 use super::call_rate_limits::CallRateLimits;
 use super::deadline::Deadline;
@@ -15,9 +16,11 @@ use crate::metrics::Metrics;
 use arc_swap::ArcSwap;
 use conclave_core::machine::entry::EntryTime;
 use conclave_core::mutants::Mutant;
-use conclave_core::ports::platform::Clock;
+use conclave_core::ports::platform::{Clock, Entropy};
 use conclave_core::ports::replica::{AppliedStateRecords, Barrier, NodeRole, Replica, Unavailable};
+use conclave_core::state::State;
 use conclave_core::state::view::StateView;
+use conclave_formats::Reason;
 use http::{Extensions, HeaderMap};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -33,6 +36,7 @@ pub struct NodeContext {
     pub(crate) metrics: Arc<Metrics>,
     /// Key uses that are not reported to the cluster yet.
     pub tally: Arc<UsageCounters>,
+    entropy: Arc<dyn Entropy>,
     issuers: Arc<JwtVerifier>,
     quota: Arc<CallRateLimits>,
     /// Serializes reads of the audit logs.
@@ -47,12 +51,12 @@ pub(crate) struct BarrierView {
 }
 
 impl NodeContext {
-    pub(crate) fn new(config: ApiConfig, clock: Arc<dyn Clock>) -> Self {
+    pub(crate) fn new(config: ApiConfig, clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Self {
         let issuers = Arc::new(JwtVerifier::new(config.fetch_keys, clock.clone()));
         let quota = Arc::new(CallRateLimits::of(&config));
         let (view, metrics) = (ArcSwap::default(), Arc::default());
         let (searches, tally, replica) = (Arc::default(), Arc::default(), OnceLock::new());
-        Self { config, clock, view, metrics, tally, issuers, quota, searches, replica }
+        Self { config, clock, view, metrics, tally, entropy, issuers, quota, searches, replica }
     }
 
     /// Sets the replica. Replication needs this node's apply observer to start, so the replica is attached after
@@ -101,7 +105,34 @@ impl NodeContext {
         extensions: &Extensions,
     ) -> Result<CallContext, ApiError> {
         let (issuers, quota) = (self.issuers.clone(), self.quota.clone());
-        CallContext::of(headers, extensions, &self.config, &self.clock, issuers, quota)
+        CallContext::of(
+            headers,
+            extensions,
+            &self.config,
+            &self.clock,
+            issuers,
+            quota,
+            self.entropy.clone(),
+        )
+    }
+
+    /// Adds the values that a client needs to fill in the suggested command: who was denied, or which key is in the way.
+    pub fn with_advice_values(&self, call: &CallContext, error: ApiError) -> ApiError {
+        match (error.reason(), call.object()) {
+            // Not the key: a denial must not reveal whether a key exists.
+            (Some(Reason::PermissionDenied), _) => {
+                let record = |id| State(&*self.attached()?.state()).principal(id);
+                match call.principal().and_then(record) {
+                    Some(principal) => error.with("principal", principal.name),
+                    None => error,
+                }
+            }
+            (
+                Some(Reason::KeyState | Reason::VersionState | Reason::KeyKind),
+                Some(RefusalAuditTarget::Key(key)),
+            ) => error.with("key_id", key.to_string()),
+            _ => error,
+        }
     }
 
     /// Waits for a read barrier and returns a read point that reflects every write acknowledged before this call.

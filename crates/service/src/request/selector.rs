@@ -102,8 +102,11 @@ pub fn group_name(text: &str) -> Result<String, ApiError> {
 /// Parses the scope of a role binding or approval policy.
 pub fn scope(text: &str) -> Result<ScopeSelector, ApiError> {
     let within = |error: ApiError| ApiError::field("scope", error.message());
-    match text.split_once(':') {
-        None if matches!(text, "" | "cluster") => Ok(ScopeSelector::Cluster),
+    let parts = text.split_once(':').map(|(kind, name)| (kind.to_ascii_lowercase(), name));
+    match parts.as_ref().map(|(kind, name)| (kind.as_str(), *name)) {
+        None if text.is_empty() || text.eq_ignore_ascii_case("cluster") => {
+            Ok(ScopeSelector::Cluster)
+        }
         Some(("instance", name)) => {
             instance("instance", name).map(ScopeSelector::Instance).map_err(within)
         }

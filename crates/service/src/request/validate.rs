@@ -9,6 +9,7 @@ use conclave_core::machine::command::{Algorithm, Subject};
 use conclave_core::machine::outcome::ObjectKind;
 use conclave_core::state::State;
 use conclave_formats::names::{self, CertName, NameError};
+use conclave_formats::values::name::choose;
 use http::Uri;
 use prost_types::Timestamp;
 use std::collections::BTreeMap;
@@ -105,10 +106,7 @@ pub fn algorithm(text: &str) -> Result<Algorithm, ApiError> {
     if text.is_empty() {
         return Ok(Algorithm::Aes256GcmSiv);
     }
-    Algorithm::from_name(text).ok_or_else(|| {
-        let known: Vec<_> = Algorithm::ALL.iter().map(|algorithm| algorithm.name()).collect();
-        ApiError::field("algorithm", format!("expected one of {}", known.join(", ")))
-    })
+    choose("algorithm", text, Algorithm::ALL).map_err(|error| ApiError::field("algorithm", error))
 }
 
 /// Validates a required alias.

@@ -82,13 +82,13 @@ impl CeremonyCoordinator {
     /// Returns whether a share is valid according to this node's local, possibly stale, view.
     fn is_good(&self, text: &str) -> bool {
         let view = self.ctx.view.load();
-        let (Some(seal), Ok(text)) = (view.seal(), ShareText::parse(text)) else { return false };
+        let (Some(seal), Ok(text)) = (view.seal(), ShareText::find_one(text)) else { return false };
         Share::from_text(&text).is_ok_and(|share| check(seal, Some(text.header()), &share).is_ok())
     }
 
     /// Verifies a share against the current seal record, after a read barrier.
     async fn examine(&self, call: &CallContext, text: &str) -> Result<(), ApiError> {
-        let text = ShareText::parse(text).map_err(damaged)?;
+        let text = ShareText::find_one(text).map_err(damaged)?;
         let share = Share::from_text(&text).map_err(|error| damaged_share(error.to_string()))?;
         let point = self.ctx.barrier(call.deadline.remaining()).await?.point;
         let seal = point.view.seal().ok_or_else(ApiError::not_initialized)?;
@@ -101,7 +101,7 @@ impl CeremonyCoordinator {
         text: &str,
         renewal: Option<CeremonyId>,
     ) -> Result<v1::SubmitShareAnswer, ApiError> {
-        let text = ShareText::parse(text).map_err(damaged)?;
+        let text = ShareText::find_one(text).map_err(damaged)?;
         let share = Share::from_text(&text).map_err(|error| damaged_share(error.to_string()))?;
         let header = *text.header();
         drop(text);

@@ -1,6 +1,6 @@
 //! Invariant: no single clock advances cluster time. It never exceeds what a majority of the voters' clocks have shown.
 //!
-//! From docs/operations.md, "Clocks": deletion windows expire by cluster time, and a key destroyed early is lost.
+//! From docs/operations/troubleshooting.md#clocks: deletion windows expire by cluster time, and a key destroyed early is lost.
 //!
 //! Likewise, no node records a large clock jump that the majority has not shown, since that would expire tokens. The
 //! tokens in a run are valid for longer than the run lasts, so no client may be told that its token has expired.

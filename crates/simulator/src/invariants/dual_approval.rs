@@ -1,6 +1,6 @@
 //! Invariant: one person alone cannot delete a key that requires approval, and an approved deletion runs once.
 //!
-//! From docs/operations.md ("Approvals"). For each key in the guarded instance, either two people delete it together or
+//! From docs/guide/approvals.md. For each key in the guarded instance, either two people delete it together or
 //! one person tries alone; the client that created the key records which. On each member, according to the audit log
 //! and the key record, a solo attempt never succeeds, whichever credentials the person presents. A joint deletion
 //! happens at most once, and exactly once if it was acknowledged. The key's history names another principal as

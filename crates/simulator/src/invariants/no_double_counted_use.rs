@@ -1,6 +1,6 @@
 //! Invariant: no key use is counted twice in the usage counters.
 //!
-//! From docs/adr/0062-counts-of-uses.md: a node resends a usage report whose response was lost.
+//! From docs/design/audit-and-events.md#usage-counts: a node resends a usage report whose response was lost.
 //!
 //! Not detected: a double count that is offset by uses lost in a node crash, or by a purged key.
 

@@ -1,6 +1,6 @@
 //! Invariant: a key version never encrypts more often than its usage limit, or than the uses reserved in the log.
 //!
-//! From docs/ARCHITECTURE.md, invariant 17, and docs/adr/0069: a crash can make the count too high, never too low.
+//! From docs/ARCHITECTURE.md, invariant 17, and docs/design/time-and-lifecycle.md#usage-limits: a crash can make the count too high, never too low.
 //!
 //! Not detected: encryptions whose response was lost.
 

@@ -1,19 +1,20 @@
-//! Checks that each error reason code has a page, and that the ADR index lists each decision record.
+//! Checks the manual: its size, its links and paths, and that each error reason code has a page.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
 
 use conclave_formats::Reason;
 
 const ERRORS: &str = "docs/errors/";
-const DECISIONS: &str = "docs/adr/";
+/// The limits on the size of the manual, in words.
+const MAX_WORDS: usize = 55_000;
+const MAX_ARCHITECTURE_WORDS: usize = 2_000;
 
 pub fn findings(files: &[(String, String)]) -> Vec<String> {
     let pages: Vec<_> = files.iter().filter_map(|(path, _)| path.strip_prefix(ERRORS)).collect();
     let reasons: Vec<_> = Reason::ALL.iter().map(|reason| reason.as_str()).collect();
-    let mut findings = pages_of_reasons(&reasons, &pages);
-    let records: Vec<_> =
-        files.iter().filter_map(|(path, _)| path.strip_prefix(DECISIONS)).collect();
-    let index = files.iter().find(|(path, _)| path == "docs/adr/README.md");
-    findings.extend(unlisted_decisions(&records, index.map_or("", |(_, text)| text)));
-    findings
+    pages_of_reasons(&reasons, &pages)
 }
 
 /// Returns findings for reason codes without a page, and for pages without a reason code.
@@ -32,17 +33,6 @@ fn pages_of_reasons(reasons: &[&str], pages: &[&str]) -> Vec<String> {
     missing.chain(strays).collect()
 }
 
-/// Returns findings for decision records that the index does not link to.
-fn unlisted_decisions(records: &[&str], index: &str) -> Vec<String> {
-    records
-        .iter()
-        .filter(|record| **record != "README.md" && !index.contains(&format!("({record})")))
-        .map(|record| {
-            format!("{DECISIONS}{record}:1: not in {DECISIONS}README.md (adr: what is not listed is not found)")
-        })
-        .collect()
-}
-
 #[test]
 fn a_reason_without_a_page_and_a_page_without_a_reason_are_found() {
     let found = pages_of_reasons(&["SEALED", "NOT_FOUND"], &["README.md", "SEALED.md", "OLD.md"]);
@@ -52,27 +42,98 @@ fn a_reason_without_a_page_and_a_page_without_a_reason_are_found() {
     assert_eq!(pages_of_reasons(&["SEALED"], &["README.md", "SEALED.md"]), [""; 0]);
 }
 
-#[test]
-fn a_decision_that_is_not_listed_is_found() {
-    let index = "[one](0001-one.md)";
-    assert_eq!(unlisted_decisions(&["README.md", "0001-one.md"], index), [""; 0]);
-    let found = unlisted_decisions(&["0001-one.md", "0002-two.md"], index);
-    assert_eq!(found.len(), 1);
-    assert!(found[0].starts_with("docs/adr/0002-two.md:1: not in"));
+/// Returns the path and text of every Markdown file.
+fn manual() -> Vec<(String, String)> {
+    let top = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"];
+    let top =
+        top.map(|name| (name.to_owned(), fs::read_to_string(crate::root().join(name)).unwrap()));
+    crate::tree().into_iter().filter(|(path, _)| path.ends_with(".md")).chain(top).collect()
 }
 
 #[test]
-fn the_architecture_page_is_short() {
-    let page = std::fs::read_to_string(crate::root().join("docs/ARCHITECTURE.md")).unwrap();
-    let words = page.split_whitespace().count();
-    assert!(words <= 2_000, "{words} words");
+fn the_manual_is_short() {
+    let words = |prefix: &str| -> usize {
+        let pages = manual().into_iter().filter(|(path, _)| path.starts_with(prefix));
+        pages.map(|(_, text)| text.split_whitespace().count()).sum()
+    };
+    assert!(words("") <= MAX_WORDS, "{} words", words(""));
+    assert!((1..=MAX_ARCHITECTURE_WORDS).contains(&words("docs/ARCHITECTURE.md")));
+}
+
+/// Returns the lines of a page that are outside its code blocks.
+fn prose(page: &str) -> impl Iterator<Item = &str> {
+    page.split("```").step_by(2).flat_map(str::lines)
+}
+
+/// Returns the anchors of a page's headings, as GitHub derives them.
+fn anchors(page: &str) -> BTreeSet<String> {
+    let headings = prose(page).filter(|line| line.starts_with('#'));
+    let anchor = |heading: &str| {
+        let words = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        words.replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "")
+    };
+    headings.map(anchor).collect()
+}
+
+/// Whether `link`, a path with an optional `#anchor`, leads somewhere from the file `from`.
+fn leads_somewhere(from: &Path, link: &str) -> bool {
+    let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
+    let target = if path.is_empty() { from.to_owned() } else { from.with_file_name(path) };
+    match anchor {
+        "" => target.exists(),
+        _ => fs::read_to_string(target).is_ok_and(|page| anchors(&page).contains(anchor)),
+    }
+}
+
+#[test]
+fn a_link_to_a_missing_page_or_heading_is_found() {
+    let readme = crate::root().join("README.md");
+    assert!(leads_somewhere(&readme, "docs/errors/SEALED.md#what-to-do"));
+    for link in ["docs/errors/SEALED.md#what-not-to-do", "docs/none.md", "#none"] {
+        assert!(!leads_somewhere(&readme, link), "{link}");
+    }
+}
+
+#[test]
+fn every_link_leads_somewhere_and_every_page_is_linked() {
+    let (mut broken, mut linked) = (Vec::new(), BTreeSet::new());
+    for (page, text) in manual() {
+        let from = crate::root().join(&page);
+        let links = prose(&text).flat_map(|line| line.split("](").skip(1));
+        for link in
+            links.filter_map(|rest| Some(rest.split_once(')')?.0)).filter(|it| !it.contains("://"))
+        {
+            linked.extend(from.with_file_name(link.split('#').next().unwrap()).canonicalize());
+            broken.extend((!leads_somewhere(&from, link)).then(|| format!("{page}: {link}")));
+        }
+    }
+    let is_linked =
+        |page: &String| linked.contains(&crate::root().join(page).canonicalize().unwrap());
+    let pages = manual().into_iter().map(|(page, _)| page).filter(|page| page.starts_with("docs/"));
+    broken.extend(
+        pages.filter(|page| !is_linked(page)).map(|page| format!("{page}: no page links to it")),
+    );
+    assert_eq!(broken, [""; 0]);
+}
+
+/// Messages and comments name pages from the repository's root.
+#[test]
+fn every_page_that_the_source_names_exists() {
+    let mut missing = Vec::new();
+    for (file, text) in crate::tree().into_iter().filter(|(path, _)| path.contains("/src/")) {
+        let words = text.split(|c: char| !c.is_alphanumeric() && !"/.#-_".contains(c));
+        let links = words.filter(|word| word.starts_with("docs/") && word.contains(".md"));
+        let from = crate::root().join("README.md");
+        let broken = links.filter(|link| !leads_somewhere(&from, link.trim_end_matches('.')));
+        missing.extend(broken.map(|link| format!("{file}: {link}")));
+    }
+    assert_eq!(missing, [""; 0]);
 }
 
 #[test]
 fn every_source_path_in_the_manual_exists() {
-    let pages = crate::tree().into_iter().filter(|(path, _)| path.ends_with(".md"));
     let mut missing = Vec::new();
-    for (page, text) in pages {
+    for (page, text) in manual() {
         let is_path =
             |code: &&str| code.starts_with("crates/") && !code.contains(['*', '<', ' ', '{']);
         let paths = text.split('`').filter(is_path);

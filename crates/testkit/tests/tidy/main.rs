@@ -26,7 +26,7 @@ struct TidyRule {
     clean: (&'static str, &'static str),
 }
 
-const RULES: [TidyRule; 10] = [
+const RULES: [TidyRule; 11] = [
     imports::OUR_CRATES_IN_MANIFESTS,
     imports::OUR_CRATES_IN_SOURCES,
     imports::FOREIGN_CRATES,
@@ -36,6 +36,7 @@ const RULES: [TidyRule; 10] = [
     sources::CLOCK,
     sources::ENTROPY,
     sources::SYNCING,
+    sources::PEM_PARSERS,
     wrapped_secrets::SECRETS,
 ];
 

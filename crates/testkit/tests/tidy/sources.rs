@@ -81,6 +81,23 @@ pub const ENTROPY: TidyRule = TidyRule {
     ),
 };
 
+pub const PEM_PARSERS: TidyRule = TidyRule {
+    name: "one reader",
+    why: "other PEM parsers quote their input in errors; use conclave_formats::text::InputText",
+    applies: |path| path.starts_with("crates/") && path.contains("/src/") && path.ends_with(".rs"),
+    broken_lines: |path, text| {
+        let parses = |line: &str| {
+            ["PemObject", "pem::Pem", "::from_pem("].iter().any(|it| line.contains(it))
+        };
+        production_lines(path, text)
+            .filter(|(_, line)| parses(line))
+            .map(|(number, _)| number)
+            .collect()
+    },
+    planted: ("crates/cli/src/x.rs", "use rustls::pki_types::pem::PemObject;"),
+    clean: ("crates/cli/src/x.rs", "let der = text.private_key()?;"),
+};
+
 pub const SYNCING: TidyRule = TidyRule {
     name: "syncing",
     why: "only storage makes bytes durable",

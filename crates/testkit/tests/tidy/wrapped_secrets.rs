@@ -18,7 +18,7 @@ const KNOWN: [&str; 9] = [
 
 pub const SECRETS: TidyRule = TidyRule {
     name: "wrapped secrets",
-    why: "add it to core's seal/rewrap.rs as docs/adding-a-command.md says, then to the list of this rule",
+    why: "add it to core's seal/rewrap.rs as docs/development/extending.md says, then to the list of this rule",
     applies: |path| path.starts_with(CORE),
     broken_lines: |path, text| {
         let is_encoded = |line: &str| line.contains("#[n(") || line.contains("#[cbor(n(");

@@ -117,7 +117,10 @@ async fn a_backup_saved_by_hand_counts_on_every_node_for_26_hours() {
     let mut part = olga.read_backup(new()).await.unwrap();
     let mut offset = part.data.len() as u64;
     let text = missing(&olga).await.expect("only a part was fetched");
-    assert!(text.ends_with("no backups are scheduled, and no manual backup has been saved"), "{text}");
+    assert!(
+        text.ends_with("no backups are scheduled, and no manual backup has been saved"),
+        "{text}"
+    );
     while offset < part.length {
         part = olga.read_backup(v1::ReadBackupRequest { id: part.id, offset }).await.unwrap();
         offset += part.data.len() as u64;

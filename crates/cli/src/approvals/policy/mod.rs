@@ -3,6 +3,7 @@
 mod accept_approvers;
 
 use crate::globals::GlobalArgs;
+use crate::io::choice;
 use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::{CliResult, CommandOutput, change_json};
 use crate::io::value_formats::{parse_seconds, seconds_text, text_json};
@@ -44,7 +45,7 @@ pub struct SetArgs {
     scope: String,
     /// dual-delete: deleting a key requires two people; dual-destructive: so does every action that destroys keys
     /// or weakens their protection
-    #[arg(long, value_parser = ["dual-delete", "dual-destructive"])]
+    #[arg(long, value_parser = choice::one_of(["dual-delete", "dual-destructive"]))]
     preset: Option<String>,
     /// Actions that require approval, for example DeleteKey,PurgeKey
     #[arg(long, value_name = "ACTION,…", value_delimiter = ',', requires = "approvers")]

@@ -1,6 +1,6 @@
 //! The flags that describe a change of a deletion policy.
 
-use clap::builder::{PossibleValuesParser, TypedValueParser};
+use crate::io::choice;
 use clap::{Args, ValueEnum};
 use conclave_client::v1;
 
@@ -45,24 +45,24 @@ pub(crate) struct DeletionWindowArgs {
 #[derive(Debug, Args)]
 pub struct DeletionPolicyArgs {
     /// Start from this preset
-    #[arg(long, value_parser = PossibleValuesParser::new(["layered", "scheduled", "soft-delete"]))]
+    #[arg(long, value_parser = choice::one_of(["layered", "scheduled", "soft-delete"]))]
     preset: Option<String>,
     #[command(flatten)]
     windows: DeletionWindowArgs,
     /// Whether `key delete-now` can skip the rest of the grace period
-    #[arg(long, value_name = "yes|no", value_parser = switch())]
+    #[arg(long, value_name = "yes|no", value_parser = choice::yes_or_no())]
     delete_now: Option<bool>,
     /// Whether scheduled rotations continue while a key is Disabled
-    #[arg(long, value_name = "yes|no", value_parser = switch())]
+    #[arg(long, value_name = "yes|no", value_parser = choice::yes_or_no())]
     rotate_disabled: Option<bool>,
     /// Whether scheduled rotations continue while a key is PendingDeletion
-    #[arg(long, value_name = "yes|no", value_parser = switch())]
+    #[arg(long, value_name = "yes|no", value_parser = choice::yes_or_no())]
     rotate_pending: Option<bool>,
     /// State that a restored key returns to; `prior` is its state before the deletion request
-    #[arg(long, value_enum)]
+    #[arg(long, value_parser = choice::variant::<RestoredKeyStateArg>())]
     restore_to: Option<RestoredKeyStateArg>,
     /// Whether a Deactivated key can be disabled
-    #[arg(long, value_name = "yes|no", value_parser = switch())]
+    #[arg(long, value_name = "yes|no", value_parser = choice::yes_or_no())]
     disable_deactivated: Option<bool>,
     /// Minimum time from disabling a key until it can be enabled again, such as 30s
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
@@ -74,7 +74,7 @@ pub struct DeletionPolicyArgs {
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
     rotate_cooldown: Option<u64>,
     /// Whether a manual rotation restarts the rotation schedule
-    #[arg(long, value_name = "yes|no", value_parser = switch())]
+    #[arg(long, value_name = "yes|no", value_parser = choice::yes_or_no())]
     rotation_restarts: Option<bool>,
 }
 
@@ -120,10 +120,6 @@ impl DeletionPolicyArgs {
         };
         (change != v1::PolicyChange::default()).then_some(change)
     }
-}
-
-fn switch() -> impl TypedValueParser<Value = bool> {
-    PossibleValuesParser::new(["yes", "no"]).map(|text| text == "yes")
 }
 
 #[cfg(test)]

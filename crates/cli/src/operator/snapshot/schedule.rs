@@ -1,5 +1,6 @@
 //! `conclave operator snapshot schedule`.
 
+use crate::io::choice;
 use std::collections::BTreeMap;
 
 use crate::error::CliError;
@@ -16,7 +17,7 @@ use serde_json::json;
 #[derive(Debug, Args)]
 pub struct ScheduleArgs {
     /// Disable automatic backups; existing backup files are kept
-    #[arg(value_parser = ["off"], conflicts_with_all = ["every", "keep", "to"])]
+    #[arg(value_parser = choice::one_of(["off"]), conflicts_with_all = ["every", "keep", "to"])]
     off: Option<String>,
     /// Interval between backups, such as `12h` or `1h30m`; from 1m to 365d
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds, default_value = "6h", requires = "to")]

@@ -163,7 +163,7 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
             let each = entitlements.iter().map(|Entitlement { principal, index, kind }| {
                 format!("{kind} of {} (log index {index})", words.principal(principal))
             });
-            format!("accept for approvals in {}: {}", words.scope(scope), list(each, "nothing"))
+            format!("let the following count for approvals in {}: {}", words.scope(scope), list(each, "nothing"))
         }
 
         Command::CreatePrincipal(CreatePrincipal { id: _, name, certificate, mail }) => {

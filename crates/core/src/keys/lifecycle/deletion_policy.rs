@@ -2,6 +2,7 @@
 //! which NAVER Cloud KMS and IBM Key Protect differ.
 
 use crate::limits;
+use conclave_formats::values::name::{UnknownName, choose};
 use minicbor::{Decode, Encode};
 use std::fmt;
 use std::str::FromStr;
@@ -146,17 +147,11 @@ impl fmt::Display for DeletionPreset {
     }
 }
 
-/// The error for an unknown preset name.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown preset {0:?}; the presets are layered, scheduled, soft-delete")]
-pub struct UnknownPreset(pub String);
-
 impl FromStr for DeletionPreset {
-    type Err = UnknownPreset;
+    type Err = UnknownName;
 
-    fn from_str(name: &str) -> Result<Self, Self::Err> {
-        let found = Self::ALL.into_iter().find(|preset| preset.name() == name);
-        found.ok_or_else(|| UnknownPreset(name.to_owned()))
+    fn from_str(name: &str) -> Result<Self, UnknownName> {
+        choose("preset", name, Self::ALL)
     }
 }
 

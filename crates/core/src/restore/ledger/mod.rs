@@ -14,6 +14,7 @@ pub use writer::{ExistingLedgerAction, LedgerBatch, LedgerWriter};
 use super::ledger_fact::LedgerFact;
 use crate::codec;
 use crate::state::record_store::Table;
+use conclave_formats::text::InputText;
 use line::LedgerLine;
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -21,6 +22,9 @@ use uuid::Uuid;
 /// Why a ledger (revocation log) cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LedgerError {
+    /// The file has no line with which a ledger begins.
+    #[error("the file is not a ledger: no line begins with `conclave-ledger-`")]
+    NotALedger,
     /// The ledger's first line does not name this cluster.
     #[error("the file is not a revocation ledger of the cluster being restored")]
     OtherCluster,
@@ -61,6 +65,34 @@ impl LedgerSet {
             return Err(LedgerError::OtherCluster);
         };
         Ok(file.len() - heading.len() - 1 - used)
+    }
+
+    /// Like [`LedgerSet::read`], for a copy that an editor or a mail program may have changed. Each line has a checksum.
+    pub fn read_copy(&mut self, file: &[u8], cluster: Uuid) -> Result<usize, LedgerError> {
+        if self.read(file, cluster) == Ok(0) {
+            return Ok(0);
+        }
+        InputText::decode(file).parse_exact(|text| {
+            let written = text.split('\0').next().unwrap_or_default();
+            let dropped = InputText::from(written).parse(|cleaned| {
+                let lines = (1..).zip(cleaned.lines()).filter(|(_, line)| !line.is_empty());
+                let lines = lines.skip_while(|(_, line)| !line.starts_with(line::HEADING_START));
+                let (numbers, lines): (Vec<usize>, Vec<&str>) = lines.unzip();
+                // A last line without a line end counts if it is whole; otherwise a crash has cut it off.
+                let is_whole = lines.last().is_some_and(|last| line::checked(last).is_some());
+                let end = if is_whole || written.ends_with('\n') { "\n" } else { "" };
+                self.read((lines.join("\n") + end).as_bytes(), cluster).map_err(|error| match error
+                {
+                    LedgerError::Damaged(at) => LedgerError::Damaged(numbers[at - 1]),
+                    LedgerError::OtherCluster if lines.is_empty() => LedgerError::NotALedger,
+                    LedgerError::OtherCluster if line::checked(lines[0]).is_none() => {
+                        LedgerError::Damaged(numbers[0])
+                    }
+                    other => other,
+                })
+            })?;
+            Ok(dropped + text.len() - written.len())
+        })
     }
 
     /// The latest time that any ledger reaches, in milliseconds since the Unix epoch; 0 if there is none.

@@ -1,5 +1,6 @@
 //! Transports for audit sinks: files, syslog and HTTP(S).
 
+use conclave_formats::text::InputText;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -99,10 +100,12 @@ impl AuditSinkConnection {
             .map_err(|error| error.to_string())?;
         if let Some(file) = &self.token_file {
             // Read the token for each request, because it may have been rotated.
-            let token = std::fs::read_to_string(file)
-                .map_err(|error| format!("{}: {error}", file.display()))?;
-            let token = HeaderValue::try_from(format!("Bearer {}", token.trim()));
-            let mut token = token.map_err(|_| format!("{}: invalid token", file.display()))?;
+            let unusable =
+                |error: &dyn std::fmt::Display| format!("the sink's token_file: {error}");
+            let token = InputText::read(file).map_err(|error| unusable(&error))?;
+            let token = token.password().map_err(|error| unusable(&error))?;
+            let token = HeaderValue::try_from(format!("Bearer {}", *token));
+            let mut token = token.map_err(|_| unusable(&"the token has an invalid character"))?;
             token.set_sensitive(true);
             request.headers_mut().insert(AUTHORIZATION, token);
         }

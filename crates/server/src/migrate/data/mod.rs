@@ -6,8 +6,8 @@
 mod format1;
 mod staging;
 
-use crate::plural::counted;
 use crate::restore;
+use conclave_formats::values::counted;
 use std::io;
 use std::path::{Path, PathBuf};
 

@@ -114,7 +114,10 @@ fn a_directory_in_use_or_open_to_others_is_refused() {
     drop(held);
     fs::set_permissions(path.join("node.key"), fs::Permissions::from_mode(0o644)).unwrap();
     let text = refusal(open(&path));
-    assert!(text.contains("node.key: mode 0644 allows access by other users; the mode must be 0600"), "{text}");
+    assert!(
+        text.contains("node.key: mode 0644 allows access by other users; the mode must be 0600"),
+        "{text}"
+    );
     assert!(text.contains("next: run: chmod 600"), "{text}");
 }
 
@@ -154,7 +157,10 @@ fn an_incomplete_or_damaged_directory_is_refused() {
     fs::set_permissions(path.join("node.json"), fs::Permissions::from_mode(0o600)).unwrap();
     open(&path).unwrap();
     fs::write(path.join("node.key"), "short").unwrap();
-    assert!(refusal(open(&path)).contains("node.key is damaged: a node key must be 64 bytes long, not 5"));
+    assert!(
+        refusal(open(&path))
+            .contains("node.key is damaged: a node key must be 64 bytes long, not 5")
+    );
 }
 
 #[test]

@@ -26,7 +26,7 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
         }
         Refusal::PermissionDenied { action } => return Cow::Owned(after_denial(*action)),
         Refusal::WrongCaller => {
-            "use an operator certificate of this cluster: `client_cert`, `client_key`"
+            "initialize with an operator certificate: `client_cert`, `client_key`; for anything else, use a principal's token: `token_file`"
         }
         Refusal::InSession => {
             "authenticate with a token or a client certificate: `token_file`, `client_cert`"
@@ -93,7 +93,7 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
             "rotate the key first, or disable the whole key"
         }
         Refusal::VersionSwitch { .. } => "no action is needed",
-        Refusal::TooEarly { .. } => "retry after that time",
+        Refusal::TooEarly { .. } => "send a new request after that time",
         Refusal::NotDue => "no action is needed; the cluster will run the operation when it is due",
         Refusal::NotEmpty { what: ObjectKind::Ring } => {
             "move or delete its keys; `force` moves destroyed keys to the default key ring"
@@ -144,10 +144,12 @@ fn after_key_state(state: KeyState, action: KeyAction, allowed: Allowed) -> &'st
         (Enabled, A::Enable) | (Disabled, A::Disable) => {
             "no action is needed: the key is already in this state"
         }
-        (Enabled | Disabled | Deactivated, A::Restore | A::CancelDeletion | A::DeleteNow) => {
+        (Enabled | Disabled | Deactivated, A::Restore | A::CancelDeletion) => {
             "no action is needed: the key is not being deleted"
         }
-        (Enabled | Disabled | Deactivated, A::Purge) => "request deletion first: `DeleteKey`",
+        (Enabled | Disabled | Deactivated, A::DeleteNow | A::Purge) => {
+            "request deletion first: `DeleteKey`"
+        }
         (Enabled, _) => "use one of the allowed actions",
         (Disabled, _) => "enable the key first: `EnableKey`",
         (Deactivated, A::Disable) => {

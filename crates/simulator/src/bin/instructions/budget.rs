@@ -18,7 +18,7 @@ pub(super) const RECORD: &str = "target/release/instructions --record";
 
 const HEAD: &str = "\
 # Instructions of one operation of the hot path, as callgrind counts them; .ci/run instructions builds
-# the program and compares. docs/adr/0017-instruction-budget.md says what the counts hold for.
+# the program and compares. docs/development/testing.md#instruction-budget says what the counts hold for.
 # Written by: target/release/instructions --record
 ";
 
@@ -113,7 +113,7 @@ impl InstructionBudget {
     pub(super) fn mismatch_advice(&self, valgrind: &str) -> String {
         let mut text = format!(
             "If that is meant, write the budget anew and say why in the commit: {RECORD}\nTo see where \
-             the instructions are: CONTRIBUTING.md, Measuring."
+             the instructions are: docs/development/testing.md#instruction-budget."
         );
         if self.valgrind != valgrind {
             let _ = write!(

@@ -52,7 +52,7 @@ pub(super) struct SeedSelection {
 pub(super) enum Command {
     /// Runs a plan from a file, as a run that fails leaves it
     Replay(ReplayPlanArgs),
-    /// Runs every known bug until it is caught, and prints the table
+    /// Runs every mutant until it is caught, and prints the table
     #[cfg(debug_assertions)]
     Mutants(super::mutants::MutantTestArgs),
 }

@@ -15,7 +15,7 @@ pub(super) struct PlanRunOptions {
     /// Where to put the plans of runs that fail
     #[arg(long, value_name = "DIR", default_value = "target/simulate")]
     pub(super) out: PathBuf,
-    /// A known bug to build in
+    /// A mutant to build in
     #[cfg(debug_assertions)]
     #[arg(long, value_name = "NAME", value_parser = super::mutants::parser())]
     pub(super) mutant: Option<conclave_core::mutants::Mutant>,

@@ -254,7 +254,10 @@ fn segment(
         let frame = match read_frame(&bytes[at - LINK_BYTES..]) {
             Ok(frame) if frame.seq == position.next_seq => frame,
             Ok(_) => {
-                return Err(broken(position.next_seq, "a record has an unexpected sequence number"));
+                return Err(broken(
+                    position.next_seq,
+                    "a record has an unexpected sequence number",
+                ));
             }
             // A torn last record: the node was writing or was killed. The next segment's header reveals any missing
             // records; after the last segment, only an anchor can.

@@ -1,0 +1,27 @@
+//! The action names that audit records can have. A search for any other name is refused, because it can match nothing.
+
+use crate::keys::lifecycle::KeyTimer;
+use crate::keys::operation::Operation;
+
+/// The actions of change records, other than key timers. Stored records keep their names, so never remove one. Debug builds
+/// check every new record against this list.
+const CHANGES: &str = "\
+    AcceptApprovers AcceptTime AddAlias AddCredential AddIssuer AddMember AddSubscription AdmitMember AnchorAudit \
+    Approve BindRole CancelCeremony CancelDeletion CancelRenewal CloseInstance CompleteRecovery CompleteUnseal \
+    ConfirmRestore CountUses CreateImportParams CreateInstance CreateKey CreatePrincipal CreateRing CreateToken \
+    DeleteInstance DeleteKey DeleteNow DeleteRing DisableKey DisablePrincipal EnableKey ExpireRenewal FinishRekey \
+    HoldTime ImportKey ImportVersion InitializeSeal InviteMember MigrateData NoteBackup NoteDeliveries \
+    ObjectToRecovery PromoteMember ProveNewShare ProveShare PurgeClosed PurgeKey RaiseFeatureLevel ReadmitMember \
+    RecordShare RecoverQuorum RegisterResource RejectApproval Rekey RemoveAlias RemoveIssuer RemoveMember \
+    RemoveSubscription RenewToken ReopenInstance ReserveUses RestoreBackup RestoreKey RetireWrappingKey \
+    RevokeCertificate RevokeCredential RevokeToken RewrapSecrets RotateAtLimit RotateKey RotateWrappingKey \
+    ScheduleBackups ScheduledRotation Seal SetApprovalPolicy SetDeletionFloor SetGroupMember SetInstancePolicy \
+    SetKeyPolicy SetMail SetQuota SetVersionEnabled SettleMember SettleTime SignIn SignOut SignRecovery StageRenewal \
+    StartRecovery StopRecovery SwitchShares TakeImportParams TellAlarms Tick TransferLeadership UnbindRole \
+    UnregisterResource UpdateKey UseKey UseWrappingKey WithdrawApproval";
+
+/// Returns every action name: the uses of keys, then the changes.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    let uses = Operation::ALL.into_iter().map(Operation::as_str);
+    uses.chain(CHANGES.split(' ')).chain(KeyTimer::ALL.map(KeyTimer::name))
+}

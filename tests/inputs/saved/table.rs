@@ -1,0 +1,127 @@
+//! Takes every kind of input file through every form.
+
+use std::net::Ipv4Addr;
+
+use conclave_formats::text::InputText;
+use conclave_harness::{CliOutput, Cluster, Result, ensure};
+use serde_json::Value;
+
+use super::files::{self, Kind};
+use super::forms::{self, Effect};
+use crate::https;
+
+#[test]
+fn credentials_and_configuration_read_the_same_in_every_form() -> Result<()> {
+    let cluster = files::cluster()?;
+    check(&cluster, &files::credentials(&cluster)?)
+}
+
+#[test]
+fn identity_files_read_the_same_in_every_form() -> Result<()> {
+    let cluster = files::cluster()?;
+    check(&cluster, &files::identities(&cluster)?)
+}
+
+#[test]
+fn data_files_read_the_same_in_every_form() -> Result<()> {
+    let mut cluster = files::cluster()?;
+    let kinds = files::data(&mut cluster)?;
+    check(&cluster, &kinds)
+}
+
+fn check(cluster: &Cluster, kinds: &[Kind]) -> Result<()> {
+    let mut wrong = Vec::new();
+    for kind in kinds {
+        // The first run of a change is not a replay.
+        kind.read(cluster, kind.text.as_bytes())?.done()?;
+        let clean = result(kind, &kind.read(cluster, kind.text.as_bytes())?.done()?);
+        ensure(!clean.contains(&Value::Null), || format!("{}: {clean:?}", kind.name))?;
+        for (form, effect, content) in forms::all(&kind.text) {
+            let out = kind.read(cluster, &content)?;
+            let is_right = match out.code {
+                0 => result(kind, &out) == clean,
+                _ => {
+                    kind.may_refuse.contains(&effect)
+                        && names_the_place(&(out.text() + &out.stderr))
+                }
+            };
+            if !is_right {
+                wrong.push(format!("{}, {form}: {}", kind.name, out.describe()));
+            }
+        }
+    }
+    ensure(wrong.is_empty(), || wrong.join("\n"))
+}
+
+fn result(kind: &Kind, out: &CliOutput) -> Vec<Value> {
+    let json: Value = serde_json::from_slice(&out.stdout).unwrap_or_default();
+    kind.fields.iter().map(|field| json.pointer(field).cloned().unwrap_or_default()).collect()
+}
+
+fn names_the_place(error: &str) -> bool {
+    ["line ", "record", "invisible"].iter().any(|word| error.contains(word))
+}
+
+#[test]
+fn a_json_body_reads_the_same_in_every_form() -> Result<()> {
+    let cluster = files::cluster()?;
+    let token = format!("Bearer {}", std::fs::read_to_string(cluster.token_file())?.trim());
+    let headers = [("authorization", &*token), ("content-type", "application/json")];
+    let post = |call: &str, body: Vec<u8>| -> Result<Value> {
+        let path = format!("/conclave.v1.{call}");
+        Ok(serde_json::from_str(&https::post(
+            &cluster,
+            Ipv4Addr::LOCALHOST,
+            &path,
+            &headers,
+            body,
+        )?)
+        .unwrap())
+    };
+    let text = cluster.cli().stdin(b"hi").ok(&["encrypt", "orders"])?.text();
+    let body = format!("{:#}\n", serde_json::json!({"ciphertext": text.trim(), "key": "orders"}));
+    for (form, effect, body) in forms::all(&body) {
+        let response = post("Crypto/Decrypt", body)?;
+        let may_refuse = !matches!(effect, Effect::Encoding | Effect::Layout);
+        let is_refused = may_refuse && response["code"] == "invalid_argument";
+        ensure(response["plaintext"] == "aGk=" || is_refused, || format!("{form}: {response}"))?;
+    }
+
+    // The other direction, and a stream, which only a client can decrypt.
+    let encrypted = post("Crypto/Encrypt", br#"{"key": "orders", "plaintext": "aGk="}"#.to_vec())?;
+    let base64 = encrypted["ciphertext"].as_str().unwrap();
+    assert_eq!(cluster.cli().stdin(base64.as_bytes()).ok(&["decrypt"])?.stdout, b"hi");
+    let stream =
+        cluster.cli().stdin(b"hi").ok(&["encrypt", "orders", "--format", "binary"])?.stdout;
+    let body = serde_json::json!({"ciphertext": data_encoding::BASE64.encode(&stream)});
+    let refused = post("Crypto/Decrypt", body.to_string().into())?;
+    assert!(refused["message"].as_str().unwrap().contains("encrypted stream"), "{refused}");
+
+    // Without a request ID, each request runs.
+    let created = [(); 2].map(|()| post("Keys/CreateKey", b"{}".to_vec()).unwrap()["keyId"].take());
+    assert!(
+        created[0].is_string() && created[1].is_string() && created[0] != created[1],
+        "{created:?}"
+    );
+    Ok(())
+}
+
+/// SMTP passwords and the tokens of audit sinks may hold any character, so only the encoding is undone.
+#[test]
+fn a_password_reads_the_same_in_every_encoding() {
+    for (name, encode) in forms::ENCODINGS {
+        let password = InputText::decode(&encode("> p4ss \"word\"\n")).password();
+        assert_eq!(password.unwrap().as_str(), "> p4ss \"word\"", "{name}");
+    }
+}
+
+#[test]
+fn plaintext_is_never_normalised() -> Result<()> {
+    let cluster = files::cluster()?;
+    let forms = forms::all("a - \"b\"\nconclave:v1:\n");
+    for plain in [forms[5].2.clone(), forms.into_iter().flat_map(|(_, _, bytes)| bytes).collect()] {
+        let cipher = cluster.cli().stdin(&plain).ok(&["encrypt", "orders"])?.stdout;
+        assert_eq!(cluster.cli().stdin(&cipher).ok(&["decrypt"])?.stdout, plain);
+    }
+    Ok(())
+}
