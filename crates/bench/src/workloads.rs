@@ -1,5 +1,8 @@
 //! The requests sent to the Conclave cluster under test.
 
+use conclave_formats::text::InputText;
+use conclave_formats::token::find_bearer;
+use data_encoding::BASE64;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::path::Path;
@@ -52,8 +55,15 @@ impl ClusterConnections {
     /// # Errors
     /// A node is unreachable, or the CA certificate or token file cannot be read.
     pub async fn open(target: &TargetCluster) -> Result<Self, Error> {
-        let ca = Certificate::from_pem(read(&target.ca_cert)?);
-        let bearer = format!("Bearer {}", read(&target.token_file)?.trim());
+        let cas = read(&target.ca_cert, InputText::certificates)?;
+        let pem = |der: &Vec<u8>| {
+            format!(
+                "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
+                BASE64.encode(der)
+            )
+        };
+        let ca = Certificate::from_pem(cas.iter().map(pem).collect::<String>());
+        let bearer = format!("Bearer {}", *read(&target.token_file, find_bearer)?);
         let bearer = bearer.parse().map_err(|_| {
             let text = format!("{} does not contain a valid token", target.token_file.display());
             Error::new(
@@ -124,8 +134,9 @@ async fn several(addr: &str, ca: &Certificate) -> Result<Vec<Channel>, Error> {
     Ok(channels)
 }
 
-fn read(path: &Path) -> Result<String, Error> {
-    std::fs::read_to_string(path).map_err(|error| {
+fn read<T, E: ToString>(path: &Path, parse: fn(&InputText) -> Result<T, E>) -> Result<T, Error> {
+    let text = InputText::read(path).map_err(|error| error.to_string());
+    text.and_then(|text| parse(&text).map_err(|error| error.to_string())).map_err(|error| {
         let text = format!("cannot read {}: {error}", path.display());
         Error::new(Reason::LocalFile, text, "check the path and its permissions")
     })

@@ -38,5 +38,4 @@ pub use command_line::parse;
 pub use globals::GlobalArgs;
 pub use help_footer::EXAMPLES;
 pub use io::output::OutputFormat;
-pub use io::value_formats::parse_duration;
 pub use run::{run, usage_error};

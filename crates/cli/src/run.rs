@@ -19,7 +19,7 @@ use std::pin::Pin;
 use clap::error::ErrorKind;
 
 /// Runs `verb`, prints its result, and returns the exit code. `command` is the binary's full clap definition, used for
-/// shell completions; `offline` runs the tasks that need a node's files.
+/// shell completions; `arguments` fill in the commands that errors suggest; `offline` runs the tasks that need a node's files.
 ///
 /// On Ctrl-C or SIGTERM the command is dropped, which removes its partly written files, and the exit code is 130. A
 /// thread may still be blocked reading a terminal or a pipe, so exit with [`std::process::exit`] instead of waiting for
@@ -30,15 +30,17 @@ pub fn run(
     verb: CliCommand,
     globals: GlobalArgs,
     command: clap::Command,
+    arguments: clap::ArgMatches,
     offline: OfflineRunner,
 ) -> Pin<Box<dyn Future<Output = u8>>> {
-    Box::pin(run_verb(verb, globals, command, offline))
+    Box::pin(run_verb(verb, globals, command, arguments, offline))
 }
 
 async fn run_verb(
     verb: CliCommand,
     mut globals: GlobalArgs,
     command: clap::Command,
+    arguments: clap::ArgMatches,
     offline: OfflineRunner,
 ) -> u8 {
     // Generate the request id up front, so that the error after an interruption can include it.
@@ -58,10 +60,8 @@ async fn run_verb(
         Err(failure) => approvals::waiting(failure.error(), &globals).await.ok_or(failure),
         done => done,
     };
-    let outcome = outcome.map_err(|failure| match command.try_get_matches() {
-        Ok(arguments) => failure.with_next(|error| error_advice::filled_in(error, &arguments)),
-        Err(_) => failure,
-    });
+    let outcome = outcome
+        .map_err(|failure| failure.with_next(|error| error_advice::filled_in(error, &arguments)));
     finish(outcome, globals.output)
 }
 

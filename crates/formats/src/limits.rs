@@ -10,6 +10,9 @@ pub const MAX_ASSOCIATED_DATA: usize = 64 * 1024;
 /// Maximum size of a message on the wire, in bytes. Leaves room for batches, and bounds the memory that one connection
 /// can make a node allocate.
 pub const MAX_MESSAGE: usize = 1024 * 1024;
+/// The largest JSON request body whose encoding and punctuation are repaired: the largest `Encrypt` in UTF-16. Repairing is
+/// slower than parsing, and happens before authentication.
+pub const MAX_REPAIRED_BODY: usize = 256 * 1024;
 
 /// Maximum output of one `Random` call, in bytes: enough for any key, but not for bulk random data.
 pub const MAX_RANDOM: usize = 1024;

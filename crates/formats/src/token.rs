@@ -13,6 +13,8 @@ use crate::text::{InputError, InputText, find_marker, unwrap_base64, unwrap_fixe
 
 /// First characters of a token.
 pub const PREFIX: &str = "cnclv_";
+/// First characters of a webhook secret, in the Standard Webhooks format.
+pub const WEBHOOK_SECRET_PREFIX: &str = "whsec_";
 /// Length of the secret, bytes.
 pub const SECRET_LEN: usize = 32;
 
@@ -111,11 +113,11 @@ fn in_text(mut text: &str) -> Result<Option<Token>, TokenError> {
     while let Some(rest) = find_marker(text, PREFIX).and_then(|marker| text.get(marker.end..)) {
         text = rest;
         let body = unwrap_fixed(rest, CHARACTERS, char::is_alphanumeric);
-        // The text around the token may mention the prefix.
-        if body.is_empty() {
-            continue;
-        }
-        let token = Token::parse(&Zeroizing::new([PREFIX, &body].concat()))?;
+        let token = match Token::parse(&Zeroizing::new([PREFIX, &body].concat())) {
+            // The text around the token may mention the prefix.
+            Err(_) if body.is_empty() || rest.starts_with(' ') => continue,
+            token => token?,
+        };
         if found.is_some_and(|other| other.token_id != token.token_id) {
             return Err(InputError::Several { what: "token" }.into());
         }
@@ -126,9 +128,10 @@ fn in_text(mut text: &str) -> Result<Option<Token>, TokenError> {
 
 /// Reads the one API token or JWT in a saved or pasted text, and returns it as it is sent after `Bearer`.
 pub fn find_bearer(input: &InputText) -> Result<Zeroizing<String>, TokenError> {
-    match input.parse(jwt)? {
-        Some(jwt) => Ok(jwt),
-        None => Token::find(input).map(|token| token.encode()),
+    match (input.parse(jwt)?, Token::find(input)) {
+        (Some(_), Ok(_)) => Err(InputError::Several { what: "token" }.into()),
+        (Some(jwt), Err(_)) => Ok(jwt),
+        (None, token) => token.map(|token| token.encode()),
     }
 }
 
@@ -136,7 +139,8 @@ pub fn find_bearer(input: &InputText) -> Result<Zeroizing<String>, TokenError> {
 fn jwt(text: &str) -> Result<Option<Zeroizing<String>>, InputError> {
     const START: &str = "eyJ";
     let Some(start) = text.find(START) else { return Ok(None) };
-    let is_complete = |jwt: &str| jwt.split('.').filter(|part| !part.is_empty()).count() >= 3;
+    let is_complete =
+        |jwt: &str| jwt.splitn(3, '.').nth(2).is_some_and(|signature| !signature.is_empty());
     let mut found = unwrap_base64(text, start, ".", is_complete);
     // A sentence may end after the JWT.
     let length = found.payload.trim_end_matches('.').len();
@@ -154,7 +158,7 @@ fn jwt(text: &str) -> Result<Option<Zeroizing<String>>, InputError> {
 /// Reads a Standard Webhooks secret, `whsec_…`. It has no checksum, so any doubt about its end is an error.
 pub fn find_webhook_secret(input: &InputText) -> Result<Zeroizing<String>, InputError> {
     const WHAT: &str = "webhook secret (whsec_…)";
-    const START: &str = "whsec_";
+    const START: &str = WEBHOOK_SECRET_PREFIX;
     input.parse(|text| {
         let start = text.find(START).ok_or_else(|| input.missing(WHAT))? + START.len();
         // A secret has at least 24 bytes.

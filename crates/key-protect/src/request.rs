@@ -4,6 +4,7 @@ use crate::error::RestError;
 use conclave_core::ports::platform::Clock;
 use conclave_formats::approval_reason;
 use conclave_formats::limits::MAX_MESSAGE;
+use conclave_formats::limits::MAX_REPAIRED_BODY;
 use conclave_formats::text::{InputError, InputText, Syntax};
 use conclave_front::InProcessClient;
 use conclave_front::http_helpers::{fields, path_segments};
@@ -149,16 +150,29 @@ impl RestRequest {
         if self.body.is_empty() {
             return Ok(JsonObject::default());
         }
-        let values = self.body.iter().filter(|byte| matches!(byte, b'{' | b'[' | b','));
-        if values.count() > MAX_JSON_VALUES {
-            let message = format!("the body must have at most {MAX_JSON_VALUES} values");
-            return Err(RestError::bad("BAD_BODY_ERR", &message));
-        }
-        let parse = |json: &str| {
-            serde_json::from_str(json).map_err(|_| InputError::Missing { what: "JSON" })
+        const TOO_MANY: InputError = InputError::Several { what: "value" };
+        let parse = |json: &[u8]| {
+            if json.iter().filter(|byte| matches!(byte, b'{' | b'[' | b',')).count()
+                > MAX_JSON_VALUES
+            {
+                return Err(TOO_MANY);
+            }
+            serde_json::from_slice(json).map_err(|_| InputError::Missing { what: "JSON" })
         };
-        let saved = || InputText::decode(&self.body).parse_structured(Syntax::Json, parse);
-        match serde_json::from_slice(&self.body).or_else(|_| saved()) {
+        let saved = || {
+            InputText::decode(&self.body).parse_structured(Syntax::Json, |it| parse(it.as_bytes()))
+        };
+        match parse(&self.body).or_else(|error| {
+            if error == TOO_MANY || self.body.len() > MAX_REPAIRED_BODY {
+                Err(error)
+            } else {
+                saved()
+            }
+        }) {
+            Err(TOO_MANY) => {
+                let message = format!("the body must have at most {MAX_JSON_VALUES} values");
+                Err(RestError::bad("BAD_BODY_ERR", &message))
+            }
             Ok(Value::Null) => Ok(JsonObject::default()),
             Ok(Value::Object(object)) => Ok(JsonObject(object)),
             // Do not pass on the parser's error: it could echo parts of the body.

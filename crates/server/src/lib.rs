@@ -62,20 +62,24 @@ enum TopLevelCommand {
 /// Runs the command line, and ends the process with its exit code.
 pub fn main() -> ! {
     let code = match conclave_cli::parse::<ConclaveArgs>() {
-        Ok(ConclaveArgs { globals, command }) => run(globals, command),
+        Ok((ConclaveArgs { globals, command }, arguments)) => run(globals, command, arguments),
         Err(error) => conclave_cli::usage_error(&error),
     };
     // Exit explicitly instead of returning: another thread may be blocked reading the terminal.
     std::process::exit(code.into())
 }
 
-fn run(globals: GlobalArgs, command: TopLevelCommand) -> u8 {
+fn run(globals: GlobalArgs, command: TopLevelCommand, arguments: clap::ArgMatches) -> u8 {
     let outcome = match command {
         TopLevelCommand::Server(args) => command::run(&args),
         TopLevelCommand::Dev(args) => block_on(dev::run(args)).and_then(|code| code),
-        TopLevelCommand::Verb(verb) => {
-            block_on(conclave_cli::run(verb, globals, ConclaveArgs::command(), offline::run))
-        }
+        TopLevelCommand::Verb(verb) => block_on(conclave_cli::run(
+            verb,
+            globals,
+            ConclaveArgs::command(),
+            arguments,
+            offline::run,
+        )),
     };
     outcome.unwrap_or_else(|failure| {
         // If stderr is closed, there is nowhere to report the error.
@@ -146,9 +150,11 @@ mod tests {
                 std::fs::read_dir(&path).into_iter().flatten().map(|entry| entry.unwrap().path()),
             );
             let page = std::fs::read_to_string(&path).unwrap_or_default();
+            // The labels of hashes also begin with the name of the program.
+            let is_command = |line: &&str| !line.contains(" v1");
             let spans =
                 page.split("```").step_by(2).flat_map(|prose| prose.split('`').skip(1).step_by(2));
-            for line in spans.filter_map(|span| span.strip_prefix("conclave ")) {
+            for line in spans.filter_map(|span| span.strip_prefix("conclave ")).filter(is_command) {
                 checked += 1;
                 wrong.extend(
                     unknown_word(&command, line)

@@ -101,6 +101,7 @@ fn check(cluster: &mut Cluster, kinds: &[Kind]) -> Result<()> {
     let seed = seed_from_env().unwrap();
     for kind in kinds.iter().filter(|kind| !kind.secret.is_empty()) {
         let canary = Canary::of(&kind.secret, &kind.text);
+        assert!(canary.is_in(&kind.text), "{}", kind.name);
         let mut outputs = Vec::new();
         for case in 0..DAMAGES {
             let rng = &mut generator(seed, case);

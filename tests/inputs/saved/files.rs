@@ -101,7 +101,10 @@ fn json(cluster: &Cluster, line: &str) -> Result<Value> {
 
 /// Starts a cluster of one node with the key `orders`.
 pub fn cluster() -> Result<Cluster> {
-    let cluster = Cluster::builder(&binary()?).members(1).start()?;
+    let cluster = Cluster::builder(&binary()?)
+        .members(1)
+        .extra("[notice]\nallow = [\"127.0.0.0/8\"]\n")
+        .start()?;
     cluster.init()?;
     cluster.unseal(1)?;
     json(&cluster, "key create orders")?;

@@ -20,14 +20,14 @@ fn other_spellings_of_values_are_understood_and_shown() -> Result<()> {
     let cluster = files::cluster()?;
     let cli = cluster.cli().addr(&format!("https://{}/", cluster.address(1)));
     let create = words(
-        "key create a -o JSON --algorithm AES-256-GCM-SIV --expires 2127-03-01 --rotate-every",
+        "key create aa -o JSON --algorithm AES-256-GCM-SIV --expires 2127-03-01 --rotate-every",
     );
     let out = cli.ok(&[&create[..], &["12 weeks"]].concat())?;
     assert_eq!(out.json()?["key"]["expires_at"], "2127-03-01T00:00:00Z");
     for note in ["read as 2127-03-01 00:00:00 UTC", "read as 84d"] {
         assert!(out.stderr.contains(note), "{}", out.stderr);
     }
-    let last = cli.json(&words("key create b --expires 9999-12-31T23:59:59Z"))?;
+    let last = cli.json(&words("key create bb --expires 9999-12-31T23:59:59Z"))?;
     assert_eq!(last["key"]["expires_at"], "9999-12-31T23:59:59Z");
     assert_eq!(
         cli.json(&words("key list --state ENABLED,pending-deletion"))?["keys"]
@@ -37,7 +37,7 @@ fn other_spellings_of_values_are_understood_and_shown() -> Result<()> {
         3
     );
     cli.ok(&words("principal create app"))?;
-    cli.ok(&words("role bind reader-plus --principal app --scope KEY:a"))?;
+    cli.ok(&words("role bind reader-plus --principal app --scope KEY:aa"))?;
     assert!(cli.ok(&words("role list"))?.text().contains("ReaderPlus"));
     let instance =
         cli.json(&words("instance create shop --preset Scheduled --delete-now YES"))?.to_string();
@@ -54,6 +54,7 @@ fn a_value_that_can_match_nothing_is_refused_with_the_nearest_one() -> Result<()
     fs::write(cluster.dir().join("empty"), "\n")?;
     for (line, code, expected) in [
         ("audit list --action Decrpyt", 1, "did you mean Decrypt?"),
+        ("audit list --action ListKyes", 1, "did you mean ListKeys?"),
         ("role bind Raeder --principal admin", 2, "did you mean Reader?"),
         ("key create --algorithm aes-256-gcm", 1, "aes-256-gcm-siv"),
         ("key create --expires 01/03/2127", 2, "2127-03-01 or 2127-01-03"),
@@ -77,14 +78,14 @@ fn key_material_that_looks_like_text_is_imported_only_on_request() -> Result<()>
     let cli = cluster.cli();
     cli.ok(&words("key import-params --out params --timeout 2m"))?;
     let params = fs::read_to_string(cluster.dir().join("params"))?;
-    let import = "key import k --exportable --params params --wrapped-file wrapped";
+    let import = "key import kk --exportable --params params --wrapped-file wrapped";
     let hex = "00112233445566778899aabbccddeeff";
     for (text, encoding) in [("ABEiM0RVZneImaq7zN3u/w==", "base64 text"), (hex, "hex text")] {
         fs::write(cluster.dir().join("wrapped"), wrap(&params, text.as_bytes())?)?;
         refused(&cli, import, 1, encoding)?;
     }
     cli.ok(&words(&format!("{import} --literal")))?;
-    cli.ok(&words("key export k --out exported"))?;
+    cli.ok(&words("key export kk --out exported"))?;
     assert_eq!(fs::read_to_string(cluster.dir().join("exported"))?, hex);
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! The service `conclave.v1.Audit`: queries the audit logs of all nodes and merges the records by time.
 
 use crate::handler_macro::handlers;
+use crate::middleware::REFLECTION_CALL;
 use conclave_core::access::roles::Action;
 use conclave_core::audit::actions;
 use conclave_core::audit::journal::search::{
@@ -20,7 +21,22 @@ use conclave_service::request::node_context::NodeContext;
 use conclave_service::request::read_point::ViewAndTime;
 use conclave_service::request::validate::{self, KeySelector};
 use conclave_service::time::timestamp;
-use std::sync::Arc;
+use prost::Message;
+use prost_types::FileDescriptorSet;
+use std::collections::BTreeSet;
+use std::sync::{Arc, LazyLock};
+
+/// Every action that an audit record can have. The record of a refused call has the name of its RPC.
+static ACTIONS: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
+    let api = FileDescriptorSet::decode(conclave_proto::PUBLIC_DESCRIPTORS);
+    let services = api
+        .expect("the descriptors were made by this build")
+        .file
+        .into_iter()
+        .flat_map(|it| it.service);
+    let calls = services.flat_map(|service| service.method).filter_map(|method| method.name);
+    calls.chain(actions::names().chain([REFLECTION_CALL]).map(str::to_owned)).collect()
+});
 
 /// Implements the `Audit` gRPC service. See `proto/conclave/v1/audit.proto`.
 pub struct AuditService {
@@ -123,7 +139,7 @@ impl AuditService {
             None => None,
         };
         let action = Some(&request.action).filter(|action| !action.is_empty());
-        let action = action.map(|action| choose("action", action, actions::names())).transpose();
+        let action = action.map(|action| choose("action", action, ACTIONS.iter())).transpose();
         let action = action.map_err(|error| ApiError::field("action", error))?;
         let before_ms = validate::time("before", request.before)?.unwrap_or(u64::MAX);
         Ok(AuditSearchQuery {
@@ -131,7 +147,7 @@ impl AuditService {
             before_ms,
             principal,
             key,
-            action: action.map(str::to_owned),
+            action: action.cloned(),
             limit: u32::try_from(validate::limit(request.limit)?).unwrap_or(u32::MAX),
             anchors: Some(request.anchors),
         })

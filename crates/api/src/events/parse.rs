@@ -5,6 +5,7 @@ use conclave_core::limits::URL_BYTES;
 use conclave_crypto::SecretBytes;
 use conclave_crypto::identity::webhook::SECRET_BYTES;
 use conclave_formats::names;
+use conclave_formats::token::WEBHOOK_SECRET_PREFIX as SECRET_PREFIX;
 use conclave_formats::values::name::choose_by;
 use conclave_service::error::ApiError;
 use data_encoding::BASE64;
@@ -12,9 +13,6 @@ use http::Uri;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use zeroize::Zeroizing;
-
-/// The prefix of a base64 webhook secret in the Standard Webhooks format.
-const SECRET_PREFIX: &str = "whsec_";
 
 pub fn subscription(name: &str) -> Result<(), ApiError> {
     names::principal_name(name).map_err(|_| {

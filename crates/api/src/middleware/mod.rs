@@ -18,6 +18,9 @@ use tonic::server::NamedService;
 use tonic::{Code, Status};
 use tower::Service;
 
+/// The name of the gRPC reflection call in audit records.
+pub(crate) const REFLECTION_CALL: &str = "ServerReflectionInfo";
+
 /// Wraps a gRPC service to authenticate callers, normalize tonic's errors and add the applied index header.
 #[derive(Clone)]
 pub struct GrpcMiddleware<S> {
@@ -104,7 +107,7 @@ async fn admit(
 ) -> Result<(), ApiError> {
     let Some(call) = shown.transpose()? else { return Ok(()) };
     let admitted = ctx.fresh(&call).await.and_then(|point| point.authenticate(&call));
-    admitted.map(drop).inspect_err(|error| ctx.audit_refusal(&call, "ServerReflectionInfo", error))
+    admitted.map(drop).inspect_err(|error| ctx.audit_refusal(&call, REFLECTION_CALL, error))
 }
 
 /// Converts an error that tonic produced before the handler ran into an `ApiError`. Such errors are recognized by their

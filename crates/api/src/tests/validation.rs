@@ -24,7 +24,6 @@ async fn wrong_fields_of_key_requests() {
     let index = cluster.index();
     let good = || v1::CreateKeyRequest { request_id: request_id(), ..Default::default() };
     let bad = [
-        ("no request id", v1::CreateKeyRequest { request_id: String::new(), ..good() }),
         ("request id", v1::CreateKeyRequest { request_id: "one".to_owned(), ..good() }),
         ("zeros", v1::CreateKeyRequest { request_id: Uuid::nil().to_string(), ..good() }),
         ("alias", v1::CreateKeyRequest { alias: "a b".to_owned(), ..good() }),

@@ -4,6 +4,7 @@ use crate::error::CliError;
 use crate::io::prompt::{self, NoEchoGuard};
 use crate::io::{output, text_file};
 use conclave_client::{Error, Reason};
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use aws_lc_rs::signature::Ed25519KeyPair;
@@ -32,11 +33,20 @@ pub(crate) fn public_key(path: &Path) -> Result<[u8; 32], CliError> {
             "pass the public key; ssh-keygen writes it to a file that ends in .pub",
         ));
     }
-    let of_openssh = text.parse(|text| {
-        let rest = find_marker(text, OPENSSH_TYPE).and_then(|marker| text.get(marker.end..));
-        rest.and_then(of_openssh).ok_or(())
+    let of_openssh = text.parse(|mut text| {
+        let mut keys = BTreeSet::new();
+        if text.contains("@revoked") {
+            return Err(InputError::Missing { what: "key that is not marked @revoked" });
+        }
+        while let Some(rest) =
+            find_marker(text, OPENSSH_TYPE).and_then(|marker| text.get(marker.end..))
+        {
+            keys.extend(of_openssh(rest));
+            text = rest;
+        }
+        if keys.len() > 1 { Err(InputError::Several { what: KEY }) } else { Ok(keys.pop_first()) }
     });
-    of_openssh.or_else(|()| {
+    of_openssh.map_err(|error| no_key(path, error))?.map(Ok).unwrap_or_else(|| {
         let der = text.pem(&["PUBLIC KEY"], KEY).map_err(|error| no_key(path, error))?;
         let key = der[0].strip_prefix(&SPKI).and_then(|key| key.try_into().ok());
         key.ok_or_else(|| no_key(path, NOT_ED25519))
@@ -134,7 +144,10 @@ mod tests {
         for (name, text) in [("openssh.pub", line), ("spki", spki)] {
             assert_eq!(public_key(&write(name, &text)).unwrap(), public, "{name}");
         }
-        for text in ["", "text", "ssh-rsa AAAA"] {
+        let (one, other) = (to_openssh(&public), to_openssh(&[9; 32]));
+        for text in
+            ["", "text", "ssh-rsa AAAA", &format!("@revoked {one}"), &format!("{one}\n{other}")]
+        {
             assert_eq!(public_key(&write("none", text)).unwrap_err().exit_code(), 2);
             assert_eq!(private_key(&write("none", text)).await.err().unwrap().exit_code(), 2);
         }

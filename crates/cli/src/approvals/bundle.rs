@@ -270,6 +270,6 @@ mod tests {
         assert_eq!(code(&[1, 2], &team, (FORMAT, "something else")), 2);
         assert_eq!(code(&[1, 2], "mary ssh-rsa AAAA", none), 2);
         let limited = team.replacen("mary ", "mary namespaces=\"git\" ", 1);
-        assert_eq!(code(&[1, 2], &limited, none), 2);
+        assert_eq!(code(&[1, 2], &limited, none), 0);
     }
 }

@@ -28,8 +28,8 @@ fn entries(mut rest: &str) -> Result<Approvers, InputError> {
     let mut approvers = Approvers::new();
     for (line, text) in (1..).zip(rest.split_inclusive('\n')) {
         let wrong = |problem| InputError::Line { line, problem };
-        if let Some((before, after)) = text.split_once(OPENSSH_TYPE) {
-            if after.contains(OPENSSH_TYPE) {
+        if let Some((before, after)) = around_key_type(text) {
+            if around_key_type(after).is_some() {
                 return Err(wrong("several keys are on one line"));
             }
             // The key may continue on the next lines.
@@ -42,6 +42,15 @@ fn entries(mut rest: &str) -> Result<Approvers, InputError> {
     Ok(approvers)
 }
 
+/// Splits a line at the word `ssh-ed25519`, which is also a part of other key types and of comments.
+fn around_key_type(line: &str) -> Option<(&str, &str)> {
+    let mut parts =
+        line.match_indices(OPENSSH_TYPE).map(|(at, word)| (&line[..at], &line[at + word.len()..]));
+    parts.find(|(before, after)| {
+        (before.is_empty() || before.ends_with(' ')) && after.starts_with([' ', '\n'])
+    })
+}
+
 /// Returns the name in the part of a line before the key.
 fn name(before: &str) -> Result<&str, &'static str> {
     let quoted = before.strip_prefix('"').and_then(|rest| rest.split_once('"'));
@@ -51,10 +60,51 @@ fn name(before: &str) -> Result<&str, &'static str> {
     let namespaces = options.trim().strip_prefix("namespaces=").map(|it| it.trim_matches('"'));
     let is_supported =
         options.trim().is_empty() || namespaces.is_some_and(|it| !it.contains(['"', '=', ' ']));
-    match is_supported && !options.contains("cert-authority") && !name.contains('=') {
+    match is_supported
+        && !options.contains("cert-authority")
+        && !name.contains('=')
+        && !name.starts_with(['!', '@'])
+    {
         true => Ok(name),
         false => Err(
             "expected a name and at most the option `namespaces`; other options are not supported",
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use conclave_formats::text::InputText;
+
+    use super::*;
+    use crate::access::ed25519_key_file::to_openssh;
+
+    fn names(text: &str) -> Result<Vec<String>, InputError> {
+        let text = text.replace("KEY", &to_openssh(&[9; 32]));
+        InputText::from(&*text).parse(entries).map(|approvers| approvers.into_values().collect())
+    }
+
+    #[test]
+    fn entries_are_read_as_ssh_keygen_writes_them() {
+        for (text, name) in [
+            ("ann namespaces=\"git,file\" KEY my-ssh-ed25519-key", "ann"),
+            ("\"Ann Lee\" KEY", "Ann Lee"),
+            ("bob sk-ssh-ed25519@openssh.com AAAA\nCORP\\nancy KEY", "CORP\\nancy"),
+        ] {
+            assert_eq!(names(text).unwrap(), [name], "{text}");
+        }
+    }
+
+    #[test]
+    fn an_entry_that_limits_or_withdraws_trust_is_refused() {
+        for text in [
+            "KEY",
+            "!ann KEY",
+            "@revoked KEY",
+            "ann cert-authority KEY",
+            "ann valid-before=\"20200101\" KEY",
+        ] {
+            assert!(matches!(names(text), Err(InputError::Line { line: 1, .. })), "{text}");
+        }
     }
 }

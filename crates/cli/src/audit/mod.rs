@@ -106,11 +106,14 @@ enum SinceArg {
 
 fn parse_since(text: &str) -> Result<SinceArg, String> {
     match duration::parse(text) {
-        // Eight digits are a date.
-        Err(DurationError::NoUnit(10_000_000..) | DurationError::Syntax) => {
-            parse_time(text).map(SinceArg::At)
-        }
-        _ => parse_seconds(text.strip_suffix(" ago").unwrap_or(text)).map(SinceArg::Ago),
+        // `7d ago` and eight digits are times.
+        Err(
+            DurationError::NoUnit(10_000_000..)
+            | DurationError::Negative
+            | DurationError::Syntax
+            | DurationError::Comma,
+        ) => parse_time(text).map(SinceArg::At),
+        _ => parse_seconds(text).map(SinceArg::Ago),
     }
 }
 

@@ -4,19 +4,20 @@ mod hints;
 mod own_input;
 
 use clap::error::ErrorKind;
-use clap::{CommandFactory, FromArgMatches};
+use clap::{ArgMatches, CommandFactory, FromArgMatches};
 
 use crate::help_footer::with_help;
 
-/// Parses the command line of the process.
+/// Parses the command line of the process. Also returns the arguments by name, for [`crate::run()`].
 ///
 /// # Errors
 /// Returns an error for an invalid command line, and also for `--help` and `--version`: see [`crate::usage_error`].
-pub fn parse<C: CommandFactory + FromArgMatches>() -> Result<C, clap::Error> {
+pub fn parse<C: CommandFactory + FromArgMatches>() -> Result<(C, ArgMatches), clap::Error> {
     let mut command = with_help(C::command());
     let matches = command.try_get_matches_from_mut(std::env::args_os());
-    let mut matches = matches.map_err(|error| hints::add(error, &command, std::env::args_os()))?;
+    let matches = matches.map_err(|error| hints::add(error, &command, std::env::args_os()))?;
     own_input::check(&command, &matches)
         .map_err(|message| clap::Error::raw(ErrorKind::ArgumentConflict, format!("{message}\n")))?;
-    C::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
+    let parsed = C::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
+    Ok((parsed, matches))
 }

@@ -129,7 +129,7 @@ impl AadArgs {
     pub(crate) fn bytes(&self) -> Result<Vec<u8>, CliError> {
         let bytes = match (&self.aad, &self.aad_file) {
             (Some(text), _) => text.clone().into_bytes(),
-            (None, Some(path)) => crate::io::output_file::read(path)?,
+            (None, Some(path)) => read_public(path)?,
             (None, None) => Vec::new(),
         };
         if bytes.len() > MAX_ASSOCIATED_DATA {
@@ -145,6 +145,12 @@ impl AadArgs {
         }
         Ok(bytes)
     }
+}
+
+/// Reads a small file that is not secret, unchanged, such as associated data or a wrapped key.
+pub(crate) fn read_public(path: &Path) -> Result<Vec<u8>, CliError> {
+    let bytes = conclave_formats::text::read_bytes(path);
+    bytes.map(|bytes| bytes.to_vec()).map_err(|error| CliError::file(path, "read", &error))
 }
 
 /// Runs blocking work on its own thread. If the returned future is dropped, the thread is left detached.

@@ -109,12 +109,6 @@ pub(crate) fn make_private_dir(path: &Path) -> Result<(), CliError> {
         .map_err(|error| CliError::file(path, "created", &error))
 }
 
-/// Reads a small file unchanged, such as associated data or a wrapped key.
-pub(crate) fn read(path: &Path) -> Result<Vec<u8>, CliError> {
-    let bytes = conclave_formats::text::read_bytes(path);
-    bytes.map(|bytes| bytes.to_vec()).map_err(|error| CliError::file(path, "read", &error))
-}
-
 /// Whether two paths name the same file, which need not exist yet.
 pub(crate) fn is_same_file(a: &Path, b: &Path) -> bool {
     let id = |path: &Path| std::fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));

@@ -40,7 +40,11 @@ impl NoEchoGuard {
     pub(crate) fn start() -> Result<Self, CliError> {
         let failed = |error: rustix::io::Errno| {
             let text = format!("cannot turn off terminal echo: {error}");
-            CliError::from(Error::new(Reason::LocalFile, text, "pass the share with --share-file"))
+            CliError::from(Error::new(
+                Reason::LocalFile,
+                text,
+                "use another terminal, or pass the secret in a file",
+            ))
         };
         let before = tcgetattr(io::stdin()).map_err(failed)?;
         let mut hidden = before.clone();

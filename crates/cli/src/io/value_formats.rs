@@ -12,10 +12,7 @@ use serde_json::{Value, json};
 use super::output;
 
 /// Parses a duration of one or more whole seconds, such as `30s`, `1h30m` or `90 days`.
-///
-/// # Errors
-/// Returns a message that names the cause and a valid form.
-pub fn parse_duration(text: &str) -> Result<Duration, String> {
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     not_zero(Duration::from_secs(parse_seconds(text)?))
 }
 

@@ -7,9 +7,9 @@ use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::choice;
 use crate::io::output::{CliResult, CommandOutput};
-use crate::io::output_file::{self, AtomicOutputFile, OverwritePolicy};
+use crate::io::output_file::{AtomicOutputFile, OverwritePolicy};
 use crate::io::value_formats::{time_json, time_or_empty};
-use crate::io::{table, text_file};
+use crate::io::{input, table, text_file};
 use conclave_client::v1::import_key_request::Material;
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_formats::text::{InputError, find_marker};
@@ -121,7 +121,7 @@ pub(super) async fn import(
     client: &Client,
 ) -> Result<v1::KeyAnswer, CliError> {
     let (params, scheme) = read_params(&args.params)?;
-    let material = output_file::read(&args.wrapped_file)?;
+    let material = input::read_public(&args.wrapped_file)?;
     if material.is_ascii() && material.len() > PEM_LINE {
         return Err(CliError::usage(
             format!("{} is text, but a wrapped key is binary", args.wrapped_file.display()),

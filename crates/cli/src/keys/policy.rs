@@ -81,7 +81,7 @@ async fn dual_auth(args: PolicyArgs, globals: &GlobalArgs, client: &Client) -> C
 fn parse_uses(text: &str) -> Result<u64, &'static str> {
     match text.parse() {
         Ok(uses @ 1..) => Ok(uses),
-        _ if text == "off" => Ok(0),
+        _ if text.eq_ignore_ascii_case("off") => Ok(0),
         _ => Err("expected a positive integer or `off`"),
     }
 }
@@ -103,8 +103,8 @@ mod tests {
     #[test]
     fn a_period_or_off() {
         assert_eq!(parse_period("90d"), Ok(7_776_000));
-        assert_eq!(parse_period("off"), Ok(0));
-        for text in ["", "0s", "never", "Off"] {
+        assert_eq!(parse_period("Off"), Ok(0));
+        for text in ["", "0s", "never"] {
             let wrong = parse_period(text).unwrap_err();
             assert!(wrong.ends_with("use `off` to remove the schedule"), "{wrong}");
         }

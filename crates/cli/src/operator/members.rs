@@ -131,7 +131,11 @@ async fn change(
     let (listed, table) = members(client).await?;
     let json = change_json!(answer, "members": listed, "done": answer.done);
     let text = match answer.done {
-        true => table,
+        true => match to {
+            v1::MemberChange::Removed => format!("Removed node {}.\n\n{table}", answer.node),
+            v1::MemberChange::Leader => format!("Node {} is the leader.\n\n{table}", answer.node),
+            _ => format!("Node {} is a voter.\n\n{table}", answer.node),
+        },
         false => {
             let node = answer.node;
             let waits = match to {

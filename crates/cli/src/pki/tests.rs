@@ -105,7 +105,7 @@ fn wrong_input_is_refused_by_name() {
         (no_host, 1, "at least one host"),
         (bad_host, 1, "`a b` is neither"),
         (node(0), 1, "from 1"),
-        (CertificateSubject::Operator("E/ve".into()), 1, "principal has 1 to"),
+        (CertificateSubject::Operator("E/ve".into()), 1, "principal name must have"),
         (CertificateSubject::Operator("..".into()), 1, "clash"),
         (CertificateSubject::Principal("ca".into()), 1, "clash"),
         (node(1), 4000, "more days"),

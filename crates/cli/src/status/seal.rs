@@ -72,7 +72,7 @@ pub(crate) fn progress(seal: &v1::SealStatus, renewal: &v1::Renewal) -> String {
                 seal.ceremony.as_ref().filter(|it| it.kind == renewal.kind && !it.collector_lost);
             let given =
                 so_far(mine.map_or(&[], |it| &it.accepted), seal.threshold, "shares submitted");
-            return format!("{given}; the ceremony expires at {expiry}");
+            return format!("{given}; the deadline is {expiry}");
         }
         ("proving", _) => {
             let proven = so_far(
@@ -80,9 +80,7 @@ pub(crate) fn progress(seal: &v1::SealStatus, renewal: &v1::Renewal) -> String {
                 renewal.shares,
                 &format!("new shares (epoch {}) verified", renewal.epoch),
             );
-            return format!(
-                "{proven}; the old shares are still valid; the ceremony expires at {expiry}"
-            );
+            return format!("{proven}; the old shares are still valid; the deadline is {expiry}");
         }
         (_, Some(v1::RewrapProgress { done, total })) => {
             format!("{done} of {total} key versions rewrapped")
@@ -140,7 +138,7 @@ fn recovery_text(recovery: &v1::Recovery, needed: u32) -> String {
             time_or_empty(recovery.due_at)
         ),
         None => format!(
-            "; the ceremony expires at {}\n  next: other custodians sign, using the ID from the custodian who started the recovery: conclave operator recover prove --id ID",
+            "; the deadline is {}\n  next: other custodians sign, using the ID from the custodian who started the recovery: conclave operator recover prove --id ID",
             time_or_empty(recovery.expires_at)
         ),
     }

@@ -20,7 +20,7 @@ const CHANGES: &str = "\
     StartRecovery StopRecovery SwitchShares TakeImportParams TellAlarms Tick TransferLeadership UnbindRole \
     UnregisterResource UpdateKey UseKey UseWrappingKey WithdrawApproval";
 
-/// Returns every action name: the uses of keys, then the changes.
+/// Returns the action names of uses and changes. A refused call is recorded under the name of its RPC instead.
 pub fn names() -> impl Iterator<Item = &'static str> {
     let uses = Operation::ALL.into_iter().map(Operation::as_str);
     uses.chain(CHANGES.split(' ')).chain(KeyTimer::ALL.map(KeyTimer::name))

@@ -22,7 +22,6 @@ use zeroize::Zeroizing;
 pub use error::InputError;
 pub use file::{FileError, read_bytes};
 pub use pasted::typed;
-pub use pem::{Der, PRIVATE_KEY_LABELS};
 pub use redact::redact;
 pub use structured::Syntax;
 pub(crate) use wrapped::unwrap_base64;

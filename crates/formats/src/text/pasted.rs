@@ -5,10 +5,10 @@ use zeroize::Zeroizing;
 use crate::names::is_hidden;
 
 /// Escape sequences that JSON strings, CI variables and Markdown leave behind, with the text that each stands for.
-const ESCAPES: [(&str, &str); 8] = [
-    ("\\r\\n", " "),
-    ("\\n", " "),
-    ("\\r", " "),
+/// The first two are line breaks.
+const ESCAPES: [(&str, &str); 7] = [
+    ("\\r\\n", "\n"),
+    ("\\n", "\n"),
     ("\\/", "/"),
     ("\\_", "_"),
     ("\\-", "-"),
@@ -64,13 +64,22 @@ pub(super) fn clean(text: &str) -> Zeroizing<String> {
     cleaned
 }
 
-fn plain_characters(mut rest: &str) -> Zeroizing<String> {
+/// Whether line breaks are written as `\n`. A single one is more likely part of a name, such as `CORP\nancy`.
+fn has_escaped_lines(text: &str) -> bool {
+    let escaped = text.matches("\\n").count();
+    let is_last = text.trim_end_matches(['\n', ' ', '"', '\'']).ends_with("\\n");
+    is_last || escaped > text.matches('\n').count().max(1)
+}
+
+/// Replaces escape sequences and the stand-ins for ASCII characters, and removes invisible characters.
+pub(super) fn plain_characters(mut rest: &str) -> Zeroizing<String> {
+    let escapes = &ESCAPES[if has_escaped_lines(rest) { 0 } else { 2 }..];
     let mut text = Zeroizing::new(String::with_capacity(rest.len()));
     loop {
         let escape =
             |(escape, meant): &(&str, &'static str)| Some((rest.strip_prefix(escape)?, *meant));
         if rest.starts_with('\\')
-            && let Some((after, meant)) = ESCAPES.iter().find_map(escape)
+            && let Some((after, meant)) = escapes.iter().find_map(escape)
         {
             text.push_str(meant);
             rest = after;

@@ -5,19 +5,20 @@ use zeroize::Zeroizing;
 
 use super::InputText;
 use super::error::InputError;
+use super::pasted::{clean, plain_characters};
 use super::wrapped::find_marker;
 
 /// The labels of unencrypted private keys: PKCS #8, SEC 1 and PKCS #1.
-pub const PRIVATE_KEY_LABELS: [&str; 3] = ["PRIVATE KEY", "EC PRIVATE KEY", "RSA PRIVATE KEY"];
+const PRIVATE_KEY_LABELS: [&str; 3] = ["PRIVATE KEY", "EC PRIVATE KEY", "RSA PRIVATE KEY"];
 
 /// The decoded content of a PEM section.
-pub type Der = Zeroizing<Vec<u8>>;
+type Der = Zeroizing<Vec<u8>>;
 
 impl InputText {
     /// Returns the content of every PEM section that has one of the `labels`. Fails if there is none; `what` names such a
     /// section in errors.
     pub fn pem(&self, labels: &[&str], what: &'static str) -> Result<Vec<Der>, InputError> {
-        let sections = self.parse(|text| sections(text, labels, what))?;
+        let sections = sections(&clean(&without_disabled(&self.text)), labels, what)?;
         if sections.is_empty() { Err(self.missing(what)) } else { Ok(sections) }
     }
 
@@ -31,6 +32,25 @@ impl InputText {
     pub fn private_key(&self) -> Result<Der, InputError> {
         Ok(self.pem(&PRIVATE_KEY_LABELS, "PEM private key")?.swap_remove(0))
     }
+}
+
+/// Removes the first line of each section that somebody has disabled by putting something before it. If other sections are
+/// well-formed, any prefix counts, as for other PEM parsers; otherwise only a comment mark does.
+fn without_disabled(text: &str) -> Zeroizing<String> {
+    let text = plain_characters(text);
+    let has_well_formed = text.lines().any(|line| line.starts_with("-----BEGIN "));
+    let is_disabled = |line: &str| {
+        let Some((prefix, _)) = line.split_once("-BEGIN") else { return false };
+        let prefix = prefix.trim_end_matches('-');
+        // A quote opens a pasted file, and files that were concatenated may lack the line end between them.
+        let is_start =
+            prefix.is_empty() || prefix.ends_with(['"', '\'', '`']) || prefix.contains("-END");
+        has_well_formed && !is_start
+            || [";", "//"].iter().any(|mark| prefix.trim_start().starts_with(mark))
+    };
+    let mut enabled = Zeroizing::new(String::with_capacity(text.len()));
+    enabled.extend(text.split_inclusive('\n').filter(|line| !is_disabled(line)));
+    enabled
 }
 
 fn sections(mut text: &str, labels: &[&str], what: &'static str) -> Result<Vec<Der>, InputError> {

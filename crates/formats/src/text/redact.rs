@@ -4,8 +4,11 @@ use std::borrow::Cow;
 
 /// The text that replaces a secret.
 const REDACTED: &str = "[secret not shown]";
+/// The prefix of an API token, and the number of characters after it.
+const TOKEN_PREFIX: &str = "cnclv_";
+const TOKEN_CHARS: usize = 84;
 /// The prefixes of one-word secrets: API tokens, JWTs, webhook secrets and age identities.
-const PREFIXES: [&str; 4] = ["cnclv_", "eyJ", "whsec_", "AGE-SECRET-KEY-"];
+const PREFIXES: [&str; 4] = [TOKEN_PREFIX, "eyJ", "whsec_", "AGE-SECRET-KEY-"];
 /// A shorter word is a mention of a prefix, not a secret.
 const MIN_SECRET_CHARS: usize = 24;
 /// The most characters that a share's three lines span, with generous whitespace.
@@ -31,6 +34,16 @@ pub fn redact(message: &str) -> Cow<'_, str> {
 fn secret_length(text: &str) -> Option<usize> {
     let is_base64 = |c: char| c.is_ascii_alphanumeric() || "+/=".contains(c);
     let run = |allowed: &dyn Fn(char) -> bool| text.find(|c| !allowed(c)).unwrap_or(text.len());
+    if text.get(..TOKEN_PREFIX.len()).is_some_and(|start| start.eq_ignore_ascii_case(TOKEN_PREFIX))
+    {
+        // A token may have been wrapped.
+        let body = text.char_indices().skip(TOKEN_PREFIX.len()).take(2 * TOKEN_CHARS);
+        let symbols =
+            body.filter(|(_, c)| !c.is_whitespace()).take_while(|(_, c)| c.is_ascii_alphanumeric());
+        if let Some((last, _)) = symbols.take(TOKEN_CHARS).skip(TOKEN_CHARS * 3 / 4).last() {
+            return Some(last + 1);
+        }
+    }
     if PREFIXES.iter().any(|prefix| text.starts_with(prefix)) {
         let length = run(&|c| is_base64(c) || "-_.".contains(c));
         return (length >= MIN_SECRET_CHARS).then_some(length);
@@ -45,7 +58,6 @@ fn secret_length(text: &str) -> Option<usize> {
     let is_symbol = |c: &u8| c.is_ascii_uppercase() || (b'2'..=b'7').contains(c);
     let is_share =
         groups.chunks(6).all(|group| group[..5].iter().all(is_symbol) && group[5] == b' ');
-    is_share.then(|| {
-        run(&|c| c.is_ascii_alphanumeric() || " \n\r\\".contains(c)).min(SHARE_LINES_CHARS)
-    })
+    let is_part = |c: &u8| c.is_ascii_alphanumeric() || b" \n\r\\".contains(c);
+    is_share.then(|| text.bytes().take(SHARE_LINES_CHARS).take_while(is_part).count())
 }

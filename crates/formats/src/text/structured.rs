@@ -74,6 +74,9 @@ pub(super) fn repair(
             repaired.extend(if is_content { Some(c) } else { plain(c) });
         }
     }
+    if !text.ends_with('\n') {
+        repaired.pop();
+    }
     Ok(repaired)
 }
 

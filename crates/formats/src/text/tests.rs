@@ -1,5 +1,5 @@
 use super::*;
-use crate::token::find_webhook_secret;
+use crate::token::{Token, find_bearer, find_webhook_secret};
 
 const PEM: &str = "-----BEGIN CERTIFICATE-----\nAAEC\nAwQ=\n-----END CERTIFICATE-----\n";
 
@@ -42,9 +42,42 @@ fn the_contents_of_strings_never_change() {
 #[test]
 fn a_certificate_that_is_commented_out_is_not_read() {
     let other = PEM.replace("AAEC", "BQYH");
-    for disabled in [format!("#{other}"), other.lines().map(|it| format!("# {it}\n")).collect()] {
+    let prefixed = ["#", "; ", "// ", "DISABLED ", "  "].map(|mark| format!("{mark}{other}"));
+    for disabled in
+        prefixed.into_iter().chain([other.lines().map(|it| format!("# {it}\n")).collect()])
+    {
         let input = InputText::from(&*format!("{disabled}{PEM}"));
         assert_eq!(input.certificates().unwrap(), [[0, 1, 2, 3, 4]]);
+    }
+}
+
+#[test]
+fn comments_count_in_a_file_with_escaped_line_breaks() {
+    let text = format!("# old\n#{}{PEM}", PEM.replace("AAEC", "BQYH")).replace('\n', "\\n");
+    assert_eq!(InputText::from(&*text).certificates().unwrap(), [[0, 1, 2, 3, 4]]);
+}
+
+#[test]
+fn text_that_mentions_a_token_is_not_one_and_two_credentials_are_refused() {
+    let token = Token::new(uuid::Uuid::from_u128(1), Box::new([7; 32].into())).encode();
+    let read = |text: String| find_bearer(&text.as_str().into());
+    assert_eq!(
+        read(format!("Tokens begin with cnclv_ and are secret.\n{}", *token)),
+        Ok(token.clone())
+    );
+    let both = read(format!("{}\n\neyJh.eyJz.c2ln", *token));
+    assert_eq!(both, Err(InputError::Several { what: "token" }.into()));
+    for altered in [token.to_uppercase(), token.replacen("aaaa", "aa aa", 1)] {
+        assert_eq!(redact(&format!("{altered}: missing")), "[secret not shown]: missing");
+    }
+}
+
+/// Unauthenticated clients reach this code, and each joined piece costs a look at the whole payload.
+#[test]
+fn single_characters_are_not_joined_without_end() {
+    for piece in [" .", " a", " ="] {
+        let found = unwrap_base64(&format!("eyJ{}", piece.repeat(10_000)), 0, ".", |_| false);
+        assert!(found.payload.len() < 20, "{piece}");
     }
 }
 
@@ -75,7 +108,9 @@ fn a_webhook_secret_with_an_unclear_end_is_refused() {
     let secret = format!("whsec_{}", "Ab1C".repeat(8));
     let read = |after: &str| find_webhook_secret(&InputText::from(&*format!("{secret}{after}")));
     assert_eq!(*read("\n\nBest").unwrap(), secret);
-    assert!(matches!(read("\nBest"), Err(InputError::UnclearEnd { .. })));
+    for after in ["\nBest", "\n\n0123456789abcdef0123456789abcdef", "\n\nAb1CAb1CAb0="] {
+        assert!(matches!(read(after), Err(InputError::UnclearEnd { .. })), "{after}");
+    }
 }
 
 #[test]

@@ -7,6 +7,9 @@ use zeroize::Zeroizing;
 /// A piece of this length is never taken for a word of the text around the payload.
 const LONGER_THAN_A_WORD: usize = 16;
 
+/// How many pieces of a payload may be shorter than that.
+const MAX_SHORT_PIECES: usize = 8;
+
 /// Finds an ASCII `marker` in any letter case, even if a line break splits it.
 pub fn find_marker(text: &str, marker: &str) -> Option<Range<usize>> {
     let (text, (first, rest)) = (text.as_bytes(), marker.as_bytes().split_first()?);
@@ -21,7 +24,9 @@ pub fn find_marker(text: &str, marker: &str) -> Option<Range<usize>> {
 
 /// Joins the first words of `text` until they have at least `length` characters of the payload's `alphabet`.
 pub fn unwrap_fixed(text: &str, length: usize, alphabet: fn(char) -> bool) -> Zeroizing<String> {
-    let mut payload = Zeroizing::new(String::with_capacity(text.len().min(4 * length)));
+    // No wrapping spreads a payload further than this.
+    let text = text.get(..text.floor_char_boundary(8 * length)).unwrap_or_default();
+    let mut payload = Zeroizing::new(String::with_capacity(text.len()));
     for word in text.split_ascii_whitespace() {
         let piece = word.split(|c| !alphabet(c)).next().unwrap_or_default();
         payload.push_str(piece);
@@ -59,14 +64,17 @@ pub(crate) fn unwrap_base64(
     // The first line includes the prefix that precedes `start`.
     let mut width = before.rsplit([' ', '\n']).next().map_or(0, str::len);
     let (mut previous, mut is_ambiguous) = (None, false);
-    loop {
+    for pieces in 0.. {
         let (piece, after) = rest.split_at(piece_of(rest));
         payload.push_str(piece);
         width += piece.len();
         rest = after;
         let following = rest.trim_ascii_start();
         let (next, _) = following.split_at(piece_of(following));
-        if next.is_empty() || payload.ends_with('=') && !next.starts_with('=') {
+        let is_padded = payload.ends_with("==") || payload.ends_with('=') && !next.starts_with('=');
+        // Wrapped lines are long. This also bounds the work for input that consists of single characters.
+        let is_scattered = pieces > MAX_SHORT_PIECES + payload.len() / LONGER_THAN_A_WORD;
+        if next.is_empty() || is_padded || is_scattered {
             break;
         }
         let spacing =
@@ -80,9 +88,10 @@ pub(crate) fn unwrap_base64(
         if is_complete(&payload) {
             let length = payload.len();
             payload.push_str(next);
-            is_ambiguous |= spacing < 2 && next.len() < LONGER_THAN_A_WORD && is_complete(&payload);
+            let also_fits = is_complete(&payload);
             payload.truncate(length);
-            if !is_wrapped {
+            is_ambiguous |= also_fits && (spacing < 2 || !is_word(next));
+            if !is_wrapped || !also_fits && next.len() < LONGER_THAN_A_WORD.min(width) {
                 break;
             }
         }
@@ -91,8 +100,12 @@ pub(crate) fn unwrap_base64(
     Unwrapped { payload, end: text.len() - rest.len(), is_ambiguous }
 }
 
-/// Whether `piece` reads like an ordinary word, or like the dashes before a mail signature.
+/// Whether `piece` reads like an ordinary word, a number, or the dashes before a mail signature.
 fn is_word(piece: &str) -> bool {
-    let mut letters = piece.chars().filter(char::is_ascii_alphanumeric);
-    letters.next().is_none_or(|first| first.is_alphabetic() && letters.all(char::is_lowercase))
+    let letters = || piece.chars().filter(char::is_ascii_alphanumeric);
+    let is_capitalised = || {
+        letters().next().is_some_and(char::is_alphabetic)
+            && letters().skip(1).all(char::is_lowercase)
+    };
+    letters().all(char::is_numeric) || letters().all(char::is_uppercase) || is_capitalised()
 }

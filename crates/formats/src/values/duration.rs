@@ -37,7 +37,12 @@ pub fn parse(text: &str) -> Result<Duration, DurationError> {
     if triples.any(|it| it[0].is_ascii_digit() && it[1] == b',' && it[2].is_ascii_digit()) {
         return Err(DurationError::Comma);
     }
-    if text.strip_suffix('M').is_some_and(|number| number.trim().parse::<u64>().is_ok()) {
+    // Beside hours, and in ISO 8601, its position tells what M means.
+    let before_m = text
+        .split('M')
+        .next()
+        .filter(|_| text.ends_with('M') && !text.contains(['P', 'p', 'H', 'h']));
+    if before_m.is_some_and(|number| number.trim_end().ends_with(char::is_numeric)) {
         return Err(DurationError::CapitalM);
     }
     let text = text.to_lowercase();
@@ -124,6 +129,7 @@ mod tests {
             ("6 months", E::Calendar { days: 180 }),
             ("P1M", E::Calendar { days: 30 }),
             ("6M", E::CapitalM),
+            ("1.5M", E::CapitalM),
             ("1,500s", E::Comma),
             ("-1s", E::Negative),
             ("999999999999999999d", E::TooLong),

@@ -10,6 +10,8 @@ const MAX_SUGGESTED_NAME_LEN: usize = 200;
 const MAX_SHOWN_CHARS: usize = 40;
 /// If there are more names than this, an error with a suggestion does not list them.
 const MAX_LISTED_NAMES: usize = 10;
+/// If there are more names than this, no error lists them.
+const MAX_NAMES_WITHOUT_SUGGESTION: usize = 50;
 
 /// The error for a name that is not in its set.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -51,6 +53,7 @@ fn position(what: &str, text: &str, names: &[String]) -> Result<usize, UnknownNa
             format!("{unknown} (did you mean {meant}?)")
         }
         Some(meant) => format!("{unknown} (did you mean {meant}?); valid values: {all}"),
+        None if names.len() > MAX_NAMES_WITHOUT_SUGGESTION => unknown,
         None => format!("{unknown}; valid values: {all}"),
     }))
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use jiff::SignedDuration;
 use jiff::civil::{Date, DateTime, Time, date};
 
-use super::duration;
+use super::duration::{self, DurationError};
 use crate::text::typed;
 
 const EPOCH: DateTime = date(1970, 1, 1).at(0, 0, 0, 0);
@@ -57,6 +57,10 @@ pub enum TimeError {
     Duration,
     #[error("the year must be from 1970 to 9999")]
     Range,
+    #[error("the day of the week does not match the date")]
+    Weekday,
+    #[error(transparent)]
+    Relative(#[from] DurationError),
 }
 
 impl UtcTime {
@@ -90,19 +94,23 @@ impl UtcTime {
 
     /// Parses a time. `now` is the base of `now`, `in 90d` and `7d ago`.
     pub fn parse(text: &str, now: Self) -> Result<Self, TimeError> {
-        let text = typed(text).to_lowercase();
-        let duration = |text: Option<&str>| duration::parse(text?).ok();
+        let typed = typed(text);
+        let text = typed.to_ascii_lowercase();
+        // The letter case of a duration matters.
+        let duration = |start: usize, length: usize| duration::parse(&typed[start..start + length]);
         let time = if text == "now" {
             Some(now.0)
-        } else if let Some(later) = duration(text.strip_prefix("in ").or(text.strip_prefix('+'))) {
-            now.0.checked_add(later).ok()
-        } else if let Some(earlier) = duration(text.strip_suffix(" ago")) {
-            now.0.checked_sub(earlier).ok()
+        } else if let Some(later) = text.strip_prefix("in ").or(text.strip_prefix('+')) {
+            now.0.checked_add(duration(text.len() - later.len(), later.len())?).ok()
+        } else if let Some(earlier) = text.strip_suffix(" ago") {
+            now.0.checked_sub(duration(0, earlier.len())?).ok()
         } else if let Some(seconds) = text.strip_prefix('@').and_then(|it| it.parse().ok()) {
             EPOCH.checked_add(SignedDuration::from_secs(seconds)).ok()
         } else if let Ok(exact) = text.to_uppercase().parse::<jiff::Timestamp>() {
             EPOCH.checked_add(exact.as_duration()).ok()
-        } else if duration(Some(&text)).is_some() {
+        } else if text.contains('[') {
+            return Err(TimeError::ZoneName);
+        } else if duration(0, text.len()).is_ok() {
             return Err(TimeError::Duration);
         } else {
             written(&text)?
@@ -124,11 +132,12 @@ impl std::fmt::Display for UtcTime {
 /// Parses a date with an optional time of day and offset, in any order. Returns `None` if the result is out of range.
 fn written(text: &str) -> Result<Option<DateTime>, TimeError> {
     let text = text.replace(" am", "am").replace(" pm", "pm");
-    let (mut date, mut clock, mut offset) = (Vec::new(), None, None);
+    let (mut date, mut clock, mut offset, mut weekday) = (Vec::new(), None, None, None);
     for word in text.split([' ', ',']).flat_map(split_date_and_time) {
-        let is_weekday = word.len() >= 3 && WEEKDAYS.iter().any(|day| day.starts_with(word));
+        let day = WEEKDAYS.iter().position(|day| word.len() >= 3 && day.starts_with(word));
+        weekday = weekday.or(day);
         let is_clock = word.contains(':') || word.ends_with("am") || word.ends_with("pm");
-        let zone = if word.is_empty() || word == "at" || is_weekday {
+        let zone = if word.is_empty() || word == "at" || day.is_some() {
             continue;
         } else if let Some(zone) = offset_of(word) {
             zone
@@ -152,6 +161,9 @@ fn written(text: &str) -> Result<Option<DateTime>, TimeError> {
         }
     }
     let local = date_of(&date.join(" "))?.to_datetime(clock.unwrap_or_default());
+    if weekday.is_some_and(|day| day as i8 != local.weekday().to_monday_zero_offset()) {
+        return Err(TimeError::Weekday);
+    }
     Ok(local.checked_sub(offset.unwrap_or_default()).ok())
 }
 
@@ -254,6 +266,9 @@ mod tests {
         for (text, error) in [
             ("01/03/2027", E::DayOrMonth(date(2027, 3, 1), date(2027, 1, 3))),
             ("2027-03-01 12:00 CST", E::ZoneName),
+            ("2027-03-01T12:00[America/Chicago]", E::ZoneName),
+            ("Tue 1 March 2027", E::Weekday),
+            ("in 6M", E::Relative(DurationError::CapitalM)),
             ("90d", E::Duration),
             ("1969-12-31", E::Range),
             ("in 9000000d", E::Range),

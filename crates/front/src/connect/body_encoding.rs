@@ -67,9 +67,10 @@ impl RpcMessageTypes {
         let json = if json.is_empty() { b"{}" } else { json };
         match self.parse(json) {
             Ok(message) => Ok(message),
-            Err(_) => {
+            Err(error) => {
                 let repaired = saved_json::repair(&self.request, json)?;
-                self.parse(&repaired).map_err(|error| match error {
+                let parsed = if repaired == json { Err(error) } else { self.parse(&repaired) };
+                parsed.map_err(|error| match error {
                     None => ConnectError::field("items", &too_many_items(), None),
                     Some(error) => explain(&self.request, &repaired, &error),
                 })

@@ -38,7 +38,7 @@ pub(super) fn explain(
 
 fn wrong(field: &str, what: String) -> ConnectError {
     let next = "correct the request and retry; /openapi.json describes every call";
-    ConnectError::field(field, &what, Some(next))
+    ConnectError::field(&redact(field), &what, Some(next))
 }
 
 /// The path of an invalid field, and a description of the problem.

@@ -38,14 +38,14 @@ async fn a_body_that_does_not_fit_is_explained() {
     let cases = [
         (
             "{\"kye\": \"a\"}",
-            "kye: there is no such field (did you mean key?); allowed: key, plaintext, associatedData",
+            "kye: unknown field (did you mean key?); valid fields: key, plaintext, associatedData",
         ),
-        ("{\"key\": 7}", "key: a text is needed: \"…\""),
-        ("{\"plaintext\": \"s3cr et\"}", "plaintext: bytes are needed, in base64"),
-        ("[]", "body: an object is needed: { … }"),
-        ("{\"key\": \"a\"", "body: the JSON is broken at line 1, column 11"),
-        ("{} {}", "body: the JSON is broken at line 1, column 4"),
-        (&deep, "body: the JSON is broken at line 1, column 128"),
+        ("{\"key\": 7}", "key: must be a string"),
+        ("{\"plaintext\": \"s3cr et\"}", "plaintext: must be bytes in base64"),
+        ("[]", "body: must be an object: { … }"),
+        ("{\"key\": \"a\"", "body: line 1, column 11: invalid JSON"),
+        ("{} {}", "body: line 1, column 4: invalid JSON"),
+        (&deep, "body: line 1, column 0: the JSON is not a valid EncryptRequest"),
     ];
     for (body, expected) in cases {
         let refused = post(&node, ENCRYPT, JSON, body.into()).await.is(400).json();
@@ -73,7 +73,7 @@ async fn its_own_errors_have_the_form_of_those_of_the_services() {
     let too_large = post(&node, ENCRYPT, JSON, vec![b' '; MAX_MESSAGE + 1]).await;
     let request = Request::post(ENCRYPT).header("content-type", JSON);
     let timeout = node.send(&node.admin, request.header("connect-timeout-ms", "x"), "{}").await;
-    let sentence = "a whole number of milliseconds is needed, with at most 8 digits";
+    let sentence = "must be a whole number of milliseconds, with at most 8 digits";
     for (reply, expected) in [
         (too_large, ApiError::too_large("the body", MAX_MESSAGE + 1, MAX_MESSAGE)),
         (timeout, ApiError::field("connect-timeout-ms", sentence)),

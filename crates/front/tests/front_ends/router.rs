@@ -26,7 +26,7 @@ async fn each_path_reaches_its_front_end() {
     get(&node, "/identity/token").await.is(404).has("PATH_NOT_FOUND_ERR");
     get(&node, "/openapi.json").await.is(200).has("\"openapi\"");
     for path in ["/", "/consoles", "/api/v2", "/identity/token/x"] {
-        get(&node, path).await.is(404).has("there is no such path here");
+        get(&node, path).await.is(404).has("unknown path");
     }
 }
 
@@ -43,7 +43,7 @@ async fn the_first_match_wins_and_no_match_is_not_found() {
     let clock = node.cluster.clock.clone();
     let key_protect = || -> Box<dyn FrontEnd> { Box::new(KeyProtect::new(clock.clone())) };
     node.router = node.cluster.nodes[0].router(vec![Box::new(Connect::default()), key_protect()]);
-    get(&node, "/api/v2/keys").await.is(404).has("there is no such path here");
+    get(&node, "/api/v2/keys").await.is(404).has("unknown path");
     node.router = node.cluster.nodes[0].router(vec![key_protect()]);
     assert_eq!(get(&node, "/openapi.json").await.is(404).text(), "Not found.\n");
 }

@@ -48,6 +48,12 @@ pub fn table(
 
 /// Parses TOML. The parser's own message quotes the line, which is a secret if the wrong file was given.
 fn parse(text: &str) -> Result<Table, InputError> {
+    if text.starts_with('#') && text.trim_end().lines().count() == 1 && text.contains("[node]") {
+        return Err(InputError::Line {
+            line: 1,
+            problem: "the whole file is one comment, because its line breaks were lost",
+        });
+    }
     text.parse().map_err(|error: toml::de::Error| {
         let before = text.get(..error.span().map_or(0, |span| span.start)).unwrap_or_default();
         let problem = match error.message() {

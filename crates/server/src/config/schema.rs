@@ -4,6 +4,9 @@ use conclave_formats::values::address::{Address, AddressError};
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::LazyLock;
+use std::time::Duration;
+
+use conclave_formats::values::duration;
 
 use conclave_formats::{names, nearest};
 use toml::{Table, Value};
@@ -82,6 +85,15 @@ impl ConfigField {
         let prefixed = |it: Self| Self { name: format!("{section}.{}", it.name), ..it };
         fields.into_iter().map(prefixed).collect()
     }
+}
+
+/// Returns the unit of a setting that is a duration, which the end of its name gives.
+pub fn duration_unit(name: &str) -> Option<Duration> {
+    let units = [("_ms", 1), ("_s", 1_000), ("_days", 86_400_000)];
+    units
+        .iter()
+        .find(|(ending, _)| name.ends_with(ending))
+        .map(|(_, ms)| Duration::from_millis(*ms))
 }
 
 /// The field with this name.
@@ -204,7 +216,23 @@ impl ValueKind {
                 (!all_texts(list, |text| IpNetwork::try_from(text.to_owned()).is_ok()))
                     .then_some("not a list of networks and addresses")
             }
+            (Self::Number(..), Value::String(text)) if duration_unit(name).is_some() => {
+                let problem = match duration::parse(text) {
+                    Ok(_) => "not a whole number of the setting's unit".to_owned(),
+                    Err(error) => error.to_string(),
+                };
+                return vec![ConfigError::value(
+                    name,
+                    &value.to_string(),
+                    &problem,
+                    &self.allowed(),
+                )];
+            }
             (_, Value::String(text)) => self.text_problem(text),
+            // A PIN or password may stand in place of the path of its file.
+            (Self::Path, _) => {
+                return vec![ConfigError::value(name, "…", "wrong type", &self.allowed())];
+            }
             _ => Some("wrong type"),
         };
         let meant = match (self, value) {

@@ -1,22 +1,13 @@
 //! Rewrites other spellings of a setting's value, such as `"250ms"` or `"https://host:7400/"`, in the one that is validated.
 
-use std::time::Duration;
-
 use conclave_formats::text::typed;
 use conclave_formats::values::address::Address;
 use conclave_formats::values::duration;
 use conclave_formats::values::name::choose;
 use toml::{Table, Value};
 
-use super::schema::{ConfigField, ValueKind};
+use super::schema::{ConfigField, ValueKind, duration_unit};
 use super::{AuditSinkConfig, InitialMember};
-
-/// The endings of the names of settings that are durations, with their units.
-const UNITS: [(&str, Duration); 3] = [
-    ("_ms", Duration::from_millis(1)),
-    ("_s", Duration::from_secs(1)),
-    ("_days", Duration::from_secs(86_400)),
-];
 
 /// Normalises the values of `fields` in `table`. A value that is not understood is left for validation to report.
 pub fn normalize(table: &mut Table, fields: &[ConfigField]) {
@@ -75,7 +66,6 @@ fn meant(field: &ConfigField, text: &str) -> Option<Value> {
 
 /// Converts a duration to the unit of the setting `name`, if it is a whole number of that unit.
 fn in_unit(name: &str, text: &str) -> Option<i64> {
-    let (_, unit) = UNITS.iter().find(|(ending, _)| name.ends_with(ending))?;
-    let (nanos, unit) = (duration::parse(text).ok()?.as_nanos(), unit.as_nanos());
+    let (nanos, unit) = (duration::parse(text).ok()?.as_nanos(), duration_unit(name)?.as_nanos());
     nanos.is_multiple_of(unit).then(|| (nanos / unit).try_into().ok()).flatten()
 }

@@ -197,7 +197,7 @@ fn a_bad_value_is_refused_with_field_value_and_what_is_allowed() {
             "cluster.initial_members[0] = 3: wrong type; allowed: {id = 1",
         ),
         ("node.id = 0", "node.id = 0: out of range; allowed: an integer from 1 to 4294967295"),
-        ("node.id = \"1\"", "node.id = \"1\": wrong type; allowed: an integer"),
+        ("node.id = \"one\"", "node.id = \"one\": wrong type; allowed: an integer"),
         ("node.data_dir = \"\"", "node.data_dir = \"\": empty; allowed: a non-empty path"),
         (
             "api.listen = \"localhost\"",
@@ -211,7 +211,7 @@ fn a_bad_value_is_refused_with_field_value_and_what_is_allowed() {
         ),
         (
             "api.advertise = \"::1:7400\"",
-            "api.advertise = \"::1:7400\": an IPv6 address without [ ]",
+            "api.advertise = \"::1:7400\": an IPv6 address must be in square brackets",
         ),
         (
             "api.advertise = \"other:7400\"",
@@ -223,10 +223,7 @@ fn a_bad_value_is_refused_with_field_value_and_what_is_allowed() {
             "peer.listen = \"0.0.0.0:7400\"",
             "peer.listen = \"0.0.0.0:7400\": the same as api.listen",
         ),
-        (
-            "peer.advertise = \":7401\"",
-            "peer.advertise = \":7401\": the host is missing or invalid",
-        ),
+        ("peer.advertise = \":7401\"", "peer.advertise = \":7401\": the host is missing"),
         (
             "local.listen = \"0.0.0.0:7402\"",
             "local.listen = \"0.0.0.0:7402\": not a loopback address",
@@ -331,4 +328,25 @@ fn a_file_that_cannot_be_read_or_parsed_is_named() {
         error.contains("node.toml: unknown field \"nod.id\"; did you mean \"node.id\"?"),
         "{error}"
     );
+}
+
+#[test]
+fn other_spellings_of_a_value_give_the_same_setting() {
+    let with = |name: &str, value: &str| {
+        Config::parse(&GOOD.into(), [(format!("CONCLAVE__{name}"), value.to_owned())])
+    };
+    assert_eq!(with("RAFT__HEARTBEAT_MS", "0.1s").unwrap().raft.heartbeat_ms, 100);
+    assert_eq!(with("AUDIT__KEEP_DAYS", "12 weeks").unwrap().audit.keep_days, 84);
+    assert_eq!(with("LOG__FORMAT", "TEXT").unwrap().log.format, LogFormat::Text);
+    assert_eq!(with("LOCAL__LISTEN", "https://127.0.0.1:9/").unwrap().local.listen, "127.0.0.1:9");
+    assert!(with("SEAL__READMISSION", "Yes").unwrap().seal.readmission);
+    for (name, value, cause) in [
+        ("AUDIT__KEEP_DAYS", "1000h", "not a whole number"),
+        ("RAFT__SETTLE_S", "1 month", "30d"),
+        ("LOG__LEVEL", "wran", "did you mean \"warn\"?"),
+        ("NODE__DATA_DIR", "da\u{200b}ta", "invisible"),
+    ] {
+        let error = with(name, value).unwrap_err().to_string();
+        assert!(error.contains(cause), "{error}");
+    }
 }

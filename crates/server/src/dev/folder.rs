@@ -187,7 +187,7 @@ mod tests {
         assert_eq!(folder.read(&folder.share(1)).unwrap(), None);
         let text = DevClusterFolder::open(&path).err().unwrap().to_string();
         let pid = std::process::id();
-        assert!(text.contains(&format!("another `conclave dev` (pid {pid}) runs")), "{text}");
+        assert!(text.contains(&format!("another `conclave dev` (pid {pid}) is running")), "{text}");
         drop(folder);
         DevClusterFolder::open(&path).unwrap();
     }

@@ -314,7 +314,7 @@ async fn build(
     summary.add_to(&mut json);
     let text = format!(
         "Restored the cluster into the directory {}, as of {}.\n{}\
-         Next: start the node, unseal it with {}, then join the other nodes to it.\n",
+         next: start the node, unseal it with {}, then join the other nodes to it.\n",
         disk.root().display(),
         time(backup.header.at_ms),
         summary.text(),
@@ -460,7 +460,7 @@ pub(crate) async fn recover(data_dir: &Path, paths: &[PathBuf]) -> OfflineResult
     summary.add_to(&mut json);
     let text = format!(
         "Recovered the log up to index {}, written {}.\n{}\
-         Next: start the node, unseal it, then join the other nodes to it.\n",
+         next: start the node, unseal it, then join the other nodes to it.\n",
         json["log_index"],
         time(newest_ms),
         summary.text()

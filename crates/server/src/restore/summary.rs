@@ -60,8 +60,8 @@ impl RestoreSummary<'_> {
             lines.extend(reapplied.map(|(what, count)| format!("  {}: {count}", what.text())));
         }
         lines.push(format!(
-            "Keys that stay purged: {purged}; keys restored as Disabled: {disabled}; approval \
-             requests voided: {void_requests}."
+            "Keys that stay purged: {purged}\nKeys restored as Disabled: {disabled}\n\
+             Approval requests cancelled: {void_requests}"
         ));
         if held_keys + held_instances > 0 {
             lines.push(format!(

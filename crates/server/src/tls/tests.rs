@@ -271,7 +271,8 @@ fn the_certificate_was_issued_by_the_authority_for_both_directions() {
 fn the_key_belongs_to_the_certificate_and_to_its_owner_alone() {
     let files = TestTlsFiles::good();
     fs::set_permissions(files.path("node.key"), Permissions::from_mode(0o640)).unwrap();
-    let parts = ["tls.key", "mode 0640 lets other users in; allowed: 0600", "next: chmod 600 '"];
+    let parts =
+        ["tls.key", "mode 0640 gives other users access; allowed: 0600", "next: chmod 600 '"];
     assert_says(&files.refusal(), &parts);
     private(&files.path("node.key"), &KeyPair::generate().unwrap().serialize_pem());
     assert_says(&files.refusal(), &["tls.key", "does not match the certificate"]);
@@ -283,7 +284,7 @@ fn the_key_belongs_to_the_certificate_and_to_its_owner_alone() {
 fn a_file_that_is_missing_or_no_certificate_is_named() {
     let files = TestTlsFiles::good();
     fs::write(files.path("ca.pem"), "hello").unwrap();
-    assert_says(&files.refusal(), &["tls.ca", "ca.pem", "it holds no certificate"]);
+    assert_says(&files.refusal(), &["tls.ca", "ca.pem", "no PEM certificate"]);
     fs::remove_file(files.path("node.pem")).unwrap();
     assert_says(&files.refusal(), &["tls.cert", "node.pem", "cannot be read"]);
 }

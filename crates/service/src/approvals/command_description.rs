@@ -7,6 +7,7 @@ use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RingId};
 use conclave_core::limits::REOPEN_MS;
 use conclave_core::machine::command::Command;
 use conclave_core::state::State;
+use conclave_formats::values::counted;
 
 /// Describes the command of an approval request. `instance` is the instance in which the command acts.
 pub(super) fn description(
@@ -74,8 +75,4 @@ impl NameResolver for DisplayNameResolver<'_> {
     fn principal(&self, id: PrincipalId) -> String {
         self.state.principal(id).map_or_else(|| id.to_string(), |principal| principal.name)
     }
-}
-
-fn counted(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

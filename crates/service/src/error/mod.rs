@@ -66,7 +66,7 @@ impl ApiError {
     pub fn too_large(name: &str, given: usize, limit: usize) -> Self {
         let message = format!("{name} is {given} bytes long; the limit is {limit}");
         let next = match name {
-            "plaintext" => {
+            "plaintext" | "the body" => {
                 "encrypt larger data as a stream under a data key, or send less at once".to_owned()
             }
             _ => format!("send at most {limit} bytes in {name}"),

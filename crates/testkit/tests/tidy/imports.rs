@@ -18,7 +18,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("key-protect", &["core", "formats", "front", "proto"]),
     ("console", &["core", "formats", "front", "proto"]),
     ("client", &["proto", "formats"]),
-    ("bench", &["client", "proto"]),
+    ("bench", &["client", "formats", "proto"]),
     // Signed approvals are verified without a cluster.
     ("cli", &["bench", "client", "proto", "formats", "core"]),
     (

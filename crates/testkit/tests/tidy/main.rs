@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
+mod audit_actions;
 mod documents;
 mod imports;
 mod layout;

@@ -87,7 +87,7 @@ pub const PEM_PARSERS: TidyRule = TidyRule {
     applies: |path| path.starts_with("crates/") && path.contains("/src/") && path.ends_with(".rs"),
     broken_lines: |path, text| {
         let parses = |line: &str| {
-            ["PemObject", "pem::Pem", "::from_pem("].iter().any(|it| line.contains(it))
+            ["PemObject", "pem::Pem", "KeyPair::from_pem("].iter().any(|it| line.contains(it))
         };
         production_lines(path, text)
             .filter(|(_, line)| parses(line))

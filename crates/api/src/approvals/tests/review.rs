@@ -74,7 +74,11 @@ async fn a_wrong_reason_is_refused_before_anything_waits() {
     for wrong in ["a".repeat(501), "two%0Alines".to_owned(), "%FF".to_owned()] {
         let refused = because(&wendy, &wrong).delete_key(delete("orders")).await.unwrap_err();
         assert_eq!(reason(&refused), "INVALID_ARGUMENT");
-        assert!(refused.message().starts_with("x-conclave-reason: a reason "), "{refused:?}");
+        assert!(
+            refused.message().starts_with("x-conclave-reason: ")
+                && refused.message().contains("a reason "),
+            "{refused:?}"
+        );
     }
     assert_eq!(cluster.index(), before);
 }

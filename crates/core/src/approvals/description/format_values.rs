@@ -9,6 +9,7 @@ use crate::machine::command::{RotationChange, UsageLimitChange};
 use crate::machine::model::BackupSchedule;
 use crate::seal::renewal_model::RekeyParams;
 use aws_lc_rs::digest::{SHA256, digest};
+pub(super) use conclave_formats::values::counted;
 
 /// One phrase for each setting that changes.
 pub(super) fn deletion_policy(change: &DeletionPolicyChange) -> Vec<String> {
@@ -147,8 +148,4 @@ pub(super) fn quoted(text: &str) -> String {
 pub(super) fn list(items: impl IntoIterator<Item = String>, if_empty: &str) -> String {
     let items: Vec<_> = items.into_iter().collect();
     if items.is_empty() { if_empty.to_owned() } else { items.join(", ") }
-}
-
-pub(super) fn counted(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

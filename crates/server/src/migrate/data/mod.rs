@@ -58,7 +58,7 @@ async fn migrate(
     let Some(target) = target else {
         text.push_str(
             "The directory can be migrated. Nothing was written.\n\
-             Next: migrate the node with the highest term and, within that term, the highest log index.\n",
+             next: migrate the node with the highest term and, within that term, the highest log index.\n",
         );
         return Ok((json, text));
     };
@@ -88,7 +88,7 @@ async fn migrate(
     json["threshold"] = seal.threshold.into();
     text.push_str(&format!(
         "Migrated the cluster to {} ({}). Changes that exist only on other nodes are not included.\n\
-         Next: start node {node_id} on this directory, unseal it with {}, then join the other nodes to it.\n",
+         next: start node {node_id} on this directory, unseal it with {}, then join the other nodes to it.\n",
         target.display(),
         counted(keys, "key"),
         counted(seal.threshold.into(), "share"),
