@@ -26,7 +26,10 @@ impl CliError {
         Error::new(
             Reason::LocalFile,
             format!("{} cannot be {what}: {why}", path.display()),
-            "check the path, its permissions and the free disk space",
+            match what {
+                "read" => "check the path and its permissions",
+                _ => "check the path, its permissions and the free disk space",
+            },
         )
         .into()
     }

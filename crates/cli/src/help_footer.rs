@@ -25,13 +25,13 @@ pub const EXAMPLES: &[&str] = &[
     "conclave key-ring list",
     "conclave key create orders",
     "conclave key create invoices --ring billing --rotate-every 90d",
+    "conclave key list",
+    "conclave key list --ring billing --all",
+    "conclave key show orders",
     "conclave key create webhook --algorithm secret",
     "conclave key export webhook --out webhook.key",
     "conclave key import-params --out params.pem",
     "conclave key import partner --wrapped-file partner.wrapped --params params.pem",
-    "conclave key list",
-    "conclave key list --ring billing --all",
-    "conclave key show orders",
     "conclave encrypt orders conclave-dev/README.txt --out readme.enc",
     "conclave decrypt readme.enc --out readme.txt",
     "conclave data-key orders --wrapped-out backup.key",
@@ -95,7 +95,7 @@ Try it:
   . conclave-dev/env          in another shell: connect to that cluster
   conclave key create orders
 
-Each command has examples: conclave COMMAND --help";
+Options and examples: conclave COMMAND --help";
 
 /// Adds examples to the help of every subcommand, and hides the global options from all but the top-level help.
 pub(crate) fn with_help(command: Command) -> Command {

@@ -4247,6 +4247,7 @@ pub struct EncryptRequest {
     /// Key ID (UUID) or alias.
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
+    /// The data to encrypt, at most 64 KiB.
     #[prost(bytes = "vec", tag = "2")]
     pub plaintext: ::prost::alloc::vec::Vec<u8>,
     /// Authenticated, but neither encrypted nor stored. Decryption requires the same bytes. At most 64 KiB.
@@ -4255,7 +4256,7 @@ pub struct EncryptRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EncryptAnswer {
-    /// The binary envelope. Its text form is `conclave:v1:` followed by unpadded base64url.
+    /// The ciphertext, in binary. Its text form is `conclave:v1:` followed by unpadded base64url.
     #[prost(bytes = "vec", tag = "1")]
     pub ciphertext: ::prost::alloc::vec::Vec<u8>,
     #[prost(string, tag = "2")]
@@ -4265,7 +4266,7 @@ pub struct EncryptAnswer {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DecryptRequest {
-    /// The binary envelope. In JSON, either base64 or the command line's `conclave:v1:…` text form.
+    /// The ciphertext. In JSON, either base64 or the command line's `conclave:v1:…` text form.
     #[prost(bytes = "vec", tag = "1")]
     pub ciphertext: ::prost::alloc::vec::Vec<u8>,
     /// The associated data that was used for encryption.
@@ -4277,6 +4278,7 @@ pub struct DecryptRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DecryptAnswer {
+    /// The decrypted data.
     #[prost(bytes = "vec", tag = "1")]
     pub plaintext: ::prost::alloc::vec::Vec<u8>,
     #[prost(string, tag = "2")]
@@ -4289,7 +4291,7 @@ pub struct DecryptAnswer {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RewrapRequest {
-    /// The binary envelope. In JSON, either base64 or the command line's `conclave:v1:…` text form.
+    /// The ciphertext. In JSON, either base64 or the command line's `conclave:v1:…` text form.
     #[prost(bytes = "vec", tag = "1")]
     pub ciphertext: ::prost::alloc::vec::Vec<u8>,
     /// The associated data that was used for encryption. The new ciphertext uses the same.
@@ -4335,19 +4337,22 @@ pub struct ExportKeyAnswer {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GenerateDataKeyRequest {
+    /// ID (UUID) or alias of the key that encrypts the data key.
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
     /// Length of the data key in bytes, 16 to 64. Default: 32.
     #[prost(uint32, tag = "2")]
     pub bytes: u32,
+    /// Authenticated, but not stored. Decrypting the data key requires the same bytes.
     #[prost(bytes = "vec", tag = "3")]
     pub associated_data: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GenerateDataKeyAnswer {
+    /// The data key. Use it, then discard it; store only `wrapped`.
     #[prost(bytes = "vec", tag = "1")]
     pub plaintext: ::prost::alloc::vec::Vec<u8>,
-    /// The encrypted data key, as a binary envelope. Pass it to `Decrypt` to recover the plaintext.
+    /// The encrypted data key, as a ciphertext. Pass it to `Decrypt` to recover the plaintext.
     #[prost(bytes = "vec", tag = "2")]
     pub wrapped: ::prost::alloc::vec::Vec<u8>,
     #[prost(string, tag = "3")]
@@ -4386,8 +4391,10 @@ pub struct EncryptResult {
 pub mod encrypt_result {
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Result {
+        /// Set if the item succeeded.
         #[prost(message, tag = "1")]
         Done(super::EncryptAnswer),
+        /// Set if the item failed.
         #[prost(message, tag = "2")]
         Refused(super::ItemRefusal),
     }
@@ -4412,8 +4419,10 @@ pub struct DecryptResult {
 pub mod decrypt_result {
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Result {
+        /// Set if the item succeeded.
         #[prost(message, tag = "1")]
         Done(super::DecryptAnswer),
+        /// Set if the item failed.
         #[prost(message, tag = "2")]
         Refused(super::ItemRefusal),
     }
@@ -4620,7 +4629,7 @@ pub mod crypto_client {
             req.extensions_mut().insert(GrpcMethod::new("conclave.v1.Crypto", "Rewrap"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the key material of an exportable key. Requires the ReaderPlus role.
+        /// Returns the key material of an exportable key. Requires the ReaderPlus, Writer or Manager role.
         pub async fn export_key(
             &mut self,
             request: impl tonic::IntoRequest<super::ExportKeyRequest>,
@@ -4755,7 +4764,7 @@ pub mod crypto_server {
             &self,
             request: tonic::Request<super::RewrapRequest>,
         ) -> std::result::Result<tonic::Response<super::RewrapAnswer>, tonic::Status>;
-        /// Returns the key material of an exportable key. Requires the ReaderPlus role.
+        /// Returns the key material of an exportable key. Requires the ReaderPlus, Writer or Manager role.
         async fn export_key(
             &self,
             request: tonic::Request<super::ExportKeyRequest>,

@@ -127,7 +127,7 @@ impl KeysService {
         })?;
         let secret = opened.map_err(|error| {
             let sentence = format!(
-                "{error}: the material was wrapped with a different public key, scheme or hash"
+                "{error}: the material is not wrapped, is damaged, or was wrapped with a different public key, scheme or hash"
             );
             ApiError::field("wrapped", sentence)
                 .with("params", params.id.to_string())

@@ -82,9 +82,13 @@ pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult
         }
         RoleSubcommand::Unbind(RoleSubjectScopeArgs { role, subject, scope }) => {
             use v1::unbind_role_request::Subject::{Group, Principal};
+            let name = subject.principal.clone().or(subject.group.clone()).unwrap_or_default();
             let subject = subject.principal.map(Principal).or(subject.group.map(Group));
             let request = v1::UnbindRoleRequest { request_id, role, subject, scope };
-            let text = format!("Removed the {} role in scope {}.", request.role, request.scope);
+            let text = format!(
+                "Removed the {} role from {name} in scope {}.",
+                request.role, request.scope
+            );
             Ok(binding_answer(client.unbind_role(request).await?, |_| text))
         }
         RoleSubcommand::List(args) => {

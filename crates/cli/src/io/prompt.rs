@@ -4,7 +4,9 @@ use conclave_formats::text::InputText;
 use std::io::{self, BufRead};
 
 use conclave_client::{Error, Reason};
-use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
+use rustix::termios::{
+    LocalModes, OptionalActions, QueueSelector, Termios, tcflush, tcgetattr, tcsetattr,
+};
 use zeroize::Zeroizing;
 
 use super::input::blocking;
@@ -61,6 +63,12 @@ impl Drop for NoEchoGuard {
         // nothing more can be done.
         tcsetattr(io::stdin(), OptionalActions::Flush, &self.before).ok();
     }
+}
+
+/// Discards what has been typed or pasted but not read yet.
+pub(crate) fn discard_pending_input() {
+    // If this fails, the pending lines are rejected one by one.
+    tcflush(io::stdin(), QueueSelector::IFlush).ok();
 }
 
 fn read_line() -> Result<Option<InputText>, Error> {

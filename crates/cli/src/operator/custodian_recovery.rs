@@ -183,7 +183,7 @@ async fn sign(
 fn chosen(now: v1::SealStatus, id: Option<Uuid>) -> Result<v1::Recovery, CliError> {
     let mut named =
         now.recoveries.into_iter().filter(|it| id.is_none_or(|id| id.to_string() == it.id));
-    let see = "list the recoveries: conclave operator recover status";
+    let see = "nothing was signed; ask the custodian who started the recovery for its ID";
     match (named.next(), named.next()) {
         (Some(only), None) => Ok(only),
         (None, _) => {

@@ -22,7 +22,7 @@ pub(super) async fn run(globals: &GlobalArgs) -> CliResult {
                     what: "reach".to_owned(),
                     level: v1::FindingLevel::Error.into(),
                     text: error.message,
-                    next: error.next.into(),
+                    next: crate::error_advice::with_cli_names(&error.next),
                 };
                 found.push((addr, finding));
             }

@@ -79,6 +79,7 @@ fn parse_shares(name: &str, bytes: &[u8]) -> Result<Vec<ShareText>, CliError> {
             "{name} is encrypted with age; pipe the output of `age -d -i KEY {name}` to this command, with \
              --share-file -"
         )),
+        SharesTextError::Share { position: 1, error } => damaged(&format!("{name}: {error}")),
         error => damaged(&format!("{name}: {error}")),
     })
 }
@@ -94,7 +95,11 @@ async fn on_terminal() -> Result<ShareText, CliError> {
         match typed.take(place, ask_line(place).await?) {
             Ok(Some(share)) => return Ok(share),
             Ok(None) => {}
-            Err(what) => output::note(&what),
+            Err(what) => {
+                // The remaining lines of a pasted share would be taken for the line that is asked for again.
+                prompt::discard_pending_input();
+                output::note(&what);
+            }
         }
     }
 }
@@ -209,7 +214,7 @@ fn damaged(what: &str) -> CliError {
     Error::new(
         Reason::ShareDamaged,
         what,
-        "nothing was sent; compare the share with the custodian's original",
+        "nothing was sent; correct the input, comparing it with the original share, and retry",
     )
     .into()
 }
@@ -249,7 +254,7 @@ mod tests {
         let failure = parse_shares("s.txt", text.as_bytes()).unwrap_err();
         let error = failure.error();
         assert_eq!((error.reason.as_str(), failure.exit_code()), ("SHARE_DAMAGED", 1));
-        assert!(error.message.contains("s.txt: share 2"), "{}", error.message);
+        assert!(error.message.contains("s.txt: share number 2"), "{}", error.message);
         assert!(error.message.contains("line 02"), "{}", error.message);
         for text in ["", "hello", "-----BEGIN AGE ENCRYPTED FILE-----\n"] {
             let failure = parse_shares("s.txt", text.as_bytes()).unwrap_err();

@@ -124,10 +124,8 @@ fn answer_text(answer: &v1::SubmitShareAnswer) -> String {
         text.push_str(&format!("{}\n", members_text(&answer.members)));
     }
     if answer.accepted && answer.have < answer.needed {
-        let missing = counted((answer.needed - answer.have).into(), "more share");
-        text.push_str(&format!(
-            "next: submit {missing} from other custodians: conclave operator unseal\n"
-        ));
+        let missing = counted((answer.needed - answer.have).into(), "more custodian");
+        text.push_str(&format!("next: {missing} must run: conclave operator unseal\n"));
         return text;
     }
     for member in &answer.members {
@@ -152,8 +150,10 @@ pub(super) fn report(answer: &v1::SubmitShareAnswer) {
     if !answer.restarted.is_empty() {
         output::warn(&format!("the ceremony restarted: {}", answer.restarted));
     }
-    let word = if answer.accepted { "accepted" } else { "valid, but no node is sealed" };
-    output::note(&format!("share {} {word}: {} of {}", answer.index, answer.have, answer.needed));
+    output::note(&match answer.accepted {
+        true => format!("share {} accepted: {} of {}", answer.index, answer.have, answer.needed),
+        false => format!("share {} is valid, but no node is sealed", answer.index),
+    });
 }
 
 /// Prints the ceremony's progress on stderr, if a node can report it.
@@ -186,7 +186,7 @@ mod tests {
         assert_eq!(
             text(1, &closed),
             "this node is sealed\nnode 1 sealed, node 2 sealed, node 3 unreachable\n\
-             next: submit 2 more shares from other custodians: conclave operator unseal\n"
+             next: 2 more custodians must run: conclave operator unseal\n"
         );
         let open = [member(1, Some(false)), member(2, Some(true)), member(3, None)];
         assert_eq!(

@@ -99,7 +99,8 @@ fn next(renewal: &v1::Renewal) -> String {
     match renewal.stage.as_str() {
         "collecting" => format!("custodians submit their shares: {verb} share --id {}", renewal.id),
         "proving" => format!(
-            "each new custodian runs: {verb} prove\n  if the new shares were lost: {verb} share --again"
+            "each new custodian runs: {verb} prove\n  if the new shares were lost: {verb} share --again --id {}",
+            renewal.id
         ),
         _ if renewal.kind == REKEY => format!(
             "wait for completion ({verb} status --wait), take a backup, then destroy the old shares"
@@ -134,7 +135,7 @@ fn recovery_text(recovery: &v1::Recovery, needed: u32) -> String {
     }
     text + &match recovery.due_at {
         Some(_) => format!(
-            "; the recovery will take effect at {}\n  next: wait; a Manager can stop the recovery with: conclave operator recover stop",
+            "; the recovery will take effect at {}\n  next: wait; to stop the recovery, a Manager runs conclave operator recover stop, or custodians run it with --with-share",
             time_or_empty(recovery.due_at)
         ),
         None => format!(

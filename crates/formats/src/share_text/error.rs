@@ -88,7 +88,7 @@ pub enum SharesTextError {
     #[error("the text has more than {MAX_SHARES} shares")]
     TooMany,
     /// One share is damaged.
-    #[error("share {position} of the text: {error}")]
+    #[error("share number {position} in the input: {error}")]
     Share {
         /// The position of the damaged share in the input, starting at 1.
         position: usize,

@@ -97,6 +97,9 @@ pub(super) fn json_object(text: &str) -> Option<Zeroizing<String>> {
         (context, is_content) = context.after(c, Syntax::Json);
         match (is_content, meant) {
             (true, '\n') => {}
+            // A number may be wrapped too.
+            (false, '\n') if object.ends_with(char::is_alphanumeric) => {}
+            (false, 'n' | 'r') if object.ends_with('\\') => drop(object.pop()),
             (true, '"') => object.push(c),
             _ => object.push(meant),
         }

@@ -82,7 +82,8 @@ impl ConnectError {
     pub(super) fn too_large(bytes: usize) -> Self {
         let (given, limit) = (bytes.to_string(), MAX_MESSAGE.to_string());
         let message = format!("the body is {given} bytes long; the limit is {limit}");
-        let next = "encrypt larger data as a stream under a data key, or send less at once";
+        let next =
+            "encrypt larger data locally with a data key (GenerateDataKey), or send less at once";
         let facts = [("field", "the body"), ("given", &given), ("limit", &limit), ("next", next)];
         Self::new(Reason::TooLarge, &message, &facts)
     }

@@ -33,7 +33,7 @@ pub(crate) async fn raise_feature_level(tasks: Arc<MaintenanceContext>) {
     if let Some(supported) = levels.min().flatten().filter(|supported| *supported > level) {
         let raise = Command::RaiseFeatureLevel(RaiseFeatureLevel { level: supported });
         if let ProposalOutcome::Applied(_) = tasks.proposer.propose_internal(raise).await {
-            tracing::info!(level = supported, "every member supports a higher feature level");
+            tracing::info!(level = supported, "raised the feature level");
         }
     }
 }

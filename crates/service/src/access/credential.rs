@@ -11,8 +11,7 @@ use conclave_formats::names::CertName;
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 
-const SHOW_ONE: &str =
-    "provide a token (`token_file`) or a client certificate (`client_cert`, `client_key`)";
+const SHOW_ONE: &str = "provide a token (`token_file`; over HTTP, the header authorization: Bearer TOKEN) or a client certificate (`client_cert`, `client_key`)";
 
 /// The credential that a caller presents: parsed, but not yet checked against the state.
 pub enum PresentedCredential {

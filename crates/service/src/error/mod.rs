@@ -67,7 +67,7 @@ impl ApiError {
         let message = format!("{name} is {given} bytes long; the limit is {limit}");
         let next = match name {
             "plaintext" | "the body" => {
-                "encrypt larger data as a stream under a data key, or send less at once".to_owned()
+                "encrypt larger data locally with a data key (GenerateDataKey), or send less at once".to_owned()
             }
             _ => format!("send at most {limit} bytes in {name}"),
         };
@@ -143,6 +143,14 @@ impl ApiError {
         self.with("name", given.to_string())
     }
 
+    /// Puts the key's name into a message that begins with "the key".
+    pub(crate) fn naming_key(mut self, name: &str) -> Self {
+        if let Some(rest) = self.message.strip_prefix("the key is ") {
+            self.message = Cow::Owned(format!("the key {name} is {rest}"));
+        }
+        self
+    }
+
     /// Creates a `NOT_FOUND` error for the name or id that the caller supplied.
     pub fn not_found(what: ObjectKind, given: impl std::fmt::Display) -> Self {
         let given = given.to_string();
@@ -150,8 +158,11 @@ impl ApiError {
         // Use the same advice for every key id, so that the error does not reveal whether the key exists.
         match what {
             ObjectKind::Key if Uuid::try_parse(&given).is_ok() => error.with_next(
-                "check the ID; this error is also returned for purged keys and for keys outside the scope of your roles",
+                "check the ID; this error is also returned for purged keys, and for keys outside the selected instance or the scope of your roles",
             ),
+            ObjectKind::Key | ObjectKind::Ring | ObjectKind::Instance => {
+                error.with_next("check the name, the selected instance (`instance`), and that your roles cover it")
+            }
             _ => error,
         }
     }

@@ -310,6 +310,8 @@ fn changed(
                 Some(until) => said
                     .meaning(format!("The key can be restored until {}.", minute(until)))
                     .command(format!("conclave key restore {short}")),
+                // The key has been restored or purged since, and its restore window is unknown.
+                None if deletion.is_none() => said,
                 None => said.meaning("The key cannot be restored."),
             }
         }
@@ -400,7 +402,8 @@ fn recovery(
 fn waiting(state: &State<'_>, event: &EventRecord, record: &ApprovalRecord) -> (String, String) {
     let on = event.key.map(|id| format!(" for {}", KeyDisplayNames::of(state, event, id).full));
     let who = name_of(state, record.requested_by);
-    let headline = format!("{}{} needs your approval", record.name, on.unwrap_or_default());
+    let headline =
+        format!("the {} request{} needs your approval", record.name, on.unwrap_or_default());
     let meaning = format!(
         "Requested by {who}. The request will expire on {} unless it is approved.",
         minute(record.expires_at_ms)

@@ -50,7 +50,10 @@ impl NodeApplyObserver {
         let Some(seal) = view.seal() else { return };
         if self.key_use.seal.raise(seal.generation) {
             self.key_use.unwrapped.clear(view.index());
-            tracing::info!(generation = seal.generation, "seal generation raised; node is sealed");
+            tracing::info!(
+                generation = seal.generation,
+                "this node is sealed until custodians unseal it"
+            );
         }
         if self.key_use.seal.follow(seal) {
             self.key_use.unwrapped.clear(view.index());

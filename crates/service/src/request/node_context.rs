@@ -130,7 +130,13 @@ impl NodeContext {
             (
                 Some(Reason::KeyState | Reason::VersionState | Reason::KeyKind),
                 Some(RefusalAuditTarget::Key(key)),
-            ) => error.with("key_id", key.to_string()),
+            ) => {
+                let record = self.attached().and_then(|replica| State(&*replica.state()).key(key));
+                let alias = record.and_then(|record| record.aliases.first().cloned());
+                error
+                    .naming_key(&alias.unwrap_or_else(|| key.to_string()))
+                    .with("key_id", key.to_string())
+            }
             _ => error,
         }
     }

@@ -19,8 +19,8 @@ pub enum PolicySubcommand {
     List,
     /// Show the approval policy of the cluster, an instance or a key
     Show(ScopeArg),
-    /// Set an approval policy on the cluster (covers everything), an instance (covers it and its new keys) or a key
-    /// (permanent)
+    /// Set an approval policy on the cluster, on an instance and its new keys, or on one key. A key's policy cannot be
+    /// removed
     Set(SetArgs),
     /// Remove the approval policy of the cluster or an instance; requires approval under that policy
     Remove(ScopeArg),

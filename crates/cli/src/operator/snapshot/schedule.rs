@@ -61,7 +61,7 @@ pub(super) async fn run(args: ScheduleArgs, globals: &GlobalArgs) -> CliResult {
     let mut text = match answer.schedule {
         None => "automatic backups are disabled\n".to_owned(),
         Some(v1::BackupSchedule { every_s, keep, folder }) => format!(
-            "each unsealed node writes a backup to {folder} every {} and keeps the latest {keep}\n",
+            "each unsealed node writes a backup to {folder} every {} and keeps the latest {keep}\nconclave status reports the alarm backup_fails if a node cannot write there\n",
             seconds_text(every_s)
         ),
     };

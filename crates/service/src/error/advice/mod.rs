@@ -14,7 +14,7 @@ use std::borrow::Cow;
 pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
     Cow::Borrowed(match refusal {
         Refusal::CredentialInvalid => {
-            "use a valid token or client certificate; an Administrator can create one"
+            "use a valid token or client certificate; an Administrator can create one, and a recovery token works only after its delay"
         }
         Refusal::FeatureLevel { .. } => {
             "upgrade all nodes to a release that supports the operation, then retry"
@@ -41,7 +41,9 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::CeremonyElsewhere { .. } | Refusal::CeremonyOver => "submit the shares again",
         Refusal::Ceremony(problem) => after_ceremony(*problem),
         Refusal::ThresholdNotMet { .. } => "submit the missing shares",
-        Refusal::ShareRepeated { .. } => "submit another custodian's share",
+        Refusal::ShareRepeated { .. } => {
+            "this share already counts; another custodian must submit theirs"
+        }
         Refusal::AgreedBefore => "ask another principal to approve the request",
         Refusal::NoApprover { .. } => {
             "ask an approver who had both before the request was made; or withdraw the request and run the command again"
@@ -69,6 +71,9 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::NoPolicyHere => "use the scope cluster, instance:NAME or key:KEY",
         Refusal::ApprovalLife => "choose 1h to 90d",
         Refusal::NotFound { .. } => "check the name or ID",
+        Refusal::AlreadyExists { what: ObjectKind::Alias } => {
+            "choose another name; a deleted key keeps its aliases until it is purged"
+        }
         Refusal::AlreadyExists { .. } => "choose another name",
         Refusal::KeyState { state, action, allowed } => after_key_state(*state, *action, *allowed),
         Refusal::KeyKind { problem } => match problem {
@@ -77,7 +82,7 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
             KeyKindProblem::NotExportable => {
                 "create or import a key that is exportable: `exportable`"
             }
-            KeyKindProblem::Imported => "import the new version: `ImportKey` with `into`",
+            KeyKindProblem::Imported => "import the new version with `into`: `ImportKey`",
             KeyKindProblem::Generated => "rotate the key instead: `RotateKey`",
         },
         Refusal::InstanceClosing { .. } => "reopen the instance first: `ReopenInstance`",
@@ -124,7 +129,7 @@ fn after_denial(action: Action) -> String {
     // Suggest the least privileged role that permits the action.
     let Some(role) = action.permitted_by().next() else { return String::new() };
     format!(
-        "ask {} to grant you the {role} role: `BindRole`",
+        "use credentials with such a role in this scope, or ask {} other than yourself to grant you {role}: `BindRole`",
         join_with_or(role.granted_by().map(with_article))
     )
 }
@@ -163,6 +168,9 @@ fn after_key_state(state: KeyState, action: KeyAction, allowed: Allowed) -> &'st
         (PendingDeletion, A::Purge) => {
             "wait until the key is destroyed, or skip the grace period: `DeleteNow`"
         }
+        (PendingDeletion, A::Restore) => {
+            "the key is not destroyed yet; to keep it: `CancelDeletion`"
+        }
         (PendingDeletion, _) => "cancel the deletion first: `CancelDeletion`",
         (Destroyed, A::Delete | A::DeleteNow) => "no action is needed: the key is already deleted",
         (Destroyed, _) if may(A::Restore) => "restore the key first: `RestoreKey`",
@@ -200,8 +208,12 @@ fn after_ceremony(problem: CeremonyProblem) -> &'static str {
 
 fn after_policy(problem: DeletionPolicyError) -> &'static str {
     match problem {
-        DeletionPolicyError::RestoreAfterPurge => "shorten the restore window, or purge later",
-        DeletionPolicyError::FloorAfterPurge => "lower the purge floor, or purge later",
+        DeletionPolicyError::RestoreAfterPurge => {
+            "shorten the restore window, or lengthen the automatic purge delay"
+        }
+        DeletionPolicyError::FloorAfterPurge => {
+            "lower the purge floor, or lengthen the automatic purge delay"
+        }
         DeletionPolicyError::TooLong => "check the unit: 30s 15m 72h 30d",
         DeletionPolicyError::UnderFloor { .. } => {
             "lengthen the grace period or the restore window; an Administrator sets the floor"
