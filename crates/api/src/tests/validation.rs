@@ -75,28 +75,27 @@ async fn wrong_fields_of_key_requests() {
     }
     assert_eq!(cluster.index(), index);
     insta::assert_snapshot!(table, @r#"
-    no request id | request_id: expected a non-zero UUID that is new for each request and the same for its retries
     request id | request_id: expected a non-zero UUID that is new for each request and the same for its retries
     zeros | request_id: expected a non-zero UUID that is new for each request and the same for its retries
-    alias | alias: an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
-    alias is a UUID | alias: an alias must not read as a UUID, since it would be taken for a key id; choose another
-    algorithm | algorithm: expected one of aes-256-gcm-siv, secret
-    description | description: a description has at most 240 characters
-    labels | labels: a key has at most 20 labels; remove one first
-    ring | ring: expected an ID (UUID) or a name; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
+    alias | alias: an alias must have 2 to 90 characters from A-Z a-z 0-9 _ -
+    alias is a UUID | alias: an alias must not look like a UUID, which would be mistaken for a key ID
+    algorithm | algorithm: unknown algorithm "rot13"; valid values: aes-256-gcm-siv, secret
+    description | description: a description must have at most 240 characters
+    labels | labels: a key can have at most 20 labels; remove one first
+    ring | ring: expected an ID (UUID) or a name; an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
     expiry | expires_at: expected a time from 1970 to 9999 with 0 to 999999999 nanoseconds
     rotation | rotate_every_s: the number of seconds is out of range
-    key | key: expected a key ID (UUID) or an alias; an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
-    no key | key: expected a key ID (UUID) or an alias; an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
-    set | set_labels: a key has at most 20 labels; remove one first
-    remove | remove_labels: the key of a label has 1 to 63 characters out of A-Z a-z 0-9 . _ / -
-    text | description: U+000A cannot be seen, or changes how the text around it reads; leave it out
-    move | ring: expected an ID (UUID) or a name; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
+    key | key: expected a key ID (UUID) or an alias; an alias must have 2 to 90 characters from A-Z a-z 0-9 _ -
+    no key | key: expected a key ID (UUID) or an alias; an alias must have 2 to 90 characters from A-Z a-z 0-9 _ -
+    set | set_labels: a key can have at most 20 labels; remove one first
+    remove | remove_labels: a label name must have 1 to 63 characters from A-Z a-z 0-9 . _ / -
+    text | description: U+000A is an invisible or text-reordering character; remove it
+    move | ring: expected an ID (UUID) or a name; an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
     limit | limit: must be 1 to 1000, or 0 for 100
     cursor | cursor: pass the previous page's `next_cursor` unchanged
     states | states: expected one of KEY_STATE_ENABLED, KEY_STATE_DISABLED, KEY_STATE_DEACTIVATED, KEY_STATE_PENDING_DELETION, KEY_STATE_DESTROYED
     no state | states: expected one of KEY_STATE_ENABLED, KEY_STATE_DISABLED, KEY_STATE_DEACTIVATED, KEY_STATE_PENDING_DELETION, KEY_STATE_DESTROYED
-    list of ring | ring: expected an ID (UUID) or a name; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
+    list of ring | ring: expected an ID (UUID) or a name; an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
     "#);
 }
 
@@ -166,20 +165,20 @@ async fn wrong_fields_of_lifecycle_requests() {
     assert_eq!(cluster.index(), index);
     insta::assert_snapshot!(table, @r#"
     delete | request_id: expected a non-zero UUID that is new for each request and the same for its retries
-    purge | key: expected a key ID (UUID) or an alias; an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
-    add alias | alias: an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
-    remove alias | alias: an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
-    add alias | alias: an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
-    remove alias | alias: an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
-    add alias | alias: an alias must not read as a UUID, since it would be taken for a key id; choose another
-    remove alias | alias: an alias must not read as a UUID, since it would be taken for a key id; choose another
-    register | resource: U+202E cannot be seen, or changes how the text around it reads; leave it out
-    register | resource: a resource has 1 to 512 bytes
-    unregister | resource: a resource has 1 to 512 bytes
-    register | resource: a resource has 1 to 512 bytes
-    unregister | resource: a resource has 1 to 512 bytes
-    register text | description: a description has at most 240 characters
-    policy | preset: unknown preset "soft"; the presets are layered, scheduled, soft-delete
+    purge | key: expected a key ID (UUID) or an alias; an alias must have 2 to 90 characters from A-Z a-z 0-9 _ -
+    add alias | alias: an alias must have 2 to 90 characters from A-Z a-z 0-9 _ -
+    remove alias | alias: an alias must have 2 to 90 characters from A-Z a-z 0-9 _ -
+    add alias | alias: an alias must have 2 to 90 characters from A-Z a-z 0-9 _ -
+    remove alias | alias: an alias must have 2 to 90 characters from A-Z a-z 0-9 _ -
+    add alias | alias: an alias must not look like a UUID, which would be mistaken for a key ID
+    remove alias | alias: an alias must not look like a UUID, which would be mistaken for a key ID
+    register | resource: U+202E is an invisible or text-reordering character; remove it
+    register | resource: a resource name must have 1 to 512 bytes
+    unregister | resource: a resource name must have 1 to 512 bytes
+    register | resource: a resource name must have 1 to 512 bytes
+    unregister | resource: a resource name must have 1 to 512 bytes
+    register text | description: a description must have at most 240 characters
+    policy | preset: unknown preset "soft"; valid values: layered, scheduled, soft-delete
     policy | grace_s: the number of seconds is out of range
     policy | restore_window_s: the number of seconds is out of range
     policy | purge_floor_s: the number of seconds is out of range
@@ -225,24 +224,24 @@ async fn wrong_fields_of_instance_requests() {
     let request = v1::SetDeletionFloorRequest { request_id: request_id(), floor_s: u64::MAX };
     note("floor", admin.set_deletion_floor(request).await.unwrap_err());
     assert_eq!(cluster.index(), index);
-    insta::assert_snapshot!(table, @r#"
-    create | name: the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    ring | name: the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    create | name: the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    ring | name: the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    create | name: the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    ring | name: the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    create | name: the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    ring | name: the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    create | name: the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    ring | name: the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    get | instance: expected an ID (UUID) or a name; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    delete | instance: expected an ID (UUID) or a name; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    policy | instance: expected an ID (UUID) or a name; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
+    insta::assert_snapshot!(table, @r"
+    create | name: an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    ring | name: an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    create | name: an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    ring | name: an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    create | name: an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    ring | name: an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    create | name: an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    ring | name: an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    create | name: an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    ring | name: an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    get | instance: expected an ID (UUID) or a name; an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    delete | instance: expected an ID (UUID) or a name; an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    policy | instance: expected an ID (UUID) or a name; an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
     delete ring | ring: a key ring ID (UUID) or name is required
-    delete ring | ring: expected an ID (UUID) or a name; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
+    delete ring | ring: expected an ID (UUID) or a name; an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
     floor | floor_s: the number of seconds is out of range
-    "#);
+    ");
 }
 
 #[tokio::test]
@@ -261,13 +260,13 @@ async fn wrong_fields_of_crypto_requests() {
     }
     let refused = admin.random(v1::RandomRequest { bytes: 1_025 }).await.unwrap_err();
     table.push_str(&line("random", &refused));
-    insta::assert_snapshot!(table, @r#"
-    key | key: expected a key ID (UUID) or an alias; an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
-    only | key: expected a key ID (UUID) or an alias; an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
+    insta::assert_snapshot!(table, @r"
+    key | key: expected a key ID (UUID) or an alias; an alias must have 2 to 90 characters from A-Z a-z 0-9 _ -
+    only | key: expected a key ID (UUID) or an alias; an alias must have 2 to 90 characters from A-Z a-z 0-9 _ -
     data key | bytes: must be 16 to 64, or 0 for 32; got 15
     data key | bytes: must be 16 to 64, or 0 for 32; got 65
     random | bytes: must be 1 to 1024, or 0 for 32; got 1025
-    "#);
+    ");
 }
 
 #[tokio::test]
@@ -352,24 +351,24 @@ async fn wrong_fields_of_access_requests() {
     san | cert_san: expected `conclave://test/principal/NAME`
     san | cert_san: expected `conclave://test/principal/NAME`
     san | cert_san: expected `conclave://test/principal/NAME`
-    name | name: the name of a principal has 1 to 64 characters out of a-z 0-9 . _ @ - (lower case only, so that no second spelling exists)
+    name | name: a principal name must have 1 to 64 characters from a-z 0-9 . _ @ - (lower case only)
     group | group: a group name must be 1 to 64 characters from a-z 0-9 . _ @ -
-    principal | principal: expected an ID (UUID) or a name; the name of a principal has 1 to 64 characters out of a-z 0-9 . _ @ - (lower case only, so that no second spelling exists)
+    principal | principal: expected an ID (UUID) or a name; a principal name must have 1 to 64 characters from a-z 0-9 . _ @ - (lower case only)
     token | ttl_s: must be 60 to 31536000, or 0 for 2592000; got 59
     token | ttl_s: must be 60 to 31536000, or 0 for 2592000; got 31536001
     token | bind_certificate_sha256: expected 32 bytes, got 31
     token id | token_id: expected a token ID (UUID), not the token itself
-    role | role: unknown role "Root"; the roles are Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator, Administrator
+    role | role: unknown role "Root"; valid values: Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator, Administrator
     scope | scope: expected `cluster` (the default), `instance:NAME`, `ring:NAME` or `key:KEY`
     scope of what | scope: expected `cluster` (the default), `instance:NAME`, `ring:NAME` or `key:KEY`
-    instance | scope: instance: expected an ID (UUID) or a name; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
+    instance | scope: instance: expected an ID (UUID) or a name; an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
     ring | scope: expected `cluster` (the default), `instance:NAME`, `ring:NAME` or `key:KEY`
-    ring name | scope: ring: expected an ID (UUID) or a name; the name of an instance or key ring has 2 to 63 characters out of a-z 0-9 -, begins with a letter or digit and is no UUID
-    key | scope: key: expected a key ID (UUID) or an alias; an alias has 2 to 90 characters out of A-Z a-z 0-9 _ -
+    ring name | scope: ring: expected an ID (UUID) or a name; an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    key | scope: key: expected a key ID (UUID) or an alias; an alias must have 2 to 90 characters from A-Z a-z 0-9 _ -
     subject | subject: a principal or a group is required
     until | until: expected a time from 1970 to 9999 with 0 to 999999999 nanoseconds
     until nanos | until: expected a time from 1970 to 9999 with 0 to 999999999 nanoseconds
-    action | action: unknown action "Fly"; the actions are Encrypt, Decrypt, Random, GetKey, ListKeys, CreateKey, RotateKey, EnableKey, DisableKey, UpdateKey, ManagePrincipals, ListAccess, BindRole, Seal, Status, DeleteKey, CancelDeletion, RestoreKey, PurgeKey, ManageAliases, SetKeyPolicy, RegisterResource, GetHistory, CreateInstance, GetInstance, SetInstancePolicy, DeleteInstance, SetDeletionFloor, ManageRings, SetApprovalPolicy, ManageMembers, Rewrap, ExportKey, ReadAudit
+    action | action: unknown action "Fly"; valid values: Encrypt, Decrypt, Random, GetKey, ListKeys, CreateKey, RotateKey, EnableKey, DisableKey, UpdateKey, ManagePrincipals, ListAccess, BindRole, Seal, Status, DeleteKey, CancelDeletion, RestoreKey, PurgeKey, ManageAliases, SetKeyPolicy, RegisterResource, GetHistory, CreateInstance, GetInstance, SetInstancePolicy, DeleteInstance, SetDeletionFloor, ManageRings, SetApprovalPolicy, ManageMembers, Rewrap, ExportKey, ReadAudit
     "#);
 }
 

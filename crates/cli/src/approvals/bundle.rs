@@ -191,7 +191,8 @@ fn parts(bundle: &ApprovalBundle) -> Option<(ApprovalStatement, Vec<ApproverSign
         })
     };
     let signatures = bundle.signatures.iter().map(signature).collect::<Option<Vec<_>>>()?;
-    (bundle.format == FORMAT).then_some((statement, signatures))
+    // Wrapping a line can remove a space.
+    (bundle.format.replace(' ', "") == FORMAT.replace(' ', "")).then_some((statement, signatures))
 }
 
 #[cfg(test)]

@@ -65,7 +65,7 @@ fn name(before: &str) -> Result<&str, &'static str> {
         && !name.contains('=')
         && !name.starts_with(['!', '@'])
     {
-        true => Ok(name),
+        true => Ok(name.trim_start_matches(['\'', '`'])),
         false => Err(
             "expected a name and at most the option `namespaces`; other options are not supported",
         ),

@@ -160,9 +160,6 @@ impl ApiError {
             ObjectKind::Key if Uuid::try_parse(&given).is_ok() => error.with_next(
                 "check the ID; this error is also returned for purged keys, and for keys outside the selected instance or the scope of your roles",
             ),
-            ObjectKind::Key | ObjectKind::Ring | ObjectKind::Instance => {
-                error.with_next("check the name, the selected instance (`instance`), and that your roles cover it")
-            }
             _ => error,
         }
     }

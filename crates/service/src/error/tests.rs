@@ -77,7 +77,7 @@ fn a_refusal_keeps_its_facts() {
     let error = ApiError::from(refusal);
     assert_eq!(error.reason(), Some(Reason::ShareRepeated));
     assert_eq!(error.metadata()["have"], "2");
-    assert_eq!(error.next(), "submit another custodian's share");
+    assert_eq!(error.next(), "this share already counts; another custodian must submit theirs");
 }
 
 /// The state machine reports times in milliseconds, but error metadata must show them as RFC 3339.

@@ -243,12 +243,12 @@ async fn refused_changes_say_why() {
         ..Default::default()
     };
     note("moved nowhere", admin.update_key(nowhere).await.unwrap_err());
-    insta::assert_snapshot!(table, @r#"
-    newest version: VERSION_STATE version=1 | version 1 is the primary version and cannot be disabled | rotate the key first, or disable the whole key
-    on already: VERSION_STATE version=1 | version 1 is already enabled | no action is needed
+    insta::assert_snapshot!(table, @r"
+    newest version: VERSION_STATE key_id=01a2ce8b-d400-7d6c-b9e2-754afaf6d209 version=1 | version 1 is the primary version and cannot be disabled | rotate the key first, or disable the whole key
+    on already: VERSION_STATE key_id=01a2ce8b-d400-7d6c-b9e2-754afaf6d209 version=1 | version 1 is already enabled | no action is needed
     no version: NOT_FOUND | key version not found | check the name or ID
-    taken alias: ALREADY_EXISTS name=taken | alias already exists: taken | choose another name
-    own alias: ALREADY_EXISTS name=orders | alias already exists: orders | choose another name
+    taken alias: ALREADY_EXISTS name=taken | alias already exists: taken | choose another name; a deleted key keeps its aliases until it is purged
+    own alias: ALREADY_EXISTS name=orders | alias already exists: orders | choose another name; a deleted key keeps its aliases until it is purged
     alias of another: NOT_FOUND | alias not found | check the name or ID
     sixth alias: INVALID_ARGUMENT limit=5 | the limit is 5 aliases per key | stay within the limit, or remove unused entries first
     period: INVALID_ARGUMENT | the rotation period must be 1 to 730 days | choose 1 to 730 days
@@ -258,9 +258,9 @@ async fn refused_changes_say_why() {
     not registered: NOT_FOUND | registration not found | check the name or ID
     expired: INVALID_ARGUMENT | the expiry date is in the past | choose a date in the future
     too often: INVALID_ARGUMENT | the rotation period must be 1 to 730 days | choose 1 to 730 days
-    no ring: NOT_FOUND name=nowhere | key ring not found: nowhere | check the name or ID
-    moved nowhere: NOT_FOUND name=nowhere | key ring not found: nowhere | check the name or ID
-    "#);
+    no ring: NOT_FOUND name=nowhere | key ring not found: nowhere | check the name, the selected instance (`instance`), and that your roles cover it
+    moved nowhere: NOT_FOUND name=nowhere | key ring not found: nowhere | check the name, the selected instance (`instance`), and that your roles cover it
+    ");
 }
 
 /// Formats a key history entry as one line.

@@ -317,16 +317,16 @@ async fn what_is_refused_on_the_way_says_why_and_until_when() {
     there.restore_key(bills()).await.unwrap();
     there.rotate_key(bills()).await.unwrap();
     note("rotate in the cool-down", there.rotate_key(bills()).await.unwrap_err());
-    insta::assert_snapshot!(table, @r#"
-    cancel nothing: KEY_STATE action=CancelDeletion allowed=Encrypt,Decrypt,Rotate,Disable,Update,Alias,SetPolicy,Move,SwitchVersion,Register,Unregister,Delete state=Enabled | the key is Enabled; CancelDeletion is not allowed in this state (allowed: Encrypt, Decrypt, Rotate, Disable, Update, Alias, SetPolicy, Move, SwitchVersion, Register, Unregister, Delete) | no action is needed: the key is not being deleted
-    delete nothing now: KEY_STATE action=DeleteNow allowed=Encrypt,Decrypt,Rotate,Disable,Update,Alias,SetPolicy,Move,SwitchVersion,Register,Unregister,Delete state=Enabled | the key is Enabled; DeleteNow is not allowed in this state (allowed: Encrypt, Decrypt, Rotate, Disable, Update, Alias, SetPolicy, Move, SwitchVersion, Register, Unregister, Delete) | no action is needed: the key is not being deleted
-    restore nothing: KEY_STATE action=Restore allowed=Encrypt,Decrypt,Rotate,Disable,Update,Alias,SetPolicy,Move,SwitchVersion,Register,Unregister,Delete state=Enabled | the key is Enabled; Restore is not allowed in this state (allowed: Encrypt, Decrypt, Rotate, Disable, Update, Alias, SetPolicy, Move, SwitchVersion, Register, Unregister, Delete) | no action is needed: the key is not being deleted
+    insta::assert_snapshot!(table, @r"
+    cancel nothing: KEY_STATE action=CancelDeletion allowed=Encrypt,Decrypt,Rotate,Disable,Update,Alias,SetPolicy,Move,SwitchVersion,Register,Unregister,Delete key_id=01a2ce8b-d400-7aa9-bcfa-2c28d3736b72 state=Enabled | the key orders is Enabled; CancelDeletion is not allowed in this state (allowed: Encrypt, Decrypt, Rotate, Disable, Update, Alias, SetPolicy, Move, SwitchVersion, Register, Unregister, Delete) | no action is needed: the key is not being deleted
+    delete nothing now: KEY_STATE action=DeleteNow allowed=Encrypt,Decrypt,Rotate,Disable,Update,Alias,SetPolicy,Move,SwitchVersion,Register,Unregister,Delete key_id=01a2ce8b-d400-7aa9-bcfa-2c28d3736b72 state=Enabled | the key orders is Enabled; DeleteNow is not allowed in this state (allowed: Encrypt, Decrypt, Rotate, Disable, Update, Alias, SetPolicy, Move, SwitchVersion, Register, Unregister, Delete) | request deletion first: `DeleteKey`
+    restore nothing: KEY_STATE action=Restore allowed=Encrypt,Decrypt,Rotate,Disable,Update,Alias,SetPolicy,Move,SwitchVersion,Register,Unregister,Delete key_id=01a2ce8b-d400-7aa9-bcfa-2c28d3736b72 state=Enabled | the key orders is Enabled; Restore is not allowed in this state (allowed: Encrypt, Decrypt, Rotate, Disable, Update, Alias, SetPolicy, Move, SwitchVersion, Register, Unregister, Delete) | no action is needed: the key is not being deleted
     registered: REGISTERED registrations=1 | the key protects 1 registered resource | unregister the resources, or delete with `force`; list them: `GetImpact`
     retention: RETENTION registrations=1 | the key cannot be deleted: it protects 1 registered resource with a retention | ask the principal that registered each resource to unregister it; list the resources: `GetImpact`
-    enable in the cool-down: TOO_EARLY action=Enable not_before=2027-01-01T00:00:30Z | Enable is not allowed before 2027-01-01T00:00:30Z | retry after that time
-    delete twice: KEY_STATE action=Delete allowed=Restore,Purge state=Destroyed | the key is Destroyed; Delete is not allowed in this state (allowed: Restore, Purge) | no action is needed: the key is already deleted
-    restore in the cool-down: TOO_EARLY action=Restore not_before=2027-01-01T00:00:30Z | Restore is not allowed before 2027-01-01T00:00:30Z | retry after that time
+    enable in the cool-down: TOO_EARLY action=Enable not_before=2027-01-01T00:00:30Z | Enable is not allowed before 2027-01-01T00:00:30Z | send a new request after that time
+    delete twice: KEY_STATE action=Delete allowed=Restore,Purge key_id=01a2ce8b-d400-7cb3-b89d-41bdcb822e2a state=Destroyed | the key bills is Destroyed; Delete is not allowed in this state (allowed: Restore, Purge) | no action is needed: the key is already deleted
+    restore in the cool-down: TOO_EARLY action=Restore not_before=2027-01-01T00:00:30Z | Restore is not allowed before 2027-01-01T00:00:30Z | send a new request after that time
     restore an expired one: EXPIRED | the key has expired and cannot be restored | create a new key; the expired key can still be purged
-    rotate in the cool-down: TOO_EARLY action=Rotate not_before=2027-01-01T01:00:30Z | Rotate is not allowed before 2027-01-01T01:00:30Z | retry after that time
-    "#);
+    rotate in the cool-down: TOO_EARLY action=Rotate not_before=2027-01-01T01:00:30Z | Rotate is not allowed before 2027-01-01T01:00:30Z | send a new request after that time
+    ");
 }

@@ -70,6 +70,9 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
         }
         Refusal::NoPolicyHere => "use the scope cluster, instance:NAME or key:KEY",
         Refusal::ApprovalLife => "choose 1h to 90d",
+        Refusal::NotFound { what: ObjectKind::Key | ObjectKind::Ring | ObjectKind::Instance } => {
+            "check the name, the selected instance (`instance`), and that your roles cover it"
+        }
         Refusal::NotFound { .. } => "check the name or ID",
         Refusal::AlreadyExists { what: ObjectKind::Alias } => {
             "choose another name; a deleted key keeps its aliases until it is purged"
