@@ -241,7 +241,6 @@ def cause_troubles(prometheus, cleanup):
     calm = f'count(sum_over_time(up{{job="conclave"}}[1m]) >= {answers})'
     wait("all nodes have answered for longer than an alert waits", lambda: prometheus.value(calm), len(NODES))
     prometheus.fires("a healthy cluster")
-    stop_backups(prometheus)
 
     node = NODES[3]
     lose_nodes(prometheus, dies=node, hangs=NODES[2])
@@ -251,6 +250,8 @@ def cause_troubles(prometheus, cleanup):
     prometheus.fires("its data directory is an old copy", "ConclaveAlarm", *cut_off)
     restart(node, newest, cleanup)
     prometheus.fires("it has the newest again")
+    # Only now: an old copy from a time without a schedule would report that no backups are made.
+    stop_backups(prometheus)
 
     # A key gets its schedule only now: nodes without a majority, or with old data, would call its rotation overdue.
     seal_and_unseal(prometheus)

@@ -1,4 +1,4 @@
-"""Compares what this checkout offers to programs with what each release offered. See docs/reference/compatibility.md."""
+"""Compares this checkout's interfaces with those of each release. See docs/reference/compatibility.md."""
 
 
 class GuardError(Exception):

@@ -29,7 +29,8 @@ def main() -> int:
         print(f"api: {error}", file=sys.stderr)
         return 2
     if failures:
-        print(*failures, "api: failed; restore these items, or see docs/reference/compatibility.md", sep="\n", file=sys.stderr)
+        advice = "api: failed; restore these items, or see docs/reference/compatibility.md"
+        print(*failures, advice, sep="\n", file=sys.stderr)
         return 1
     print(f"api: passed ({', '.join(arguments.only)})")
     return 0

@@ -270,13 +270,15 @@ impl CryptoService {
     }
 }
 
+/// A ciphertext's binary form, which identifies it in an approval request; its fields; and the key that it must belong to.
+type ParsedCiphertext<'a> = (Cow<'a, [u8]>, Envelope, Option<KeySelector>);
+
 /// Parses the ciphertext of a decrypt or rewrap request, and the optional key that it must belong to.
-/// Also returns the binary form, which identifies the ciphertext in an approval request.
 fn read_ciphertext<'a>(
     given: &'a [u8],
     associated_data: &[u8],
     key: &str,
-) -> Result<(Cow<'a, [u8]>, Envelope, Option<KeySelector>), ApiError> {
+) -> Result<ParsedCiphertext<'a>, ApiError> {
     within("associated_data", associated_data.len(), MAX_ASSOCIATED_DATA)?;
     let only = validate::optional_key(key)?;
     let binary = ciphertext::find(given).map_err(|error| unreadable(error, given.len()))?;
