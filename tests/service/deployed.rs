@@ -36,7 +36,7 @@ fn the_example_for_three_hosts_is_valid_and_one_cluster() -> Result<()> {
 fn the_annotated_example_is_valid() -> Result<()> {
     let desk = DeploymentFixture::new()?;
     let text = fs::read_to_string(deploy("conclave.example.toml"))?;
-    let here = text.replace("/etc/conclave", &desk.path("pki"));
+    let here = text.replace("/etc/conclave", &desk.path("pki")).replace("/node.", "/node-1.");
     desk.check(&desk.cli, &here)?.done().map(|_| ())
 }
 
