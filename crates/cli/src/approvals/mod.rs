@@ -74,7 +74,7 @@ pub enum ApprovalSubcommand {
 /// Command name of an approval request for a key use. Once approved, the requester must repeat the call.
 const USE: &str = "UseKey";
 
-/// What a verb is about.
+/// The argument that names an approval request.
 #[derive(Debug, Args)]
 pub struct ApprovalIdArg {
     /// ID of the approval request

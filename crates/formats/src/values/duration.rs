@@ -6,7 +6,7 @@ use jiff::{Span, SpanRelativeTo};
 
 use crate::text::typed;
 
-/// The units that [`format`] writes, largest first, with their lengths in seconds.
+/// The units that [`format()`] writes, largest first, with their lengths in seconds.
 const UNITS: [(char, u64); 4] = [('d', 86_400), ('h', 3_600), ('m', 60), ('s', 1)];
 
 /// Why a text is not a duration.
