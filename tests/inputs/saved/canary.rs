@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use conclave_formats::text::InputText;
 use conclave_harness::scale::{generator, seed_from_env};
 use conclave_harness::{Cluster, Result, ensure};
 use data_encoding::{BASE32_NOPAD, BASE64, Encoding, HEXLOWER, HEXUPPER};
@@ -95,6 +96,24 @@ fn no_damaged_identity_file_is_printed() -> Result<()> {
     let mut cluster = files::cluster()?;
     let kinds = files::identities(&cluster)?;
     check(&mut cluster, &kinds)
+}
+
+/// A running node reads the SMTP password and the token of an audit sink, and logs only the reader's error.
+#[test]
+fn no_damaged_password_is_printed() {
+    let seed = seed_from_env().unwrap();
+    let password = "k7Qm2xVb9TzR4wNc8LpJ5hYd\n";
+    let canary = Canary::of(password.as_bytes(), password);
+    let mut refused = 0;
+    for case in 0..DAMAGES {
+        let rng = &mut generator(seed, case);
+        let text = InputText::decode(&forms::random(&forms::damage(password, rng), rng));
+        let error = text.password().err().map(|error| format!("{error} {error:?}"));
+        refused += u32::from(error.is_some());
+        let shown = format!("{text:?} {}", error.unwrap_or_default());
+        assert!(!canary.is_in(&shown), "seed {seed}: {shown}");
+    }
+    assert!(refused > 0, "seed {seed}");
 }
 
 fn check(cluster: &mut Cluster, kinds: &[Kind]) -> Result<()> {
