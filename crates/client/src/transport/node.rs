@@ -100,10 +100,10 @@ mod tests {
 
     #[test]
     fn addresses() {
-        for good in
+        for valid in
             ["localhost:7400", "10.0.0.1:1", "https://[::1]:7400/", "kms-1.example.org:65535"]
         {
-            assert!(NodeEndpoint::new(good).is_ok(), "{good}");
+            assert!(NodeEndpoint::new(valid).is_ok(), "{valid}");
         }
         for bad in ["", "localhost", "localhost:", "localhost:0", "localhost:65536", ":7400"] {
             assert!(NodeEndpoint::new(bad).is_err(), "{bad}");
