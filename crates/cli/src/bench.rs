@@ -8,7 +8,7 @@ use indicatif::ProgressBar;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
-use crate::io::output_file::{AtomicOutputFile, OverwritePolicy};
+use crate::io::output_file::{OutputFile, OverwritePolicy};
 
 /// How often the spinner is redrawn: rarely, so that it does not disturb the measurement.
 const SPINNER_INTERVAL: Duration = Duration::from_millis(500);
@@ -23,10 +23,8 @@ pub(crate) async fn run(args: BenchArgs, globals: &GlobalArgs) -> CliResult {
         only: args.only,
     };
     // Created before the measurement, so that a wrong path fails at once.
-    let file = args
-        .json
-        .map(|path| AtomicOutputFile::create(&path, OverwritePolicy::Replace))
-        .transpose()?;
+    let file =
+        args.json.map(|path| OutputFile::create(&path, OverwritePolicy::Replace)).transpose()?;
     let spinner = ProgressBar::new_spinner();
     spinner.enable_steady_tick(SPINNER_INTERVAL);
     let progress = |step: &str| spinner.set_message(step.to_owned());

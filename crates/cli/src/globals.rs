@@ -5,6 +5,7 @@ use crate::io::choice;
 use crate::io::output::{self, OutputFormat};
 use crate::io::value_formats::parse_timeout;
 use conclave_client::{Client, Error, Reason, RequestId};
+use conclave_formats::text::is_open_to_others;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -19,7 +20,7 @@ const DEFAULT_ADDR: &str = "127.0.0.1:7400";
 #[command(next_help_heading = "Global options")]
 #[command(mut_args(|arg| arg.global(true).hide_env_values(true)))]
 pub struct GlobalArgs {
-    /// Addresses of the nodes [default: 127.0.0.1:7400]; with a single address there is no failover
+    /// Addresses of the nodes [default: 127.0.0.1:7400], or of a load balancer
     #[arg(long, env = "CONCLAVE_ADDR", value_name = "HOST:PORT[,…]", value_delimiter = ',')]
     pub addr: Vec<String>,
 
@@ -172,9 +173,8 @@ fn given(path: &Option<PathBuf>) -> Option<&Path> {
 }
 
 fn warn_if_others_may_read(path: &Path) {
-    use std::os::unix::fs::PermissionsExt;
-    let mode = std::fs::metadata(path).map(|found| found.permissions().mode());
-    if mode.is_ok_and(|mode| mode & 0o077 != 0) {
+    let is_open = |found: std::fs::Metadata| found.is_file() && is_open_to_others(path, &found);
+    if std::fs::metadata(path).is_ok_and(is_open) {
         output::warn(&format!(
             "the token file {} is readable by other users; run: chmod 600 {0}",
             path.display()

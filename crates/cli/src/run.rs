@@ -3,6 +3,7 @@
 use crate::access::{issuer, principal, role, token};
 use crate::approvals::{self, policy};
 use crate::command::CliCommand;
+use crate::command_line::own_input::names_stream;
 use crate::globals::GlobalArgs;
 use crate::instances::{self, key_ring};
 use crate::io::output::{self, CliResult, CommandOutput, OutputFormat};
@@ -17,6 +18,9 @@ use std::borrow::Cow;
 use std::pin::Pin;
 
 use clap::error::ErrorKind;
+
+/// How long an interrupted command has to remove its temporary files.
+const CLEANUP_TIME: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// Runs `verb`, prints its result, and returns the exit code. `command` is the binary's full clap definition, used for
 /// shell completions; `arguments` fill in the commands that errors suggest; `offline` runs the tasks that need a node's files.
@@ -51,6 +55,9 @@ async fn run_verb(
         _ => None,
     };
     let goes_on = matches!(&verb, CliCommand::Audit(verb) if verb.runs_until_interrupted());
+    if names_stream(&command, &arguments) {
+        exit_if_blocked();
+    }
     let outcome = tokio::select! {
         outcome = dispatch(verb, &globals, &command, offline) => outcome,
         () = interrupted(), if goes_on => Ok(CommandOutput::written()),
@@ -148,6 +155,20 @@ async fn interrupted() {
         }
         _ => std::future::pending().await,
     }
+}
+
+/// Ends the process shortly after Ctrl-C or SIGTERM, even if the command is blocked on a pipe and cannot notice.
+fn exit_if_blocked() {
+    std::thread::spawn(|| {
+        let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else {
+            return;
+        };
+        runtime.block_on(async {
+            interrupted().await;
+            tokio::time::sleep(CLEANUP_TIME).await;
+        });
+        std::process::exit(exit::INTERRUPTED.into());
+    });
 }
 
 fn interruption(id: RequestId) -> Error {

@@ -7,10 +7,9 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::error_reason::Reason;
 use crate::transport::attempt::AttemptSender;
+use crate::transport::credentials::{CredentialFiles, CredentialStore};
 use crate::transport::instance_header::instance_header;
 use crate::transport::node::NodeEndpoint;
-use crate::transport::tls::{self, ClientIdentity};
-use crate::transport::token;
 
 /// The default timeout of a call, covering all of its attempts.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -40,7 +39,8 @@ impl ClientBuilder {
         }
     }
 
-    /// Adds a node address, `HOST:PORT`. With exactly one address the client never fails over to another node.
+    /// Adds a node address, `HOST:PORT`. A single address may be that of a load balancer: if its node cannot serve, the
+    /// client opens new connections to reach another.
     pub fn addr(mut self, addr: impl Into<String>) -> Self {
         self.addrs.push(addr.into());
         self
@@ -71,7 +71,8 @@ impl ClientBuilder {
     }
 
     /// Sets the file that holds the bearer token: a Conclave token, or a JWT from an issuer that the cluster trusts.
-    /// The file is read once, by [`ClientBuilder::build`].
+    /// The file is read by [`ClientBuilder::build`], and again whenever a node refuses the token, so it may be replaced
+    /// while the client runs. The same holds for the client certificate and its key.
     pub fn token_file(mut self, path: impl AsRef<Path>) -> Self {
         self.token_file = Some(path.as_ref().to_owned());
         self
@@ -104,9 +105,9 @@ impl ClientBuilder {
             .iter()
             .map(|addr| NodeEndpoint::new(addr.trim()))
             .collect::<Result<Vec<_>, _>>()?;
-        let ca = self.ca_cert.as_ref().ok_or_else(|| missing("no CA certificate", "ca_cert"))?;
-        let identity = match (&self.client_cert, &self.client_key) {
-            (Some(cert), Some(key)) => Some(ClientIdentity { cert, key }),
+        let ca = self.ca_cert.ok_or_else(|| missing("no CA certificate", "ca_cert"))?;
+        let identity = match (self.client_cert, self.client_key) {
+            (Some(cert), Some(key)) => Some((cert, key)),
             (None, None) => None,
             (Some(_), None) => {
                 return Err(missing("no private key for the client certificate", "client_key"));
@@ -116,9 +117,9 @@ impl ClientBuilder {
             }
         };
         let instance = self.instance.as_deref().map(instance_header).transpose()?;
-        let tls = tls::client_config(ca, identity)?;
-        let bearer = self.token_file.as_deref().map(token::bearer_from_file).transpose()?;
-        Ok(Client::new(nodes, AttemptSender::new(tls, bearer, instance), self.timeout))
+        let files = CredentialFiles { ca, identity, token: self.token_file };
+        let credentials = CredentialStore::open(files)?;
+        Ok(Client::new(nodes, AttemptSender::new(credentials, instance), self.timeout))
     }
 }
 

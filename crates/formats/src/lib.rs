@@ -28,5 +28,5 @@ pub mod values;
 
 pub use algorithm::{Algorithm, AlgorithmSpec, ImportedLen, KeyKind};
 pub use error_reason::Reason;
-pub use stack_wipe::wiping_stack;
+pub use stack_wipe::{wiping_deep_stack, wiping_stack};
 pub use values::name::nearest;

@@ -59,6 +59,9 @@ pub const SHARE_LEN: usize = 1 + ROOT_KEY_LEN;
 /// Maximum number of shares of a root key: the share index is one non-zero byte.
 pub const MAX_SHARES: u8 = 255;
 
+/// Maximum length of a JWT in bytes. Entra ID lists up to 200 groups in about 12 KB, and other providers have no limit.
+pub const MAX_JWT: usize = 24 * 1024;
+
 /// Maximum length of one share's text format, in bytes: four lines with generous whitespace.
 pub const MAX_SHARE_TEXT: usize = 1024;
 

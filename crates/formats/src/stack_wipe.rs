@@ -11,6 +11,13 @@ pub fn wiping_stack<T>(work: impl FnOnce() -> T) -> T {
     done
 }
 
+/// Like [`wiping_stack`], for work that keeps ML-KEM keys on the stack.
+pub fn wiping_deep_stack<T>(work: impl FnOnce() -> T) -> T {
+    let done = in_its_own_frame(work);
+    zeroize::zeroize_stack::<{ 12 * WIPED_STACK_BYTES }>();
+    done
+}
+
 #[inline(never)]
 fn in_its_own_frame<T>(work: impl FnOnce() -> T) -> T {
     work()

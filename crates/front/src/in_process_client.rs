@@ -6,12 +6,18 @@ use conclave_proto::rpc::{self, Change, Rpc};
 use http::header::AUTHORIZATION;
 use http::{Extensions, HeaderMap, HeaderValue, Request, Response, Uri};
 use prost::Message;
+use std::sync::Arc;
+use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Bytes};
 use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
 use tower::Service;
 use uuid::Uuid;
+
+/// Charges memory to the request that it comes with. The listener attaches it if the client is unauthenticated.
+#[derive(Clone)]
+pub struct RequestMemory(pub Arc<dyn Fn(usize) -> Result<(), Status> + Send + Sync>);
 
 /// An in-process gRPC client that sends its headers and the identity of a request's connection with each call.
 #[derive(Clone)]
@@ -48,6 +54,14 @@ impl InProcessClient {
     #[must_use]
     pub fn in_instance(self, instance: HeaderValue) -> Self {
         self.with("x-conclave-instance", instance)
+    }
+
+    /// Reserves memory that the request needs beyond the bytes that were received.
+    ///
+    /// # Errors
+    /// An unauthenticated client has too many bytes in flight.
+    pub fn reserve_memory(&self, bytes: usize) -> Result<(), Status> {
+        self.connection.get::<RequestMemory>().map_or(Ok(()), |memory| (memory.0)(bytes))
     }
 
     /// Generates a request id, the idempotency key of a mutation.

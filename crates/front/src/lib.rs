@@ -11,5 +11,5 @@ mod router;
 
 pub use connect::Connect;
 pub use error::{CallError, parse_reason};
-pub use in_process_client::InProcessClient;
+pub use in_process_client::{InProcessClient, RequestMemory};
 pub use router::{Disabled, FrontEnd, ResponseFuture, Router, is_grpc_request};

@@ -4,6 +4,7 @@
 use crate::error::{RestError, RestResult};
 use crate::request::RestRequest;
 use crate::response;
+use conclave_formats::limits::MAX_JWT;
 use conclave_formats::token::find_bearer;
 use conclave_proto::{rpc, v1};
 use data_encoding::BASE64URL_NOPAD;
@@ -16,15 +17,13 @@ use tonic::Code;
 pub(crate) const PATHS: [&str; 2] = ["/identity/token", "/oidc/token"];
 /// The JWT's stated lifetime in seconds, after which clients log in again. The embedded token may last longer.
 const JWT_LIFETIME_S: u64 = 3_600;
-/// Maximum length of a token in bytes; a longer one would not fit into the request headers.
-const MAX_TOKEN_BYTES: usize = 4_096;
 /// The JWT claim that holds the Conclave token.
 const CLAIM: &str = "conclave";
 
 pub(crate) async fn login(asked: &RestRequest) -> RestResult {
     let mut form = form_urlencoded::parse(&asked.body);
     let token = form.find(|(name, _)| name == "apikey").map(|(_, token)| token.into_owned());
-    let token = token.filter(|it| (1..=MAX_TOKEN_BYTES).contains(&it.len()));
+    let token = token.filter(|it| (1..=MAX_JWT).contains(&it.len()));
     let token = token.and_then(|it| find_bearer(&it.as_str().into()).ok()).ok_or_else(unknown)?;
     // Validate the token with a call that every principal is allowed to make.
     let request = v1::ListApprovalsRequest { limit: 1, ..Default::default() };
@@ -67,8 +66,13 @@ pub(crate) fn unpack(headers: &mut HeaderMap) {
     let given = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
     let claims = given.and_then(|given| given.split('.').nth(1));
     let claims = claims.and_then(|claims| BASE64URL_NOPAD.decode(claims.as_bytes()).ok());
-    let claims: Option<Value> = claims.and_then(|claims| serde_json::from_slice(&claims).ok());
-    let token = claims.as_ref().and_then(|claims| claims.get(CLAIM)?.as_str());
+    // Only this claim is kept: a tree of all of them would take many times the header's size.
+    #[derive(serde::Deserialize)]
+    struct Embedded {
+        conclave: String,
+    }
+    let embedded = claims.and_then(|claims| serde_json::from_slice::<Embedded>(&claims).ok());
+    let token = embedded.map(|embedded| embedded.conclave);
     if let Some(token) = token
         && let Ok(header) = HeaderValue::try_from(format!("Bearer {token}"))
     {

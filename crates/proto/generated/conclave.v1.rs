@@ -4459,6 +4459,8 @@ pub mod crypto_client {
     use tonic::codegen::http::Uri;
     /// Encrypts and decrypts data. Every operation waits for a read barrier, so every node rejects a key that was disabled
     /// before the call.
+    ///
+    /// The operations may be retried. They are not declared free of side effects, so that no client puts a secret into a URL.
     #[derive(Debug, Clone)]
     pub struct CryptoClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -4794,6 +4796,8 @@ pub mod crypto_server {
     }
     /// Encrypts and decrypts data. Every operation waits for a read barrier, so every node rejects a key that was disabled
     /// before the call.
+    ///
+    /// The operations may be retried. They are not declared free of side effects, so that no client puts a secret into a URL.
     #[derive(Debug)]
     pub struct CryptoServer<T> {
         inner: Arc<T>,

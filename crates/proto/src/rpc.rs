@@ -22,7 +22,7 @@ pub trait Rpc {
     const EFFECT: Effect;
 }
 
-/// The side effects of an RPC, from the `idempotency_level` option of its method.
+/// The side effects of an RPC, from the `idempotency_level` option of its method and whether it has a request id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// The RPC has no side effects and may run any number of times.

@@ -19,20 +19,23 @@ pub fn generate(
 
 /// Generates a type per RPC, a macro per service that lists its RPCs, and request id accessors for mutations.
 fn calls<'a>(
-    files: impl Iterator<Item = &'a FileDescriptorProto>,
+    files: impl Iterator<Item = &'a FileDescriptorProto> + Clone,
 ) -> Result<String, std::fmt::Error> {
+    let messages = files.clone().flat_map(|file| &file.message_type);
+    let with_id = messages.filter(|it| it.field.iter().any(|field| field.name() == "request_id"));
+    let with_id: BTreeSet<&str> = with_id.map(|it| it.name()).collect();
     let (mut code, mut changes) = (String::new(), BTreeSet::new());
     for service in files.flat_map(|file| &file.service) {
         for method in &service.method {
-            write_call(&mut code, service, method)?;
-            if effect(method) == "Change" {
+            let effect = effect(method, with_id.contains(&*message(method.input_type())));
+            write_call(&mut code, service, method, effect)?;
+            if effect == "Change" {
                 changes.insert(message(method.input_type()));
             }
         }
         write_list(&mut code, &snake(service.name()), &service.method)?;
     }
     for request in changes {
-        // The generated code fails to compile if an idempotent request has no `request_id` field.
         writeln!(
             code,
             "impl Change for crate::v1::{request} {{\n\
@@ -44,10 +47,14 @@ fn calls<'a>(
 }
 
 /// Returns the name of the `Effect` variant for the method's idempotency level.
-fn effect(method: &MethodDescriptorProto) -> &'static str {
+///
+/// Connect clients may send a method without side effects as a GET, with the request in the URL. A read that carries a
+/// secret is therefore declared idempotent instead, and differs from a mutation by having no request id.
+fn effect(method: &MethodDescriptorProto, has_request_id: bool) -> &'static str {
     match method.options.as_ref().map(|options| options.idempotency_level()) {
         Some(IdempotencyLevel::NoSideEffects) => "None",
-        Some(IdempotencyLevel::Idempotent) => "Change",
+        Some(IdempotencyLevel::Idempotent) if has_request_id => "Change",
+        Some(IdempotencyLevel::Idempotent) => "None",
         _ => "Once",
     }
 }
@@ -56,10 +63,10 @@ fn write_call(
     code: &mut String,
     service: &ServiceDescriptorProto,
     method: &MethodDescriptorProto,
+    effect: &str,
 ) -> std::fmt::Result {
     let (service, name) = (service.name(), method.name());
     let (request, answer) = (message(method.input_type()), message(method.output_type()));
-    let effect = effect(method);
     writeln!(
         code,
         "/// `conclave.v1.{service}/{name}`.\n\

@@ -34,7 +34,7 @@ pub struct RaftConfig {
     pub join_secret: Option<JoinSecret>,
     /// Time between heartbeats of the leader.
     pub heartbeat: Duration,
-    /// Lower end of the election timeout; the upper end is twice as long.
+    /// Lower end of the election timeout; the upper end is twice as long. A silent leader is replaced after half of it.
     pub election: Duration,
     /// Number of applied entries retained in the log. A member that lags further behind is sent a snapshot.
     pub log_kept: u64,

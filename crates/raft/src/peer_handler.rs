@@ -88,7 +88,8 @@ impl PeerHandler for PeerRequestHandler {
         let (this, sender) = (self.membership.clone(), from.member);
         self.membership.failover.append_streams.fetch_add(1, Ordering::Relaxed);
         self.membership.failover.leader_incarnation.store(from.incarnation, Ordering::Relaxed);
-        let from = Arc::new(from);
+        let (from, peers) = (Arc::new(from), self.membership.clone());
+        let requests = requests.inspect(move |_| peers.heard_from(sender)).boxed();
         let answering =
             answer_appends(self.validator.clone(), raft.clone(), from, requests, answered);
         let work = async move {
@@ -228,6 +229,9 @@ impl PeerRequestHandler {
                 let answer = async {
                     match request {
                         PeerRequest::Append(append) => self.append_once(raft, &from, append).await,
+                        PeerRequest::PreVote(_) if !self.membership.admits_pre_vote().await => {
+                            Ok(PeerResponse::NotNow("the leader is alive".to_owned()))
+                        }
                         _ => consensus(raft, request).await,
                     }
                 };
@@ -247,6 +251,7 @@ impl PeerRequestHandler {
         from: &PeerHeader,
         append: AppendRequest,
     ) -> Result<PeerResponse, PeerRejection> {
+        self.membership.heard_from(from.member);
         let asked = last_of(&append);
         let append = self.validator.check_append(raft, from, append).await?;
         let taken = last_of(&append);

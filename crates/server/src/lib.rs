@@ -20,7 +20,7 @@ mod listen;
 mod migrate;
 mod node;
 mod offline;
-mod outbound_client;
+mod outbound;
 mod process;
 mod restore;
 mod tls;
@@ -29,9 +29,8 @@ use conclave_cli::{CliCommand, GlobalArgs};
 use dev::DevArgs;
 use exit_error::ExitError;
 use node::command::{self, ServerArgs};
-use process::allocator;
+use process::{allocator, logging};
 use std::future::Future;
-use std::io::Write;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
@@ -61,10 +60,12 @@ enum TopLevelCommand {
 
 /// Runs the command line, and ends the process with its exit code.
 pub fn main() -> ! {
+    conclave_formats::text::remember_pipes();
     let code = match conclave_cli::parse::<ConclaveArgs>() {
         Ok((ConclaveArgs { globals, command }, arguments)) => run(globals, command, arguments),
         Err(error) => conclave_cli::usage_error(&error),
     };
+    logging::flush();
     // Exit explicitly instead of returning: another thread may be blocked reading the terminal.
     std::process::exit(code.into())
 }
@@ -82,8 +83,7 @@ fn run(globals: GlobalArgs, command: TopLevelCommand, arguments: clap::ArgMatche
         )),
     };
     outcome.unwrap_or_else(|failure| {
-        // If stderr is closed, there is nowhere to report the error.
-        let _ = writeln!(std::io::stderr(), "{failure}");
+        logging::print(&format!("{failure}\n"));
         failure.code
     })
 }

@@ -6,15 +6,22 @@ use std::time::Duration;
 /// one. Each connection costs about 50 KiB of buffers.
 pub const MAX_CONNECTIONS: usize = 4_096;
 
+/// The maximum number of connections that are past the TLS handshake but unauthenticated. Each can hold 150 KiB more, in
+/// headers that it never finishes.
+pub const MAX_UNAUTHENTICATED_CONNECTIONS: usize = 1_024;
+
 /// File descriptors reserved for everything except client connections: files, handshakes on the peer port, and peer
 /// connections (two per member and thread).
 pub const RESERVED_FILE_DESCRIPTORS: usize = 640;
 
-/// The bytes charged for each in-flight unauthenticated request, to cover its headers, buffers and task.
-pub const CALL_BYTES: usize = 16 * 1024;
+/// The bytes charged for each in-flight unauthenticated request, to cover its buffers and task.
+pub const CALL_BYTES: usize = 12 * 1024;
+
+/// The bytes charged for each of its header fields, apart from the text.
+pub const HEADER_FIELD_BYTES: usize = 160;
 
 /// The byte budget for unfinished requests on one connection: a maximum-size encryption on every stream.
-pub const CONNECTION_BYTES: usize = MAX_CONCURRENT_STREAMS as usize * (64 * 1024 + CALL_BYTES);
+pub const CONNECTION_BYTES: usize = MAX_CONCURRENT_STREAMS as usize * 80 * 1024;
 
 /// The byte budget for unfinished requests from one IP address, which may be a whole office behind NAT.
 pub const SOURCE_BYTES: usize = 2 * CONNECTION_BYTES;
@@ -37,12 +44,12 @@ pub const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum number of in-flight requests per connection; more than any Conclave client uses.
 pub const MAX_CONCURRENT_STREAMS: u32 = 256;
 
-/// The maximum size of one request's headers. A token, a deadline and the method name need a quarter of this. In
-/// memory, a header takes several times its wire size.
-pub const MAX_HEADER_BYTES: u32 = 4 * 1024;
+/// The maximum size of one request's headers: the largest JWT, in the wrapper of the Key Protect token exchange, and the
+/// other fields.
+pub const MAX_HEADER_BYTES: u32 = 36 * 1024;
 
-/// The read buffer size of an HTTP/1 connection, including headers. This is the minimum that hyper allows.
-pub const HTTP1_BUFFER: usize = 8 * 1024;
+/// The maximum read buffer size of an HTTP/1 connection, which must hold the headers.
+pub const HTTP1_BUFFER: usize = MAX_HEADER_BYTES as usize;
 
 /// How long after a connection last closed a worker returns free memory to the OS. The delay lets many short
 /// connections share one sweep.
@@ -85,7 +92,7 @@ pub const SELF_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 pub const CERTIFICATE_WARNING: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
 /// A Raft log write that takes this long raises an alarm. Every write request waits for one, and a good disk needs a
-/// millisecond. At three times this latency, followers begin to time out on their leader.
+/// millisecond. At three times this latency, a leader steps down.
 pub const SLOW_COMMIT: Duration = Duration::from_millis(500);
 
 /// The interval between free disk space checks. In this time a node writes far less than its disk headroom.

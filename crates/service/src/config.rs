@@ -23,6 +23,8 @@ pub struct ApiConfig {
     pub version: String,
     /// Returns the number of disk syncs that this process has made, for `conclave-bench`.
     pub syncs: fn() -> u64,
+    /// Returns the number of log lines that this process could not write.
+    pub dropped_log_lines: fn() -> u64,
     /// Fetches the public keys of a JWT issuer.
     pub fetch_keys: FetchIssuerKeys,
     /// Peer-assisted unseals that this node grants to a member per day. With 0 it neither grants nor requests any.
@@ -66,6 +68,7 @@ impl ApiConfig {
             operators: Vec::new(),
             version: String::new(),
             syncs: || 0,
+            dropped_log_lines: || 0,
             fetch_keys: |_| {
                 Box::pin(async {
                     Err("this node is not configured to fetch issuer keys".to_owned())

@@ -72,8 +72,8 @@ pub(crate) const ALARM_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) const LAG: Duration = Duration::from_secs(10);
 /// How long `Status` waits for a read barrier before it falls back to local state.
 pub(crate) const STATUS_BARRIER_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long `Status` waits for a leader while a majority of voters responds. An election starts at most two election
-/// timeouts (3 s by default) after the last contact with the leader.
+/// How long `Status` waits for a leader while a majority of voters responds. A failed election is repeated within two
+/// election timeouts (3 s by default).
 pub(crate) const STATUS_ELECTION_TIMEOUT: Duration = Duration::from_secs(4);
 /// Delay between attempts to commit the record of a completed unseal while there is no quorum.
 pub(crate) const UNSEAL_RECORD_RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -88,9 +88,14 @@ pub const BAD_SHARES_BURST: u64 = 10;
 /// Maximum number of sources or principals that a rate limiter tracks. Idle ones are evicted first.
 pub(crate) const MAX_RATE_LIMIT_BUCKETS: usize = 10_000;
 
-/// Age at which a JWT issuer's cached keys are fetched again. Bounds how long a key that the issuer has withdrawn keeps
-/// working.
-pub(crate) const ISSUER_KEYS_REFRESH_INTERVAL: Duration = Duration::from_secs(600);
+/// Age at which a JWT issuer's cached keys are fetched again in the background.
+pub(crate) const ISSUER_KEYS_REFRESH_INTERVAL: Duration = Duration::from_secs(300);
+/// Age at which a call waits for the keys to be fetched. Bounds how long a key that the issuer has withdrawn keeps working.
+pub(crate) const ISSUER_KEYS_TRUSTED: Duration = Duration::from_secs(600);
+/// A fetch that takes this long counts as failed until it ends. Shorter than the SDK's default time for one node.
+pub(crate) const ISSUER_FETCH_PATIENCE: Duration = Duration::from_secs(2);
+/// How long after a failed fetch the issuer counts as unreachable, so that calls do not wait for the next fetch.
+pub(crate) const ISSUER_OUTAGE_ASSUMED: Duration = Duration::from_secs(30);
 /// How long a JWT issuer's cached keys stay in use while it is unreachable: a night and a working day.
 pub(crate) const ISSUER_KEYS_MAX_AGE: Duration = Duration::from_secs(86_400);
 /// Timeout for fetching a JWT issuer's keys.
@@ -118,7 +123,7 @@ pub const HEALTH_POLL_INTERVAL: Duration = Duration::from_millis(500);
 pub(crate) const READY_TIMEOUT: Duration = Duration::from_millis(750);
 
 /// Maximum message size in bytes for services that accept unauthenticated clients, which may have many calls in flight.
-/// Large enough for the share recipients in an `Init` request.
+/// Large enough for 32 post-quantum share recipients, or 255 others, in an `Init` request.
 pub const MAX_UNAUTHENTICATED_MESSAGE: usize = 64 * 1024;
 
 /// Stagger for background work that any unsealed node can do: each node waits this much longer than the previous one.

@@ -6,6 +6,7 @@ use conclave_core::ports::BoxFuture;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// A mail to one recipient.
 #[derive(Clone, Debug)]
@@ -18,6 +19,8 @@ pub struct MailNotification {
     pub text: String,
     /// The message id. It is stable across retries, so that mail clients can hide duplicates.
     pub id: String,
+    /// Whether a person asked for this mail as a test. It is attempted even if the server has just refused the node.
+    pub is_test: bool,
 }
 
 /// A signed webhook request in the Standard Webhooks format.
@@ -35,13 +38,39 @@ pub struct WebhookRequest {
     pub body: String,
 }
 
+/// Why a notification was not delivered, and whether to send it again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeliveryError {
+    /// The cause, which the subscription's owner sees.
+    pub why: String,
+    /// What the receiver asked for.
+    pub retry: Retry,
+}
+
+/// Whether and when a failed delivery is repeated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Retry {
+    /// Retry with backoff, but not before this delay.
+    After(Duration),
+    /// The receiver has permanently refused this message. Later ones are still sent.
+    Never,
+    /// The receiver no longer exists, so nothing more is sent to it.
+    Gone,
+}
+
+impl From<String> for DeliveryError {
+    fn from(why: String) -> Self {
+        Self { why, retry: Retry::After(Duration::ZERO) }
+    }
+}
+
 /// Delivers notifications by mail and webhook.
 pub trait NotificationTransport: Send + Sync {
     /// Submits a mail to the mail server.
-    fn mail(&self, mail: MailNotification) -> BoxFuture<'_, Result<(), String>>;
+    fn mail(&self, mail: MailNotification) -> BoxFuture<'_, Result<(), DeliveryError>>;
 
     /// Sends a request to a webhook.
-    fn post(&self, post: WebhookRequest) -> BoxFuture<'_, Result<(), String>>;
+    fn post(&self, post: WebhookRequest) -> BoxFuture<'_, Result<(), DeliveryError>>;
 
     /// Checks that the configuration allows subscriptions to send mail to this address.
     fn permits_mail(&self, address: &str) -> Result<(), String>;

@@ -28,7 +28,7 @@ pub use audit::control_plane::{AuditGap, ControlAuditFiles};
 pub use audit::journal::{AUDIT_DIRECTORY, AuditJournals, JournalConfig, WorkerAuditJournal};
 pub use audit::{AuditLogFiles, AuditScrubState};
 pub use disk::append_only_file::AppendOnlyFile;
-pub use disk::file_system::{FsDisk, syncs};
+pub use disk::file_system::{FsDisk, LOST_AND_FOUND, syncs};
 pub use disk::lock::{DirectoryLock, LOCK_FILE};
 pub use disk::small_file::{
     append_durably, read_small_file, sync_repeatedly, write_small_file_atomically,

@@ -5,10 +5,10 @@ use conclave_core::access::issuers::{IssuerRecord, JwtAlgorithm};
 use conclave_formats::names;
 use conclave_proto::v1;
 use conclave_proto::v1::add_credential_request::Credential as Given;
+use conclave_service::access::jwt::parse_key_set;
 use conclave_service::config::ApiConfig;
 use conclave_service::error::ApiError;
 use conclave_service::request::validate::{cert_san, group, is_safe_url};
-use jsonwebtoken::jwk::JwkSet;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -70,7 +70,7 @@ pub fn issuer(given: &v1::AddIssuerRequest) -> Result<IssuerRecord, ApiError> {
     names::principal_name(&given.name).map_err(|_| {
         ApiError::field("name", "an issuer name must be 1 to 64 characters from a-z 0-9 . _ @ -")
     })?;
-    if !is_safe_url(&given.url) {
+    if !is_safe_url(&given.url) || given.url.contains('?') {
         return Err(ApiError::field(
             "url",
             "expected https://HOST/PATH, exactly as in the `iss` claim; http is allowed only for loopback addresses",
@@ -99,7 +99,7 @@ pub fn issuer(given: &v1::AddIssuerRequest) -> Result<IssuerRecord, ApiError> {
 fn key_set(text: &str) -> Result<String, ApiError> {
     let wrong = |sentence: &str| ApiError::field("jwks", sentence);
     let not_one = |_| wrong("expected a JSON Web Key Set: {\"keys\": […]}");
-    let set: JwkSet = serde_json::from_str(text).map_err(not_one)?;
+    let set = parse_key_set(text).map_err(not_one)?;
     let raw: Value = serde_json::from_str(text).map_err(not_one)?;
     if set.keys.is_empty() {
         return Err(wrong("the key set must contain at least one key"));

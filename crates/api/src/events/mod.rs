@@ -238,7 +238,7 @@ impl EventsService {
         let sent = tokio::time::timeout(call.deadline.remaining(), sent);
         let why_not = match sent.await {
             Ok(Ok(())) => String::new(),
-            Ok(Err(why)) => why,
+            Ok(Err(error)) => error.why,
             Err(_) => "the destination did not respond in time".to_owned(),
         };
         Ok(v1::TestSubscriptionAnswer { why_not })

@@ -8,10 +8,10 @@ use conclave_formats::names;
 use conclave_formats::token::WEBHOOK_SECRET_PREFIX as SECRET_PREFIX;
 use conclave_formats::values::name::choose_by;
 use conclave_service::error::ApiError;
+use conclave_service::request::validate::is_safe_url;
 use data_encoding::BASE64;
 use http::Uri;
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use zeroize::Zeroizing;
 
 pub fn subscription(name: &str) -> Result<(), ApiError> {
@@ -48,15 +48,8 @@ pub fn webhook(url: &str, secret: &str) -> Result<(SecretBytes, String), ApiErro
         ApiError::field("webhook.url", allowed)
     };
     let uri = url.parse::<Uri>().map_err(|_| wrong_url())?;
-    let host = uri.host().filter(|_| url.len() <= URL_BYTES && !url.contains(['#', '@']));
+    let host = uri.host().filter(|_| url.len() <= URL_BYTES && is_safe_url(url));
     let host = host.ok_or_else(wrong_url)?;
-    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    let is_here = host == "localhost" || address.is_ok_and(|address| address.is_loopback());
-    match uri.scheme_str() {
-        Some("https") => {}
-        Some("http") if is_here => {}
-        _ => return Err(wrong_url()),
-    }
     let bytes = secret.strip_prefix(SECRET_PREFIX).and_then(|text| {
         let bytes = BASE64.decode(text.trim_end().as_bytes()).ok().map(Zeroizing::new)?;
         SECRET_BYTES.contains(&bytes.len()).then(|| SecretBytes::copy_from(&bytes))

@@ -6,7 +6,8 @@ use conclave_core::ports::platform::Clock;
 use conclave_proto::v1;
 use conclave_proto::v1::add_subscription_request::To;
 use conclave_service::ports::{
-    MailNotification, NotificationTransport, NotificationTransportHandle, WebhookRequest,
+    DeliveryError, MailNotification, NotificationTransport, NotificationTransportHandle,
+    WebhookRequest,
 };
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -30,19 +31,19 @@ thread_local! {
 }
 
 impl NotificationTransport for Box {
-    fn mail(&self, mail: MailNotification) -> BoxFuture<'_, Result<(), String>> {
+    fn mail(&self, mail: MailNotification) -> BoxFuture<'_, Result<(), DeliveryError>> {
         self.mails.lock().push(mail);
         std::boxed::Box::pin(async { Ok(()) })
     }
 
-    fn post(&self, post: WebhookRequest) -> BoxFuture<'_, Result<(), String>> {
+    fn post(&self, post: WebhookRequest) -> BoxFuture<'_, Result<(), DeliveryError>> {
         let is_down = self.is_down.load(Ordering::SeqCst);
         if !is_down {
             self.posts.lock().push(post);
         }
-        std::boxed::Box::pin(
-            async move { if is_down { Err("it is down".to_owned()) } else { Ok(()) } },
-        )
+        std::boxed::Box::pin(async move {
+            if is_down { Err("it is down".to_owned().into()) } else { Ok(()) }
+        })
     }
 
     fn permits_mail(&self, address: &str) -> Result<(), String> {

@@ -2,7 +2,8 @@ use crate::testing::{FakeCluster, TestCaller, reason, request_id};
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use conclave_core::ports::platform::Clock;
 use conclave_proto::v1;
-use conclave_service::access::jwt_verifier::{Jwt, JwtVerifier};
+use conclave_service::access::jwt::Jwt;
+use conclave_service::access::jwt_verifier::JwtVerifier;
 use data_encoding::BASE64URL_NOPAD;
 use jsonwebtoken::Algorithm;
 use jsonwebtoken::{EncodingKey, Header};
@@ -125,6 +126,34 @@ async fn a_jwt_stands_for_its_subject_if_everything_about_it_is_right() {
 }
 
 #[tokio::test]
+async fn claims_and_keys_may_have_the_shapes_that_providers_give_them() {
+    let signer = TestJwtSigner::new("a", 1);
+    let keys = json!({"keys": [{"kty": "AKP", "alg": "ML-DSA-44", "pub": "AA"}, signer.jwk()]});
+    let (_, admin) = company(keys.to_string()).await;
+    for (claim, value) in [
+        ("exp", json!(START_S as f64 + 60.5)),
+        ("exp", json!((START_S + 60).to_string())),
+        ("iat", json!("yesterday")),
+        ("groups", json!(null)),
+        ("groups", json!([17, {"id": "platform"}, "platform"])),
+        ("groups", json!({"platform": true})),
+        ("kubernetes.io", json!({"pod": {"name": "app"}})),
+    ] {
+        let accepted = random(&admin.showing(&signer.sign(&claims(claim, value.clone())))).await;
+        assert!(accepted.is_ok(), "{claim} {value}: {accepted:?}");
+    }
+    for (shown, cause) in [
+        (signer.sign(&claims("aud", json!("api://other"))), "api://other"),
+        (signer.sign(&claims("iss", json!(format!("{URL}/")))), "is not trusted"),
+        (signer.sign(&claims("sub", json!(null))), "`sub`"),
+        ("a.b.c.d.e".to_owned(), "encrypted JWT"),
+    ] {
+        let refused = random(&admin.showing(&shown)).await.unwrap_err();
+        assert!(refused.message().contains(cause), "{refused:?}");
+    }
+}
+
+#[tokio::test]
 async fn groups_of_a_jwt_give_roles_and_are_not_groups_of_the_cluster() {
     let signer = TestJwtSigner::new("a", 1);
     let (_, admin) = company(key_set(&[&signer])).await;
@@ -227,9 +256,9 @@ async fn fetched_keys_are_renewed_and_outlive_their_issuer_for_a_day() {
         let exp = json!(START_S + 1_000_000);
         let jwt = Jwt::parse(&signer.sign(&claims("exp", exp))).unwrap();
         issuers.prepare(&view, &jwt, Duration::from_secs(1)).await;
+        let known = issuers.caller(&view, &jwt, cluster.clock.wall_ms()).is_ok();
         // Let the background refresh of stale but usable keys run.
         tokio::task::yield_now().await;
-        let known = issuers.caller(&view, &jwt, cluster.clock.wall_ms()).is_ok();
         (known, ASKED.load(Ordering::SeqCst))
     };
     assert_eq!(shows(&old).await, (false, 1), "it is down");
@@ -244,9 +273,16 @@ async fn fetched_keys_are_renewed_and_outlive_their_issuer_for_a_day() {
     assert_eq!(shows(&new).await, (true, 3), "it has a new key");
     assert_eq!(shows(&old).await, (false, 3), "which replaces the old one");
 
+    *SERVED.lock() = Some(key_set(&[&old]));
+    cluster.clock.advance_ms(10 * MINUTE_MS);
+    assert_eq!(shows(&new).await, (false, 4), "withdrawn while the node was idle");
+    *SERVED.lock() = Some(key_set(&[&new]));
+    cluster.clock.advance_ms(MINUTE_MS);
+    assert_eq!(shows(&new).await, (true, 5));
+
     *SERVED.lock() = None;
     cluster.clock.advance_ms(11 * MINUTE_MS);
-    assert_eq!(shows(&new).await, (true, 4), "it is down, and its keys go on");
+    assert_eq!(shows(&new).await, (true, 6), "it is down, and its keys go on");
     cluster.clock.advance_ms(24 * 60 * MINUTE_MS);
-    assert_eq!(shows(&new).await, (false, 5), "but not for ever");
+    assert_eq!(shows(&new).await, (false, 7), "but not for ever");
 }

@@ -1,4 +1,4 @@
-//! etcd baseline: runs a three-node etcd cluster on loopback during the benchmark, to measure replicated writes.
+//! etcd baseline: runs a three-node etcd cluster with its defaults, to measure replicated writes and failovers.
 //!
 //! Only two etcd RPCs are needed, so their messages are defined here. The published client crates require `protoc` to
 //! build.
@@ -46,6 +46,8 @@ struct EtcdLaunchConfig {
     program: PathBuf,
     clients: Vec<SocketAddr>,
     peers: Vec<SocketAddr>,
+    /// The command that each node is started through, if any.
+    wrappers: Vec<Vec<String>>,
     folder: TempDir,
 }
 
@@ -88,16 +90,34 @@ pub(crate) fn found_in_path(program: &str) -> Option<PathBuf> {
 }
 
 impl EtcdBaseline {
-    /// Starts three nodes with their data under `disk`, and waits for a leader.
+    /// Starts three nodes on loopback with their data under `disk`, and waits for a leader.
     ///
     /// # Errors
     /// etcd cannot be started, or elects no leader in time.
     pub async fn start(program: &Path, disk: &Path) -> Result<Self, Error> {
+        Self::start_on(program, disk, std::array::from_fn(|_| (Ipv4Addr::LOCALHOST, Vec::new())))
+            .await
+    }
+
+    /// Like [`Self::start`], with each node's address and a command that runs it there, such as `ip netns exec NAME`.
+    ///
+    /// # Errors
+    /// etcd cannot be started, or elects no leader in time.
+    pub async fn start_on(
+        program: &Path,
+        disk: &Path,
+        hosts: [(Ipv4Addr, Vec<String>); NODES],
+    ) -> Result<Self, Error> {
         let folder = tempfile::Builder::new().prefix("bench-etcd-").tempdir_in(disk);
         let folder = folder.map_err(not_started)?;
         let mut clients = free_addresses(2 * NODES).map_err(not_started)?;
-        let peers = clients.split_off(NODES);
-        let plan = EtcdLaunchConfig { program: program.to_owned(), clients, peers, folder };
+        for (address, (ip, _)) in clients.iter_mut().zip(hosts.iter().cycle()) {
+            address.set_ip((*ip).into());
+        }
+        let (peers, wrappers) =
+            (clients.split_off(NODES), hosts.map(|(_, wrapper)| wrapper).into());
+        let plan =
+            EtcdLaunchConfig { program: program.to_owned(), clients, peers, wrappers, folder };
         let nodes = (0..NODES).map(|number| plan.spawn(number)).collect::<Result<_, _>>()?;
         let mut etcd = Self { leader: Vec::new(), nodes, plan };
         let address = etcd.plan.clients[etcd.leader().await?];
@@ -113,12 +133,22 @@ impl EtcdBaseline {
     /// No write succeeds in time, or the node cannot be restarted.
     pub async fn measure_failover(&mut self) -> Result<Duration, Error> {
         let dead = self.leader().await?;
+        self.nodes[dead].kill().await.map_err(not_started)?;
+        let pause = self.time_to_write_without(dead).await?;
+        self.nodes[dead] = self.plan.spawn(dead)?;
+        Ok(pause)
+    }
+
+    /// Returns the time until another node than the one with the index `failed_node` completes a write.
+    ///
+    /// # Errors
+    /// No write succeeds in time.
+    pub async fn time_to_write_without(&self, failed_node: usize) -> Result<Duration, Error> {
+        let begun = Instant::now();
         let mut others = Vec::new();
-        for number in (0..NODES).filter(|number| *number != dead) {
+        for number in (0..NODES).filter(|number| *number != failed_node) {
             others.push(connect(self.plan.clients[number]).await?);
         }
-        self.nodes[dead].kill().await.map_err(not_started)?;
-        let begun = Instant::now();
         // A write sent before the election blocks for seconds, so attempts run concurrently.
         let (mut attempts, mut next) = (FuturesUnordered::new(), interval(PROBE_INTERVAL));
         let mut nodes = others.iter().cycle();
@@ -132,20 +162,23 @@ impl EtcdBaseline {
         };
         timeout(START, stored)
             .await
-            .map_err(|_| failed("writes did not resume after the leader was killed".to_owned()))?;
-        let pause = begun.elapsed();
-        self.nodes[dead] = self.plan.spawn(dead)?;
-        Ok(pause)
+            .map_err(|_| failed("writes did not resume after the leader failed".to_owned()))?;
+        Ok(begun.elapsed())
     }
 
-    /// Waits for a leader, and returns its index in the list of nodes.
-    async fn leader(&self) -> Result<usize, Error> {
+    /// Waits until all nodes name the same leader, and returns its index in the list of nodes.
+    ///
+    /// # Errors
+    /// They do not in time.
+    pub async fn leader(&self) -> Result<usize, Error> {
         let found = async {
             loop {
-                for (number, address) in self.plan.clients.iter().enumerate() {
-                    if leads(*address).await.unwrap_or(false) {
-                        return number;
-                    }
+                let asked = self.plan.clients.iter().map(|address| status(*address));
+                if let Ok(all) = futures::future::try_join_all(asked).await
+                    && let Some(number) =
+                        all.iter().position(|node| all.iter().all(|it| it.follows(node)))
+                {
+                    return number;
                 }
                 sleep(LEADER_POLL_INTERVAL).await;
             }
@@ -155,7 +188,7 @@ impl EtcdBaseline {
     }
 
     /// Returns the process ids of the etcd nodes.
-    pub(crate) fn pids(&self) -> Vec<i32> {
+    pub fn pids(&self) -> Vec<i32> {
         self.nodes.iter().filter_map(Child::id).filter_map(|id| id.try_into().ok()).collect()
     }
 }
@@ -217,7 +250,10 @@ impl EtcdLaunchConfig {
             ("--initial-cluster-state", "new".to_owned()),
             ("--log-level", "error".to_owned()),
         ];
-        let mut command = Command::new(&self.program);
+        let wrapper = self.wrappers[number].iter().map(AsRef::as_ref);
+        let mut words = wrapper.chain([self.program.as_os_str()]);
+        let mut command = Command::new(words.next().unwrap_or_default());
+        command.args(words);
         command.args(options.into_iter().flat_map(|(name, value)| [name.to_owned(), value]));
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
         command.spawn().map_err(not_started)
@@ -231,11 +267,14 @@ pub(crate) fn free_addresses(count: usize) -> std::io::Result<Vec<SocketAddr>> {
     held?.iter().map(TcpListener::local_addr).collect()
 }
 
-async fn leads(address: SocketAddr) -> Result<bool, Error> {
-    let channel = connect(address).await?;
-    let path = "/etcdserverpb.Maintenance/Status";
-    let status: StatusResponse = unary(channel, path, StatusRequest {}).await?;
-    Ok(status.leader != 0 && status.header.is_some_and(|header| header.member_id == status.leader))
+impl StatusResponse {
+    fn follows(&self, node: &Self) -> bool {
+        node.header.as_ref().is_some_and(|header| header.member_id == self.leader)
+    }
+}
+
+async fn status(address: SocketAddr) -> Result<StatusResponse, Error> {
+    unary(connect(address).await?, "/etcdserverpb.Maintenance/Status", StatusRequest {}).await
 }
 
 async fn connect(address: SocketAddr) -> Result<Channel, Error> {

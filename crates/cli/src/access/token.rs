@@ -5,7 +5,7 @@ use crate::approvals;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{self, CliResult, CommandOutput};
-use crate::io::output_file::{AtomicOutputFile, OverwritePolicy};
+use crate::io::output_file::{OutputFile, OverwritePolicy, is_same_file};
 use crate::io::pagination::{self, PageArgs};
 use crate::io::table;
 use crate::io::value_formats::{parse_duration, text_json, time_json, time_text};
@@ -98,7 +98,7 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
         Some(path) => certificate::read(path)?.sha256,
         None => Vec::new(),
     };
-    let file = AtomicOutputFile::create(&args.token_out, OverwritePolicy::Keep)?;
+    let file = OutputFile::create(&args.token_out, OverwritePolicy::Keep)?;
     let request = v1::CreateTokenRequest {
         request_id: globals.request_id(),
         principal: args.principal,
@@ -127,9 +127,9 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
 }
 
 async fn renew(args: RenewArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
-    let is_own = globals.token_file.as_ref() == Some(&args.token_out);
+    let is_own = globals.token_file.as_ref().is_some_and(|own| is_same_file(own, &args.token_out));
     let existing = if is_own { OverwritePolicy::Replace } else { OverwritePolicy::Keep };
-    let file = AtomicOutputFile::create(&args.token_out, existing)?;
+    let file = OutputFile::create(&args.token_out, existing)?;
     let (request_id, ttl_s) = (globals.request_id(), args.ttl.as_secs());
     let answer = client.renew_token(v1::RenewTokenRequest { request_id, ttl_s }).await?;
     let secret = Zeroizing::new(answer.secret);

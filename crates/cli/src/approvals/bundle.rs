@@ -3,7 +3,7 @@
 use crate::access::ed25519_key_file;
 use crate::error::CliError;
 use crate::io::output::{CliResult, CommandOutput};
-use crate::io::output_file::{AtomicOutputFile, OverwritePolicy};
+use crate::io::output_file::{OutputFile, OverwritePolicy};
 use crate::io::table;
 use conclave_client::{Error, Reason, v1};
 use conclave_core::approvals::description::{NameResolver, describe};
@@ -111,7 +111,7 @@ pub(super) fn write(approval: &v1::Approval, path: &Path) -> Result<(), CliError
         signatures: signed.collect(),
     };
     let text = serde_json::to_string_pretty(&bundle).unwrap_or_default();
-    let file = AtomicOutputFile::create(path, OverwritePolicy::Replace)?;
+    let file = OutputFile::create(path, OverwritePolicy::Replace)?;
     file.finish_with_line(&text, OverwritePolicy::Replace)?;
     Ok(())
 }

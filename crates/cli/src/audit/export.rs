@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use conclave_client::v1;
+use conclave_formats::text::is_stream;
 use prost_types::Timestamp;
 use serde_json::json;
 
@@ -15,13 +16,15 @@ use super::{PAGE, SinceArg, nodes_text, parse_since, record_json};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{self, CliResult, CommandOutput};
-use crate::io::output_file::{directory, exists};
+use crate::io::output_file::{
+    OutputFile, OverwritePolicy, directory, exists, follow_links, is_stdout,
+};
 use crate::io::value_formats::{counted, parse_time, time_json};
 
 /// Arguments of `audit export`.
 #[derive(Debug, Args)]
 pub struct ExportArgs {
-    /// Directory to create for the export
+    /// Directory to create for the export. `-` or a pipe gets all records as JSON lines, without `export.json`
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
     /// Export only records since this time (`2027-03-01`, `2027-03-01 12:00` in UTC, or RFC 3339) or this long ago
@@ -35,17 +38,6 @@ pub struct ExportArgs {
 
 pub(super) async fn run(args: ExportArgs, globals: &GlobalArgs) -> CliResult {
     let ExportArgs { out, from, to } = args;
-    if fs::symlink_metadata(&out).is_ok() {
-        return Err(exists(&out));
-    }
-
-    let failed = |error: std::io::Error| CliError::file(&out, "written", &error);
-    // Write to a temporary directory, which is removed if the export does not complete.
-    let folder = tempfile::Builder::new()
-        .prefix(".conclave-")
-        .tempdir_in(directory(&out))
-        .map_err(failed)?;
-    let client = globals.client()?;
     let filter = v1::ListAuditRequest {
         from: from.map(SinceArg::time),
         before: to,
@@ -53,31 +45,35 @@ pub(super) async fn run(args: ExportArgs, globals: &GlobalArgs) -> CliResult {
         anchors: true,
         ..Default::default()
     };
-    let mut request =
-        v1::ReadAuditRequest { filter: Some(filter), after: Vec::new(), only_new: false };
+    if is_stream(&out) || is_stdout(&out) {
+        return to_stream(&out, filter, globals).await;
+    }
+    if !fs::metadata(&out).is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound) {
+        return Err(exists(&out));
+    }
+    let path = follow_links(&out);
+    let failed = |error: std::io::Error| CliError::file(&out, "written", &error);
+    // Write to a temporary directory, which is removed if the export does not complete.
+    let folder = tempfile::Builder::new()
+        .prefix(".conclave-")
+        .tempdir_in(directory(&path))
+        .map_err(failed)?;
     let made_at = SinceArg::Ago(0).time();
     let mut files = BTreeMap::new();
     // The file of the control-plane audit log is created even if it will be empty.
     files.insert((0, 0), AuditExportFile::create(folder.path(), 0, 0).map_err(failed)?);
-    let mut damaged = BTreeSet::new();
-    let missing = loop {
-        let answer = client.read_audit(request.clone()).await?;
-        damaged.extend(answer.damaged_nodes);
-        for record in &answer.records {
-            let (node, thread) = (record.node, record.thread);
-            let file = match files.entry((node, thread)) {
-                Entry::Occupied(entry) => entry.into_mut(),
-                Entry::Vacant(entry) => entry
-                    .insert(AuditExportFile::create(folder.path(), node, thread).map_err(failed)?),
-            };
-            writeln!(file.file, "{}", record_json(record)).map_err(failed)?;
-            file.count += 1;
-        }
-        if answer.is_end {
-            break answer.missing_nodes;
-        }
-        request.after = answer.next;
+    let write = |record: &v1::AuditRecord| {
+        let (node, thread) = (record.node, record.thread);
+        let file = match files.entry((node, thread)) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => {
+                entry.insert(AuditExportFile::create(folder.path(), node, thread).map_err(failed)?)
+            }
+        };
+        file.count += 1;
+        writeln!(file.file, "{}", record_json(record)).map_err(failed)
     };
+    let (missing, damaged) = read_all(filter.clone(), globals, write).await?;
     let records: u64 = files.values().map(|lines| lines.count).sum();
     let mut counts = BTreeMap::new();
     for AuditExportFile { name, file, count } in files.into_values() {
@@ -85,9 +81,8 @@ pub(super) async fn run(args: ExportArgs, globals: &GlobalArgs) -> CliResult {
         let file = file.into_inner().map_err(|error| failed(error.into_error()))?;
         file.sync_all().map_err(failed)?;
     }
-    let damaged = Vec::from_iter(damaged);
     let about = json!({
-        "from": time_json(request.filter.as_ref().and_then(|filter| filter.from)),
+        "from": time_json(filter.from),
         "to": time_json(Some(to.unwrap_or(made_at))),
         "missing_nodes": missing,
         "damaged_nodes": damaged,
@@ -96,13 +91,9 @@ pub(super) async fn run(args: ExportArgs, globals: &GlobalArgs) -> CliResult {
     let file = File::create_new(folder.path().join("export.json")).map_err(failed)?;
     (&file).write_all(format!("{about}\n").as_bytes()).map_err(failed)?;
     file.sync_all().map_err(failed)?;
-    fs::rename(folder.path(), &out).map_err(failed)?;
+    fs::rename(folder.path(), &path).map_err(failed)?;
     // The temporary directory was renamed to `out`, so disable its cleanup.
     let _ = folder.keep();
-    if !missing.is_empty() {
-        output::warn(&format!("use records could not be fetched from {}", nodes_text(&missing)));
-    }
-    super::warn_damaged(&damaged);
     let json = json!({
         "folder": out.display().to_string(),
         "files": counts.len(),
@@ -112,6 +103,47 @@ pub(super) async fn run(args: ExportArgs, globals: &GlobalArgs) -> CliResult {
     });
     let text = format!("exported {} to {}", counted(records, "record"), out.display());
     Ok(CommandOutput::new(json, text))
+}
+
+async fn to_stream(out: &Path, filter: v1::ListAuditRequest, globals: &GlobalArgs) -> CliResult {
+    let failed = |error: std::io::Error| CliError::file(out, "written", &error);
+    let mut stream = BufWriter::new(OutputFile::create(out, OverwritePolicy::Keep)?.handle()?);
+    let mut records = 0;
+    let write = |record: &v1::AuditRecord| {
+        records += 1;
+        writeln!(stream, "{}", record_json(record)).map_err(failed)
+    };
+    let (missing, damaged) = read_all(filter, globals, write).await?;
+    stream.flush().map_err(failed)?;
+    let json = json!({"folder": null, "files": 0, "records": records, "missing_nodes": missing, "damaged_nodes": damaged});
+    Ok(CommandOutput::new(json, format!("exported {}", counted(records, "record"))))
+}
+
+/// Passes each record to `write`. Returns the nodes that did not respond and those with damaged files, and warns of both.
+async fn read_all(
+    filter: v1::ListAuditRequest,
+    globals: &GlobalArgs,
+    mut write: impl FnMut(&v1::AuditRecord) -> Result<(), CliError>,
+) -> Result<(Vec<u32>, Vec<u32>), CliError> {
+    let client = globals.client()?;
+    let mut request =
+        v1::ReadAuditRequest { filter: Some(filter), after: Vec::new(), only_new: false };
+    let mut damaged = BTreeSet::new();
+    let missing = loop {
+        let answer = client.read_audit(request.clone()).await?;
+        damaged.extend(answer.damaged_nodes);
+        answer.records.iter().try_for_each(&mut write)?;
+        if answer.is_end {
+            break answer.missing_nodes;
+        }
+        request.after = answer.next;
+    };
+    let damaged = Vec::from_iter(damaged);
+    if !missing.is_empty() {
+        output::warn(&format!("use records could not be fetched from {}", nodes_text(&missing)));
+    }
+    super::warn_damaged(&damaged);
+    Ok((missing, damaged))
 }
 
 /// One JSON Lines file of an audit export, with its record count.

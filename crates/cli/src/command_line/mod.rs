@@ -1,7 +1,7 @@
 //! Parses the command line of the process, and applies the checks that span all commands.
 
 mod hints;
-mod own_input;
+pub(crate) mod own_input;
 
 use clap::error::ErrorKind;
 use clap::{ArgMatches, CommandFactory, FromArgMatches};

@@ -1,4 +1,4 @@
-//! Refuses a command whose output would destroy one of its own inputs.
+//! Checks a command's path arguments together: no output may destroy an input, and only one input may be stdin.
 
 use std::fs::File;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -7,13 +7,22 @@ use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgMatches, Command};
 
+use conclave_formats::text::is_stream;
+
+use crate::io::input::is_stdin;
 use crate::io::output_file::is_same_file;
 
 /// The options whose file a command replaces. Token and share files are never overwritten, so they need no check.
 const OUTPUTS: [&str; 5] = ["out", "plain-out", "wrapped-out", "bundle", "json"];
 
-/// Returns a message if an output option or stdout is a file that the command also reads.
-pub(super) fn check(mut command: &Command, mut matches: &ArgMatches) -> Result<(), String> {
+/// The value name of the options that take a directory, for which `-` has no meaning.
+const DIRECTORY: &str = "DIR";
+
+/// Returns the innermost subcommand, and its path arguments with their values.
+fn paths<'a>(
+    mut command: &'a Command,
+    mut matches: &'a ArgMatches,
+) -> (&'a Command, Vec<(&'a Arg, &'a Path)>) {
     while let Some((name, inner)) = matches.subcommand() {
         let Some(sub) = command.find_subcommand(name) else { break };
         (command, matches) = (sub, inner);
@@ -22,6 +31,22 @@ pub(super) fn check(mut command: &Command, mut matches: &ArgMatches) -> Result<(
         let paths = matches.try_get_many::<PathBuf>(arg.get_id().as_str()).ok().flatten();
         paths.into_iter().flatten().map(move |path| (arg, path.as_path()))
     });
+    (command, files.collect())
+}
+
+/// Whether any path argument is a pipe or a device.
+pub(crate) fn names_stream(command: &Command, matches: &ArgMatches) -> bool {
+    let mut command = command.clone();
+    command.build();
+    paths(&command, matches).1.iter().any(|(_, path)| is_stream(path))
+}
+
+/// Returns a message if an output option or stdout is a file that the command also reads, or if two inputs are stdin.
+pub(super) fn check(command: &Command, matches: &ArgMatches) -> Result<(), String> {
+    let (command, mut files) = paths(command, matches);
+    check_stdin(command, &files)?;
+    files.retain(|(_, path)| !is_stream(path));
+    let files = files.into_iter();
     let (outputs, inputs): (Vec<_>, Vec<_>) =
         files.partition(|(arg, _)| arg.get_long().is_some_and(|name| OUTPUTS.contains(&name)));
     // The file that encrypt, decrypt or rewrap transforms may be replaced: the complete result takes its place.
@@ -37,7 +62,33 @@ pub(super) fn check(mut command: &Command, mut matches: &ArgMatches) -> Result<(
 }
 
 fn option(arg: &Arg) -> String {
-    format!("--{}", arg.get_long().unwrap_or_default())
+    arg.get_long().map_or_else(|| arg.get_id().as_str().to_uppercase(), |name| format!("--{name}"))
+}
+
+/// The second reader of stdin would find it empty.
+fn check_stdin(command: &Command, files: &[(&Arg, &Path)]) -> Result<(), String> {
+    let is_output =
+        |arg: &Arg| arg.get_long().is_some_and(|it| OUTPUTS.contains(&it) || it == "token-out");
+    let is_directory =
+        |arg: &Arg| arg.get_value_names().is_some_and(|names| names.contains(&DIRECTORY.into()));
+    let mut readers = Vec::new();
+    for (arg, _) in files.iter().filter(|(arg, path)| is_stdin(path) && !is_output(arg)) {
+        if is_directory(arg) {
+            return Err(format!("{} needs a directory, not a pipe", option(arg)));
+        }
+        readers.push(option(arg));
+    }
+    // An optional file argument defaults to stdin.
+    let is_omitted = |arg: &&Arg| {
+        arg.get_id() == "file" && files.iter().all(|(given, _)| given.get_id() != "file")
+    };
+    readers.extend(command.get_positionals().filter(is_omitted).map(option));
+    match &readers[..] {
+        [first, second, ..] => Err(format!(
+            "{first} and {second} would both read stdin; give one of them a file, or a pipe such as <(command)"
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// In `conclave encrypt KEY f > f`, the shell empties `f` first. Encrypting nothing must not look like success.

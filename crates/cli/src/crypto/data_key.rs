@@ -1,6 +1,6 @@
 //! `conclave data-key`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use conclave_formats::ciphertext;
@@ -12,7 +12,7 @@ use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::input::AadArgs;
 use crate::io::output::{CliResult, CommandOutput};
-use crate::io::output_file::{AtomicOutputFile, OverwritePolicy, is_same_file};
+use crate::io::output_file::{OutputFile, OverwritePolicy, is_same_file, is_stdout};
 use crate::io::table;
 
 /// Maximum length of a data key in bytes (the API's limit).
@@ -40,28 +40,32 @@ pub struct DataKeyArgs {
 pub(crate) async fn run(args: DataKeyArgs, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let aad = args.aad.bytes()?;
-    if args.plain_out.as_deref().is_some_and(|plain| is_same_file(plain, &args.wrapped_out)) {
+    let is_same = |plain: &Path| {
+        is_same_file(plain, &args.wrapped_out) || is_stdout(plain) && is_stdout(&args.wrapped_out)
+    };
+    if args.plain_out.as_deref().is_some_and(is_same) {
         return Err(CliError::usage(
             "--plain-out and --wrapped-out name the same file",
             "use two different files",
         ));
     }
-    let mut wrapped_file = AtomicOutputFile::create(&args.wrapped_out, OverwritePolicy::Replace)?;
+    let mut wrapped_file = OutputFile::create(&args.wrapped_out, OverwritePolicy::Replace)?;
     let plain_file = match &args.plain_out {
-        Some(path) => Some(AtomicOutputFile::create(path, OverwritePolicy::Replace)?),
+        Some(path) => Some(OutputFile::create(path, OverwritePolicy::Replace)?),
         None => None,
     };
     let answer = client.generate_data_key(&args.key, args.bytes, aad).await?;
     let plain = Zeroizing::new(answer.plaintext);
     let wrapped = ciphertext::text_of(&answer.wrapped);
     wrapped_file.write(format!("{wrapped}\n").as_bytes())?;
+    let plain_path = plain_file.as_ref().and_then(|file| Some(file.paths()?.1.to_owned()));
     if let Some(mut file) = plain_file {
         file.write(&plain)?;
         file.finish(OverwritePolicy::Replace)?;
     }
     // Finish the wrapped key last. If that fails, remove the plaintext key, which is useless without it.
     if let Err(failure) = wrapped_file.finish(OverwritePolicy::Replace) {
-        if let Some(path) = &args.plain_out {
+        if let Some(path) = plain_path {
             std::fs::remove_file(path).ok();
         }
         return Err(failure);

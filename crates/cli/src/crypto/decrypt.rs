@@ -26,8 +26,8 @@ use crate::io::output::{CliResult, CommandOutput};
 pub struct DecryptArgs {
     /// File to decrypt, in any format that `encrypt` writes; omit it or use `-` for stdin
     file: Option<PathBuf>,
-    /// Write the plaintext to this file, once all of it is authenticated. On stdout, plaintext over 64 KiB is written
-    /// before the end is verified: discard it if the command fails
+    /// Write the plaintext to this file, once all of it is authenticated. To stdout or a pipe, plaintext over 64 KiB is
+    /// written before the end is verified: discard it if the command fails
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     #[command(flatten)]

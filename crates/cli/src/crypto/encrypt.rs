@@ -58,9 +58,7 @@ pub(crate) async fn run(args: EncryptArgs, globals: &GlobalArgs) -> CliResult {
         }
         InputPrefix::Partial(plain, rest) => (plain, rest),
     };
-    if matches!(target, OutputTarget::Stdout) {
-        stdout_must_take_binary(globals)?;
-    }
+    check_takes_binary(&target, globals)?;
     let (stream, _cancel) = rest.stream(start);
     let writer = target.writer()?;
     let (summary, _) = client.encrypt_stream(&args.key, aad, stream, writer).await?;
@@ -108,9 +106,13 @@ fn too_large() -> CliError {
     .into()
 }
 
-/// Fails if stdout cannot accept binary output, because JSON was requested or stdout is a terminal.
-fn stdout_must_take_binary(globals: &GlobalArgs) -> Result<(), CliError> {
-    if globals.json() {
+/// Fails if the target cannot accept binary output, because it is stdout with JSON output, or a terminal.
+fn check_takes_binary(target: &OutputTarget, globals: &GlobalArgs) -> Result<(), CliError> {
+    let is_terminal = match target {
+        OutputTarget::File(file) => file.is_terminal(),
+        OutputTarget::Stdout => output::stdout_is_terminal(),
+    };
+    if matches!(target, OutputTarget::Stdout) && globals.json() {
         return Err(Error::new(
             Reason::TooLarge,
             "a binary ciphertext cannot be included in JSON output",
@@ -118,7 +120,7 @@ fn stdout_must_take_binary(globals: &GlobalArgs) -> Result<(), CliError> {
         )
         .into());
     }
-    if output::stdout_is_terminal() {
+    if is_terminal {
         return Err(CliError::usage(
             "refusing to write a binary ciphertext to a terminal",
             "write to a file with --out, or redirect stdout",

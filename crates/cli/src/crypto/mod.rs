@@ -13,7 +13,7 @@ use std::io::Write;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{self, CliResult};
-use crate::io::output_file::{AtomicOutputFile, OverwritePolicy};
+use crate::io::output_file::{OutputFile, OverwritePolicy};
 use conclave_client::{Error, Reason};
 
 /// The verbs of the data plane.
@@ -46,7 +46,7 @@ pub(crate) async fn run(verb: CryptoSubcommand, globals: &GlobalArgs) -> CliResu
 
 /// The destination of a command's raw output: a file or stdout.
 enum OutputTarget {
-    File(AtomicOutputFile),
+    File(OutputFile),
     Stdout,
 }
 
@@ -54,7 +54,7 @@ impl OutputTarget {
     /// Opens the output file, if any. Call before the request, so that a bad path fails before there is a result.
     fn open(path: Option<&std::path::Path>) -> Result<Self, CliError> {
         Ok(match path {
-            Some(path) => Self::File(AtomicOutputFile::create(path, OverwritePolicy::Replace)?),
+            Some(path) => Self::File(OutputFile::create(path, OverwritePolicy::Replace)?),
             None => Self::Stdout,
         })
     }

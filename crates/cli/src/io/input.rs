@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use conclave_client::{Error, Reason};
 use conclave_formats::limits::MAX_ASSOCIATED_DATA;
+use conclave_formats::text::{is_dash, is_stream};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use zeroize::Zeroizing;
 
@@ -33,7 +34,7 @@ pub(crate) enum InputPrefix {
 impl Input {
     /// Opens `path`; stdin if there is none or it is `-`.
     pub(crate) fn open(path: Option<&Path>) -> Result<Self, CliError> {
-        let Some(path) = path.filter(|path| *path != Path::new("-")) else {
+        let Some(path) = path.filter(|path| !is_stdin(path)) else {
             return Ok(Self {
                 source: Box::new(io::stdin()),
                 name: "stdin".to_owned(),
@@ -145,6 +146,11 @@ impl AadArgs {
         }
         Ok(bytes)
     }
+}
+
+/// Whether `path` is `-`, or the path of stdin if that is not a regular file.
+pub(crate) fn is_stdin(path: &Path) -> bool {
+    is_dash(path) || path == Path::new("/dev/stdin") && is_stream(path)
 }
 
 /// Reads a small file that is not secret, unchanged, such as associated data or a wrapped key.

@@ -2,6 +2,7 @@
 
 use clap::ValueEnum;
 use std::io::{self, IsTerminal, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use conclave_client::Error;
 use conclave_formats::names::is_hidden;
@@ -10,6 +11,9 @@ use serde_json::{Value, json};
 use crate::error::CliError;
 use crate::error_advice::with_cli_names;
 use crate::exit;
+
+/// Whether an output option names stdout.
+static STDOUT_IS_RESERVED: AtomicBool = AtomicBool::new(false);
 
 /// The output of a completed command, in JSON and text form, with its exit code.
 #[derive(Debug)]
@@ -98,8 +102,18 @@ pub(crate) fn print_error(error: &Error, format: OutputFormat) {
     }
 }
 
-/// Writes a result to stdout.
+/// Keeps stdout for the data of an output option. Results and errors then go to stderr.
+pub(crate) fn reserve_stdout() {
+    STDOUT_IS_RESERVED.store(true, Ordering::Relaxed);
+}
+
+/// Writes a result to stdout, or to stderr if stdout is reserved.
 pub(crate) fn to_stdout(bytes: &[u8]) -> io::Result<()> {
+    if STDOUT_IS_RESERVED.load(Ordering::Relaxed) {
+        // A closed stderr must not fail a command whose data has been written.
+        io::stderr().lock().write_all(bytes).ok();
+        return Ok(());
+    }
     let mut stdout = io::stdout().lock();
     stdout.write_all(bytes)?;
     stdout.flush()

@@ -1,19 +1,32 @@
-//! Output files of CLI commands: written atomically and readable only by their owner.
+//! Output files of CLI commands. A regular file is written atomically and is readable only by its owner. Links are followed.
+//! A pipe, a device or `-` (stdout) is written directly and never replaced.
 
 use std::fs::File;
-use std::io::Write;
+use std::io::{self, IsTerminal, Write};
+use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use conclave_formats::text::is_dash;
 use tempfile::NamedTempFile;
 
+use super::output;
 use crate::error::CliError;
 
-/// An output file, written under a temporary name in the target directory with mode 0600. If dropped before
-/// [`AtomicOutputFile::finish`], the temporary file is removed.
-pub(crate) struct AtomicOutputFile {
-    temporary: NamedTempFile,
+/// The most links that are followed, as in Linux.
+const MAX_LINKS: usize = 40;
+
+/// The file of an output option.
+pub(crate) struct OutputFile {
+    destination: Destination,
+    /// The path as the user gave it.
     target: PathBuf,
+}
+
+enum Destination {
+    /// A temporary file with mode 0600, and the regular file that it becomes. It is removed if it is not finished.
+    Atomic(NamedTempFile, PathBuf),
+    Stream(File),
 }
 
 /// Whether an existing file may be replaced.
@@ -25,44 +38,82 @@ pub(crate) enum OverwritePolicy {
     Keep,
 }
 
-impl AtomicOutputFile {
-    /// Creates the temporary file, which also checks that the directory is writable.
+impl OutputFile {
+    /// Opens the output, which also checks that it is writable.
     pub(crate) fn create(target: &Path, existing: OverwritePolicy) -> Result<Self, CliError> {
-        match std::fs::metadata(target) {
-            Ok(found) if !found.is_file() => {
-                return Err(CliError::usage(
-                    format!("{} is not a regular file", target.display()),
-                    "specify the path of a regular file",
-                ));
-            }
-            Ok(_) if existing == OverwritePolicy::Keep => return Err(exists(target)),
-            _ => {}
+        let failed = |error: io::Error| CliError::file(target, "written", &error);
+        let stream =
+            |file| Ok(Self { destination: Destination::Stream(file), target: target.to_owned() });
+        if is_stdout(target) {
+            output::reserve_stdout();
+            return stream(io::stdout().as_fd().try_clone_to_owned().map_err(failed)?.into());
         }
+        // This also lets the kernel refuse another user's link in a shared directory.
+        let found = match std::fs::metadata(target) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            found => Some(found.map_err(failed)?),
+        };
+        let path = follow_links(target);
+        match found {
+            Some(found) if found.is_dir() => Err(CliError::usage(
+                format!("{} is a directory", target.display()),
+                "specify the path of a file",
+            )),
+            Some(found) if !found.is_file() || is_descriptor(&path) => {
+                stream(File::options().append(true).open(target).map_err(failed)?)
+            }
+            Some(_) if existing == OverwritePolicy::Keep => Err(exists(target)),
+            _ => Self::atomic(target, path),
+        }
+    }
+
+    /// Opens a regular file whose name the command has chosen. Fails if anything has that name, even a link or a device.
+    pub(crate) fn create_new(target: &Path) -> Result<Self, CliError> {
+        match target.symlink_metadata() {
+            Ok(_) => Err(exists(target)),
+            Err(_) => Self::atomic(target, target.to_owned()),
+        }
+    }
+
+    fn atomic(target: &Path, path: PathBuf) -> Result<Self, CliError> {
         let temporary = tempfile::Builder::new()
             .prefix(".conclave-")
             .suffix(".tmp")
-            .tempfile_in(directory(target))
+            .tempfile_in(directory(&path))
             .map_err(|error| CliError::file(target, "written", &error))?;
-        Ok(Self { temporary, target: target.to_owned() })
+        Ok(Self { destination: Destination::Atomic(temporary, path), target: target.to_owned() })
     }
 
-    /// Returns the path of the temporary file.
-    pub(crate) fn path(&self) -> &Path {
-        self.temporary.path()
+    /// Returns the path of the temporary file and its final path, unless the output is a pipe or a device.
+    pub(crate) fn paths(&self) -> Option<(&Path, &Path)> {
+        match &self.destination {
+            Destination::Atomic(temporary, path) => Some((temporary.path(), path)),
+            Destination::Stream(_) => None,
+        }
+    }
+
+    /// Whether the output is a terminal, to which binary data must not be written.
+    pub(crate) fn is_terminal(&self) -> bool {
+        self.file().is_terminal()
+    }
+
+    fn file(&self) -> &File {
+        match &self.destination {
+            Destination::Atomic(temporary, _) => temporary.as_file(),
+            Destination::Stream(file) => file,
+        }
     }
 
     /// Writes all of `bytes`.
     pub(crate) fn write(&mut self, bytes: &[u8]) -> Result<(), CliError> {
-        let target = &self.target;
-        self.temporary.write_all(bytes).map_err(|error| CliError::file(target, "written", &error))
+        self.file()
+            .write_all(bytes)
+            .map_err(|error| CliError::file(&self.target, "written", &error))
     }
 
-    /// A second handle to the temporary file, for a thread that writes it.
+    /// A second handle to the file, for a thread that writes it.
     pub(crate) fn handle(&self) -> Result<File, CliError> {
-        self.temporary
-            .as_file()
-            .try_clone()
-            .map_err(|error| CliError::file(&self.target, "written", &error))
+        self.file().try_clone().map_err(|error| CliError::file(&self.target, "written", &error))
     }
 
     /// Writes `line` and a newline, then finishes the file.
@@ -76,27 +127,50 @@ impl AtomicOutputFile {
         self.finish(existing)
     }
 
-    /// Syncs the file and renames it to its final path. With [`OverwritePolicy::Keep`], fails if that path has been
-    /// created in
-    /// the meantime.
+    /// Syncs a regular file and renames it to its final path. With [`OverwritePolicy::Keep`], fails if that path has been
+    /// created in the meantime.
     pub(crate) fn finish(self, existing: OverwritePolicy) -> Result<PathBuf, CliError> {
-        let Self { temporary, target } = self;
+        let Self { destination, target } = self;
+        let Destination::Atomic(temporary, path) = destination else { return Ok(target) };
         let failed = |error: &dyn std::fmt::Display| CliError::file(&target, "written", error);
         temporary.as_file().sync_all().map_err(|error| failed(&error))?;
         match existing {
-            OverwritePolicy::Replace => {
-                temporary.persist(&target).map_err(|error| failed(&error))?
-            }
-            OverwritePolicy::Keep => temporary.persist_noclobber(&target).map_err(|error| {
+            OverwritePolicy::Replace => temporary.persist(&path).map_err(|error| failed(&error))?,
+            OverwritePolicy::Keep => temporary.persist_noclobber(&path).map_err(|error| {
                 let taken = error.error.kind() == std::io::ErrorKind::AlreadyExists;
                 if taken { exists(&target) } else { failed(&error) }
             })?,
         };
-        File::open(directory(&target))
+        File::open(directory(&path))
             .and_then(|directory| directory.sync_all())
             .map_err(|error| failed(&error))?;
         Ok(target)
     }
+}
+
+/// Whether `path` is `-` or another name of the descriptor of stdout, such as `/dev/stdout`.
+pub(crate) fn is_stdout(path: &Path) -> bool {
+    let link = follow_links(path);
+    is_dash(path) || is_descriptor(&link) && link.ends_with("1")
+}
+
+/// Whether `path` stands for an open file of this process, as `/dev/fd/3` does.
+fn is_descriptor(path: &Path) -> bool {
+    directory(path)
+        .canonicalize()
+        .is_ok_and(|found| found.starts_with("/proc") && found.ends_with("fd"))
+}
+
+/// Returns the path that a chain of symbolic links leads to, which need not exist. Stops at a descriptor.
+pub(crate) fn follow_links(path: &Path) -> PathBuf {
+    let mut path = path.to_owned();
+    for _ in 0..MAX_LINKS {
+        match path.read_link() {
+            Ok(next) if !is_descriptor(&path) => path = directory(&path).join(next),
+            _ => break,
+        }
+    }
+    path
 }
 
 /// Creates a directory for secrets with mode 0700, unless it already exists.
@@ -111,6 +185,7 @@ pub(crate) fn make_private_dir(path: &Path) -> Result<(), CliError> {
 
 /// Whether two paths name the same file, which need not exist yet.
 pub(crate) fn is_same_file(a: &Path, b: &Path) -> bool {
+    let (a, b) = (&*follow_links(a), &*follow_links(b));
     let id = |path: &Path| std::fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
     let is_same = |a, b| id(a).is_some() && id(a) == id(b);
     is_same(a, b) || a.file_name() == b.file_name() && is_same(directory(a), directory(b))
@@ -152,7 +227,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let target = dir.path().join("out");
         std::fs::write(&target, "old").unwrap();
-        let mut file = AtomicOutputFile::create(&target, OverwritePolicy::Replace).unwrap();
+        let mut file = OutputFile::create(&target, OverwritePolicy::Replace).unwrap();
         file.write(b"new").unwrap();
         assert_eq!(std::fs::read(&target).unwrap(), b"old");
         file.finish(OverwritePolicy::Replace).unwrap();
@@ -166,7 +241,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let target = dir.path().join("out");
         std::fs::write(&target, "old").unwrap();
-        let mut file = AtomicOutputFile::create(&target, OverwritePolicy::Replace).unwrap();
+        let mut file = OutputFile::create(&target, OverwritePolicy::Replace).unwrap();
         file.write(b"half").unwrap();
         file.handle().unwrap().write_all(b"more").unwrap();
         drop(file);
@@ -178,12 +253,12 @@ mod tests {
     fn what_must_not_be_overwritten_is_not() {
         let dir = tempfile::tempdir().unwrap();
         let target = dir.path().join("out");
-        let early = AtomicOutputFile::create(&target, OverwritePolicy::Keep).unwrap();
+        let early = OutputFile::create(&target, OverwritePolicy::Keep).unwrap();
         std::fs::write(&target, "old").unwrap();
         let refused = early.finish(OverwritePolicy::Keep).unwrap_err();
         assert!(refused.error().message.contains("will not be overwritten"));
         assert_eq!(
-            AtomicOutputFile::create(&target, OverwritePolicy::Keep).err().unwrap().exit_code(),
+            OutputFile::create(&target, OverwritePolicy::Keep).err().unwrap().exit_code(),
             2
         );
         assert_eq!(std::fs::read(&target).unwrap(), b"old");
@@ -191,14 +266,10 @@ mod tests {
     }
 
     #[test]
-    fn devices_directories_and_missing_directories_are_refused_at_once() {
+    fn directories_and_missing_directories_are_refused_at_once() {
         let dir = tempfile::tempdir().unwrap();
-        for (path, code) in [
-            (Path::new("/dev/null").to_owned(), 2),
-            (dir.path().to_owned(), 2),
-            (dir.path().join("no/out"), 1),
-        ] {
-            let failure = AtomicOutputFile::create(&path, OverwritePolicy::Replace).err().unwrap();
+        for (path, code) in [(dir.path().to_owned(), 2), (dir.path().join("no/out"), 1)] {
+            let failure = OutputFile::create(&path, OverwritePolicy::Replace).err().unwrap();
             assert_eq!(failure.exit_code(), code, "{}", path.display());
         }
     }

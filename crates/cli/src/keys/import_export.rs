@@ -7,7 +7,7 @@ use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::choice;
 use crate::io::output::{CliResult, CommandOutput};
-use crate::io::output_file::{AtomicOutputFile, OverwritePolicy};
+use crate::io::output_file::{OutputFile, OverwritePolicy};
 use crate::io::value_formats::{time_json, time_or_empty};
 use crate::io::{input, table, text_file};
 use conclave_client::v1::import_key_request::Material;
@@ -83,7 +83,7 @@ pub(super) async fn params(
     globals: &GlobalArgs,
     client: &Client,
 ) -> CliResult {
-    let mut file = AtomicOutputFile::create(&args.out, OverwritePolicy::Replace)?;
+    let mut file = OutputFile::create(&args.out, OverwritePolicy::Replace)?;
     let request = v1::CreateImportParamsRequest {
         request_id: globals.request_id(),
         valid_s: 0,
@@ -152,7 +152,7 @@ pub(super) async fn import(
 }
 
 pub(super) async fn export(args: ExportArgs, client: &Client) -> CliResult {
-    let mut file = AtomicOutputFile::create(&args.out, OverwritePolicy::Replace)?;
+    let mut file = OutputFile::create(&args.out, OverwritePolicy::Replace)?;
     let answer = client.export_key(&args.key).await?;
     let material = Zeroizing::new(answer.material);
     file.write(&material)?;

@@ -7,7 +7,7 @@ use super::share_input::ShareInputArgs;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{self, CliResult};
-use crate::io::output_file::{AtomicOutputFile, OverwritePolicy};
+use crate::io::output_file::{OutputFile, OverwritePolicy};
 use crate::offline::OfflineRunner;
 use crate::status::seal;
 use aws_lc_rs::digest::{SHA256, digest};
@@ -121,7 +121,7 @@ async fn start(
         Some(id) => (RecoveryGoal::Approval(ApprovalId(id)), None),
         None => {
             let (goal, token) = new_token()?;
-            (goal, Some((AtomicOutputFile::create(&args.token_out, OverwritePolicy::Keep)?, token)))
+            (goal, Some((OutputFile::create(&args.token_out, OverwritePolicy::Keep)?, token)))
         }
     };
     custodian

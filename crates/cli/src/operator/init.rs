@@ -4,7 +4,7 @@ use super::share_output::{self, ShareFiles};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
-use crate::io::output_file::{AtomicOutputFile, OverwritePolicy};
+use crate::io::output_file::{OutputFile, OverwritePolicy};
 use crate::io::value_formats::{counted, parse_duration, time_text};
 use conclave_client::{Error, Reason, v1};
 use conclave_formats::limits::MAX_SHARES;
@@ -52,7 +52,7 @@ pub(super) async fn run(args: InitArgs, globals: &GlobalArgs) -> CliResult {
     check(&args, share_output::can_show(globals))?;
     let client = globals.client()?;
     let share_files = open_share_files(&args)?;
-    let create = |path| AtomicOutputFile::create(path, OverwritePolicy::Keep);
+    let create = |path| OutputFile::create(path, OverwritePolicy::Keep);
     let token_file = args.token_out.as_deref().map(create).transpose()?;
     let request = v1::InitRequest {
         shares: args.shares,
@@ -133,11 +133,11 @@ async fn hand_out(
     args: &InitArgs,
     answer: &v1::InitAnswer,
     share_files: Option<ShareFiles>,
-    token_file: Option<AtomicOutputFile>,
+    token_file: Option<OutputFile>,
 ) -> CliResult {
     let shown = share_output::hand_out(share_files, &answer.shares, args.qr).await?;
     let write =
-        |file: AtomicOutputFile| file.finish_with_line(&answer.admin_token, OverwritePolicy::Keep);
+        |file: OutputFile| file.finish_with_line(&answer.admin_token, OverwritePolicy::Keep);
     let token_path = token_file.map(write).transpose()?;
     let json = json!({
         "cluster_id": answer.cluster_id,

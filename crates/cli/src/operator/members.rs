@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::{CliResult, CommandOutput, change_json};
-use crate::io::output_file::{AtomicOutputFile, OverwritePolicy};
+use crate::io::output_file::{OutputFile, OverwritePolicy};
 use crate::io::table;
 use crate::io::value_formats::{time_json, time_or_empty};
 use crate::status;
@@ -100,7 +100,7 @@ async fn add(node: u32, member_id: String, globals: &GlobalArgs, client: &Client
 }
 
 async fn invite(node: u32, path: PathBuf, globals: &GlobalArgs, client: &Client) -> CliResult {
-    let file = AtomicOutputFile::create(&path, OverwritePolicy::Keep)?;
+    let file = OutputFile::create(&path, OverwritePolicy::Keep)?;
     let request = v1::InviteMemberRequest { request_id: globals.request_id(), node };
     let answer = client.invite_member(request).await?;
     let token = Zeroizing::new(answer.token);

@@ -3,7 +3,7 @@
 use super::qr;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::output_file::{self, AtomicOutputFile, OverwritePolicy};
+use crate::io::output_file::{self, OutputFile, OverwritePolicy};
 use crate::io::{output, prompt};
 use conclave_client::v1::DealtShare;
 use std::path::{Path, PathBuf};
@@ -13,19 +13,14 @@ use zeroize::Zeroizing;
 /// One file for each share. All are opened before any share exists, so that no share is lost because its
 /// file cannot be written.
 pub(super) struct ShareFiles {
-    files: Vec<AtomicOutputFile>,
+    files: Vec<OutputFile>,
 }
 
 impl ShareFiles {
     /// Opens `share-1.ENDING` to `share-N.ENDING` in `dir`, creating `dir` with mode 0700 if necessary.
     pub(super) fn create(dir: &Path, count: u32, ending: &str) -> Result<Self, CliError> {
         output_file::make_private_dir(dir)?;
-        let open = |index| {
-            AtomicOutputFile::create(
-                &dir.join(format!("share-{index}.{ending}")),
-                OverwritePolicy::Keep,
-            )
-        };
+        let open = |index| OutputFile::create_new(&dir.join(format!("share-{index}.{ending}")));
         Ok(Self { files: (1..=count).map(open).collect::<Result<_, _>>()? })
     }
 

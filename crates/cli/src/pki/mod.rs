@@ -9,7 +9,7 @@ pub mod issue;
 use crate::access::certificate;
 use crate::error::CliError;
 use crate::io::output::{CliResult, CommandOutput};
-use crate::io::output_file::{self, AtomicOutputFile, OverwritePolicy};
+use crate::io::output_file::{self, OutputFile, OverwritePolicy};
 use crate::io::table;
 use crate::io::value_formats::{time_json, time_or_empty};
 use conclave_client::{Error, Reason};
@@ -138,8 +138,8 @@ fn write_pair(
         CertFiles { cert: dir.join(format!("{stem}.pem")), key: dir.join(format!("{stem}.key")) };
     let write = || -> Result<(), CliError> {
         output_file::make_private_dir(dir)?;
-        let mut cert_file = AtomicOutputFile::create(&paths.cert, OverwritePolicy::Keep)?;
-        let mut key_file = AtomicOutputFile::create(&paths.key, OverwritePolicy::Keep)?;
+        let mut cert_file = OutputFile::create_new(&paths.cert)?;
+        let mut key_file = OutputFile::create_new(&paths.key)?;
         cert_file.write(cert.as_bytes())?;
         key_file.write(key.as_bytes())?;
         key_file.finish(OverwritePolicy::Keep)?;

@@ -1,11 +1,11 @@
 //! A single attempt of a call at one node, and whether that attempt may have taken effect.
 
 use std::error::Error as _;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use conclave_proto::rpc;
+use conclave_proto::{codec, rpc};
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue};
 use rustls::ClientConfig;
@@ -13,9 +13,11 @@ use tokio::time::{Instant, timeout_at};
 use tonic::codegen::Bytes;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Response, Status};
+use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 use super::connection::TransportError;
+use super::credentials::{CredentialStore, Credentials};
 use super::encoded_call::{AnyResponse, EncodedCall};
 use super::node::{ConnectionHandle, NodeEndpoint};
 use crate::error::Error;
@@ -57,10 +59,9 @@ pub(crate) struct AttemptTimeouts {
     pub(crate) answer: Duration,
 }
 
-/// Sends single attempts. Holds the state they share: TLS configuration, headers and the log indexes seen.
+/// Sends single attempts. Holds the state they share: credentials, headers and the log indexes seen.
 pub(crate) struct AttemptSender {
-    tls: Arc<ClientConfig>,
-    bearer: Option<HeaderValue>,
+    credentials: CredentialStore,
     instance: Option<HeaderValue>,
     /// The highest log index seen in a response.
     index: AtomicU64,
@@ -69,19 +70,19 @@ pub(crate) struct AttemptSender {
 }
 
 impl AttemptSender {
-    /// Creates a sender that adds the `bearer` and `instance` headers to every request.
-    pub(crate) fn new(
-        tls: Arc<ClientConfig>,
-        bearer: Option<HeaderValue>,
-        instance: Option<HeaderValue>,
-    ) -> Self {
+    /// Creates a sender that adds the token and the `instance` header to every request.
+    pub(crate) fn new(credentials: CredentialStore, instance: Option<HeaderValue>) -> Self {
         AttemptSender {
-            tls,
-            bearer,
+            credentials,
             instance,
             index: AtomicU64::new(0),
             first_index: OnceLock::new(),
         }
+    }
+
+    /// The TLS configuration for new connections.
+    pub(crate) fn tls(&self) -> Arc<ClientConfig> {
+        self.credentials.current().tls.clone()
     }
 
     /// The highest log index seen so far.
@@ -108,25 +109,44 @@ impl AttemptSender {
         // This health check also works on sealed nodes and involves no other node.
         let request = HealthCheckRequest { service: "conclave.v1.Operator".to_owned() };
         let call = EncodedCall::new::<_, HealthCheckResponse>(HEALTH_CHECK, &request);
-        match self.attempt(node, &call, 0, budget).await {
+        match self.attempt(node, &call, 0, budget, &AtomicBool::new(false)).await {
             AttemptOutcome::Answered(_) | AttemptOutcome::Refused(_) => Ok(()),
             AttemptOutcome::NotSent(error) | AttemptOutcome::Lost(error) => Err(error),
         }
     }
 
-    /// Makes one attempt, requiring the node's state to be at least at `min_index`. If the request was not sent because
-    /// a reused connection had died, retries immediately on a new connection.
+    /// Asks the node on a connection whether it can serve requests. Returns `None` if the connection fails.
+    pub(crate) async fn is_serving(&self, wire: ConnectionHandle) -> Option<bool> {
+        let call = EncodedCall::new::<_, HealthCheckResponse>(
+            HEALTH_CHECK,
+            &HealthCheckRequest::default(),
+        );
+        let request = Request::new(call.request);
+        match rpc::unary_encoded(wire.connection, wire.origin, call.path, request).await {
+            Ok(answer) => {
+                let answer: HealthCheckResponse = codec::decode(answer.into_inner()).ok()?;
+                Some(answer.status() == ServingStatus::Serving)
+            }
+            Err(status) => status.source().is_none().then_some(false),
+        }
+    }
+
+    /// Makes one attempt, requiring the node's state to be at least at `min_index`, and sets `is_sent` before the request
+    /// goes out. Repeats the attempt if the node refuses credentials whose files have changed.
     pub(crate) async fn attempt(
         &self,
         node: &NodeEndpoint,
         call: &EncodedCall,
         min_index: u64,
         budget: AttemptTimeouts,
+        is_sent: &AtomicBool,
     ) -> AttemptOutcome {
-        let start = Instant::now();
+        let (start, mut may_renew) = (Instant::now(), true);
         let end = start + budget.answer;
         loop {
-            let wire = match timeout_at(start + budget.connection, node.wire(&self.tls)).await {
+            let credentials = self.credentials.current();
+            let tls = &credentials.tls;
+            let wire = match timeout_at(start + budget.connection, node.wire(tls)).await {
                 Ok(Ok(wire)) => wire,
                 Ok(Err(why)) => return AttemptOutcome::NotSent(unreachable(node, &why)),
                 Err(_) => {
@@ -136,21 +156,30 @@ impl AttemptSender {
             };
             let ConnectionHandle { connection, origin, reused } = wire;
             let left = end.saturating_duration_since(Instant::now());
-            let message = self.message(call, min_index, left);
+            let message = self.message(call, &credentials, min_index, left);
+            is_sent.store(true, Ordering::Relaxed);
             let sent = rpc::unary_encoded(connection, origin, call.path, message);
-            let outcome = match timeout_at(end, sent).await {
-                Ok(outcome) => outcome,
-                Err(_) => {
-                    node.forget().await;
-                    return AttemptOutcome::Lost(no_answer(node, budget.answer));
-                }
+            let Ok(outcome) = timeout_at(end, sent).await else {
+                node.forget();
+                return AttemptOutcome::Lost(no_answer(node, budget.answer));
             };
-            match self.outcome(node, call, outcome) {
-                AttemptOutcome::NotSent(_) if reused => node.forget().await,
-                failed @ (AttemptOutcome::NotSent(_) | AttemptOutcome::Lost(_)) if !reused => {
-                    return self.explain(node, end, failed).await;
+            let outcome = match self.outcome(node, call, outcome) {
+                // The cached connection had died.
+                AttemptOutcome::NotSent(_) if reused => {
+                    node.forget();
+                    continue;
                 }
-                other => return other,
+                failed @ (AttemptOutcome::NotSent(_) | AttemptOutcome::Lost(_)) if !reused => {
+                    Self::explain(node, tls, end, failed).await
+                }
+                other => other,
+            };
+            match &outcome {
+                AttemptOutcome::Refused(error)
+                    if matches!(error.reason, Reason::TokenExpired | Reason::Unauthenticated)
+                        && std::mem::take(&mut may_renew)
+                        && self.credentials.renew(&credentials) => {}
+                _ => return outcome,
             }
         }
     }
@@ -158,23 +187,29 @@ impl AttemptSender {
     /// Checks whether a new connection failed because the node rejects the client certificate. If so, returns a
     /// refusal, since the node processed no request; otherwise returns `failed`.
     async fn explain(
-        &self,
         node: &NodeEndpoint,
+        tls: &Arc<ClientConfig>,
         end: Instant,
         failed: AttemptOutcome,
     ) -> AttemptOutcome {
-        if !self.tls.client_auth_cert_resolver.has_certs() {
+        if !tls.client_auth_cert_resolver.has_certs() {
             return failed;
         }
         let end = end.min(Instant::now() + REFUSAL_WAIT);
-        match timeout_at(end, node.certificate_refusal(&self.tls)).await {
+        match timeout_at(end, node.certificate_refusal(tls)).await {
             Ok(Some(alert)) => AttemptOutcome::Refused(certificate_refused(node, &alert)),
             _ => failed,
         }
     }
 
-    fn message(&self, call: &EncodedCall, min_index: u64, left: Duration) -> Request<Bytes> {
-        let mut headers = self.headers(min_index);
+    fn message(
+        &self,
+        call: &EncodedCall,
+        credentials: &Credentials,
+        min_index: u64,
+        left: Duration,
+    ) -> Request<Bytes> {
+        let mut headers = self.headers(credentials, min_index);
         if let Some(reason) = &call.reason {
             headers.insert(conclave_formats::approval_reason::HEADER, reason.clone());
         }
@@ -206,9 +241,9 @@ impl AttemptSender {
     }
 
     /// Builds the headers sent with every call. The token and instance values are shared, not copied.
-    fn headers(&self, min_index: u64) -> HeaderMap {
+    fn headers(&self, credentials: &Credentials, min_index: u64) -> HeaderMap {
         let mut headers = HeaderMap::with_capacity(4);
-        if let Some(bearer) = &self.bearer {
+        if let Some(bearer) = &credentials.bearer {
             headers.insert(AUTHORIZATION, bearer.clone());
         }
         if let Some(instance) = &self.instance {
@@ -262,7 +297,7 @@ fn unreachable(node: &NodeEndpoint, why: &str) -> Error {
     )
 }
 
-fn no_answer(node: &NodeEndpoint, waited: Duration) -> Error {
+pub(super) fn no_answer(node: &NodeEndpoint, waited: Duration) -> Error {
     let text = format!("{} did not respond within {}", node.addr(), seconds(waited));
     Error::new(Reason::DeadlineExceeded, text, "check which nodes respond: `Status`")
 }

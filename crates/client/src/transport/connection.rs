@@ -2,12 +2,14 @@
 
 use std::fmt;
 use std::future::Future;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use http::HeaderValue;
 use http::header::USER_AGENT;
+use http::{HeaderValue, StatusCode};
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -17,6 +19,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use tonic::Status;
 use tonic::body::Body;
 use tower::Service;
 
@@ -29,17 +32,18 @@ const AGENT: HeaderValue =
 #[derive(Clone)]
 pub(crate) struct Connection {
     send: SendRequest<Body>,
+    tls: Arc<ClientConfig>,
 }
 
 impl Connection {
     /// Connects, checks that the certificate is for `name`, and starts HTTP/2. The connection is
     /// driven by a task of the current runtime.
     pub(crate) async fn open(
-        address: (&str, u16),
+        address: &[SocketAddr],
         name: ServerName<'static>,
         tls: Arc<ClientConfig>,
     ) -> Result<Self, String> {
-        let stream = tls_stream(address, name, tls).await?;
+        let stream = tls_stream(address, name, tls.clone()).await?;
         if stream.get_ref().1.alpn_protocol() != Some(ALPN_H2) {
             return Err("the server does not support HTTP/2; is this a node's API port?".to_owned());
         }
@@ -50,12 +54,12 @@ impl Connection {
             .map_err(|error| format!("HTTP/2: {}", chain(&error)))?;
         // The driver's result can be ignored: its errors also reach every affected request.
         tokio::spawn(async move { driver.await.ok() });
-        Ok(Connection { send })
+        Ok(Connection { send, tls })
     }
 
-    /// Whether the other side, or a failure, has closed the connection.
-    pub(crate) fn is_closed(&self) -> bool {
-        self.send.is_closed()
+    /// Whether the connection is still open, and was made with the certificates of `tls`.
+    pub(crate) fn is_usable_with(&self, tls: &Arc<ClientConfig>) -> bool {
+        !self.send.is_closed() && Arc::ptr_eq(&self.tls, tls)
     }
 }
 
@@ -63,7 +67,7 @@ impl Connection {
 /// the handshake, where failures of in-flight requests can hide it. So this opens a new connection, sends nothing and
 /// waits for the alert.
 pub(crate) async fn certificate_refusal(
-    address: (&str, u16),
+    address: &[SocketAddr],
     name: ServerName<'static>,
     tls: Arc<ClientConfig>,
 ) -> Option<String> {
@@ -74,14 +78,19 @@ pub(crate) async fn certificate_refusal(
 }
 
 async fn tls_stream(
-    address: (&str, u16),
+    address: &[SocketAddr],
     name: ServerName<'static>,
     tls: Arc<ClientConfig>,
 ) -> Result<TlsStream<TcpStream>, String> {
     let tcp = TcpStream::connect(address).await.map_err(|error| error.to_string())?;
     tcp.set_nodelay(true).map_err(|error| error.to_string())?;
     let stream = TlsConnector::from(tls).connect(name, tcp).await;
-    stream.map_err(|error| format!("TLS: {error}"))
+    stream.map_err(|error| match error.kind() {
+        ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => {
+            "the connection was closed during the TLS handshake; a load balancer does that if no node is ready".to_owned()
+        }
+        _ => format!("TLS: {error}"),
+    })
 }
 
 impl Service<http::Request<Body>> for Connection {
@@ -98,11 +107,18 @@ impl Service<http::Request<Body>> for Connection {
         request.headers_mut().insert(USER_AGENT, AGENT);
         let answer = self.send.try_send_request(request);
         Box::pin(async move {
-            answer.await.map_err(|failure| TransportError {
+            let mut answer = answer.await.map_err(|failure| TransportError {
                 // hyper returns the request if and only if none of it was written.
                 sent: failure.message().is_none(),
                 text: chain(failure.error()),
-            })
+            })?;
+            if answer.status() == StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE {
+                // Without a gRPC status this would count as a lost response, and be retried until the deadline.
+                let text =
+                    "the token is too large for the node or for a proxy before it (HTTP 431)";
+                Status::out_of_range(text).add_header(answer.headers_mut()).ok();
+            }
+            Ok(answer)
         })
     }
 }
@@ -126,5 +142,9 @@ impl std::error::Error for TransportError {}
 /// Formats an error and its chain of sources on one line.
 fn chain(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(Some(error), |&error| error.source());
-    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+    let text = causes.map(ToString::to_string).collect::<Vec<_>>().join(": ");
+    match text.contains("without sending TLS close_notify") {
+        true => "the connection was closed unexpectedly".to_owned(),
+        false => text,
+    }
 }

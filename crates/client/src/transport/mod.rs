@@ -2,9 +2,11 @@
 
 pub(crate) mod attempt;
 mod connection;
+pub(crate) mod credentials;
 mod encoded_call;
 pub(crate) mod instance_header;
 pub(crate) mod node;
+mod rerouting;
 pub(crate) mod retry;
-pub(crate) mod tls;
-pub(crate) mod token;
+mod tls;
+mod token;

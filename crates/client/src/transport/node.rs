@@ -1,12 +1,13 @@
 //! One node of the cluster as the client sees it: its address and, once used, a connection.
 
 use conclave_formats::values::address::{Address, AddressError};
-use std::sync::Arc;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use http::Uri;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
-use tokio::sync::Mutex;
+use tokio::time::Instant;
 
 use super::connection::{self, Connection};
 use crate::error::Error;
@@ -19,7 +20,21 @@ pub(crate) struct NodeEndpoint {
     port: u16,
     name: ServerName<'static>,
     origin: Uri,
-    open: Mutex<Option<Connection>>,
+    state: Mutex<EndpointState>,
+    /// Held while a connection is opened, so that concurrent calls share it.
+    connecting: tokio::sync::Mutex<()>,
+    /// Held during a health check, so that concurrent calls share its result.
+    pub(super) probing: tokio::sync::Mutex<()>,
+    /// Held during a search for another node behind this address. Holds the end of the last search, and whether it
+    /// succeeded.
+    pub(super) searched: tokio::sync::Mutex<Option<(Instant, bool)>>,
+}
+
+#[derive(Default)]
+struct EndpointState {
+    open: Option<Connection>,
+    /// When the node last responded, and whether it was serving.
+    responded: Option<(Instant, bool)>,
 }
 
 /// The connection and origin URI needed to send one gRPC call to a node.
@@ -56,7 +71,10 @@ impl NodeEndpoint {
                 .map_err(|_| invalid(AddressError::NoHost))?,
             host: address.host,
             port: address.port,
-            open: Mutex::new(None),
+            state: Mutex::default(),
+            connecting: tokio::sync::Mutex::default(),
+            probing: tokio::sync::Mutex::default(),
+            searched: tokio::sync::Mutex::default(),
         })
     }
 
@@ -65,32 +83,72 @@ impl NodeEndpoint {
         &self.addr
     }
 
-    /// Returns the cached connection, or opens a new one if there is none or it has closed.
+    /// Returns the cached connection, or opens a new one if there is none that is open and uses `tls`.
     pub(crate) async fn wire(&self, tls: &Arc<ClientConfig>) -> Result<ConnectionHandle, String> {
-        let mut open = self.open.lock().await;
-        let (connection, reused) = match open.as_ref().filter(|open| !open.is_closed()) {
-            Some(connection) => (connection.clone(), true),
-            None => {
-                let tls = Arc::clone(tls);
-                let fresh = Connection::open(self.address(), self.name.clone(), tls).await?;
-                (open.insert(fresh).clone(), false)
-            }
-        };
-        Ok(ConnectionHandle { connection, origin: self.origin.clone(), reused })
+        if let Some(handle) = self.cached(tls) {
+            return Ok(handle);
+        }
+        let _turn = self.connecting.lock().await;
+        if let Some(handle) = self.cached(tls) {
+            return Ok(handle);
+        }
+        let handle = self.connect(tls, 0).await?;
+        self.adopt(handle.connection.clone());
+        Ok(handle)
+    }
+
+    fn cached(&self, tls: &Arc<ClientConfig>) -> Option<ConnectionHandle> {
+        let connection = self.state().open.clone().filter(|open| open.is_usable_with(tls))?;
+        Some(ConnectionHandle { connection, origin: self.origin.clone(), reused: true })
+    }
+
+    /// Opens a connection without caching it. If the host has several IP addresses, `skip` selects the first to try.
+    pub(crate) async fn connect(
+        &self,
+        tls: &Arc<ClientConfig>,
+        skip: usize,
+    ) -> Result<ConnectionHandle, String> {
+        let addresses = self.resolve(skip).await?;
+        let connection = Connection::open(&addresses, self.name.clone(), Arc::clone(tls)).await?;
+        Ok(ConnectionHandle { connection, origin: self.origin.clone(), reused: false })
+    }
+
+    /// Uses `connection` for later calls. Calls in progress keep theirs.
+    pub(crate) fn adopt(&self, connection: Connection) {
+        self.state().open = Some(connection);
     }
 
     /// Returns the TLS alert with which the node rejects the client certificate, if it does.
     pub(crate) async fn certificate_refusal(&self, tls: &Arc<ClientConfig>) -> Option<String> {
-        connection::certificate_refusal(self.address(), self.name.clone(), Arc::clone(tls)).await
+        let addresses = self.resolve(0).await.ok()?;
+        connection::certificate_refusal(&addresses, self.name.clone(), Arc::clone(tls)).await
     }
 
-    fn address(&self) -> (&str, u16) {
-        (&self.host, self.port)
+    async fn resolve(&self, skip: usize) -> Result<Vec<SocketAddr>, String> {
+        let found = tokio::net::lookup_host((&*self.host, self.port)).await;
+        let mut addresses: Vec<_> = found.map_err(|error| error.to_string())?.collect();
+        let skip = skip.checked_rem(addresses.len()).unwrap_or(0);
+        addresses.rotate_left(skip);
+        Ok(addresses)
     }
 
     /// Drops the cached connection after a failed request, so that the next call reconnects.
-    pub(crate) async fn forget(&self) {
-        *self.open.lock().await = None;
+    pub(crate) fn forget(&self) {
+        self.state().open = None;
+    }
+
+    /// Notes that the node has responded, and whether it can serve requests.
+    pub(crate) fn note_response(&self, is_serving: bool) {
+        self.state().responded = Some((Instant::now(), is_serving));
+    }
+
+    /// Returns whether the node was serving at its last response, if that came after `since`.
+    pub(crate) fn response_since(&self, since: Instant) -> Option<bool> {
+        self.state().responded.filter(|(at, _)| *at > since).map(|(_, is_serving)| is_serving)
+    }
+
+    fn state(&self) -> MutexGuard<'_, EndpointState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

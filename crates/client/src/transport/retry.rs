@@ -1,12 +1,14 @@
 //! Retries and failover for one call: node order, the overall deadline, and the error reported at the end.
 
+use std::collections::VecDeque;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use conclave_proto::rpc::{Change, Effect, Rpc};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout_at};
 
-use super::attempt::{AttemptOutcome, AttemptTimeouts};
+use super::attempt::{AttemptOutcome, AttemptTimeouts, no_answer};
 use super::encoded_call::{AnyResponse, EncodedCall};
 use super::node::NodeEndpoint;
 use crate::client::Client;
@@ -131,19 +133,29 @@ impl Client {
         kind.saw(self.inner.caller.index());
         let mut seen = FailedAttempts::default();
         let mut pause = INITIAL_BACKOFF;
+        let (mut is_first_round, mut has_searched) = (true, false);
         loop {
-            let mut waiting = self.inner.nodes.len();
-            for place in self.order() {
+            let mut queue: VecDeque<usize> = self.order().collect();
+            let (mut refusing, mut has_skipped) = (Vec::new(), false);
+            while let Some(place) = queue.pop_front() {
                 let left = end.saturating_duration_since(Instant::now());
                 if left < SHORTEST_ATTEMPT {
                     return poor.ok_or_else(|| seen.verdict(kind));
                 }
                 let node = &self.inner.nodes[place];
                 let is_first = !is_repeat && !seen.may_have_run;
-                let time = CallDeadline { end, waiting };
-                waiting -= 1;
-                match self.ask(node, &mut kind, is_first, call, time).await {
+                let time = CallDeadline { end, waiting: queue.len() + 1 };
+                let may_skip = is_first_round && !has_skipped;
+                let (outcome, instead) =
+                    self.ask_or_reroute(place, &mut kind, is_first, may_skip, call, time).await;
+                if let Some(other) = instead {
+                    queue.retain(|queued| *queued != other);
+                    queue.push_front(other);
+                    has_skipped = true;
+                }
+                match outcome {
                     AttemptOutcome::Answered(answer) if is_good(&answer) => {
+                        node.note_response(true);
                         self.prefer(place);
                         return Ok(answer);
                     }
@@ -153,9 +165,13 @@ impl Client {
                     }
                     AttemptOutcome::Refused(_) if poor.is_some() => {}
                     AttemptOutcome::Refused(error) if !is_node_specific(&error.reason) => {
+                        self.prefer(place);
                         return Err(error.with_request_id(kind.request_id()));
                     }
-                    AttemptOutcome::Refused(error) => seen.note(error),
+                    AttemptOutcome::Refused(error) => {
+                        refusing.push(place);
+                        seen.note(error);
+                    }
                     AttemptOutcome::NotSent(error) => seen.note(error),
                     AttemptOutcome::Lost(error) => {
                         seen.may_have_run = true;
@@ -169,13 +185,63 @@ impl Client {
             if let Some(answer) = poor {
                 return Ok(answer);
             }
+            // A node that was skipped in the first round may only be slow, and the only one that is unsealed.
+            if std::mem::take(&mut is_first_round) && has_skipped {
+                continue;
+            }
+            // An address may be a load balancer's, with a node behind it that can serve. The refusal of a call that
+            // must not be sent twice proves that it had no effect, unless its outcome is unknown.
+            let may_repeat = kind != RetryKind::Once || !seen.may_have_run;
+            if may_repeat && !has_searched && !refusing.is_empty() {
+                has_searched = true;
+                if timeout_at(end, self.search_behind_all(&refusing)).await == Ok(true) {
+                    continue;
+                }
+            }
+            let is_last_round = !seen.should_retry_round(self.inner.nodes.len());
             let left = end.saturating_duration_since(Instant::now());
             let wait = seen.retry_after.take().unwrap_or(pause).max(pause);
-            if !seen.should_retry_round(self.inner.nodes.len()) || left < wait + SHORTEST_ATTEMPT {
+            if is_last_round || left < wait + SHORTEST_ATTEMPT {
                 return Err(seen.verdict(kind));
             }
             sleep(wait).await;
             pause = (pause * 2).min(MAX_BACKOFF);
+        }
+    }
+
+    /// Makes one attempt at the node `place`, but gives up if another node is more likely to respond, and then also returns
+    /// that node's place. With `may_skip`, a request that has not been sent moves even to a node that is not serving.
+    async fn ask_or_reroute(
+        &self,
+        place: usize,
+        kind: &mut RetryKind,
+        is_first: bool,
+        may_skip: bool,
+        call: &EncodedCall,
+        time: CallDeadline,
+    ) -> (AttemptOutcome, Option<usize>) {
+        let (node, begun) = (&self.inner.nodes[place], Instant::now());
+        let (is_sent, always) = (AtomicBool::new(false), AtomicBool::new(true));
+        let is_once = *kind == RetryKind::Once;
+        let better = async {
+            let other = self.better_node(place, if may_skip { &is_sent } else { &always }).await;
+            if is_once && is_sent.load(Ordering::Relaxed) {
+                return std::future::pending().await;
+            }
+            other
+        };
+        let other = tokio::select! {
+            biased;
+            outcome = self.ask(node, kind, is_first, call, time, &is_sent) => return (outcome, None),
+            other = better => other,
+        };
+        if other != place {
+            node.forget();
+        }
+        let error = no_answer(node, begun.elapsed());
+        match is_sent.load(Ordering::Relaxed) {
+            true => (AttemptOutcome::Lost(error), Some(other)),
+            false => (AttemptOutcome::NotSent(error), Some(other)),
         }
     }
 
@@ -188,10 +254,11 @@ impl Client {
         is_first: bool,
         call: &EncodedCall,
         time: CallDeadline,
+        is_sent: &AtomicBool,
     ) -> AttemptOutcome {
         let caller = &self.inner.caller;
         let RetryKind::Mutation { id: RequestId { id, seen_index }, is_new } = *kind else {
-            return caller.attempt(node, call, caller.index(), time.budget(*kind)).await;
+            return caller.attempt(node, call, caller.index(), time.budget(*kind), is_sent).await;
         };
         if is_first && seen_index.is_none() {
             if let Err(error) = caller.look(node, time.budget(*kind)).await {
@@ -200,7 +267,7 @@ impl Client {
             kind.saw(caller.index());
         }
         caller.begins(kind.since());
-        match caller.attempt(node, call, kind.since(), time.budget(*kind)).await {
+        match caller.attempt(node, call, kind.since(), time.budget(*kind), is_sent).await {
             // The client's index is stale: other clients of this principal have sent many mutations since its last
             // response. This request id is new and cannot be a duplicate, so retry with the current index.
             AttemptOutcome::Refused(error)
@@ -208,7 +275,7 @@ impl Client {
             {
                 *kind = RetryKind::Mutation { id: RequestId { id, seen_index: None }, is_new };
                 kind.saw(caller.index());
-                caller.attempt(node, call, kind.since(), time.budget(*kind)).await
+                caller.attempt(node, call, kind.since(), time.budget(*kind), is_sent).await
             }
             attempt => attempt,
         }

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use conclave_formats::limits::MAX_JWT;
 use conclave_formats::text::InputText;
 use conclave_formats::token::find_bearer;
 use http::HeaderValue;
@@ -28,6 +29,14 @@ pub(crate) fn bearer_from_file(path: &Path) -> Result<HeaderValue, Error> {
             "use the file that was written when the token was created",
         )
     })?;
+    if token.len() > MAX_JWT {
+        let (name, length) = (path.display(), token.len());
+        return Err(Error::new(
+            Reason::TooLarge,
+            format!("the JWT in {name} is {length} bytes long; the limit is {MAX_JWT}"),
+            "configure the identity provider to list fewer groups, such as only those assigned to the application",
+        ));
+    }
     bearer(token.as_bytes())
 }
 

@@ -4,19 +4,27 @@
     reason = "age prefers post-quantum recipients, but custodians have X25519 keys"
 )]
 
-use age::x25519::Recipient;
+use age::armor::{ArmoredWriter, Format};
+use age::{Encryptor, Recipient};
 use conclave_formats::share_text::ShareText;
-use conclave_formats::wiping_stack;
+use conclave_formats::wiping_deep_stack;
+use std::io::Write;
+use std::str::FromStr;
 
 /// An error from encrypting a share to an age recipient.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ShareEncryptionError {
-    /// The string is not an age X25519 recipient.
+    /// The string is not a native age recipient.
     #[error(
         "unsupported age recipient; use a public key from `age-keygen`, which begins with `age1` (plugin, SSH and \
          passphrase recipients are not supported)"
     )]
     Recipient,
+    /// The string begins like a native recipient, but is incomplete or has a typo.
+    #[error(
+        "the age recipient is incomplete or mistyped; copy the whole output of `age-keygen -y KEY`"
+    )]
+    Damaged,
     /// The age library returned an error.
     #[error("age could not encrypt the share; try again")]
     Encrypt,
@@ -33,13 +41,32 @@ pub fn encrypt_share_to(
     share: &ShareText,
 ) -> Result<String, ShareEncryptionError> {
     let recipient = parse(recipient)?;
-    wiping_stack(|| age::encrypt_and_armor(&recipient, share.encode().as_bytes()))
-        .map_err(|_| ShareEncryptionError::Encrypt)
+    let encrypt = || {
+        let encryptor = Encryptor::with_recipients(std::iter::once(&*recipient)).ok()?;
+        let armored = ArmoredWriter::wrap_output(Vec::new(), Format::AsciiArmor).ok()?;
+        let mut writer = encryptor.wrap_output(armored).ok()?;
+        writer.write_all(share.encode().as_bytes()).ok()?;
+        String::from_utf8(writer.finish().ok()?.finish().ok()?).ok()
+    };
+    wiping_deep_stack(encrypt).ok_or(ShareEncryptionError::Encrypt)
 }
 
-fn parse(recipient: &str) -> Result<Recipient, ShareEncryptionError> {
+fn parse(recipient: &str) -> Result<Box<dyn Recipient>, ShareEncryptionError> {
+    fn boxed<R: Recipient + FromStr + 'static>(text: &str) -> Option<Box<dyn Recipient>> {
+        Some(Box::new(text.parse::<R>().ok()?))
+    }
     // Bech32 may be written in upper case, which age itself does not accept.
-    recipient.trim_ascii().to_ascii_lowercase().parse().map_err(|_| ShareEncryptionError::Recipient)
+    let text = recipient.trim_ascii().to_ascii_lowercase();
+    // The data part of Bech32 never contains the separator `1`.
+    let parsed = match text.rsplit_once('1').map(|(kind, _)| kind) {
+        Some("age") => boxed::<age::x25519::Recipient>(&text),
+        Some("age1pq") => boxed::<age::pq::Recipient>(&text),
+        // Keys in hardware, for which only decryption needs a plugin.
+        Some("age1tag") => boxed::<age::tag::Recipient>(&text),
+        Some("age1tagpq") => boxed::<age::tagpq::Recipient>(&text),
+        _ => return Err(ShareEncryptionError::Recipient),
+    };
+    parsed.ok_or(ShareEncryptionError::Damaged)
 }
 
 #[cfg(test)]
@@ -67,6 +94,13 @@ mod tests {
     }
 
     #[test]
+    fn a_post_quantum_recipient_reads_the_share() {
+        let identity = age::pq::Identity::generate();
+        let file = encrypt_share_to(&identity.to_public().to_string(), &share()).unwrap();
+        assert_eq!(age::decrypt(&identity, file.as_bytes()).unwrap(), share().encode().as_bytes());
+    }
+
+    #[test]
     fn other_recipients_are_refused() {
         let damaged = {
             let mut text = age::x25519::Identity::generate().to_public().to_string();
@@ -76,7 +110,10 @@ mod tests {
         };
         let ssh =
             "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFgbhKpS2Hv0uJ7VWlNbmSvj3AYhhqfYnDd6bkhzrVbL";
-        for recipient in ["", "age1", "age1yubikey1qqqq", ssh, &damaged] {
+        for recipient in ["age1", "age1pq1qqqq", &damaged] {
+            assert_eq!(check_recipient(recipient), Err(ShareEncryptionError::Damaged));
+        }
+        for recipient in ["", "age1yubikey1qqqq", ssh] {
             assert_eq!(
                 check_recipient(recipient),
                 Err(ShareEncryptionError::Recipient),

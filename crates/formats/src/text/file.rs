@@ -1,8 +1,10 @@
-//! Reads a small file that a user names.
+//! Reads a file that a user names, which may also be a pipe, a device or `-`.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 use zeroize::Zeroizing;
 
@@ -11,6 +13,8 @@ use super::redact::redact;
 
 /// The size limit of a text file, in bytes. A bundle of all public CAs in UTF-16 has half of it.
 const MAX_FILE_BYTES: usize = 1 << 20;
+/// The size limit of a ledger or a similar file in a pipe, so that an endless device is refused.
+const MAX_PIPED_BYTES: usize = 256 << 20;
 
 /// Why a file could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -27,17 +31,70 @@ pub enum FileError {
     SecretAsPath,
 }
 
-/// Reads a file of at most 1 MiB unchanged.
-pub fn read_bytes(path: &Path) -> Result<Zeroizing<Vec<u8>>, FileError> {
+/// The content of the pipes and devices that have been read, by path. `None` unless [`remember_pipes`] was called.
+static PIPES: Mutex<Option<BTreeMap<PathBuf, Zeroizing<Vec<u8>>>>> = Mutex::new(None);
+
+/// Makes the process keep what it reads from a pipe, a device or stdin, so that reading the same path again gives the same
+/// content, as a regular file does.
+pub fn remember_pipes() {
+    PIPES.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_default();
+}
+
+/// Whether `path` is `-`, which stands for stdin or stdout.
+pub fn is_dash(path: &Path) -> bool {
+    path.as_os_str() == "-"
+}
+
+/// Whether `path` is `-`, a pipe or a device, which can be read only once and may block.
+pub fn is_stream(path: &Path) -> bool {
+    is_dash(path) || path.metadata().is_ok_and(|found| !found.is_file() && !found.is_dir())
+}
+
+/// Opens a file for reading; `-` is stdin.
+pub fn open(path: &Path) -> Result<Box<dyn Read + Send>, FileError> {
+    // The path of stdin cannot be opened if stdin is a socket.
+    if is_dash(path) || path == Path::new("/dev/stdin") && is_stream(path) {
+        return Ok(Box::new(io::stdin()));
+    }
     let file = File::open(path).map_err(|error| {
         let name = path.to_string_lossy();
         if redact(&name) == name { FileError::Io(error) } else { FileError::SecretAsPath }
     })?;
-    // Reserve the whole size, so that growing the buffer leaves no copy behind. A pipe reports no size.
-    let size = file.metadata().map_or(0, |found| found.len()).clamp(1 << 14, MAX_FILE_BYTES as u64);
-    let mut bytes = Zeroizing::new(Vec::with_capacity(size as usize + 1));
-    file.take(MAX_FILE_BYTES as u64 + 1).read_to_end(&mut bytes).map_err(FileError::Io)?;
+    Ok(Box::new(file))
+}
+
+/// Reads a file of at most 1 MiB unchanged; `-` is stdin.
+pub fn read_bytes(path: &Path) -> Result<Zeroizing<Vec<u8>>, FileError> {
+    let bytes = read_prefix(path, MAX_FILE_BYTES + 1)?;
     if bytes.len() > MAX_FILE_BYTES { Err(FileError::TooLarge) } else { Ok(bytes) }
+}
+
+/// Reads a regular file of any size, or at most 256 MiB from a pipe; `-` is stdin.
+pub fn read_large(path: &Path) -> io::Result<Vec<u8>> {
+    if !is_stream(path) {
+        return std::fs::read(path);
+    }
+    let mut bytes = read_prefix(path, MAX_PIPED_BYTES + 1).map_err(io::Error::other)?;
+    match bytes.len() > MAX_PIPED_BYTES {
+        true => Err(io::Error::other("more than the limit of 256 MiB came through the pipe")),
+        false => Ok(std::mem::take(&mut *bytes)),
+    }
+}
+
+fn read_prefix(path: &Path, most: usize) -> Result<Zeroizing<Vec<u8>>, FileError> {
+    let pipes = || PIPES.lock().unwrap_or_else(PoisonError::into_inner);
+    let is_stream = is_stream(path);
+    if is_stream && let Some(bytes) = pipes().as_ref().and_then(|read| read.get(path)) {
+        return Ok(bytes.clone());
+    }
+    // Reserve the whole size, so that growing the buffer leaves no copy behind. A pipe reports no size.
+    let size = path.metadata().map_or(0, |found| found.len()).clamp(1 << 15, MAX_FILE_BYTES as u64);
+    let mut bytes = Zeroizing::new(Vec::with_capacity(size as usize + 1));
+    open(path)?.take(most as u64).read_to_end(&mut bytes).map_err(FileError::Io)?;
+    if is_stream && let Some(read) = pipes().as_mut() {
+        read.insert(path.to_owned(), bytes.clone());
+    }
+    Ok(bytes)
 }
 
 impl InputText {

@@ -11,6 +11,8 @@ mod error;
 mod file;
 mod pasted;
 mod pem;
+#[cfg(feature = "permissions")]
+mod permissions;
 mod redact;
 mod structured;
 mod wrapped;
@@ -20,8 +22,10 @@ use std::fmt;
 use zeroize::Zeroizing;
 
 pub use error::InputError;
-pub use file::{FileError, read_bytes};
+pub use file::{FileError, is_dash, is_stream, open, read_bytes, read_large, remember_pipes};
 pub use pasted::typed;
+#[cfg(feature = "permissions")]
+pub use permissions::is_open_to_others;
 pub use redact::redact;
 pub use structured::Syntax;
 pub(crate) use wrapped::unwrap_base64;

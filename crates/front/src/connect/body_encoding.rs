@@ -9,6 +9,7 @@ use prost::Message;
 use prost_reflect::{
     DeserializeOptions, DynamicMessage, MessageDescriptor, MethodDescriptor, SerializeOptions,
 };
+use prost_types::method_options::IdempotencyLevel;
 use tonic::Status;
 use tonic::codegen::Bytes;
 
@@ -38,11 +39,16 @@ impl BodyEncoding {
 pub(super) struct RpcMessageTypes {
     request: MessageDescriptor,
     answer: MessageDescriptor,
+    /// Whether the RPC is declared free of side effects, so that clients may send it as a GET.
+    pub(super) allows_get: bool,
 }
 
 impl RpcMessageTypes {
     pub(super) fn of(method: &MethodDescriptor) -> Self {
-        Self { request: method.input(), answer: method.output() }
+        let options = method.method_descriptor_proto().options.as_ref();
+        let allows_get =
+            options.is_some_and(|it| it.idempotency_level() == IdempotencyLevel::NoSideEffects);
+        Self { request: method.input(), answer: method.output(), allows_get }
     }
 
     /// Converts an HTTP request body to a gRPC frame.

@@ -29,7 +29,10 @@ pub(super) struct ConnectError {
 impl ConnectError {
     /// Creates an error of the same form as those of the services. `facts` include the next step.
     fn new(reason: Reason, message: &str, facts: &[(&str, &str)]) -> Self {
-        let code = if reason == Reason::NotFound { Code::NotFound } else { Code::InvalidArgument };
+        Self::with_code(Code::InvalidArgument, reason, message, facts)
+    }
+
+    fn with_code(code: Code, reason: Reason, message: &str, facts: &[(&str, &str)]) -> Self {
         let facts = facts.iter().map(|&(name, value)| (name.to_owned(), value.to_owned()));
         let details =
             ErrorDetails::with_error_info(reason.as_str(), "conclave", HashMap::from_iter(facts));
@@ -55,7 +58,9 @@ impl ConnectError {
             Some(call) => format!("did you mean {call}? /openapi.json lists all calls"),
             None => "/openapi.json lists all calls".to_owned(),
         };
-        Self::new(Reason::NotFound, "unknown path", &[("next", &next)])
+        let facts = [("next", &*next)];
+        let error = Self::with_code(Code::Unimplemented, Reason::NotFound, "unknown path", &facts);
+        Self { http: StatusCode::NOT_FOUND, ..error }
     }
 
     pub(super) fn method(given: &Method, allowed: &'static str) -> Self {
@@ -73,10 +78,10 @@ impl ConnectError {
         Self::invalid(StatusCode::UNSUPPORTED_MEDIA_TYPE, "the body must be JSON", next)
     }
 
-    pub(super) fn encoding() -> Self {
-        let message = "the body must not be compressed";
-        let next = "omit the header `content-encoding`, and send uncompressed JSON";
-        Self::invalid(StatusCode::UNSUPPORTED_MEDIA_TYPE, message, next)
+    pub(super) fn compression() -> Self {
+        let message = "unsupported compression; supported: gzip, identity";
+        let facts = [("next", "compress the body with gzip, or send it uncompressed")];
+        Self::with_code(Code::Unimplemented, Reason::InvalidArgument, message, &facts)
     }
 
     pub(super) fn too_large(bytes: usize) -> Self {
@@ -89,7 +94,7 @@ impl ConnectError {
     }
 
     pub(super) fn timeout() -> Self {
-        let sentence = "must be a whole number of milliseconds, with at most 8 digits";
+        let sentence = "must be a whole number of milliseconds, with at most 10 digits";
         Self::field("connect-timeout-ms", sentence, None)
     }
 
@@ -145,7 +150,9 @@ fn readable(kind: &str, value: &[u8]) -> Option<Value> {
 /// Maps a gRPC code to its Connect protocol name and HTTP status.
 fn connect_code(code: Code) -> (&'static str, StatusCode) {
     match code {
-        Code::Cancelled => ("canceled", StatusCode::REQUEST_TIMEOUT),
+        Code::Cancelled => {
+            ("canceled", StatusCode::from_u16(499).unwrap_or(StatusCode::BAD_REQUEST))
+        }
         Code::Unknown | Code::Ok => ("unknown", StatusCode::INTERNAL_SERVER_ERROR),
         Code::InvalidArgument => ("invalid_argument", StatusCode::BAD_REQUEST),
         Code::DeadlineExceeded => ("deadline_exceeded", StatusCode::GATEWAY_TIMEOUT),

@@ -5,20 +5,24 @@
 //! approvals and auditing are therefore identical, and a new RPC needs no code here.
 
 mod body_encoding;
+mod compression;
 mod error_response;
 mod json_item_limit;
 mod parse_errors;
 mod saved_json;
 
-use crate::http_helpers::response;
+use crate::http_helpers::{fields, response};
 use crate::in_process_client::InProcessClient;
 use crate::router::{FrontEnd, ResponseFuture};
 use body_encoding::{BodyEncoding, RpcMessageTypes};
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_proto::{OPENAPI, PUBLIC_DESCRIPTORS};
+use data_encoding::BASE64URL_NOPAD;
 use error_response::ConnectError;
 use futures::TryFutureExt;
-use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, TRANSFER_ENCODING};
+use http::header::{
+    CACHE_CONTROL, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, TRANSFER_ENCODING,
+};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
@@ -26,6 +30,7 @@ use prost_reflect::DescriptorPool;
 use std::collections::BTreeMap;
 use tonic::Status;
 use tonic::body::Body;
+use tonic::codegen::Bytes;
 
 const JSON: &str = "application/json";
 /// The URL path of the OpenAPI description.
@@ -33,8 +38,10 @@ const DESCRIPTION: &str = "/openapi.json";
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 /// The Connect request header that holds the caller's timeout in milliseconds.
 const TIMEOUT: &str = "connect-timeout-ms";
-/// Maximum number of digits in a `grpc-timeout` value.
-const TIMEOUT_DIGITS: usize = 8;
+/// Maximum number of digits in that header.
+const TIMEOUT_DIGITS: usize = 10;
+/// The largest number that a `grpc-timeout` value can hold.
+const MAX_GRPC_TIMEOUT: u64 = 99_999_999;
 
 /// The Connect front end. It matches every path, so it comes last in the router.
 pub struct Connect {
@@ -81,20 +88,24 @@ impl Connect {
         }
         let unknown = || ConnectError::unknown(path, self.calls.keys());
         let form = self.calls.get(path).ok_or_else(unknown)?;
-        if parts.method != Method::POST {
-            return Err(ConnectError::method(&parts.method, "POST"));
-        }
-        let codec = codec_of(&parts.headers).ok_or_else(ConnectError::content_type)?;
-        if parts.headers.get(CONTENT_ENCODING).is_some_and(|encoding| encoding != "identity") {
-            return Err(ConnectError::encoding());
-        }
-        let body = body.collect().await?.to_bytes();
+        let (codec, coding, body) = match parts.method {
+            Method::POST => {
+                let codec = codec_of(&parts.headers).ok_or_else(ConnectError::content_type)?;
+                let coding = parts.headers.get(CONTENT_ENCODING).map(HeaderValue::as_bytes);
+                let coding = String::from_utf8_lossy(coding.unwrap_or_default()).into_owned();
+                (codec, coding, body.collect().await?.to_bytes())
+            }
+            Method::GET if form.allows_get && parts.uri.query().is_some() => of_query(&parts)?,
+            other => return Err(ConnectError::method(&other, "POST")),
+        };
+        let body = compression::decompress(&coding, body, |bytes| client.reserve_memory(bytes))?;
         if body.len() > MAX_MESSAGE {
             return Err(ConnectError::too_large(body.len()));
         }
         let message = form.read(codec, &body)?;
         drop(body);
         as_grpc(&mut parts.headers)?;
+        parts.method = Method::POST;
         let request = Request::from_parts(parts, Body::new(Full::new(message)));
         let (mut parts, body) = client.forward(request).await.into_parts();
         refuse_failure(&parts.headers)?;
@@ -102,8 +113,28 @@ impl Connect {
         refuse_failure(answered.trailers().unwrap_or(&HeaderMap::new()))?;
         let body = form.write(codec, &answered.to_bytes())?;
         parts.headers.insert(CONTENT_TYPE, HeaderValue::from_static(codec.content_type()));
+        parts.headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
         Ok(Response::from_parts(parts, Body::new(Full::new(body))))
     }
+}
+
+/// Returns the encoding, compression and message of a GET request.
+fn of_query(parts: &Parts) -> Result<(BodyEncoding, String, Bytes), ConnectError> {
+    let mut query = fields(parts.uri.query().unwrap_or_default().as_bytes());
+    let mut take = |name: &str| query.remove(name).unwrap_or_default();
+    let codec = match take("encoding").as_str() {
+        "json" => BodyEncoding::Json,
+        "proto" => BodyEncoding::Binary,
+        _ => return Err(ConnectError::method(&parts.method, "POST")),
+    };
+    let message = take("message");
+    let message = match take("base64") == "1" {
+        true => BASE64URL_NOPAD.decode(message.trim_end_matches('=').as_bytes()),
+        false => Ok(message.into_bytes()),
+    };
+    let message =
+        message.map_err(|_| ConnectError::field("message", "not URL-safe base64", None))?;
+    Ok((codec, take("compression"), message.into()))
 }
 
 fn codec_of(headers: &HeaderMap) -> Option<BodyEncoding> {
@@ -113,6 +144,7 @@ fn codec_of(headers: &HeaderMap) -> Option<BodyEncoding> {
 
 /// Converts Connect headers to gRPC headers. Credential, instance and similar headers have the same names in both.
 fn as_grpc(headers: &mut HeaderMap) -> Result<(), ConnectError> {
+    headers.remove(CONTENT_ENCODING);
     headers.remove(CONTENT_LENGTH);
     headers.remove(TRANSFER_ENCODING);
     headers.insert(CONTENT_TYPE, GRPC);
@@ -122,6 +154,7 @@ fn as_grpc(headers: &mut HeaderMap) -> Result<(), ConnectError> {
             digits.contains(&text.len()) && text.bytes().all(|letter| letter.is_ascii_digit())
         };
         let timeout = timeout.to_str().ok().filter(is_number).ok_or_else(ConnectError::timeout)?;
+        let timeout = timeout.parse().unwrap_or(MAX_GRPC_TIMEOUT).min(MAX_GRPC_TIMEOUT);
         let timeout = HeaderValue::try_from(format!("{timeout}m"));
         headers.insert("grpc-timeout", timeout.map_err(|_| ConnectError::timeout())?);
     }

@@ -1,5 +1,6 @@
 //! This member's view of the membership and the leader, and requests to other members.
 
+use super::address_book::with_addresses_of;
 use super::{LocalMember, RETRY_PAUSE};
 use crate::adapter::types::Membership;
 use crate::apply::read_applied;
@@ -84,14 +85,18 @@ impl LocalMember {
         }
     }
 
-    /// The members, ascending by node id.
+    /// The members with their current addresses, ascending by node id.
     pub(crate) fn members(&self) -> Vec<Member> {
         let stored = self.membership().unwrap_or_default();
         let membership = stored.membership();
         let voters: Vec<u64> = membership.voter_ids().collect();
+        let current = |node: &Member| match node.member == self.id() {
+            true => with_addresses_of(node, &self.config.member),
+            false => self.addresses.current(node),
+        };
         let mut members: Vec<Member> = membership
             .nodes()
-            .map(|(id, node)| Member { voter: voters.contains(id), ..node.clone() })
+            .map(|(id, node)| Member { voter: voters.contains(id), ..current(node) })
             .collect();
         if members.is_empty() {
             members = self.configured_members();

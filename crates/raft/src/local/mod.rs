@@ -1,6 +1,7 @@
 //! What all parts of a member share: its configuration, storage, openraft instance and transport, and the queries that
 //! need nothing else.
 
+pub(crate) mod address_book;
 mod membership_view;
 
 use crate::adapter::types::{Metrics, RaftRoleMetrics};
@@ -8,6 +9,7 @@ use crate::apply::{ApplierHandle, ApplyBacklogCheck, Raft, StateMachineAdapter};
 use crate::config::{MAX_ENTRIES_IN_FLIGHT, RaftConfig, RaftDependencies};
 use crate::transport::PeerTransport;
 use crate::transport::messages::{PROTOCOL, PeerHeader};
+use address_book::AddressBook;
 use arc_swap::ArcSwapOption;
 use conclave_core::health::alarms::AlarmKind;
 use conclave_storage::{LogFile, StateFile};
@@ -31,6 +33,7 @@ pub(crate) struct LocalMember {
     pub(crate) applier: ApplierHandle,
     pub(crate) incarnation: u64,
     pub(crate) cluster_id: ArcSwapOption<Uuid>,
+    pub(crate) addresses: Arc<AddressBook>,
     pub(crate) transport: OnceLock<Arc<dyn PeerTransport>>,
     /// The openraft instance, set once the startup handshake has succeeded.
     pub(crate) raft: OnceLock<Raft>,

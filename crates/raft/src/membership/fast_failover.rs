@@ -1,21 +1,37 @@
-//! Fast failover: followers skip the election timeout when the leader's process is known to be gone.
+//! Fast failover: followers replace a leader that is dead or silent without waiting for openraft's timers, which take
+//! three to four election timeouts.
 //!
-//! A leader counts as gone when its append stream has closed and its address refuses connections, or when it introduces
-//! itself after a restart. Only then does a follower drop the leader's lease and campaign. A live leader is unaffected,
-//! since the other followers keep its lease and refuse to vote. Power loss, partitions and hung processes give no such
-//! signal, and cost a full election timeout.
+//! A leader is dead when its append stream has closed and its address refuses connections, or when it introduces itself
+//! after a restart. It is silent when it has sent nothing, and not answered a probe, for half an election timeout: its
+//! host lost power, its process hangs, or packets are dropped. In both cases a follower drops the leader's lease and
+//! campaigns. A live leader is unaffected, because followers that hear it refuse pre-votes.
 
 use super::PeerTracker;
-use crate::transport::messages::PeerRequest;
+use crate::adapter::types::{RaftRoleMetrics, Vote};
+use crate::transport::messages::{PeerRequest, PeerResponse};
 use crate::transport::{TransportError, target_of};
+use conclave_core::ports::replica::NodeRole;
 use openraft::raft::TransferLeaderRequest;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Number of probes of the leader's address. A dying process does not close all its sockets at once.
 const TRIES: u32 = 10;
 /// Delay before each probe of the leader's address.
 const PAUSE: Duration = Duration::from_millis(50);
+
+/// The leader counts as silent after this many checks without a message. Counting checks instead of time means that a
+/// pause of this process, or of a machine that it shares with the leader, does not count against the leader.
+const SILENT_CHECKS: u32 = 15;
+/// After this many checks a heartbeat is overdue, and the follower probes the leader.
+const OVERDUE_CHECKS: u32 = 7;
+/// After this many checks the follower supports other candidates. Fewer than [`SILENT_CHECKS`], because the followers
+/// received their last heartbeats at slightly different times.
+const DOUBTFUL_CHECKS: u32 = 12;
+
+/// Answered probes that may stand in for heartbeats. A leader with a hung disk stops them in order to be replaced.
+const MAX_ANSWERED_PROBES: u32 = 4;
 
 /// Time that each voter gets to campaign before the next one starts: a few round trips and disk syncs.
 const TURN: Duration = Duration::from_millis(150);
@@ -31,45 +47,126 @@ pub(crate) struct FailoverState {
     pub(crate) leader_incarnation: AtomicU64,
     /// Whether another voter is fit to lead while this one is not (sealed, skewed clock or unhealthy disk).
     pub(crate) is_less_fit: AtomicBool,
+    /// Number of checks since the last message from the leader.
+    silent_checks: AtomicU32,
+    /// Number of probes that the leader has answered since its last append request.
+    answered_probes: AtomicU32,
+}
+
+/// Watches for a silent leader until the member stops.
+pub(crate) async fn watch_leader(peers: Arc<PeerTracker>) {
+    let (local, silent_checks) = (&peers.local, &peers.failover.silent_checks);
+    let silence = (local.config.election / 2).max(3 * local.config.heartbeat);
+    let mut watched = None;
+    while !local.is_stopping() {
+        tokio::time::sleep(silence / SILENT_CHECKS).await;
+        let followed = peers.followed();
+        if std::mem::replace(&mut watched, followed) != followed {
+            silent_checks.store(0, Ordering::Relaxed);
+        }
+        let Some(leader) = followed else { continue };
+        let peers = peers.clone();
+        match silent_checks.fetch_add(1, Ordering::Relaxed).wrapping_add(1) {
+            OVERDUE_CHECKS => drop(tokio::spawn(peers.probe_overdue(leader, silence))),
+            SILENT_CHECKS => drop(tokio::spawn(async move { peers.campaign(leader).await })),
+            _ => {}
+        }
+    }
 }
 
 impl PeerTracker {
+    /// Returns the member id of the leader, unless this member leads or knows no leader.
+    fn followed(&self) -> Option<u64> {
+        self.local.leader_id().filter(|leader| *leader != self.local.id())
+    }
+
+    /// Notes an append request from `member`, which matters only if it is the leader.
+    pub(crate) fn heard_from(&self, member: u64) {
+        if self.followed() == Some(member) {
+            self.failover.answered_probes.store(0, Ordering::Relaxed);
+            self.failover.silent_checks.store(0, Ordering::Relaxed);
+        }
+    }
+
+    /// Asks a leader whose heartbeat is overdue whether it is merely busy.
+    async fn probe_overdue(self: Arc<Self>, leader: u64, timeout: Duration) {
+        if let Some(Ok(PeerResponse::Report(report))) = self.probe(leader, timeout).await
+            && report.role == NodeRole::Leader
+            && self.followed() == Some(leader)
+            && self.failover.answered_probes.fetch_add(1, Ordering::Relaxed) < MAX_ANSWERED_PROBES
+        {
+            self.failover.silent_checks.store(0, Ordering::Relaxed);
+        }
+    }
+
+    /// Requests a status report from `member`. Returns `None` if it is no longer the leader.
+    async fn probe(
+        &self,
+        member: u64,
+        timeout: Duration,
+    ) -> Option<Result<PeerResponse, TransportError>> {
+        let (_, node) = self.local.leader().filter(|(leader, _)| *leader == member)?;
+        let request = PeerRequest::Report(None, 0);
+        Some(self.local.transport()?.call(target_of(member, &node), request, timeout).await)
+    }
+
+    /// Returns whether a pre-vote request may be passed to openraft. A lease that was dropped stays dropped for the rest
+    /// of the term, so openraft alone would not protect a leader that has become audible again.
+    pub(crate) async fn admits_pre_vote(&self) -> bool {
+        let Some(leader) = self.followed() else { return true };
+        if !self.doubts_leader() {
+            return false;
+        }
+        self.drop_lease(leader).await;
+        true
+    }
+
+    fn doubts_leader(&self) -> bool {
+        self.failover.silent_checks.load(Ordering::Relaxed) >= DOUBTFUL_CHECKS
+    }
+
     /// Called when the last append stream from `member` has closed. Starts a failover if that leader is dead.
     pub(crate) async fn on_append_streams_closed(&self, member: u64) {
-        let local = &self.local;
         for _ in 0..TRIES {
             tokio::time::sleep(PAUSE).await;
-            if self.failover.append_streams.load(Ordering::Relaxed) > 0 || local.is_stopping() {
+            if self.failover.append_streams.load(Ordering::Relaxed) > 0 || self.local.is_stopping()
+            {
                 return;
             }
-            let Some((_, node)) = local.leader().filter(|(leader, _)| *leader == member) else {
-                return;
-            };
-            let Some(transport) = local.transport() else { return };
-            let asked =
-                transport.call(target_of(member, &node), PeerRequest::Report(None, 0), TURN);
-            match asked.await {
-                Err(TransportError::Refused(_)) => return self.replace_leader(member).await,
-                // The leader is still alive.
-                Ok(_) => return,
-                Err(_) => {}
+            match self.probe(member, TURN).await {
+                Some(Err(TransportError::Refused(_))) => return self.replace_leader(member).await,
+                Some(Err(_)) => {}
+                // The leader is still alive, or has been replaced.
+                Some(Ok(_)) | None => return,
             }
         }
     }
 
-    /// Campaigns, taking turns with the other voters, to replace the leader `gone` whose process has exited.
+    /// Replaces the leader `gone`, whose process has exited.
     pub(crate) async fn replace_leader(&self, gone: u64) {
+        let was_silent = self.followed() != Some(gone)
+            || self.failover.silent_checks.fetch_max(SILENT_CHECKS, Ordering::Relaxed)
+                >= SILENT_CHECKS;
+        if !was_silent {
+            self.campaign(gone).await;
+        }
+    }
+
+    /// Expires the lease of the leader `gone`. Returns its vote, or `None` if it is no longer the leader.
+    async fn drop_lease(&self, gone: u64) -> Option<Vote> {
+        let led = |now: &RaftRoleMetrics| (now.current_leader == Some(gone)).then_some(now.vote);
+        let vote = self.local.server(led)??;
+        // A transfer to the leader itself elects no member; it only expires the lease.
+        let end_of_lease = TransferLeaderRequest::new(vote, gone, None);
+        self.local.consensus()?.handle_transfer_leader(end_of_lease).await.ok().map(|_| vote)
+    }
+
+    /// Campaigns, taking turns with the other voters, until `gone` is replaced or heard again.
+    async fn campaign(&self, gone: u64) {
         let local = &self.local;
         let Some(raft) = local.consensus() else { return };
-        let led =
-            local.server(|now| (now.current_leader == Some(gone)).then_some(now.vote)).flatten();
-        let Some(vote) = led else { return };
-        // A transfer to the dead leader itself elects no member; it only expires the leader lease.
-        let end_of_lease = TransferLeaderRequest::new(vote, gone, None);
-        if raft.handle_transfer_leader(end_of_lease).await.is_err() {
-            return;
-        }
         let Some((turn, voters)) = self.turn_after(gone) else { return };
+        let Some(vote) = self.drop_lease(gone).await else { return };
         // A voter that is unfit to lead lets all the others campaign first.
         let turn =
             if self.failover.is_less_fit.load(Ordering::Relaxed) { turn + voters } else { turn };
@@ -79,7 +176,8 @@ impl PeerTracker {
         );
         tokio::time::sleep(TURN * turn).await;
         for _ in 0..CAMPAIGNS {
-            let is_open = local.server(|now| now.vote == vote) == Some(true);
+            let is_open =
+                local.server(|now| now.vote == vote) == Some(true) && self.doubts_leader();
             if !is_open || local.is_stopping() || raft.trigger().elect(true).await.is_err() {
                 return;
             }

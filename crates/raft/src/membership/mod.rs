@@ -1,6 +1,6 @@
 //! Joining a cluster, reconciling its membership, and changing its leader.
 
-mod fast_failover;
+pub(crate) mod fast_failover;
 pub(crate) mod join;
 pub(crate) mod leadership_transfer;
 pub(crate) mod peer_authorization;
@@ -37,7 +37,7 @@ pub(crate) struct PeerTracker {
 struct PeerHandshakeInfo {
     /// The member id with which each node last introduced itself. Used only until there is a membership.
     member_ids: Mutex<BTreeMap<u32, u64>>,
-    /// Peer addresses learned from introductions and their responses.
+    /// Unconfirmed addresses at which nodes may be found. They are only sent introductions.
     addresses: Mutex<BTreeMap<u32, String>>,
     /// The last logged reason why each node rejected this member's introduction.
     rejections: Mutex<BTreeMap<u32, String>>,

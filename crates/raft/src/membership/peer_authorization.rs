@@ -14,6 +14,11 @@ use std::sync::atomic::Ordering;
 /// Longest address of a node, in bytes: a DNS name with a port.
 const MAX_ADDRESS_BYTES: usize = 300;
 
+/// Returns whether an address from a peer is safe to store and to show.
+pub(super) fn is_plausible_address(address: &str) -> bool {
+    address.len() <= MAX_ADDRESS_BYTES && address.bytes().all(|byte| byte.is_ascii_graphic())
+}
+
 /// The level of authorization that a peer needs for a request.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PeerAuthLevel {
@@ -160,11 +165,11 @@ impl PeerTracker {
                  {id} --token-out FILE; then restart the node"
             )));
         }
-        if member.peer.len().max(member.api.len()) > MAX_ADDRESS_BYTES {
-            return Err(rejection("an address is too long"));
+        if !is_plausible_address(&member.peer) || !is_plausible_address(&member.api) {
+            return Err(rejection("an address is too long or has invalid characters"));
         }
         if is_of_this_cluster {
-            self.meets(&member);
+            self.suggest_address(id, &member.peer);
         }
         if has_members && known.is_none() {
             self.applicants.heard(&member, secret.map(|secret| token_hash(&secret.0)));
@@ -174,7 +179,7 @@ impl PeerTracker {
             return Err(PeerRejection(format!("member {:016x} is not node {id}", from.member)));
         }
         if let (Some(_), Some(rejoin_id)) = (known, rejoin_id) {
-            self.applicants.heard(&Member { member: rejoin_id, ..member }, None);
+            self.applicants.heard(&Member { member: rejoin_id, ..member.clone() }, None);
         }
         if !has_members {
             self.introduce_first(id, from.member)?;
@@ -186,6 +191,9 @@ impl PeerTracker {
             let start = (from.incarnation, from.start);
             let saved = detector.saw_introduction(from.member, start, knowledge.vote_only());
             saved.await.map_err(rejection)?;
+            if let Some(known) = known.filter(|_| is_of_this_cluster) {
+                self.local.addresses.learn(known, &member).await.map_err(rejection)?;
+            }
             // A running leader also sends `Hello`; only a higher incarnation means that it restarted.
             let is_new =
                 from.incarnation > self.failover.leader_incarnation.load(Ordering::Relaxed);

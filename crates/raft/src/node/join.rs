@@ -5,6 +5,7 @@ use crate::adapter::types::io_error;
 use crate::maintenance::disk_health::watch_disk;
 use crate::maintenance::state_supervisor::supervise_member;
 use crate::maintenance::timer_ticks::keep_ticking;
+use crate::membership::fast_failover::watch_leader;
 use crate::membership::join::bootstrap::{form_cluster, initialize};
 use crate::membership::join::{JoinError, ask_majority, keep_introducing};
 use crate::membership::reconciler::reconcile_membership;
@@ -42,6 +43,7 @@ pub(super) async fn join(inner: &NodeParts) -> Result<(), JoinError> {
     tokio::spawn(watch_disk(inner.tasks.clone(), raft.clone()));
     tokio::spawn(keep_ticking(inner.tasks.clone()));
     tokio::spawn(reconcile_membership(inner.membership.clone(), raft.clone()));
+    tokio::spawn(watch_leader(inner.membership.clone()));
     if let Some(members) = first {
         initialize(&raft, members).await?;
     }

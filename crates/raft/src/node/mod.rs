@@ -94,6 +94,11 @@ impl RaftNode {
         self.inner.local.runtime.spawn(turn).await.unwrap_or(false)
     }
 
+    /// Suggests a peer address at which a node may be found. This member then introduces itself there.
+    pub fn suggest_address(&self, node_id: u32, peer: &str) {
+        self.inner.membership.suggest_address(node_id, peer);
+    }
+
     /// Sets whether the disk is full. While it is, this member accepts no proposals and transfers leadership away.
     pub fn disk_is_full(&self, full: bool) {
         self.inner.local.disk_full.store(full, Ordering::Relaxed);

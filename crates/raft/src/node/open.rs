@@ -8,6 +8,7 @@ use crate::audit::control_plane_files::{ControlAuditArchiver, run_audit_copier, 
 use crate::config::{ClockRate, RaftConfig, RaftDependencies};
 use crate::error::{MemberOpenError, check_feature_level};
 use crate::local::LocalMember;
+use crate::local::address_book::AddressBook;
 use crate::maintenance::MaintenanceContext;
 use crate::maintenance::clock_poller::run_clock_poller;
 use crate::membership::PeerTracker;
@@ -66,6 +67,7 @@ impl RaftNode {
             StateMachineAdapter::new(state.clone(), handle, snapshots, spawner, log.clone());
         let local = Arc::new(LocalMember {
             cluster_id: ArcSwapOption::from_pointee(cluster_id),
+            addresses: Arc::new(AddressBook::open(log.clone())?),
             config,
             deps,
             log,
@@ -90,6 +92,7 @@ impl RaftNode {
     /// responded. If it cannot join, the fatal hook stops the process.
     pub fn run(&self, transport: Arc<dyn PeerTransport>) {
         let inner = self.inner.clone();
+        let transport = inner.local.addresses.clone().redirect(transport);
         if inner.local.transport.set(transport).is_err() {
             return;
         }

@@ -233,7 +233,8 @@ fn exported(
 
 /// Reads externally stored audit records from `file`, for use as anchors.
 fn kept(file: &Path) -> Result<Anchors, Error> {
-    let bytes = fs::read(file).map_err(|error| unusable(file, &error.to_string()))?;
+    let bytes = conclave_formats::text::read_large(file)
+        .map_err(|error| unusable(file, &error.to_string()))?;
     let input = InputText::decode(&bytes);
     let anchors = input.parse_exact(|text| {
         let mut anchors = Anchors::new();

@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
+use conclave_storage::LOG_DIRECTORY;
+
 use super::error::{ConfigError, ConfigErrors};
-use super::{Config, SmtpTls};
+use super::{AuditSinkAddress, AuditSinkConfig, Config, SmtpTls};
 
 /// The minimum number of heartbeats per election timeout. With fewer, one lost message can depose the leader.
 const HEARTBEATS_PER_ELECTION: u64 = 3;
@@ -20,7 +22,10 @@ pub fn check(config: &Config) -> Result<(), ConfigErrors> {
     errors.extend(refuses_itself(config));
     errors.extend(sinks(config));
     errors.extend(smtp(config));
-    let (api, peer, own) = (&config.api, &config.peer, config.own_entry());
+    errors.extend(config.audit.sinks.iter().filter_map(sink_certificate));
+    // A node that has been started before may have moved since.
+    let has_started = config.node.data_dir.join(LOG_DIRECTORY).try_exists().unwrap_or(true);
+    let (api, peer, own) = (&config.api, &config.peer, config.own_entry().filter(|_| !has_started));
     errors.extend(unreachable("api.advertise", &api.listen, config.api_advertise()));
     errors.extend(disagrees("api.advertise", api.advertise.as_ref(), own.map(|it| &it.api)));
     errors.extend(unreachable("peer.advertise", &peer.listen, config.peer_advertise()));
@@ -59,6 +64,30 @@ fn sinks(config: &Config) -> Option<ConfigError> {
     let twice = config.audit.sinks.iter().find(|sink| !names.insert(&sink.name))?;
     let value = format!("{{name = \"{}\", …}}", twice.name);
     Some(ConfigError::value("audit.sinks", &value, "the name appears twice", "unique names"))
+}
+
+fn sink_certificate(sink: &AuditSinkConfig) -> Option<ConfigError> {
+    let has_tls = match &sink.to {
+        AuditSinkAddress::Tls(_) => true,
+        AuditSinkAddress::Web(url) => url.starts_with("https:"),
+        _ => false,
+    };
+    let (problem, allowed) = if sink.client_cert.is_some() != sink.client_key.is_some() {
+        ("only one of client_cert and client_key is set", "both or neither")
+    } else if !has_tls && (sink.client_cert.is_some() || sink.ca_cert.is_some()) {
+        (
+            "certificates are set, but the sink does not use TLS",
+            "syslog+tls://HOST:PORT or https://…",
+        )
+    } else {
+        return None;
+    };
+    Some(ConfigError::value(
+        "audit.sinks",
+        &format!("{{name = \"{}\", …}}", sink.name),
+        problem,
+        allowed,
+    ))
 }
 
 fn smtp(config: &Config) -> Option<ConfigError> {

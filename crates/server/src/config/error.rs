@@ -79,6 +79,11 @@ impl ConfigErrors {
         self
     }
 
+    /// Returns the message of the first error, without advice.
+    pub fn first_problem(&self) -> String {
+        self.errors.first().map(|error| redact(&error.message).into_owned()).unwrap_or_default()
+    }
+
     /// Returns the message of each error.
     #[cfg(test)]
     pub fn messages(&self) -> Vec<&str> {

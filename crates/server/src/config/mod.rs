@@ -74,12 +74,12 @@ settings! {
     pub struct ClusterConfigSection {
         /// Name of the cluster, as in its certificates: 1 to 63 of `a-z 0-9 -`. Required.
         pub name: String => ClusterName,
-        /// The cluster's initial members, identical on all nodes. Used only at the first start; afterwards the
-        /// membership is part of the replicated state. Default: none, which is sufficient for a node that has been
-        /// started before.
+        /// The cluster's initial members, identical on all nodes. After the first start the membership is part of the
+        /// replicated state, and this list only says where to look for members that have moved. Default: none, which is
+        /// sufficient for a node that has been started before.
         pub initial_members: Vec<InitialMember> = Vec::new() => Members,
-        /// The API address (`HOST:PORT`) of a running cluster's node, through which this node joins. Ignored once this
-        /// node has joined. Default: none.
+        /// The API address (`HOST:PORT`) of a running cluster's node, through which this node joins. Afterwards the node
+        /// asks there for the members' addresses whenever it reaches no quorum. Default: none.
         pub join: Option<String> = None => HostPort,
         /// The file that holds the join token. It is used once and can then be deleted. Default: none.
         pub join_token_file: Option<PathBuf> = None => Path,
@@ -118,7 +118,8 @@ settings! {
         /// Threads that serve clients, each with a runtime of its own; 1 to 64. Default: one for each
         /// core, at most 4.
         pub workers: Option<usize> = None => Number(1, 64),
-        /// Reverse proxies that are trusted to report the client's address in `X-Forwarded-For`. Default: none.
+        /// Proxies that are trusted to report the client's address, in `X-Forwarded-For` or with the PROXY protocol.
+        /// Default: none.
         pub trusted_proxies: Vec<IpNetwork> = Vec::new() => Networks,
     }
 
@@ -223,6 +224,16 @@ settings! {
         pub records: AuditSinkFilter = AuditSinkFilter::All => OneOf(&["all", "changes", "uses"]),
         /// A file with the authentication token for an HTTPS sink. Default: none.
         pub token_file: Option<PathBuf> = None => Path,
+        /// The header that carries the token. Default: `Authorization`.
+        pub token_header: String = "Authorization".to_owned() => HttpToken,
+        /// The word before the token, such as `Splunk`. Default: `Bearer` in `Authorization`, none in other headers.
+        pub token_scheme: Option<String> = None => HttpToken,
+        /// The CA certificates (PEM) with which to verify a TLS or HTTPS sink. Default: the system's.
+        pub ca_cert: Option<PathBuf> = None => Path,
+        /// The client certificate (PEM) to present to a TLS or HTTPS sink. Default: none.
+        pub client_cert: Option<PathBuf> = None => Path,
+        /// The private key of `client_cert`. Default: none.
+        pub client_key: Option<PathBuf> = None => Path,
     }
 
     /// The `[notice]` configuration section: webhook and email notifications.
@@ -254,8 +265,8 @@ settings! {
     pub struct RaftTimingConfig {
         /// How often the leader sends a heartbeat, milliseconds, 10 to 10 000. Default: 250.
         pub heartbeat_ms: u64 = 250 => Number(10, 10_000),
-        /// How long a node waits without a leader before it starts an election, milliseconds, at least three
-        /// heartbeats, at most 60 000. Default: 1 500.
+        /// The election timeout, milliseconds, at least three heartbeats, at most 60 000. A leader is replaced after it
+        /// has been silent for half of this, or for three heartbeats if that is longer. Default: 1 500.
         pub election_ms: u64 = 1_500 => Number(30, 60_000),
         /// After a whole-cluster outage, how long the nodes' wall clocks must agree before cluster time jumps forward
         /// to match them, in seconds; at most 604 800. Default: 3 600.
@@ -289,7 +300,7 @@ pub enum AuditSinkFilter {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub enum AuditSinkAddress {
-    /// A file, to which lines are appended.
+    /// A file, pipe or device, to which lines are appended.
     File(PathBuf),
     /// The socket of the syslog daemon of this machine.
     Unix(PathBuf),

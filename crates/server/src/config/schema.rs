@@ -72,6 +72,8 @@ pub enum ValueKind {
     Host,
     /// An email address.
     Mail,
+    /// An HTTP header name or authentication scheme.
+    HttpToken,
     /// Any non-empty string.
     Text,
 }
@@ -154,6 +156,7 @@ impl ValueKind {
             }
             Self::Host => "a host name or IP address, such as \"mail.example.org\"".to_owned(),
             Self::Mail => "an email address, such as \"conclave@example.org\"".to_owned(),
+            Self::HttpToken => "one word, such as \"Splunk\" or \"X-Api-Key\"".to_owned(),
             Self::Text => "a non-empty string".to_owned(),
         }
     }
@@ -261,6 +264,9 @@ impl ValueKind {
                 Some("the path has an invisible character")
             }
             Self::Path | Self::Text => text.is_empty().then_some("empty"),
+            Self::HttpToken => {
+                http::HeaderName::try_from(text).is_err().then_some("not a single word")
+            }
             Self::Host => (!is_host(text)).then_some("not a host"),
             Self::Mail => names::mail(text).is_err().then_some("not an email address"),
             Self::Listen => listen_address(text).is_none().then_some("not a valid listen address"),

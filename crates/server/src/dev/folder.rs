@@ -32,7 +32,8 @@ impl DevClusterFolder {
         make_private(path).map_err(failed)?;
         let root = fs::canonicalize(path).map_err(failed)?;
         let is_ours = root.join(LOCK_FILE).exists();
-        if !is_ours && fs::read_dir(&root).map_err(failed)?.next().is_some() {
+        let mut entries = fs::read_dir(&root).map_err(failed)?.flatten();
+        if !is_ours && entries.any(|entry| entry.file_name() != conclave_storage::LOST_AND_FOUND) {
             return Err(ExitError::refused(
                 format!(
                     "{}: the directory is not empty and was not created by `conclave dev`",

@@ -2,84 +2,194 @@
 
 use conclave_formats::text::InputText;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use conclave_service::ports::MailNotification;
+use conclave_formats::values::address::Address;
+use conclave_service::ports::{DeliveryError, MailNotification, Retry};
 use lettre::Message;
-use lettre::message::header::ContentType;
+use lettre::message::header::{ContentType, HeaderName, HeaderValue, MIME_VERSION_1_0};
 use lettre::transport::smtp::authentication::{Credentials, Mechanism};
 use lettre::transport::smtp::client::{AsyncSmtpConnection, AsyncTokioStream, TlsParameters};
 use lettre::transport::smtp::extension::ClientId;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
+use zeroize::Zeroizing;
 
-use super::UNREACHABLE;
-use crate::config::{SmtpConfig, SmtpTls};
-use crate::outbound_client::{OutboundStream, connect, with_causes};
+use super::allowlist::UNREACHABLE;
+use crate::config::{Config, SmtpConfig, SmtpTls};
+use crate::outbound::{OutboundStream, connect, host_name, system_tls, with_causes};
+use crate::tls::sha256;
 
 /// The timeout for connecting to the mail server, including its greeting, TLS and authentication.
 const SMTP_SETUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum bytes read from a mail server, including certificates. The SMTP client has no line length limit.
 const MAX_SMTP_READ_BYTES: usize = 256 << 10;
+/// How long the node stays away after the server has permanently refused it, unless the password changes. Repeating a
+/// wrong password can lock the account.
+const REFUSAL_PAUSE: Duration = Duration::from_secs(3_600);
+/// The reply of a server that accepts no mail without authentication or TLS.
+const AUTHENTICATION_REQUIRED: &str = "530";
 
-/// Sends one email through the configured mail server.
-pub(super) async fn send(smtp: &SmtpConfig, mail: MailNotification) -> Result<(), String> {
-    let wrong = |error: &dyn std::fmt::Display| error.to_string();
-    let host = smtp.host.as_ref().ok_or("no mail server is configured on this node")?;
-    let from = smtp.from.as_deref().unwrap_or_default();
-    let message = Message::builder()
-        .from(from.parse().map_err(|error| wrong(&error))?)
-        .to(mail.to.parse().map_err(|error| wrong(&error))?)
-        .message_id(Some(format!("<{}>", mail.id)))
-        .subject(mail.subject)
-        .header(ContentType::TEXT_PLAIN)
-        .body(mail.text)
-        .map_err(|error| wrong(&error))?;
-    let unreachable = |error: String| {
-        tracing::warn!(host, port = smtp.port, error, "cannot reach the mail server");
-        format!("mail server: {UNREACHABLE}")
-    };
-    let refused = |error: lettre::transport::smtp::Error| match error.status() {
-        Some(_) => format!("the mail server returned an error: {}", with_causes(&error)),
-        // The server offers no TLS, or no authentication mechanism that this node supports.
-        None if error.is_client() => format!("mail server: {}", with_causes(&error)),
-        None => unreachable(with_causes(&error)),
-    };
-    let greeted = async {
-        let address = format!("{host}:{}", smtp.port);
-        let stream = connect(&address, smtp.tls == SmtpTls::Tls).await;
-        let stream = stream.map_err(|error| unreachable(with_causes(&error)))?;
-        let (stream, hello) = (
-            Box::new(ReadLimitedStream { stream, left: MAX_SMTP_READ_BYTES }),
-            ClientId::default(),
-        );
-        let server = AsyncSmtpConnection::connect_with_transport(stream, &hello).await;
-        let mut server = server.map_err(refused)?;
+/// The configured mail server.
+pub(super) struct MailServer {
+    pub(super) config: SmtpConfig,
+    /// The name with which this node greets the server.
+    own_name: String,
+    refusal: Mutex<Option<ServerRefusal>>,
+    /// Held while logging in, so that concurrent mails do not each try a wrong password.
+    logging_in: tokio::sync::Mutex<()>,
+}
+
+/// A permanent refusal that concerns this node, not one mail.
+struct ServerRefusal {
+    at: Instant,
+    /// The hash of the password that the node had.
+    password: Option<[u8; 32]>,
+    why: String,
+}
+
+impl MailServer {
+    pub(super) fn of(config: &Config) -> Self {
+        Self::new(config.notice.smtp.clone(), config.api_advertise())
+    }
+
+    /// Servers may insist on a fully qualified name. If the machine has none, the `advertised` address may.
+    pub(super) fn new(config: SmtpConfig, advertised: &str) -> Self {
+        let is_qualified = |name: &String| name.contains('.') && name.parse::<IpAddr>().is_err();
+        let names = [Some(host_name()), Address::parse(advertised).ok().map(|it| it.host)];
+        let own_name = names.into_iter().flatten().find(is_qualified).unwrap_or_else(host_name);
+        Self {
+            config,
+            own_name,
+            refusal: Mutex::default(),
+            logging_in: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// Sends one email.
+    pub(super) async fn send(&self, mail: MailNotification) -> Result<(), DeliveryError> {
+        let is_test = mail.is_test;
+        let message = self.message(mail)?;
+        let password = self.password().await?;
+        let hash = password.as_ref().map(|password| sha256(password.as_bytes()));
+        let refuse = |why: &str| {
+            *self.refusal.lock() =
+                Some(ServerRefusal { at: Instant::now(), password: hash, why: why.to_owned() });
+        };
+        let set_up = async {
+            let _turn = self.logging_in.lock().await;
+            if let Some(refusal) = &*self.refusal.lock()
+                && !is_test
+                && refusal.password == hash
+                && refusal.at.elapsed() < REFUSAL_PAUSE
+            {
+                return Err(refusal.why.clone());
+            }
+            self.log_in(password).await.map_err(|error| {
+                if error.retry == Retry::Never {
+                    refuse(&error.why);
+                }
+                error.why
+            })
+        };
+        let server = timeout(SMTP_SETUP_TIMEOUT, set_up).await;
+        let mut server = server.map_err(|error| self.unreachable(&error))??;
+        if let Err(error) = server.send(message.envelope(), &message.formatted()).await {
+            let is_of_node =
+                error.status().is_some_and(|code| code.to_string() == AUTHENTICATION_REQUIRED);
+            let error = self.failure(&error);
+            if is_of_node {
+                refuse(&error.why);
+                return Err(error.why.into());
+            }
+            return Err(error);
+        }
+        *self.refusal.lock() = None;
+        // The server has accepted the email, so a failed `QUIT` does not matter.
+        let _ = timeout(SMTP_SETUP_TIMEOUT, server.quit()).await;
+        Ok(())
+    }
+
+    fn message(&self, mail: MailNotification) -> Result<Message, String> {
+        let wrong = |error: &dyn std::fmt::Display| error.to_string();
+        if self.config.host.is_none() {
+            return Err("no mail server is configured on this node".to_owned());
+        }
+        let from = self.config.from.as_deref().unwrap_or_default();
+        // Keeps out-of-office replies away (RFC 3834).
+        let automatic = HeaderName::new_from_ascii_str("Auto-Submitted");
+        Message::builder()
+            .from(from.parse().map_err(|error| wrong(&error))?)
+            .to(mail.to.parse().map_err(|error| wrong(&error))?)
+            .message_id(Some(format!("<{}>", mail.id)))
+            .subject(mail.subject)
+            .header(MIME_VERSION_1_0)
+            .header(ContentType::TEXT_PLAIN)
+            .raw_header(HeaderValue::new(automatic, "auto-generated".to_owned()))
+            .body(mail.text)
+            .map_err(|error| wrong(&error))
+    }
+
+    /// Reads the password for each email, because it may have been rotated.
+    async fn password(&self) -> Result<Option<Zeroizing<String>>, String> {
+        let Some(file) = self.config.password_file.clone() else { return Ok(None) };
+        let unusable =
+            |error: &dyn std::fmt::Display| format!("notice.smtp.password_file: {error}");
+        // On another thread, because the file may be a pipe.
+        let read = tokio::task::spawn_blocking(move || InputText::read(&file)).await;
+        let text = read.map_err(|error| unusable(&error))?.map_err(|error| unusable(&error))?;
+        text.password().map(Some).map_err(|error| unusable(&error))
+    }
+
+    /// Connects, starts TLS and authenticates.
+    async fn log_in(
+        &self,
+        password: Option<Zeroizing<String>>,
+    ) -> Result<AsyncSmtpConnection, DeliveryError> {
+        let (smtp, failure) = (&self.config, |error| self.failure(&error));
+        let host = smtp.host.clone().unwrap_or_default();
+        let tls = if smtp.tls == SmtpTls::Tls { Some(system_tls().await?) } else { None };
+        let stream = connect(&format!("{host}:{}", smtp.port), tls).await;
+        let stream = stream.map_err(|error| self.unreachable(&error))?;
+        let stream = Box::new(ReadLimitedStream { stream, left: MAX_SMTP_READ_BYTES });
+        let hello = ClientId::Domain(self.own_name.clone());
+        let mut server =
+            AsyncSmtpConnection::connect_with_transport(stream, &hello).await.map_err(failure)?;
         if smtp.tls == SmtpTls::Starttls {
-            let tls = TlsParameters::new(host.clone()).map_err(refused)?;
-            server.starttls(tls, &hello).await.map_err(refused)?;
+            server
+                .starttls(TlsParameters::new(host).map_err(failure)?, &hello)
+                .await
+                .map_err(failure)?;
         }
-        if let (Some(user), Some(file)) = (&smtp.user, &smtp.password_file) {
-            // Read the password for each email, because it may have been rotated.
-            let unusable =
-                |error: &dyn std::fmt::Display| format!("notice.smtp.password_file: {error}");
-            let password = InputText::read(file).map_err(|error| unusable(&error))?;
-            let password = password.password().map_err(|error| unusable(&error))?;
+        if let (Some(user), Some(password)) = (&smtp.user, password) {
             let credentials = Credentials::new(user.clone(), password.to_string());
-            let ways = [Mechanism::Plain, Mechanism::Login];
-            server.auth(&ways, &credentials).await.map_err(refused)?;
+            server
+                .auth(&[Mechanism::Plain, Mechanism::Login], &credentials)
+                .await
+                .map_err(failure)?;
         }
-        Ok::<_, String>(server)
-    };
-    let greeted = timeout(SMTP_SETUP_TIMEOUT, greeted).await;
-    let mut server = greeted.map_err(|error| unreachable(with_causes(&error)))??;
-    server.send(message.envelope(), &message.formatted()).await.map_err(refused)?;
-    // The server has accepted the email, so a failed `QUIT` does not matter.
-    let _ = server.quit().await;
-    Ok(())
+        Ok(server)
+    }
+
+    fn failure(&self, error: &lettre::transport::smtp::Error) -> DeliveryError {
+        let why = match error.status() {
+            Some(_) => format!("the mail server returned an error: {}", with_causes(error)),
+            // The server offers no TLS, or no authentication mechanism that this node supports.
+            None if error.is_client() => format!("mail server: {}", with_causes(error)),
+            None => self.unreachable(error),
+        };
+        if error.is_permanent() { DeliveryError { why, retry: Retry::Never } } else { why.into() }
+    }
+
+    fn unreachable(&self, error: &(dyn std::error::Error + 'static)) -> String {
+        let SmtpConfig { host, port, .. } = &self.config;
+        tracing::warn!(host, port, error = with_causes(error), "cannot reach the mail server");
+        format!("mail server: {UNREACHABLE}")
+    }
 }
 
 /// A stream that fails once more than a fixed number of bytes has been read from it.
@@ -157,9 +267,15 @@ mod tests {
             ..toml::from_str("").unwrap()
         };
         let (to, subject) = ("ann@example.com".to_owned(), "subject".to_owned());
-        let mail = MailNotification { to, subject, text: "text".to_owned(), id: "1@x".to_owned() };
-        let sent = send(&smtp, mail).await;
-        assert_eq!(sent, Err("mail server: the connection failed".to_owned()));
+        let mail = MailNotification {
+            to,
+            subject,
+            text: "text".to_owned(),
+            id: "1@x".to_owned(),
+            is_test: false,
+        };
+        let sent = MailServer::new(smtp, "kms:1").send(mail).await;
+        assert_eq!(sent, Err("mail server: the connection failed".to_owned().into()));
         let said = talk.await.unwrap();
         assert!(said < 64 << 20, "{said} bytes");
     }

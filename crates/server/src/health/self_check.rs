@@ -15,6 +15,7 @@ use crate::limits::{
 };
 use crate::process::clock_and_entropy::SystemClock;
 use crate::tls::NodeTls;
+use crate::tls::expiry::{CertificateExpiry, ChainLink};
 
 /// Periodic checks of the node's certificate and disk, which raise and clear alarms.
 pub struct CertAndDiskMonitor<'a> {
@@ -42,20 +43,31 @@ impl CertAndDiskMonitor<'_> {
         }
     }
 
-    /// Raises or clears the alarms for an expired or soon-to-expire certificate.
+    /// Raises or clears the alarms for an expired or soon-to-expire certificate in the node's chain.
     pub fn certificate(&self) {
-        let Some((ends_s, ends)) = self.tls.expiry() else { return };
-        let next = "issue a new certificate (conclave pki issue), replace the old files, and \
-         reload the node (systemctl reload conclave, or SIGHUP)";
-        let wrong = certificate(ends_s, SystemClock.wall_ms() / 1_000);
-        for kind in [AlarmKind::CertificateExpired, AlarmKind::CertificateExpires] {
-            let text = match kind {
-                AlarmKind::CertificateExpired => {
-                    format!("the node's certificate expired at {ends}")
-                }
-                _ => format!("the node's certificate will expire at {ends}"),
+        let (expiries, now_s) = (self.tls.expiries(), SystemClock.wall_ms() / 1_000);
+        let kind_of =
+            |expiry: &CertificateExpiry| match (certificate(expiry.ends_s, now_s), &expiry.link) {
+                // The node keeps working with an expired root, so it must stay ready.
+                (Some(_), ChainLink::Trusted(_)) => Some(AlarmKind::CertificateExpires),
+                (kind, _) => kind,
             };
-            self.found(kind, (wrong == Some(kind)).then(|| (text, next.to_owned())));
+        for kind in [AlarmKind::CertificateExpired, AlarmKind::CertificateExpires] {
+            let finding = expiries.iter().find(|it| kind_of(it) == Some(kind)).map(|it| {
+                let verb = if now_s > it.ends_s { "expired" } else { "will expire" };
+                let next = match it.link {
+                    ChainLink::Own => {
+                        "issue a new certificate (conclave pki issue), replace the old files"
+                    }
+                    _ => {
+                        "renew the CA (see docs/operations/certificates.md), replace the old files"
+                    }
+                };
+                let next =
+                    format!("{next}, and reload the node (systemctl reload conclave, or SIGHUP)");
+                (format!("{} {verb} at {}", it.link, it.ends), next)
+            });
+            self.found(kind, finding);
         }
     }
 

@@ -4,12 +4,14 @@ use tokio::net::TcpListener;
 
 use super::connection::AcceptedConnection;
 use super::connection_slots::{ConnectionLimits, ConnectionSlots};
+use super::proxies::is_trusted;
 use super::workers::ApiWorkerPool;
+use crate::config::IpNetwork;
 use crate::limits::ACCEPT_RETRY;
 
 /// Accepts connections and passes each to a worker, until the future is dropped. When authenticated clients hold all
 /// connection slots, further connections wait in the kernel's backlog.
-pub async fn accept(listener: &TcpListener, workers: &ApiWorkerPool) {
+pub async fn accept(listener: &TcpListener, workers: &ApiWorkerPool, proxies: &[IpNetwork]) {
     let places = ConnectionSlots::new(ConnectionLimits::of_node());
     loop {
         let accepted = async {
@@ -21,7 +23,8 @@ pub async fn accept(listener: &TcpListener, workers: &ApiWorkerPool) {
         match accepted.await {
             Ok((stream, source)) => {
                 let place = places.take(source.ip()).await;
-                workers.hand_over(AcceptedConnection { stream, source, place });
+                let is_proxy = is_trusted(proxies, source.ip());
+                workers.hand_over(AcceptedConnection { stream, source, is_proxy, place });
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection");

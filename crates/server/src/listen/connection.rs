@@ -8,11 +8,12 @@ use std::task::{Context, Poll, ready};
 use axum::Router;
 use axum::body::Body;
 use conclave_formats::limits::MAX_MESSAGE;
-use conclave_front::is_grpc_request;
+use conclave_front::{RequestMemory, is_grpc_request};
 use conclave_proto::{BufferedBody, BufferingUnit};
 use conclave_service::access::client_identity::{
     CertificateIdentity, ConnectionAuthState, PeerIdentity,
 };
+use futures::future::Either;
 use http::Request;
 use hyper::body::{Bytes, Frame, Incoming};
 use hyper::service::service_fn;
@@ -29,10 +30,11 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::connection_slots::{ConnectionSlot, UnauthenticatedMemGuard};
 use super::drain::DrainReceiver;
+use super::proxy_protocol;
 use crate::limits::{
-    CLOSE_DELAY_AFTER_SHARE, FIRST_REQUEST_TIMEOUT, HTTP1_BUFFER, KEEP_ALIVE_INTERVAL,
-    KEEP_ALIVE_TIMEOUT, MAX_CONCURRENT_STREAMS, MAX_HEADER_BYTES, MESSAGE_RECEIVE_TIMEOUT,
-    TLS_HANDSHAKE_TIMEOUT, WINDOW_BYTES,
+    CLOSE_DELAY_AFTER_SHARE, FIRST_REQUEST_TIMEOUT, HEADER_FIELD_BYTES, HTTP1_BUFFER,
+    KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, MAX_CONCURRENT_STREAMS, MAX_HEADER_BYTES,
+    MESSAGE_RECEIVE_TIMEOUT, TLS_HANDSHAKE_TIMEOUT, WINDOW_BYTES,
 };
 use crate::tls::{san, sha256};
 
@@ -42,6 +44,8 @@ pub struct AcceptedConnection {
     pub stream: std::net::TcpStream,
     /// The client's address.
     pub source: std::net::SocketAddr,
+    /// Whether `source` is a trusted proxy, which may name its client in a PROXY protocol header.
+    pub is_proxy: bool,
     /// The connection's slot in the node's connection limit.
     pub place: ConnectionSlot,
 }
@@ -61,10 +65,10 @@ impl ConnectionHandler {
 
     /// Serves one connection until it closes or is evicted to make room for another.
     pub async fn serve(self: Arc<Self>, accepted: AcceptedConnection, drain: DrainReceiver) {
-        let AcceptedConnection { stream, source, place } = accepted;
+        let AcceptedConnection { stream, source, is_proxy, place } = accepted;
         let place = Arc::new(place);
         tokio::select! {
-            () = self.serve_in(&place, stream, source, drain) => {}
+            () = self.serve_in(&place, stream, source, is_proxy, drain) => {}
             () = place.displaced() => tracing::debug!(%source, "connection evicted: the connection limit was reached"),
         }
     }
@@ -75,30 +79,42 @@ impl ConnectionHandler {
         place: &Arc<ConnectionSlot>,
         stream: std::net::TcpStream,
         source: std::net::SocketAddr,
+        is_proxy: bool,
         mut drain: DrainReceiver,
     ) {
         // A handshake carries no client data, so sealing the node does not abort it. Otherwise a custodian who connects
         // at that moment to unseal would be disconnected.
         let shaken = tokio::select! {
-            shaken = self.handshake(stream) => shaken,
+            shaken = self.handshake(stream, is_proxy, place) => shaken,
             () = drain.stop() => return,
         };
         match shaken {
-            Ok(tls) => {
+            Ok((tls, client)) => {
                 drain.begin();
-                let identity = identity(&tls, source, place.standing().clone());
+                place.established();
+                let identity = identity(&tls, client.unwrap_or(source), place.standing().clone());
                 self.calls(tls, identity, place, drain).await;
             }
             Err(error) => tracing::debug!(%source, %error, "the TLS handshake failed"),
         }
     }
 
+    /// Also returns the client's address, if a proxy named it.
     async fn handshake(
         &self,
         stream: std::net::TcpStream,
-    ) -> std::io::Result<TlsStream<TcpStream>> {
-        let stream = TcpStream::from_std(stream)?;
-        let handshake = self.acceptor.accept(stream);
+        is_proxy: bool,
+        place: &ConnectionSlot,
+    ) -> std::io::Result<(TlsStream<TcpStream>, Option<std::net::SocketAddr>)> {
+        let mut stream = TcpStream::from_std(stream)?;
+        let handshake = async {
+            let client =
+                if is_proxy { proxy_protocol::client_address(&mut stream).await? } else { None };
+            if let Some(client) = client {
+                place.comes_from(client.ip());
+            }
+            Ok((self.acceptor.accept(stream).await?, client))
+        };
         tokio::time::timeout(TLS_HANDSHAKE_TIMEOUT, handshake).await.unwrap_or_else(|elapsed| {
             Err(std::io::Error::new(std::io::ErrorKind::TimedOut, elapsed))
         })
@@ -115,14 +131,18 @@ impl ConnectionHandler {
         let (router, called) = (self.router.clone(), asked.clone());
         let service = service_fn(move |request: Request<Incoming>| {
             called.store(true, Ordering::Relaxed);
-            let call = place.call();
+            let call = match place.call(|| header_memory(&request)) {
+                Ok(call) => call,
+                // Drop the request now, before the next one is decoded.
+                Err(refused) => return Either::Left(std::future::ready(Ok(refused.into_http()))),
+            };
             // Only gRPC reflection responds before the request stream ends, and only to authenticated clients.
             let unit = match request.uri().path().starts_with("/grpc.reflection.") {
                 _ if !is_grpc_request(request.headers()) => BufferingUnit::Body,
                 true => BufferingUnit::Message,
                 false => BufferingUnit::Request,
             };
-            let unauthenticated = call.as_ref().ok().cloned().flatten();
+            let unauthenticated = call.clone();
             let mut request = request.map(|body| MeteredBody {
                 body: BufferedBody::new(
                     body,
@@ -134,16 +154,20 @@ impl ConnectionHandler {
                 unauthenticated,
             });
             request.extensions_mut().insert(identity.clone());
+            if let Some(call) = call.clone() {
+                request
+                    .extensions_mut()
+                    .insert(RequestMemory(Arc::new(move |bytes| call.pay(bytes))));
+            }
             let answer = router.clone().call(request);
-            async move {
+            Either::Right(async move {
                 match call {
-                    Ok(None) => answer.await,
-                    Ok(Some(call)) => {
+                    None => answer.await,
+                    Some(call) => {
                         Ok(answer.await?.map(|body| Body::new(ReservationHoldingBody(body, call))))
                     }
-                    Err(refused) => Ok(refused.into_http()),
                 }
-            }
+            })
         });
         let mut connection = std::pin::pin!(self.http.serve_connection(TokioIo::new(tls), service));
         let mut silence = std::pin::pin!(tokio::time::sleep(FIRST_REQUEST_TIMEOUT));
@@ -174,6 +198,13 @@ impl ConnectionHandler {
             }
         }
     }
+}
+
+/// Estimates the memory that a request's headers take, with the copies that authentication makes of a token.
+fn header_memory(request: &Request<Incoming>) -> usize {
+    let fields = request.headers().iter().map(|(name, value)| name.as_str().len() + value.len());
+    let path = request.uri().path_and_query().map_or(0, |path| path.as_str().len());
+    fields.chain([path]).map(|bytes| HEADER_FIELD_BYTES + 3 * bytes).sum()
 }
 
 fn http() -> Builder<TokioExecutor> {

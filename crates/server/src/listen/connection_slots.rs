@@ -19,8 +19,8 @@ use tokio::sync::Notify;
 use tonic::Status;
 
 use crate::limits::{
-    CALL_BYTES, CONNECTION_BYTES, MAX_CONNECTIONS, NODE_BYTES, RESERVED_FILE_DESCRIPTORS,
-    SOURCE_BYTES,
+    CALL_BYTES, CONNECTION_BYTES, MAX_CONNECTIONS, MAX_UNAUTHENTICATED_CONNECTIONS, NODE_BYTES,
+    RESERVED_FILE_DESCRIPTORS, SOURCE_BYTES,
 };
 
 /// Limits on the number of connections and on the bytes they hold. Partly received messages and in-flight
@@ -28,6 +28,8 @@ use crate::limits::{
 #[derive(Clone, Copy, Debug)]
 pub struct ConnectionLimits {
     connections: usize,
+    /// Connections that have completed the TLS handshake but are still unauthenticated.
+    unauthenticated: usize,
     bytes_of_connection: usize,
     bytes_of_source: usize,
     bytes: usize,
@@ -40,6 +42,7 @@ impl ConnectionLimits {
         let files = usize::try_from(files).unwrap_or(usize::MAX);
         Self {
             connections: files.saturating_sub(RESERVED_FILE_DESCRIPTORS).clamp(1, MAX_CONNECTIONS),
+            unauthenticated: MAX_UNAUTHENTICATED_CONNECTIONS,
             bytes_of_connection: CONNECTION_BYTES,
             bytes_of_source: SOURCE_BYTES,
             bytes: NODE_BYTES,
@@ -71,6 +74,8 @@ struct ConnectionSlotEntry {
     source: IpAddr,
     used: u64,
     held: usize,
+    /// Whether the TLS handshake is complete.
+    is_established: bool,
     standing: Arc<ConnectionAuthState>,
     go: Arc<Notify>,
 }
@@ -123,6 +128,7 @@ impl ConnectionSlots {
             source,
             used: number,
             held: 0,
+            is_established: false,
             standing: standing.clone(),
             go: go.clone(),
         };
@@ -203,22 +209,50 @@ impl ConnectionSlot {
         &self.standing
     }
 
+    /// Charges this connection to the client that a proxy has named. Call this before the first request.
+    pub fn comes_from(&self, client: IpAddr) {
+        if let Some(entry) = self.places.taken().places.get_mut(&self.number) {
+            entry.source = network_of(client);
+        }
+    }
+
+    /// Notes that the TLS handshake is complete. If that makes too many unauthenticated connections, evicts the longest
+    /// idle one, preferably from the same source.
+    pub fn established(&self) {
+        let mut taken = self.places.taken();
+        let Some(entry) = taken.places.get_mut(&self.number) else { return };
+        entry.is_established = true;
+        let source = entry.source;
+        let others = taken.places.iter().filter(|(number, entry)| {
+            **number != self.number && entry.is_established && !entry.standing.is_known()
+        });
+        if others.clone().count() >= self.places.bounds.unauthenticated {
+            let idlest = others.min_by_key(|(_, entry)| (entry.source != source, entry.used));
+            if let Some(entry) = idlest.map(|(number, _)| *number).and_then(|it| taken.remove(it)) {
+                entry.go.notify_one();
+            }
+        }
+    }
+
     /// Waits until this connection is evicted to make room for another.
     pub async fn displaced(&self) {
         self.go.notified().await;
     }
 
-    /// Reserves memory for a new request. Returns `None` for authenticated clients, whose requests are not charged.
+    /// Reserves memory for a new request and its headers. Returns `None` for authenticated clients, whose requests are not charged.
     ///
     /// # Errors
     /// Fails if the client has too many requests or bytes in flight.
-    pub fn call(self: &Arc<Self>) -> Result<Option<Arc<UnauthenticatedMemGuard>>, Status> {
+    pub fn call(
+        self: &Arc<Self>,
+        header_bytes: impl FnOnce() -> usize,
+    ) -> Result<Option<Arc<UnauthenticatedMemGuard>>, Status> {
         if self.standing.is_known() {
             return Ok(None);
         }
-        self.hold(CALL_BYTES)?;
-        let call =
-            UnauthenticatedMemGuard { place: self.clone(), bytes: AtomicUsize::new(CALL_BYTES) };
+        let bytes = CALL_BYTES + header_bytes();
+        self.hold(bytes)?;
+        let call = UnauthenticatedMemGuard { place: self.clone(), bytes: AtomicUsize::new(bytes) };
         let mut taken = self.places.taken();
         taken.turn += 1;
         let turn = taken.turn;
@@ -286,6 +320,7 @@ mod tests {
 
     const BOUNDS: ConnectionLimits = ConnectionLimits {
         connections: 4,
+        unauthenticated: 2,
         bytes_of_connection: 5 * CALL_BYTES,
         bytes_of_source: 8 * CALL_BYTES,
         bytes: 12 * CALL_BYTES,
@@ -318,7 +353,7 @@ mod tests {
     async fn a_newcomer_displaces_the_stranger_that_was_idle_longest_of_its_own_source_first() {
         let places = ConnectionSlots::new(BOUNDS);
         let all = taken(&places, &[1, 1, 2, 2]).await;
-        drop(all[0].call().unwrap());
+        drop(all[0].call(|| 0).unwrap());
         let _same = places.take(source(2)).await;
         assert_eq!(gone(&all).await, [2]);
         let _other = places.take(source(3)).await;
@@ -338,11 +373,23 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn few_established_connections_may_stay_unauthenticated() {
+        let places = ConnectionSlots::new(BOUNDS);
+        let all = taken(&places, &[1, 1, 9, 2]).await;
+        all[0].standing().mark_authenticated();
+        all[2].comes_from(source(2));
+        all[..3].iter().for_each(|place| place.established());
+        assert!(gone(&all).await.is_empty());
+        all[3].established();
+        assert_eq!(gone(&all).await, [2], "behind the proxy it has the same source");
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn too_much_in_one_connection_is_refused() {
         let places = ConnectionSlots::new(BOUNDS);
         let all = taken(&places, &[1]).await;
-        let calls: Vec<_> = (0..5).map(|_| all[0].call().unwrap()).collect();
-        assert!(all[0].call().is_err());
+        let calls: Vec<_> = (0..5).map(|_| all[0].call(|| 0).unwrap()).collect();
+        assert!(all[0].call(|| 0).is_err());
         drop(calls);
         assert!(all[0].hold(5 * CALL_BYTES).is_ok());
         assert!(all[0].hold(1).is_err());
@@ -355,7 +402,7 @@ mod tests {
     async fn a_stranger_pays_for_a_message_until_it_is_answered() {
         let places = ConnectionSlots::new(BOUNDS);
         let all = taken(&places, &[1]).await;
-        let call = all[0].call().unwrap().unwrap();
+        let call = all[0].call(|| 0).unwrap().unwrap();
         call.pay(3 * CALL_BYTES).unwrap();
         assert!(call.pay(2 * CALL_BYTES).is_err());
         assert_eq!(places.taken().held, 4 * CALL_BYTES);
@@ -389,6 +436,6 @@ mod tests {
         all[2].hold(2 * CALL_BYTES).unwrap();
         assert!(all[2].hold(1).is_err());
         assert!(gone(&all).await.is_empty());
-        assert!(all[2].call().unwrap().is_none(), "a call of somebody known is free");
+        assert!(all[2].call(|| 0).unwrap().is_none(), "a call of somebody known is free");
     }
 }

@@ -1,5 +1,5 @@
-//! Plain HTTP endpoints on loopback: `/healthz` (liveness), `/readyz` (readiness) and `/metrics` (Prometheus). A
-//! development cluster also serves the web console here.
+//! `/healthz` (liveness) and `/readyz` (readiness), at the API port and in plain HTTP on loopback. The loopback listener
+//! also serves `/metrics` (Prometheus) and, in a development cluster, the web console.
 
 use std::io;
 
@@ -7,24 +7,51 @@ use axum::extract::State;
 use axum::response::IntoResponse;
 use axum::routing::get;
 use axum::{Json, Router};
+use conclave_front::{FrontEnd, InProcessClient, ResponseFuture};
 use conclave_service::health::readiness::NotReady;
 use conclave_service::node::Services;
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
+use http::request::Parts;
 use serde_json::json;
 use tokio::net::TcpListener;
+use tonic::body::Body;
 
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// Serves probes; runs until it is dropped or the listener fails.
+const LIVENESS: &str = "/healthz";
+const READINESS: &str = "/readyz";
+const ALIVE: &str = "ok\n";
+
+/// The probes as a front end of the API listener. They need no credential, and accept any method, since HAProxy checks
+/// with OPTIONS by default.
+pub struct HealthProbes(pub Services);
+
+impl FrontEnd for HealthProbes {
+    fn matches(&self, request: &Parts) -> bool {
+        [LIVENESS, READINESS].contains(&request.uri.path())
+    }
+
+    fn serve(&self, request: Parts, _: Body, _: InProcessClient) -> ResponseFuture<'_> {
+        Box::pin(async move {
+            let response = match request.uri.path() {
+                LIVENESS => ALIVE.into_response(),
+                _ => answer(self.0.readiness().await).into_response(),
+            };
+            response.map(Body::new)
+        })
+    }
+}
+
+/// Serves the loopback listener; runs until it is dropped or the listener fails.
 pub async fn serve(
     listener: TcpListener,
     services: Services,
     console: Option<Router>,
 ) -> io::Result<()> {
     let router = Router::new()
-        .route("/healthz", get(async || "ok\n"))
-        .route("/readyz", get(ready))
+        .route(LIVENESS, get(async || ALIVE))
+        .route(READINESS, get(ready))
         .route("/metrics", get(metrics))
         .with_state(services)
         .merge(console.unwrap_or_default());

@@ -30,12 +30,17 @@ pub fn behind_proxies(router: Router, trusted: &[IpNetwork]) -> Router {
     }))
 }
 
+/// Returns whether `address` is that of a trusted proxy.
+pub(super) fn is_trusted(trusted: &[IpNetwork], address: IpAddr) -> bool {
+    trusted.iter().any(|network| network.0.contains(&address.to_canonical()))
+}
+
 /// Walks `X-Forwarded-For` from the right while the sender is a trusted proxy. Earlier entries can be forged.
 fn client(peer: IpAddr, headers: &HeaderMap, trusted: &[IpNetwork]) -> IpAddr {
     let values = headers.get_all(FORWARDED_FOR).iter().rev();
     let mut entries = values.flat_map(|value| value.as_bytes().rsplit(|byte| *byte == b','));
     let mut sender = peer.to_canonical();
-    while trusted.iter().any(|network| network.0.contains(&sender))
+    while is_trusted(trusted, sender)
         && let Some(before) = entries.next().and_then(address)
     {
         sender = before.to_canonical();

@@ -47,7 +47,7 @@ impl TestListener {
                 let listener = TcpListener::from_std(listener).unwrap();
                 let workers = ApiWorkerPool::start(tls, vec![router; 2], told).unwrap();
                 tokio::select! {
-                    () = accept(&listener, &workers) => {}
+                    () = accept(&listener, &workers, &[]) => {}
                     _ = stopping => {}
                 }
                 drop(listener);

@@ -41,13 +41,16 @@ pub fn run(args: &ServerArgs) -> Result<u8, ExitError> {
         })?;
     }
     let config = Arc::new(Config::load(&args.config)?);
-    logging::start(&config.log);
+    logging::start(&config.log).map_err(|error| {
+        ExitError::refused(format!("cannot start logging: {error}"), "free memory or threads")
+    })?;
     #[cfg(debug_assertions)]
     if let Some(name) = &args.test_mutant {
         crate::process::mutants::choose(name)?;
     }
     if args.check_config {
-        NodeTls::load(&config, &SystemClock)?;
+        NodeTls::load(&config, &SystemClock)?.check_chain(&SystemClock)?;
+        crate::audit::sinks::check(&config)?;
         // A failed write does not matter: the exit code carries the result too.
         let _ = writeln!(std::io::stdout(), "{}: valid", args.config.display());
         return Ok(exit::DONE);

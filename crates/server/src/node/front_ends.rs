@@ -1,10 +1,12 @@
 //! Assembles the HTTP front ends of a node.
 
+use crate::listen::health_probes::HealthProbes;
 use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
 use conclave_console::{Console, ConsoleTlsMode};
 use conclave_core::ports::platform::random_uuid;
 use conclave_front::{Connect, Disabled, FrontEnd, Router};
 use conclave_key_protect::KeyProtect;
+use conclave_service::node::Services;
 use std::sync::Arc;
 use tonic::service::Routes;
 
@@ -17,12 +19,13 @@ pub(super) struct EnabledFrontEnds {
 }
 
 /// Returns the router of the API listener. The first front end that matches a request serves it.
-pub(super) fn api(routes: Routes, on: EnabledFrontEnds) -> axum::Router {
+pub(super) fn api(routes: Routes, on: EnabledFrontEnds, services: Services) -> axum::Router {
     let switch = |is_on, setting, front_end: Box<dyn FrontEnd>| -> Box<dyn FrontEnd> {
         if is_on { front_end } else { Box::new(Disabled { front_end, setting }) }
     };
     let key_protect = KeyProtect::new(Arc::new(SystemClock));
     let front_ends = vec![
+        Box::new(HealthProbes(services)),
         switch(on.console, "console.enabled", console(ConsoleTlsMode::Tls)),
         switch(on.key_protect, "key_protect.enabled", Box::new(key_protect)),
         switch(on.json, "json.enabled", Box::<Connect>::default()),

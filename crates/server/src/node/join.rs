@@ -6,7 +6,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use conclave_client::{Client, Reason};
+use conclave_core::ports::replica::{Replica, Unavailable};
 use conclave_formats::token::Token;
+use conclave_raft::RaftNode;
 use conclave_raft::transport::messages::JoinSecret;
 
 use crate::config::{Config, InitialMember};
@@ -14,18 +16,15 @@ use crate::exit_error::ExitError;
 
 /// The delay before retrying a request to the node in `cluster.join`.
 const PAUSE: Duration = Duration::from_secs(1);
+/// How often a node that joined checks that it still reaches a quorum.
+const QUORUM_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Requests the member addresses from the node in `cluster.join`, retrying until it responds.
 ///
 /// # Errors
 /// Fails if that node rejects this node as unauthenticated or unauthorised.
 pub async fn find_members(config: &Config, address: &str) -> Result<Vec<InitialMember>, ExitError> {
-    let client = Client::builder()
-        .addr(address)
-        .ca_cert(&config.tls.ca)
-        .client_cert(&config.tls.cert)
-        .client_key(&config.tls.key)
-        .build()?;
+    let client = client(config, address)?;
     let mut has_logged = false;
     loop {
         match client.find_members().await {
@@ -50,6 +49,25 @@ pub async fn find_members(config: &Config, address: &str) -> Result<Vec<InitialM
             }
         }
     }
+}
+
+/// While this node has no quorum, asks the node in `cluster.join` where the members are, since they may all have moved.
+/// Never returns.
+pub async fn keep_finding_members(config: &Config, member: &RaftNode) {
+    let client = config.cluster.join.as_deref().and_then(|address| client(config, address).ok());
+    let Some(client) = client else { return std::future::pending().await };
+    loop {
+        let is_alone = matches!(member.read_barrier(PAUSE).await, Err(Unavailable::NoQuorum));
+        if is_alone && let Ok(found) = client.find_members().await {
+            found.members.iter().for_each(|it| member.suggest_address(it.id, &it.peer));
+        }
+        tokio::time::sleep(if is_alone { PAUSE } else { QUORUM_CHECK_INTERVAL }).await;
+    }
+}
+
+fn client(config: &Config, address: &str) -> Result<Client, conclave_client::Error> {
+    let builder = Client::builder().addr(address).ca_cert(&config.tls.ca);
+    builder.client_cert(&config.tls.cert).client_key(&config.tls.key).build()
 }
 
 /// Reads the secret from the join token file. A missing file gives `None`, as the token is single-use.

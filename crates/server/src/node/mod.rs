@@ -21,12 +21,13 @@ use crate::limits::{
 };
 use crate::listen::{self, ApiWorkerPool, DrainSignal, health_probes};
 use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
+use crate::process::logging;
 use crate::process::signals::{self, StopSignals};
 use crate::process::systemd_notify::{self, notify};
 use crate::process::watchdog::{Watchdog, WatchdogProbe};
 use crate::restore::revocation_log::RevocationLogObserver;
 use crate::tls::NodeTls;
-use crate::{exit, outbound_client};
+use crate::{exit, outbound};
 use conclave_core::health::alarms::Alarms;
 use conclave_core::ports::platform::{Entropy, random_uuid};
 use conclave_core::ports::replica::Member;
@@ -134,7 +135,8 @@ async fn live(
     };
     let routes = |journal| conclave_api::routes(&services, journal);
     let routers = journals.of_workers().map(|journal| {
-        listen::behind_proxies(front_ends::api(routes(journal), on), &config.api.trusted_proxies)
+        let router = front_ends::api(routes(journal), on, services.clone());
+        listen::behind_proxies(router, &config.api.trusted_proxies)
     });
     let refusals = journals.records().refusals.filter(|_| on.console && config.development.enabled);
     let console_here = refusals.map(routes).map(front_ends::loopback_console);
@@ -148,7 +150,7 @@ async fn live(
     let check =
         CertAndDiskMonitor { alarms: alarms.clone(), tls, data_dir, member: member.node().clone() };
     let failed = tokio::select! {
-        () = listen::accept(&api, &workers) => None,
+        () = listen::accept(&api, &workers, &config.api.trusted_proxies) => None,
         served = health_probes::serve(local, services.clone(), console_here) => served.err(),
         () = services.keep_rotating() => None,
         () = services.run_alarm_monitor() => None,
@@ -158,6 +160,7 @@ async fn live(
         () = services.run_peer_assisted_unseal() => None,
         () = services.keep_advancing_ceremonies() => None,
         () = writer.keep_writing(&services) => None,
+        () = join::keep_finding_members(config, member.node()) => None,
         () = repair::clean_up(data_dir, member.node()) => None,
         () = check.keep_checking() => None,
         () = check.monitor_disk_headroom() => None,
@@ -345,7 +348,8 @@ fn api_config(files: &ReloadableConfig, journals: &NodeAuditLogs) -> ApiConfig {
         operators: config.cluster.operators.clone(),
         version: VERSION.to_owned(),
         syncs: conclave_storage::syncs,
-        fetch_keys: outbound_client::keys,
+        dropped_log_lines: logging::dropped_lines,
+        fetch_keys: outbound::issuer_keys::fetch,
         readmissions_per_day: match config.seal.readmission {
             true => config.seal.readmissions_per_day,
             false => 0,
@@ -406,9 +410,12 @@ fn ready(config: &Config) {
         entropy = self_test::entropy_source(),
         "ready"
     );
-    let mut out = std::io::stdout();
-    // The process that started the node may have closed its output.
-    let _ = out.write_all(b"ready\n").and_then(|()| out.flush());
+    // On a thread, because the reader may have stalled. Errors are ignored, because it may also be gone.
+    let announce = || {
+        logging::flush();
+        let _ = std::io::stdout().write_all(b"ready\n");
+    };
+    let _ = std::thread::Builder::new().name("ready".to_owned()).spawn(announce);
     notify(NotifyState::Ready);
 }
 
@@ -420,6 +427,7 @@ fn handle_fatal_error(config: &Config, reason: &str, lost: Option<DataLossKind>)
         tracing::error!(%why_not, "automatic repair is not possible: {next}");
     }
     tracing::error!(reason, code = exit::FATAL, "fatal error; the node is exiting");
+    logging::flush();
     std::process::exit(exit::FATAL.into())
 }
 

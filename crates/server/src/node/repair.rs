@@ -62,6 +62,7 @@ pub fn restart_for_repair(config: &Config, lost: DataLossKind, reason: &str) -> 
         Ok(program) => program,
         Err(error) => return error,
     };
+    crate::process::logging::flush();
     Command::new(program).args(std::env::args_os().skip(1)).exec()
 }
 

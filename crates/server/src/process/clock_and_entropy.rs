@@ -37,6 +37,7 @@ impl Entropy for SystemEntropy {
     fn fill(&self, buffer: &mut [u8]) {
         if let Err(error) = getrandom::fill(buffer) {
             tracing::error!(%error, "cannot get entropy from the operating system; exiting");
+            super::logging::flush();
             std::process::exit(crate::exit::FATAL.into());
         }
     }

@@ -47,6 +47,7 @@ pub fn abort_on_panic() {
     std::panic::set_hook(Box::new(|panic| {
         let location = panic.location().map(ToString::to_string).unwrap_or_default();
         tracing::error!(location, message = message(panic), "panic; aborting");
+        super::logging::flush();
         std::process::abort()
     }));
 }

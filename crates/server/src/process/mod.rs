@@ -4,6 +4,7 @@ pub(crate) mod allocator;
 pub(crate) mod clock_and_entropy;
 mod entropy_source;
 pub(crate) mod hardening;
+pub(crate) mod log_queue;
 pub(crate) mod logging;
 #[cfg(debug_assertions)]
 pub(crate) mod mutants;

@@ -22,10 +22,11 @@ use conclave_core::restore::LedgerGapPolicy;
 use conclave_core::restore::ledger::LedgerSet;
 use conclave_core::state::State;
 use conclave_core::state::record_store::{RecordsRead, Table};
+use conclave_formats::text::{is_stream, read_large};
 use conclave_raft::restore::force_new_cluster::OfflineNodeFiles;
 use conclave_storage::{
-    DirectoryLock, Disk, FatalHook, FsDisk, LOCK_FILE, SnapshotItem, SnapshotReader, ThreadSpawner,
-    read_small_file, write_small_file_atomically,
+    DirectoryLock, Disk, FatalHook, FsDisk, LOCK_FILE, LOST_AND_FOUND, SnapshotItem,
+    SnapshotReader, ThreadSpawner, read_small_file, write_small_file_atomically,
 };
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -114,20 +115,36 @@ impl BackupReadError {
     }
 }
 
+fn read_header_part(source: &mut dyn Read, count: usize) -> Result<Vec<u8>, BackupReadError> {
+    let mut bytes = vec![0; count];
+    source.read_exact(&mut bytes).map_err(|error| match error.kind() {
+        io::ErrorKind::UnexpectedEof => BackupReadError::Header(BackupFormatError::NoBackup),
+        _ => BackupReadError::Io(error),
+    })?;
+    Ok(bytes)
+}
+
+/// Copies a backup from a pipe into an unnamed temporary file, because it is read more than once. The header is checked
+/// first, so that an endless device does not fill the disk.
+fn copy_of_pipe(path: &Path) -> Result<File, BackupReadError> {
+    let mut source = conclave_formats::text::open(path).map_err(io::Error::other)?;
+    let mut copy = tempfile::tempfile()?;
+    BackupHeader::read(|count| {
+        let bytes = read_header_part(&mut source, count)?;
+        copy.write_all(&bytes).map(|()| bytes).map_err(BackupReadError::Io)
+    })?;
+    io::copy(&mut source, &mut copy)?;
+    copy.rewind()?;
+    Ok(copy)
+}
+
 impl OpenedBackup {
     fn open(path: &Path) -> Result<Self, Error> {
         let name = path.display().to_string();
-        let mut file = File::open(path).map_err(|error| unusable(&name, &error))?;
-        let take = |count: usize| {
-            let mut bytes = vec![0; count];
-            file.read_exact(&mut bytes).map_err(|error| match error.kind() {
-                io::ErrorKind::UnexpectedEof => {
-                    BackupReadError::Header(BackupFormatError::NoBackup)
-                }
-                _ => BackupReadError::Io(error),
-            })?;
-            Ok(bytes)
-        };
+        let file =
+            if is_stream(path) { copy_of_pipe(path) } else { File::open(path).map_err(Into::into) };
+        let mut file = file.map_err(|error| error.of(&name))?;
+        let take = |count| read_header_part(&mut file, count);
         let (mut header, before) =
             BackupHeader::read(take).map_err(|error: BackupReadError| error.of(&name))?;
         let from = file.stream_position().map_err(|error| unusable(&name, &error))?;
@@ -249,7 +266,7 @@ pub(crate) async fn restore(
 ) -> OfflineResult {
     let backup = OpenedBackup::open(path)?;
     let (disk, _lock) = lock_data_dir(data_dir)?;
-    let is_ours = |name: &std::ffi::OsStr| name != LOCK_FILE;
+    let is_ours = |name: &std::ffi::OsStr| name != LOCK_FILE && name != LOST_AND_FOUND;
     let entries = fs::read_dir(data_dir).map_err(|error| unusable(&data_dir.display(), &error))?;
     let is_used = entries.flatten().any(|entry| is_ours(&entry.file_name()));
     let left = is_left_by_a_restore(&*disk);
@@ -275,8 +292,8 @@ fn is_left_by_a_restore(disk: &dyn Disk) -> io::Result<bool> {
 /// Removes the files of a restore. The marker goes last, so a partly cleared directory stays marked unfinished.
 fn clear(data_dir: &Path) {
     let entries = fs::read_dir(data_dir).into_iter().flatten().flatten();
-    let mut paths: Vec<PathBuf> =
-        entries.map(|entry| entry.path()).filter(|path| !path.ends_with(LOCK_FILE)).collect();
+    let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    paths.retain(|path| !path.ends_with(LOCK_FILE) && !path.ends_with(LOST_AND_FOUND));
     paths.sort_by_key(|path| path.ends_with(RESTORE_MARKER_FILE));
     for path in paths {
         if repair::remove(&path).is_err() {
@@ -347,7 +364,7 @@ fn read_ledgers(paths: &[PathBuf], cluster: Uuid) -> Result<(LedgerSet, Vec<Stri
     let (mut ledgers, mut notes) = (LedgerSet::default(), Vec::new());
     for path in paths {
         let name = path.display();
-        let file = fs::read(path).map_err(|error| unusable(&name, &error))?;
+        let file = read_large(path).map_err(|error| unusable(&name, &error))?;
         let dropped = ledgers.read_copy(&file, cluster).map_err(|error| {
             let next = "use the `ledger` file of another node of the old cluster";
             Error::new(Reason::LocalFile, format!("{name}: {error}"), next)

@@ -5,15 +5,17 @@ use std::time::Duration;
 
 use conclave_core::ports::platform::Clock;
 use conclave_formats::names::CertName;
+use conclave_formats::values::address::Address;
+use rustls::RootCertStore;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
-use rustls::{CertificateError, RootCertStore};
 use std::sync::Arc;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
+use super::expiry::{CertificateExpiry, ChainLink};
 use super::san;
 use crate::config::{Config, ConfigErrors};
 
@@ -22,12 +24,20 @@ pub fn certificate(
     config: &Config,
     chain: &[CertificateDer<'static>],
     roots: &Arc<RootCertStore>,
+    expiries: &[CertificateExpiry],
     provider: &Arc<CryptoProvider>,
     clock: &dyn Clock,
 ) -> Result<(), ConfigErrors> {
     let (leaf, intermediates) = chain.split_first().expect("the reader gives at least one");
     name(config, leaf)?;
     validity(config, leaf, clock)?;
+    let is_over = |it: &&CertificateExpiry| {
+        matches!(it.link, ChainLink::Intermediate(_)) && it.ends_s < clock.wall_ms() / 1_000
+    };
+    if let Some(CertificateExpiry { link, ends, .. }) = expiries.iter().find(is_over) {
+        let problem = format!("{link} expired at {ends}");
+        return Err(refused("tls.cert", &config.tls.cert, &problem, "a chain that is valid now"));
+    }
     let now = UnixTime::since_unix_epoch(Duration::from_millis(clock.wall_ms()));
     let parsed = ParsedCertificate::try_from(leaf).map_err(|error| issuer(config, &error))?;
     let algorithms = provider.signature_verification_algorithms.all;
@@ -40,14 +50,6 @@ pub fn certificate(
         .map_err(|error| issuer(config, &error))?;
     warn_if_clients_will_refuse(config, &parsed);
     Ok(())
-}
-
-/// Returns a certificate's expiry time, in Unix seconds and as a string. Returns `None` if the certificate cannot be
-/// parsed, which [`certificate`] would have rejected.
-pub fn expiry(leaf: &CertificateDer<'_>) -> Option<(u64, String)> {
-    let (_, parsed) = X509Certificate::from_der(leaf).ok()?;
-    let end = parsed.validity().not_after;
-    Some((u64::try_from(end.timestamp()).ok()?, end.to_string()))
 }
 
 /// Pairs the certificate chain with its private key. Fails if they do not match.
@@ -106,11 +108,35 @@ fn issuer(config: &Config, error: &dyn std::fmt::Display) -> ConfigErrors {
     refused(
         "tls.cert",
         &config.tls.cert,
-        &format!("the certificate cannot be verified: {error}"),
+        &format!("the certificate cannot be verified: {}", explain(&error.to_string())),
         &format!(
             "a certificate issued by the CA in tls.ca ({ca}) for server and client authentication"
         ),
     )
+}
+
+/// Puts into words the reasons for which certificates from a company's CA are commonly refused. rustls passes them on only as
+/// text.
+fn explain(error: &str) -> &str {
+    let reasons = [
+        (
+            "NameConstraint",
+            "a CA in the chain has name constraints that exclude it; constraints on URIs and directory names always do",
+        ),
+        (
+            "CriticalExtension",
+            "it or a CA in the chain has a critical extension that is not supported, such as certificate policies",
+        ),
+        (
+            "extended key usage",
+            "it and its intermediate CAs must allow both serverAuth and clientAuth as extended key usages",
+        ),
+        (
+            "UnknownIssuer",
+            "its issuer is neither in tls.ca nor among the intermediate certificates that follow it in tls.cert (UnknownIssuer)",
+        ),
+    ];
+    reasons.into_iter().find(|(sign, _)| error.contains(sign)).map_or(error, |(_, reason)| reason)
 }
 
 fn refused(field: &str, path: &Path, problem: &str, allowed: &str) -> ConfigErrors {
@@ -120,20 +146,15 @@ fn refused(field: &str, path: &Path, problem: &str, allowed: &str) -> ConfigErro
     )
 }
 
-/// Warns if the certificate does not cover an advertised host name, because clients would reject it.
+/// Warns if the certificate does not cover the advertised API host, because clients would reject it.
 fn warn_if_clients_will_refuse(config: &Config, certificate: &ParsedCertificate<'_>) {
-    for address in [config.api_advertise(), config.peer_advertise()] {
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-        let host = host.trim_start_matches('[').trim_end_matches(']');
-        let named = ServerName::try_from(host)
-            .map_err(|_| CertificateError::NotValidForName.into())
-            .and_then(|name| rustls::client::verify_server_name(certificate, &name));
-        if named.is_err() {
-            tracing::warn!(
-                host,
-                "the certificate in tls.cert does not cover this advertised host, so clients will \
-                 reject it; issue a new one with --host"
-            );
-        }
+    let Ok(Address { host, .. }) = Address::parse(config.api_advertise()) else { return };
+    let name = ServerName::try_from(host.as_str());
+    if !name.is_ok_and(|name| rustls::client::verify_server_name(certificate, &name).is_ok()) {
+        tracing::warn!(
+            host,
+            "the certificate in tls.cert does not cover this advertised host, so clients will \
+             reject it; issue a new one with --host"
+        );
     }
 }

@@ -1,66 +1,60 @@
 //! Reads PEM files.
 
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::Path;
 
-use conclave_formats::text::{InputError, InputText};
+use conclave_formats::text::{InputError, InputText, is_open_to_others};
 use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::config::ConfigErrors;
-
-/// The group and other permission bits of a file mode.
-const OTHERS: u32 = 0o077;
-/// The environment variable that names the directory of systemd's service credentials.
-const CREDENTIALS: &str = "CREDENTIALS_DIRECTORY";
-/// systemd grants the service's user access to a credential with an ACL, which appears as this group-read bit although
-/// no group has access.
-const ACCESS_LIST: u32 = 0o040;
 
 /// Reads all certificates from a PEM file, in order. Fails if there are none.
 pub fn certificates(
     field: &str,
     path: &Path,
 ) -> Result<Vec<CertificateDer<'static>>, ConfigErrors> {
-    let chain = read(field, path)?.certificates().map_err(|error| not_pem(field, path, &error))?;
+    let chain = read(field, path)?
+        .certificates()
+        .map_err(|error| not_pem(field, path, &error, "certificates"))?;
     Ok(chain.into_iter().map(CertificateDer::from).collect())
 }
 
 /// Reads the trusted CA certificates from a PEM file.
-pub fn roots(path: &Path) -> Result<RootCertStore, ConfigErrors> {
+pub fn roots(field: &str, path: &Path) -> Result<RootCertStore, ConfigErrors> {
     let mut roots = RootCertStore::empty();
-    for certificate in certificates("tls.ca", path)? {
+    for certificate in certificates(field, path)? {
         let damaged = InputError::Damaged { what: "certificate" };
-        roots.add(certificate).map_err(|_| not_pem("tls.ca", path, &damaged))?;
+        roots.add(certificate).map_err(|_| not_pem(field, path, &damaged, "certificates"))?;
     }
     Ok(roots)
 }
 
-/// Reads the private key. Fails if the file is accessible to anyone but its owner.
-pub fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, ConfigErrors> {
-    const FIELD: &str = "tls.key";
-    let pem = read(FIELD, path)?;
-    let mode = std::fs::metadata(path).map_err(|error| unreadable(FIELD, path, &error))?.mode();
-    if mode & others(path) != 0 {
+/// Reads a private key. Fails if other users can access the file.
+pub fn private_key(field: &str, path: &Path) -> Result<PrivateKeyDer<'static>, ConfigErrors> {
+    let pem = read(field, path)?;
+    // A device, such as a terminal, does not keep what was read from it.
+    let found = std::fs::metadata(path)
+        .ok()
+        .filter(|it| !it.file_type().is_char_device() && !it.file_type().is_socket());
+    if let Some(found) = found.filter(|found| is_open_to_others(path, found)) {
         return Err(ConfigErrors::one(
             format!(
-                "{FIELD}: {}: mode {:04o} gives other users access; allowed: 0600",
+                "{field}: {}: mode {:04o} gives other users access; allowed: 0600, or 0640 with a group that only the \
+                 node's user is in",
                 path.display(),
-                mode & 0o7777
+                found.mode() & 0o7777
             ),
-            format!("chmod 600 '{}'", path.display()),
+            format!(
+                "chmod 600 '{}'; for a Kubernetes Secret, set fsGroup and defaultMode: 0440",
+                path.display()
+            ),
         ));
     }
-    let der = pem.private_key().map_err(|error| not_pem(FIELD, path, &error))?;
+    let not_pem = |problem: &InputError| not_pem(field, path, problem, "one private key");
+    let der = pem.private_key().map_err(|error| not_pem(&error))?;
     let key = PrivateKeyDer::try_from(&der[..]).map(|key| key.clone_key());
-    key.map_err(|_| not_pem(FIELD, path, &InputError::Damaged { what: "private key" }))
-}
-
-/// The permission bits that a private key must not have.
-fn others(path: &Path) -> u32 {
-    let credentials = std::env::var_os(CREDENTIALS);
-    let is_credential = credentials.is_some_and(|directory| path.starts_with(directory));
-    if is_credential { OTHERS & !ACCESS_LIST } else { OTHERS }
+    key.map_err(|_| not_pem(&InputError::Damaged { what: "private key" }))
 }
 
 fn read(field: &str, path: &Path) -> Result<InputText, ConfigErrors> {
@@ -74,8 +68,7 @@ fn unreadable(field: &str, path: &Path, error: &dyn std::fmt::Display) -> Config
     )
 }
 
-fn not_pem(field: &str, path: &Path, problem: &InputError) -> ConfigErrors {
-    let allowed = if field == "tls.key" { "one private key" } else { "certificates" };
+fn not_pem(field: &str, path: &Path, problem: &InputError, allowed: &str) -> ConfigErrors {
     ConfigErrors::one(
         format!("{field}: {}: {problem}; allowed: {allowed} in PEM", path.display()),
         format!("correct {field}; `conclave pki issue` creates the files"),

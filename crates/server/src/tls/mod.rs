@@ -5,13 +5,15 @@
 
 mod cert_resolver;
 mod check;
-mod files;
+pub mod expiry;
+pub mod files;
 pub mod san;
 mod verifiers;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use arc_swap::ArcSwap;
 use conclave_core::ports::platform::Clock;
 use conclave_raft::transport::grpc::PeerTls;
 use rustls::crypto::CryptoProvider;
@@ -22,7 +24,9 @@ use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, ServerConfig, SupportedCipherSuite};
 
 use crate::config::{Config, ConfigErrors};
+use crate::limits::CERTIFICATE_WARNING;
 use cert_resolver::NodeCertResolver;
+use expiry::CertificateExpiry;
 use verifiers::{CaVerifiers, InboundCertVerifier, PeerServerCertVerifier, ReloadableTrustStore};
 
 /// The ALPN protocols of the client API: HTTP/2 and HTTP/1.1.
@@ -35,7 +39,8 @@ pub struct NodeTls {
     provider: Arc<CryptoProvider>,
     shown: Arc<NodeCertResolver>,
     trusted: Arc<ReloadableTrustStore>,
-    /// When the certificate expires, in milliseconds since the Unix epoch.
+    expiries: ArcSwap<Vec<CertificateExpiry>>,
+    /// When the chain expires, in milliseconds since the Unix epoch.
     over_ms: Arc<AtomicU64>,
 }
 
@@ -47,12 +52,18 @@ impl NodeTls {
     /// Returns an error that names the file and its problem.
     pub fn load(config: &Config, clock: &dyn Clock) -> Result<Self, ConfigErrors> {
         let provider = Arc::new(default_provider());
-        let (certified, authorities) = read(config, &provider, clock)?;
+        let (certified, authorities, expiries) = read(config, &provider, clock)?;
         let (shown, trusted) =
             (NodeCertResolver::new(certified), ReloadableTrustStore::new(authorities));
         let (shown, trusted) = (Arc::new(shown), Arc::new(trusted));
-        let tls = Self { provider, shown, trusted, over_ms: Arc::default() };
-        tls.note_expiry();
+        let tls = Self {
+            provider,
+            shown,
+            trusted,
+            expiries: ArcSwap::default(),
+            over_ms: Arc::default(),
+        };
+        tls.note_expiry(expiries);
         Ok(tls)
     }
 
@@ -62,26 +73,49 @@ impl NodeTls {
     /// # Errors
     /// Fails if a file is invalid, in which case nothing is changed.
     pub fn reload(&self, config: &Config, clock: &dyn Clock) -> Result<(), ConfigErrors> {
-        let (certified, authorities) = read(config, &self.provider, clock)?;
+        let (certified, authorities, expiries) = read(config, &self.provider, clock)?;
         self.trusted.set(authorities);
         self.shown.set(certified);
-        self.note_expiry();
+        self.note_expiry(expiries);
         Ok(())
     }
 
-    fn note_expiry(&self) {
-        let over_ms = self.expiry().map_or(0, |(ends_s, _)| ends_s * 1_000);
+    fn note_expiry(&self, expiries: Vec<CertificateExpiry>) {
+        let over_ms = expiries.first().map_or(0, |first| first.ends_s * 1_000);
+        self.expiries.store(Arc::new(expiries));
         self.over_ms.store(over_ms, Ordering::Relaxed);
     }
 
-    /// Returns a shared handle to the certificate's expiry time (Unix milliseconds), which reloads keep up to date.
+    /// Returns a shared handle to the chain's expiry time (Unix milliseconds), which reloads keep up to date.
     pub fn over_ms(&self) -> Arc<AtomicU64> {
         self.over_ms.clone()
     }
 
-    /// Returns the certificate's expiry time, in Unix seconds and as a formatted string.
-    pub fn expiry(&self) -> Option<(u64, String)> {
-        check::expiry(self.shown.get().cert.first()?)
+    /// Returns when each certificate of the chain expires, the earliest first.
+    pub fn expiries(&self) -> Arc<Vec<CertificateExpiry>> {
+        self.expiries.load_full()
+    }
+
+    /// Warns of a certificate in the chain that expires soon.
+    ///
+    /// # Errors
+    /// Fails if a trusted CA has expired. A node starts nevertheless, so that it can be unsealed and serve its own clients.
+    pub fn check_chain(&self, clock: &dyn Clock) -> Result<(), ConfigErrors> {
+        let now_s = clock.wall_ms() / 1_000;
+        for CertificateExpiry { ends_s, ends, link } in self.expiries().iter() {
+            if *ends_s < now_s {
+                let problem =
+                    format!("{link} expired at {ends}, so most clients will reject the node");
+                return Err(ConfigErrors::one(
+                    problem,
+                    "replace the CA: see docs/operations/certificates.md",
+                ));
+            }
+            if *ends_s <= now_s + CERTIFICATE_WARNING.as_secs() {
+                tracing::warn!("{link} will expire at {ends}");
+            }
+        }
+        Ok(())
     }
 
     /// Builds the TLS configuration of the client listener, where a client certificate is optional.
@@ -130,13 +164,14 @@ fn read(
     config: &Config,
     provider: &Arc<CryptoProvider>,
     clock: &dyn Clock,
-) -> Result<(CertifiedKey, CaVerifiers), ConfigErrors> {
+) -> Result<(CertifiedKey, CaVerifiers, Vec<CertificateExpiry>), ConfigErrors> {
     let chain = files::certificates("tls.cert", &config.tls.cert)?;
-    let roots = Arc::new(files::roots(&config.tls.ca)?);
-    let key = files::private_key(&config.tls.key)?;
-    check::certificate(config, &chain, &roots, provider, clock)?;
+    let roots = Arc::new(files::roots("tls.ca", &config.tls.ca)?);
+    let key = files::private_key("tls.key", &config.tls.key)?;
+    let expiries = expiry::of_chain(&chain, &files::certificates("tls.ca", &config.tls.ca)?);
+    check::certificate(config, &chain, &roots, &expiries, provider, clock)?;
     let authorities = CaVerifiers::new(&roots, provider).map_err(unusable)?;
-    Ok((check::certified_key(config, chain, key, provider)?, authorities))
+    Ok((check::certified_key(config, chain, key, provider)?, authorities, expiries))
 }
 
 /// Computes a SHA-256 hash, as used for certificate fingerprints.

@@ -220,7 +220,7 @@ fn a_new_certificate_is_shown_after_a_reload_and_a_bad_one_is_not() {
     assert_eq!(tls.shown.get().cert, first.cert);
     issue("conclave://prod/node/3", &ca).unwrap();
     assert_ne!(tls.shown.get().cert, first.cert);
-    assert_eq!(tls.expiry().unwrap().0, 2_208_988_800);
+    assert_eq!(tls.expiries()[0].ends_s, 2_208_988_800);
 }
 
 #[test]
@@ -270,9 +270,9 @@ fn the_certificate_was_issued_by_the_authority_for_both_directions() {
 #[test]
 fn the_key_belongs_to_the_certificate_and_to_its_owner_alone() {
     let files = TestTlsFiles::good();
-    fs::set_permissions(files.path("node.key"), Permissions::from_mode(0o640)).unwrap();
+    fs::set_permissions(files.path("node.key"), Permissions::from_mode(0o644)).unwrap();
     let parts =
-        ["tls.key", "mode 0640 gives other users access; allowed: 0600", "next: chmod 600 '"];
+        ["tls.key", "mode 0644 gives other users access; allowed: 0600", "next: chmod 600 '"];
     assert_says(&files.refusal(), &parts);
     private(&files.path("node.key"), &KeyPair::generate().unwrap().serialize_pem());
     assert_says(&files.refusal(), &["tls.key", "does not match the certificate"]);

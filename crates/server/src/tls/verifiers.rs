@@ -1,12 +1,12 @@
 //! The CAs that the node trusts, and the rustls verifiers based on them. A reload replaces the CAs for all new connections.
 
 use arc_swap::ArcSwap;
-use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::CryptoProvider;
+use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::server::{VerifierBuilderError, WebPkiClientVerifier};
+use rustls::server::{ParsedCertificate, VerifierBuilderError, WebPkiClientVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
 use std::sync::Arc;
 
@@ -17,11 +17,12 @@ const MAX_INTERMEDIATES: usize = 3;
 #[derive(Debug)]
 pub(super) struct ReloadableTrustStore(ArcSwap<CaVerifiers>);
 
-/// The rustls client and server certificate verifiers for one set of trusted CAs.
+/// One set of trusted CAs, and what verifies certificates against them.
 #[derive(Debug)]
 pub(super) struct CaVerifiers {
     clients: Arc<dyn ClientCertVerifier>,
-    servers: Arc<WebPkiServerVerifier>,
+    roots: Arc<RootCertStore>,
+    algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl CaVerifiers {
@@ -31,11 +32,9 @@ impl CaVerifiers {
         roots: &Arc<RootCertStore>,
         provider: &Arc<CryptoProvider>,
     ) -> Result<Self, VerifierBuilderError> {
-        let (roots, provider) = (|| roots.clone(), || provider.clone());
-        Ok(Self {
-            clients: WebPkiClientVerifier::builder_with_provider(roots(), provider()).build()?,
-            servers: WebPkiServerVerifier::builder_with_provider(roots(), provider()).build()?,
-        })
+        let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
+        let algorithms = provider.signature_verification_algorithms;
+        Ok(Self { clients: clients.build()?, roots: roots.clone(), algorithms })
     }
 }
 
@@ -49,16 +48,16 @@ impl ReloadableTrustStore {
     }
 }
 
-/// Delegates the checks of handshake signatures to a verifier of the trust store in the field `$store`.
+/// Delegates the checks of handshake signatures to the verifier of the trust store in the field `$store`.
 macro_rules! delegate_signature_checks {
-    ($store:tt, $verifier:ident) => {
+    ($store:tt) => {
         fn verify_tls12_signature(
             &self,
             message: &[u8],
             certificate: &CertificateDer<'_>,
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            self.$store.0.load().$verifier.verify_tls12_signature(message, certificate, signature)
+            self.$store.0.load().clients.verify_tls12_signature(message, certificate, signature)
         }
 
         fn verify_tls13_signature(
@@ -67,11 +66,11 @@ macro_rules! delegate_signature_checks {
             certificate: &CertificateDer<'_>,
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            self.$store.0.load().$verifier.verify_tls13_signature(message, certificate, signature)
+            self.$store.0.load().clients.verify_tls13_signature(message, certificate, signature)
         }
 
         fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-            self.$store.0.load().$verifier.supported_verify_schemes()
+            self.$store.0.load().clients.supported_verify_schemes()
         }
     };
 }
@@ -112,10 +111,11 @@ impl ClientCertVerifier for InboundCertVerifier {
         &[]
     }
 
-    delegate_signature_checks!(trusted, clients);
+    delegate_signature_checks!(trusted);
 }
 
-/// Verifies the server certificates of the peers to which this node connects.
+/// Verifies the server certificates of the peers to which this node connects. The host name is not checked, so that a node
+/// can move: the transport requires the certificate to name the expected node of this cluster.
 #[derive(Debug)]
 pub(super) struct PeerServerCertVerifier(pub(super) Arc<ReloadableTrustStore>);
 
@@ -124,12 +124,16 @@ impl ServerCertVerifier for PeerServerCertVerifier {
         &self,
         leaf: &CertificateDer<'_>,
         between: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        ocsp: &[u8],
+        _: &ServerName<'_>,
+        _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.0.0.load().servers.verify_server_cert(leaf, between, name, ocsp, now)
+        let authorities = self.0.0.load();
+        let CaVerifiers { roots, algorithms, .. } = &**authorities;
+        let leaf = ParsedCertificate::try_from(leaf)?;
+        verify_server_cert_signed_by_trust_anchor(&leaf, roots, between, now, algorithms.all)?;
+        Ok(ServerCertVerified::assertion())
     }
 
-    delegate_signature_checks!(0, servers);
+    delegate_signature_checks!(0);
 }

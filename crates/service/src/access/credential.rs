@@ -1,7 +1,7 @@
 //! Parses the caller's credential and resolves it to a principal. Nothing here writes to the replicated log.
 
 use super::client_identity::{PeerIdentity, network_of};
-use super::jwt_verifier::Jwt;
+use super::jwt::Jwt;
 use crate::config::ApiConfig;
 use crate::error::ApiError;
 use conclave_core::ports::platform::Clock;
@@ -37,12 +37,17 @@ impl PresentedCredential {
     ) -> Result<Self, ApiError> {
         check_certificate_expiry(peer, clock)?;
         if let Some(value) = headers.get(AUTHORIZATION) {
-            let text = value.to_str().ok().and_then(|text| text.strip_prefix("Bearer "));
+            let parts = value.to_str().ok().and_then(|text| text.trim().split_once(' '));
+            let bearer = parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
+            let text = bearer.map(|(_, token)| token.trim_start());
             let text = text.ok_or_else(|| {
                 unauthenticated("the authorization header must have the form `Bearer TOKEN`")
             })?;
             return match text.split('.').count() {
                 3 => Jwt::parse(text).map(Self::Jwt),
+                5 => Err(unauthenticated(
+                    "the bearer token is an encrypted JWT (JWE); only signed JWTs are supported",
+                )),
                 _ => {
                     let shown = peer.standing.last_token.read(text);
                     shown.map(Self::Token).map_err(|error| unauthenticated(error.to_string()))

@@ -4,10 +4,12 @@
 //! never from a token.
 
 use super::credential::unauthenticated;
+use super::jwt::{Jwt, JwtClaims, parse_key_set, shortened};
 use crate::error::ApiError;
 use crate::limits::{
-    ISSUER_FETCH_MIN_INTERVAL, ISSUER_FETCH_TIMEOUT, ISSUER_KEYS_MAX_AGE,
-    ISSUER_KEYS_REFRESH_INTERVAL, MAX_CACHED_JWTS, MAX_JWT_KEYS_TRIED,
+    ISSUER_FETCH_MIN_INTERVAL, ISSUER_FETCH_PATIENCE, ISSUER_FETCH_TIMEOUT, ISSUER_KEYS_MAX_AGE,
+    ISSUER_KEYS_REFRESH_INTERVAL, ISSUER_KEYS_TRUSTED, ISSUER_OUTAGE_ASSUMED, MAX_CACHED_JWTS,
+    MAX_JWT_KEYS_TRIED,
 };
 use crate::ports::FetchIssuerKeys;
 use conclave_core::access::AccessLookup;
@@ -16,75 +18,13 @@ use conclave_core::machine::command::Subject;
 use conclave_core::machine::entry::{Caller, CredentialRef};
 use conclave_core::ports::platform::Clock;
 use conclave_core::state::view::StateView;
+use jsonwebtoken::Algorithm;
 use jsonwebtoken::jwk::{Jwk, JwkSet, PublicKeyUse};
-use jsonwebtoken::{Algorithm, DecodingKey, Validation};
 use parking_lot::Mutex;
-use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
-use zeroize::Zeroizing;
-
-/// A JWT as the caller presented it. Its signature and claims are not verified yet.
-pub struct Jwt {
-    text: Zeroizing<String>,
-    algorithm: Algorithm,
-    /// The id of the signing key (`kid`), if the header has one.
-    key: Option<String>,
-    /// The unverified issuer URL (`iss`).
-    url: String,
-}
-
-impl Jwt {
-    /// Parses a JWT's header and issuer without verifying the signature.
-    pub fn parse(text: &str) -> Result<Jwt, ApiError> {
-        #[derive(Deserialize)]
-        struct From {
-            iss: String,
-        }
-        let unread =
-            |_| unauthenticated("the bearer token is neither a Conclave token nor a signed JWT");
-        let header = jsonwebtoken::decode_header(text).map_err(unread)?;
-        let From { iss } = jsonwebtoken::dangerous::insecure_decode_claims(text).map_err(unread)?;
-        let text = Zeroizing::new(text.to_owned());
-        Ok(Jwt { text, algorithm: header.alg, key: header.kid, url: iss })
-    }
-}
-
-/// The claims of a JWT whose signature has been verified.
-#[derive(Clone, Deserialize)]
-struct JwtClaims {
-    sub: String,
-    aud: StringOrList,
-    /// The expiry time in seconds since the Unix epoch, possibly fractional.
-    exp: f64,
-    nbf: Option<f64>,
-    #[serde(default)]
-    groups: StringOrList,
-}
-
-#[derive(Clone, Deserialize)]
-#[serde(untagged)]
-enum StringOrList {
-    One(String),
-    More(Vec<String>),
-}
-
-impl Default for StringOrList {
-    fn default() -> Self {
-        Self::More(Vec::new())
-    }
-}
-
-impl StringOrList {
-    fn all(&self) -> &[String] {
-        match self {
-            Self::One(one) => std::slice::from_ref(one),
-            Self::More(more) => more,
-        }
-    }
-}
 
 /// The cached public keys of one JWT issuer.
 #[derive(Clone)]
@@ -109,7 +49,7 @@ struct KeyFetchAttempt {
 /// The claims of a verified JWT, and the key set that verified its signature.
 struct VerifiedJwt {
     keys: Arc<JwkSet>,
-    claims: JwtClaims,
+    claims: Arc<JwtClaims>,
 }
 
 /// Verifies JWTs, and caches the public keys of the trusted issuers.
@@ -148,7 +88,7 @@ impl JwtVerifier {
         }
         let turn = self.turns.lock().entry(issuer.name.clone()).or_default().clone();
         if self.keys_for(issuer, jwt).is_some() {
-            // The cached keys are stale but still usable, so refresh them in the background.
+            // The cached keys are still usable, so refresh them in the background.
             if let Ok(turn) = turn.try_lock_owned() {
                 tokio::spawn(self.clone().renew(issuer.clone(), turn));
             }
@@ -161,16 +101,36 @@ impl JwtVerifier {
                 let _ = tokio::spawn(self.clone().renew(issuer.clone(), turn)).await;
             }
         };
+        // Older keys become usable again once the fetch counts as slow.
+        let has_old_keys = async {
+            tokio::time::sleep(ISSUER_FETCH_PATIENCE + ISSUER_FETCH_PATIENCE / 10).await;
+            if self.keys_for(issuer, jwt).is_none() {
+                std::future::pending::<()>().await;
+            }
+        };
         // If the caller's deadline passes first, authentication fails for lack of keys.
-        let _ = tokio::time::timeout(timeout, renewed).await;
+        tokio::select! {
+            biased;
+            _ = tokio::time::timeout(timeout, renewed) => {}
+            () = has_old_keys => {}
+        }
     }
 
     async fn renew(self: Arc<Self>, issuer: Arc<IssuerRecord>, _turn: OwnedMutexGuard<()>) {
-        let found =
-            tokio::time::timeout(ISSUER_FETCH_TIMEOUT, (self.fetch)(issuer.url.clone())).await;
+        let fetch = tokio::time::timeout(ISSUER_FETCH_TIMEOUT, (self.fetch)(issuer.url.clone()));
+        let mut fetch = std::pin::pin!(fetch);
+        let found = match tokio::time::timeout(ISSUER_FETCH_PATIENCE, &mut fetch).await {
+            Ok(found) => found,
+            Err(_) => {
+                if self.known.lock().contains_key(&issuer.name) {
+                    self.note_attempt(&issuer, true);
+                }
+                fetch.await
+            }
+        };
         let found = found.unwrap_or_else(|_| Err("the issuer did not respond in time".to_owned()));
         let parsed = found.and_then(|text| {
-            serde_json::from_str(&text)
+            parse_key_set(&text)
                 .map_err(|error| format!("the response is not a JSON Web Key Set: {error}"))
         });
         let at_ms = self.clock.elapsed_ms();
@@ -188,8 +148,22 @@ impl JwtVerifier {
                 "cannot fetch an issuer's signing keys"
             ),
         }
-        let name = issuer.name.clone();
-        self.asked.lock().insert(name, KeyFetchAttempt { issuer, at_ms, has_failed });
+        self.note_attempt(&issuer, has_failed);
+    }
+
+    fn note_attempt(&self, issuer: &Arc<IssuerRecord>, has_failed: bool) {
+        let (issuer, at_ms) = (issuer.clone(), self.clock.elapsed_ms());
+        self.asked
+            .lock()
+            .insert(issuer.name.clone(), KeyFetchAttempt { issuer, at_ms, has_failed });
+    }
+
+    /// Returns whether a recent attempt to fetch the issuer's keys failed or was slow.
+    fn is_unreachable(&self, issuer: &IssuerRecord, now_ms: u64) -> bool {
+        self.asked.lock().get(&issuer.name).is_some_and(|asked| {
+            asked.has_failed
+                && Duration::from_millis(now_ms.saturating_sub(asked.at_ms)) < ISSUER_OUTAGE_ASSUMED
+        })
     }
 
     /// Returns whether to fetch an issuer's keys: they are missing or stale, and no fetch was tried recently.
@@ -221,12 +195,13 @@ impl JwtVerifier {
             Arc::ptr_eq(&known.issuer, issuer) || known.issuer == *issuer
         };
         if let Some(known) = all.get(&issuer.name).filter(is_of) {
-            let age_ms = now_ms.saturating_sub(known.at_ms);
-            let is_kept =
-                issuer.keys.is_some() || u128::from(age_ms) < ISSUER_KEYS_MAX_AGE.as_millis();
+            let age = Duration::from_millis(now_ms.saturating_sub(known.at_ms));
+            let is_kept = issuer.keys.is_some()
+                || age < ISSUER_KEYS_TRUSTED
+                || age < ISSUER_KEYS_MAX_AGE && self.is_unreachable(issuer, now_ms);
             return is_kept.then(|| known.clone());
         }
-        let keys = serde_json::from_str(issuer.keys.as_ref()?).ok()?;
+        let keys = parse_key_set(issuer.keys.as_ref()?).ok()?;
         let known =
             CachedIssuerKeys { issuer: issuer.clone(), keys: Arc::new(keys), at_ms: now_ms };
         all.insert(issuer.name.clone(), known.clone());
@@ -244,23 +219,25 @@ impl JwtVerifier {
     pub fn caller(&self, view: &StateView, jwt: &Jwt, now_ms: u64) -> Result<Caller, ApiError> {
         let issuer = issuer_of(view, jwt).ok_or_else(|| {
             unauthenticated(format!("the JWT's issuer {:?} is not trusted", shortened(&jwt.url)))
+                .with_next("an Administrator must add an issuer with exactly this URL, including any final slash: `AddIssuer`")
         })?;
         let name = &issuer.name;
         let keys = self.keys_for(issuer, jwt).ok_or_else(|| self.without_keys(issuer))?;
         let claims = self.proven(issuer, &keys, jwt)?;
-        if !claims.aud.all().contains(&issuer.audience) {
-            let audience = &issuer.audience;
+        if !claims.audiences.contains(&issuer.audience) {
+            let (audience, given) = (&issuer.audience, shortened(&claims.audiences.join(", ")));
             return Err(unauthenticated(format!(
-                "the JWT was not issued for the audience {audience}"
-            )));
+                "the JWT was not issued for the audience {audience}; its `aud` claim is {given:?}"
+            ))
+            .with_next("request a token for that audience from the identity provider"));
         }
         if claims
-            .nbf
+            .not_before_s
             .is_some_and(|nbf| millis(nbf) > now_ms.saturating_add(crate::limits::JWT_EARLY_MS))
         {
             return Err(unauthenticated("the JWT is not valid yet"));
         }
-        let id = format!("jwt:{name}:{}", claims.sub);
+        let id = format!("jwt:{name}:{}", claims.subject);
         let principal = view.owner_of(&id).ok_or_else(|| {
             unauthenticated(format!("no principal has the credential {}", shortened(&id)))
                 .with_next(
@@ -269,9 +246,9 @@ impl JwtVerifier {
         })?;
         let credential = CredentialRef::Subject {
             issuer: name.clone(),
-            subject: claims.sub,
-            expires_at_ms: millis(claims.exp),
-            groups: asserted(view, name, claims.groups.all()),
+            subject: claims.subject.clone(),
+            expires_at_ms: millis(claims.expires_s),
+            groups: asserted(view, name, &claims.groups),
         };
         Ok(Caller::Principal { principal, credential })
     }
@@ -282,7 +259,7 @@ impl JwtVerifier {
         issuer: &IssuerRecord,
         keys: &Arc<JwkSet>,
         jwt: &Jwt,
-    ) -> Result<JwtClaims, ApiError> {
+    ) -> Result<Arc<JwtClaims>, ApiError> {
         if !issuer.algorithms.iter().any(|allowed| algorithm(*allowed) == jwt.algorithm) {
             let (name, given) = (&issuer.name, jwt.algorithm);
             let text =
@@ -295,34 +272,41 @@ impl JwtVerifier {
         {
             return Ok(found.claims.clone());
         }
-        let mut rules = Validation::new(jwt.algorithm);
-        // Validity times are checked separately against cluster time, and the audience against the issuer record.
-        (rules.validate_exp, rules.validate_nbf, rules.validate_aud) = (false, false, false);
-        rules.required_spec_claims.clear();
-        let signed = candidates(keys, jwt).take(MAX_JWT_KEYS_TRIED).find_map(|key| {
-            let key = DecodingKey::from_jwk(key).ok()?;
-            jsonwebtoken::decode::<JwtClaims>(jwt.text.as_bytes(), &key, &rules).ok()
-        });
-        let Some(signed) = signed else {
+        if !candidates(keys, jwt).take(MAX_JWT_KEYS_TRIED).any(|key| jwt.is_signed_by(key)) {
             let name = &issuer.name;
             return Err(unauthenticated(format!(
-                "the JWT is not signed by a key of the issuer {name}, or lacks one of the claims sub, aud and exp"
+                "the JWT is not signed by a key of the issuer {name}"
             )));
-        };
+        }
+        let claims = Arc::new(jwt.claims()?);
+        if claims.omits_groups {
+            tracing::warn!(
+                issuer = issuer.name,
+                subject = shortened(&claims.subject),
+                "the identity provider left the groups out of a JWT because there are too many; roles bound to groups \
+                 do not apply. Configure it to list only the groups assigned to the application"
+            );
+        }
         let mut proven = self.proven.lock();
         if proven.len() >= MAX_CACHED_JWTS {
             proven.clear();
         }
-        proven.insert(id, VerifiedJwt { keys: keys.clone(), claims: signed.claims.clone() });
-        Ok(signed.claims)
+        proven.insert(id, VerifiedJwt { keys: keys.clone(), claims: claims.clone() });
+        Ok(claims)
     }
 
-    fn without_keys(&self, issuer: &IssuerRecord) -> ApiError {
+    fn without_keys(&self, issuer: &Arc<IssuerRecord>) -> ApiError {
         let name = &issuer.name;
         if self.asked.lock().get(name).is_some_and(|asked| asked.has_failed) {
             return unauthenticated(format!("the node cannot fetch the keys of the issuer {name}"))
                 .with_next("retry; if the error persists, check the node's log")
                 .with_retry_after(ISSUER_FETCH_MIN_INTERVAL);
+        }
+        if issuer.keys.is_none() && self.cached_keys(issuer).is_none() {
+            return unauthenticated(format!(
+                "the node is still fetching the keys of the issuer {name}"
+            ))
+            .with_next("retry with a longer timeout");
         }
         unauthenticated(format!("the JWT's signing key is not in the key set of issuer {name}"))
     }
@@ -341,7 +325,7 @@ fn candidates<'a>(keys: &'a JwkSet, jwt: &Jwt) -> impl Iterator<Item = &'a Jwk> 
     })
 }
 
-/// Returns the groups in a JWT that have role bindings here. Only the header size bounds their number: with a smaller
+/// Returns the groups in a JWT that have role bindings here. Only the JWT's size bounds their number: with a smaller
 /// limit, a tenant could crowd out a caller's groups by binding roles to the caller's other groups.
 fn asserted(view: &StateView, issuer: &str, groups: &[String]) -> BTreeSet<String> {
     let has_roles = |group: &String| {
@@ -361,11 +345,6 @@ fn asserted(view: &StateView, issuer: &str, groups: &[String]) -> BTreeSet<Strin
 )]
 fn millis(seconds: f64) -> u64 {
     (seconds * 1_000.0) as u64
-}
-
-/// Truncates an untrusted string to 200 characters for use in an error message.
-fn shortened(text: &str) -> String {
-    text.chars().take(200).collect()
 }
 
 fn algorithm(allowed: JwtAlgorithm) -> Algorithm {

@@ -15,8 +15,10 @@ use crate::health::ClusterHealth;
 use crate::health::member_reports::answers;
 use crate::keyring::KeyUseAuthorizer;
 use crate::limits::REPORT_TIMEOUT;
+use crate::ports::{DeliveryError, Retry};
 use crate::request::mutation::MutationPipeline;
 use crate::request::node_context::NodeContext;
+use conclave_core::codec::canonical_hash::CanonicalHasher;
 use conclave_core::events::NotificationRecipient;
 use conclave_core::events::model::{DeliveryRecord, OngoingDeliveryFailure, StandingAlarm};
 use conclave_core::ids::{PrincipalId, RecipientId};
@@ -50,6 +52,11 @@ const MIN_MAIL_INTERVAL: Duration = Duration::from_secs(10);
 const INITIAL_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The maximum delay between delivery retries.
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(300);
+/// The longest delay that a receiver can ask for.
+const MAX_REQUESTED_DELAY: Duration = Duration::from_secs(3_600);
+/// The stored failure of a webhook that is gone. It disables the subscription on whichever node delivers.
+const GONE: &str =
+    "the webhook returned HTTP 410 Gone; to resume, remove the subscription and add it again";
 /// Timeout for committing delivery progress or alarm events to the log.
 const PROGRESS_COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long an alarm must be active before it is announced, and absent before it is announced as cleared.
@@ -96,7 +103,7 @@ struct DeliveryAttemptResult {
     id: RecipientId,
     /// The sequence number of the first event after those that were delivered.
     next: u64,
-    result: Result<(), String>,
+    result: Result<(), DeliveryError>,
     pause: Duration,
 }
 
@@ -226,7 +233,7 @@ impl Notifier {
         let look_ends = Instant::now() + SCAN_TIME_BUDGET;
         for recipient in recipients {
             let Some(told) = book.recipients.get_mut(&recipient.id) else { continue };
-            if told.place.next >= end || told.is_at_work {
+            if told.place.next >= end || told.is_at_work || told.is_gone() {
                 continue;
             }
             let now = Instant::now();
@@ -257,7 +264,7 @@ impl Notifier {
                 }
                 // The notification cannot be prepared now; treat that as a failed delivery.
                 Err(error) => {
-                    let (id, result) = (recipient.id, Err(error.to_string()));
+                    let (id, result) = (recipient.id, Err(error.to_string().into()));
                     let ended =
                         DeliveryAttemptResult { id, next: first, result, pause: Duration::ZERO };
                     book.end(ended, self.ctx.clock.wall_ms());
@@ -282,6 +289,13 @@ impl Notifier {
 
 fn note_of(told: &[(RecipientId, DeliveryRecord)]) -> Command {
     Command::NoteDeliveries(NoteDeliveries { told: told.to_vec() })
+}
+
+/// Lengthens a delay by up to a quarter, so that deliveries that failed together are not retried together.
+fn with_jitter(delay: Duration, id: RecipientId, now_ms: u64) -> Duration {
+    let hash =
+        CanonicalHasher::new("conclave retry jitter v1").bytes(id.bytes()).number(now_ms).finish();
+    delay + delay * u32::from(hash[0]) / 1_024
 }
 
 /// Sanitizes an external error string for storage: replaces control characters and truncates it.
@@ -352,8 +366,11 @@ impl NotifierState {
                 (told.place.failing, told.failures) = (None, 0);
                 told.rests_until = Instant::now() + ended.pause;
             }
-            Err(why) => {
-                let why = shortened(&why);
+            Err(DeliveryError { why, retry }) => {
+                let why = if retry == Retry::Gone { GONE.to_owned() } else { shortened(&why) };
+                if retry == Retry::Never {
+                    (told.place.missed_ms, told.place.owes_gap) = (Some(now_ms), true);
+                }
                 let before = told.place.failing.take();
                 if before.as_ref().is_none_or(|before| before.why != why) {
                     tracing::warn!(recipient = told.name, why, "notification delivery failed");
@@ -361,7 +378,12 @@ impl NotifierState {
                 let since_ms = before.map_or(now_ms, |before| before.since_ms);
                 told.place.failing = Some(OngoingDeliveryFailure { since_ms, why });
                 let pause = INITIAL_RETRY_DELAY.saturating_mul(1 << told.failures.min(10));
-                told.rests_until = Instant::now() + pause.min(MAX_RETRY_DELAY);
+                let least = match retry {
+                    Retry::After(delay) => delay.min(MAX_REQUESTED_DELAY),
+                    Retry::Never | Retry::Gone => ended.pause,
+                };
+                let pause = pause.min(MAX_RETRY_DELAY).max(least);
+                told.rests_until = Instant::now() + with_jitter(pause, ended.id, now_ms);
                 told.failures += 1;
             }
         }
@@ -417,6 +439,10 @@ impl RecipientProgress {
         }
     }
 
+    fn is_gone(&self) -> bool {
+        self.place.failing.as_ref().is_some_and(|failing| failing.why == GONE)
+    }
+
     /// Returns whether to commit the position. Merely skipping a few irrelevant events is not worth a log entry.
     fn should_commit_position(&self) -> bool {
         let is_passed =
@@ -453,7 +479,12 @@ impl RecipientProgress {
         if has_missed && recipient.has_rights() {
             (self.place.missed_ms, self.place.owes_gap) = (Some(now.at_ms), true);
         }
-        if picked.is_empty() {
+        // A permanent refusal stays visible for as long as its events would have been retried.
+        let is_recent = |failing: &OngoingDeliveryFailure| {
+            now.at_ms.saturating_sub(failing.since_ms) < EVENT_KEPT_MS
+        };
+        let was_refused = self.place.owes_gap && self.place.failing.as_ref().is_some_and(is_recent);
+        if picked.is_empty() && (has_missed || !was_refused) {
             // No undelivered events remain, so clear the failure state.
             (self.place.failing, self.failures) = (None, 0);
         }

@@ -3,7 +3,7 @@
 use super::description::{self, EventDescription, MailRecipient};
 use crate::error::ApiError;
 use crate::keyring::KeyUseAuthorizer;
-use crate::ports::{MailNotification, WebhookRequest};
+use crate::ports::{DeliveryError, MailNotification, Retry, WebhookRequest};
 use crate::request::node_context::NodeContext;
 use crate::request::read_point::ViewAndTime;
 use conclave_core::codec::canonical_hash::CanonicalHasher;
@@ -90,13 +90,12 @@ impl NotificationBuilder<'_> {
         // Use the time as the sequence number, so that receivers do not drop a repeated test as a duplicate.
         let now_ms = self.point.now.at_ms;
         let said = vec![(now_ms, description::test(&record.name, now_ms))];
-        self.outgoing(
-            record.id,
-            &record.to,
-            &MailRecipient::Subscription(&record.name),
-            said,
-            false,
-        )
+        let reader = MailRecipient::Subscription(&record.name);
+        let mut outgoing = self.outgoing(record.id, &record.to, &reader, said, false)?;
+        if let NotificationPayload::Mail(mail, _) = &mut outgoing.by {
+            mail.is_test = true;
+        }
+        Ok(outgoing)
     }
 
     fn outgoing(
@@ -126,7 +125,7 @@ impl NotificationBuilder<'_> {
                 let text = description::mail(cluster, reader, &said, has_missed);
                 let id = format!("{}.{}@{cluster}.conclave", id(first), id(next));
                 NotificationPayload::Mail(
-                    MailNotification { to: address.clone(), subject, text, id },
+                    MailNotification { to: address.clone(), subject, text, id, is_test: false },
                     next,
                 )
             }
@@ -159,11 +158,11 @@ impl OutgoingNotification {
         matches!(self.by, NotificationPayload::Mail(..))
     }
 
-    /// Sends the notification, and advances `next` to the sequence number of the first undelivered event.
+    /// Sends the notification, and advances `next` to the sequence number of the first event that is still to be sent.
     ///
     /// # Errors
     /// Returns a description of the delivery failure.
-    pub async fn send(self, ctx: &NodeContext, next: &mut u64) -> Result<(), String> {
+    pub async fn send(self, ctx: &NodeContext, next: &mut u64) -> Result<(), DeliveryError> {
         let transport = ctx.config.notices.0.as_ref();
         let transport = transport
             .ok_or_else(|| "this node is not configured to send notifications".to_owned())?;
@@ -171,8 +170,11 @@ impl OutgoingNotification {
         match self.by {
             NotificationPayload::Mail(mail, after) => {
                 let sent = tokio::time::timeout(MAIL_TIMEOUT, transport.mail(mail));
-                sent.await.map_err(no_answer)??;
-                *next = after;
+                let sent = sent.await.map_err(no_answer)?;
+                if sent.as_ref().err().is_none_or(|error| error.retry == Retry::Never) {
+                    *next = after;
+                }
+                sent?;
             }
             NotificationPayload::Webhook(webhook, messages) => {
                 let begun = Instant::now();

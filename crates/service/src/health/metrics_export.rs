@@ -12,6 +12,7 @@ use conclave_core::limits::VERSIONS_WARNED;
 use conclave_core::ports::replica::{NodeReport, NodeRole};
 use conclave_core::state::State;
 use prometheus_client::encoding::text::{encode_eof, encode_registry};
+use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
@@ -65,7 +66,7 @@ impl ScrapeGauges {
             me.applied_index as f64,
         );
         if let Some(over_ms) = me.certificate_over_ms {
-            let help = "Expiry time of this node's certificate, in seconds since the Unix epoch";
+            let help = "Earliest expiry time in this node's certificate chain, in seconds since the Unix epoch";
             self.show("certificate_expires_timestamp_seconds", help, seconds(over_ms));
         }
     }
@@ -87,6 +88,13 @@ impl ClusterHealth {
         now.node(&self.ctx.replica().report(None, Duration::ZERO).await, ready);
         self.add_cluster(&mut now, &reports, is_quorum(&barrier));
         self.add_state(&mut now);
+        let help =
+            "Log lines that were dropped because the reader of standard error was gone or too slow";
+        now.add(
+            "log_lines_dropped",
+            help,
+            ConstCounter::new((self.ctx.config.dropped_log_lines)()),
+        );
         let mut text = String::new();
         let written = encode_registry(&mut text, &now.0)
             .and_then(|()| encode_registry(&mut text, &self.ctx.metrics.counted))

@@ -331,13 +331,19 @@ pub fn approval_id(text: &str) -> Result<ApprovalId, ApiError> {
     id.map_err(|_| ApiError::field("id", "expected an approval request ID (UUID)"))
 }
 
-/// Returns whether an issuer URL is safe from spoofing: HTTPS or loopback HTTP, with no query, fragment or user.
+/// Returns whether a URL is safe from spoofing: HTTPS or loopback HTTP, with no fragment or user.
 #[must_use]
 pub fn is_safe_url(url: &str) -> bool {
     let Ok(uri) = url.parse::<Uri>() else { return false };
-    let Some(host) = uri.host() else { return false };
-    let is_plain = uri.query().is_none() && !url.contains(['#', '@']);
+    let Some(authority) = uri.authority() else { return false };
+    let is_plain = !url.contains('#') && !authority.as_str().contains('@');
+    let is_local = uri.scheme_str() == Some("http") && is_loopback_host(authority.host());
+    is_plain && (uri.scheme_str() == Some("https") || is_local)
+}
+
+/// Returns whether the host of a URL is `localhost` or a loopback address.
+#[must_use]
+pub fn is_loopback_host(host: &str) -> bool {
     let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    let is_here = host == "localhost" || address.is_ok_and(|address| address.is_loopback());
-    is_plain && (uri.scheme_str() == Some("https") || uri.scheme_str() == Some("http") && is_here)
+    host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.is_loopback())
 }

@@ -2,11 +2,12 @@
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use conclave_formats::text::is_open_to_others;
 use redb::backends::FileBackend;
 use redb::{BackendError, StorageBackend};
 
@@ -22,8 +23,11 @@ const FILE_MODE: u32 = 0o600;
 /// Mode of every directory.
 const DIRECTORY_MODE: u32 = 0o700;
 
-/// Permission bits for group and others.
-const OTHERS: u32 = 0o077;
+/// The mode bit of a directory that many users share, such as `/tmp`.
+const STICKY: u32 = 0o1000;
+
+/// The directory that `mkfs` creates at the top of a file system. It belongs to root and holds none of the node's data.
+pub const LOST_AND_FOUND: &str = "lost+found";
 
 /// A data directory in the file system: files 0600, directories 0700, redb's own file locking.
 #[derive(Clone, Debug)]
@@ -35,7 +39,7 @@ impl FsDisk {
     /// Opens the directory, creating it if needed (its parent must exist).
     ///
     /// # Errors
-    /// [`OpenError::Permissions`] if other users can access the directory or anything in it, with the `chmod` command
+    /// [`OpenError::Permissions`] if other users can read a file in it or change a directory, with the `chmod` command
     /// to run; [`OpenError::Io`] otherwise.
     pub fn open(root: impl Into<PathBuf>) -> Result<Self, OpenError> {
         let root = root.into();
@@ -45,7 +49,7 @@ impl FsDisk {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
             Err(error) => return Err(OpenError::directory(&name, "create it")(error)),
         }
-        refuse_open_to_others(&root)?;
+        check_root(&root)?;
         Ok(Self { root })
     }
 
@@ -167,25 +171,49 @@ impl StorageBackend for SyncCountingFile {
     crate::disk::sync_paced_file::locks_of!(0);
 }
 
-/// Recursively checks that no file or directory is accessible to other users, failing on the first that is. Symbolic
-/// links are not followed.
-fn refuse_open_to_others(path: &Path) -> Result<(), OpenError> {
-    let name = path.display().to_string();
-    let metadata =
-        fs::symlink_metadata(path).map_err(OpenError::directory(&name, "read its mode"))?;
-    if metadata.is_symlink() {
-        return Ok(());
+/// Checks the permissions of the data directory, which may be a link, and of everything in it.
+fn check_root(root: &Path) -> Result<(), OpenError> {
+    let name = root.display().to_string();
+    let found = fs::metadata(root).map_err(OpenError::directory(&name, "read its mode"))?;
+    if is_open_to_others(root, &found) {
+        // Kubernetes creates some volumes writable for all. They belong to root, but only the pod sees them.
+        let closed = fs::Permissions::from_mode(found.mode() & 0o7755);
+        let is_volume = || root.join("..").metadata().is_ok_and(|up| up.dev() != found.dev());
+        let is_shared_on_purpose = found.mode() & STICKY != 0;
+        if !is_shared_on_purpose && fs::set_permissions(root, closed).is_ok() {
+            tracing::warn!(directory = name, "removed other users' permission to write");
+        } else if is_shared_on_purpose || !is_volume() {
+            return Err(refusal(name, &found));
+        }
     }
-    let mode = metadata.mode() & 0o7777;
-    if mode & OTHERS != 0 {
-        let allowed = if metadata.is_dir() { DIRECTORY_MODE } else { FILE_MODE };
-        return Err(OpenError::Permissions { path: name, mode, allowed });
-    }
-    if metadata.is_dir() {
-        for entry in fs::read_dir(path).map_err(OpenError::directory(&name, "list it"))? {
-            let entry = entry.map_err(OpenError::directory(&name, "list it"))?;
-            refuse_open_to_others(&entry.path())?;
+    check_entries(root)
+}
+
+/// Fails on the first file or directory below `directory` that is open to other users. Links are not followed.
+fn check_entries(directory: &Path) -> Result<(), OpenError> {
+    let name = directory.display().to_string();
+    for entry in fs::read_dir(directory).map_err(OpenError::directory(&name, "list it"))? {
+        let path = entry.map_err(OpenError::directory(&name, "list it"))?.path();
+        let name = path.display().to_string();
+        let found = match fs::symlink_metadata(&path) {
+            // A running node has removed the file since it was listed.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            found => found.map_err(OpenError::directory(&name, "read its mode"))?,
+        };
+        if found.is_symlink() || path.ends_with(LOST_AND_FOUND) {
+            continue;
+        }
+        if is_open_to_others(&path, &found) {
+            return Err(refusal(name, &found));
+        }
+        if found.is_dir() {
+            check_entries(&path)?;
         }
     }
     Ok(())
+}
+
+fn refusal(path: String, found: &fs::Metadata) -> OpenError {
+    let allowed = if found.is_dir() { DIRECTORY_MODE } else { FILE_MODE };
+    OpenError::Permissions { path, mode: found.mode() & 0o7777, allowed }
 }

@@ -2,24 +2,30 @@
 
 mod schedule;
 
+use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::{CliResult, CommandOutput};
-use crate::io::output_file::{AtomicOutputFile, OverwritePolicy};
+use crate::io::output_file::{OutputFile, OverwritePolicy};
 use crate::io::value_formats::{parse_time, time_json, time_or_empty};
 use crate::offline::{OfflineRunner, OfflineTask};
 use clap::{Args, Subcommand};
 use conclave_client::{Client, Error, v1};
 use serde_json::json;
 
+/// How long a node has to respond before the next one is asked whether it does.
+const NODE_HEAD_START: Duration = Duration::from_millis(250);
+
 /// Verbs of `operator snapshot`.
 #[derive(Debug, Subcommand)]
 pub enum SnapshotSubcommand {
     /// Save a backup of the whole cluster to a file
     Save {
-        /// Where to write the backup (mode 0600)
+        /// Where to write the backup (mode 0600), or `-` for stdout
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
     },
@@ -35,7 +41,7 @@ pub enum SnapshotSubcommand {
     ///
     /// Afterwards, start the node, unseal it with the shares that were valid for the backup, and add the other nodes.
     Restore {
-        /// Backup file
+        /// Backup file, or `-` for stdin
         file: PathBuf,
         /// Data directory from the node's configuration; must be empty or not exist
         #[arg(long, value_name = "DIR")]
@@ -54,7 +60,7 @@ pub enum SnapshotSubcommand {
 /// The backup that a verb is about.
 #[derive(Debug, Args)]
 pub struct BackupFileArg {
-    /// Backup file
+    /// Backup file, or `-` for stdin
     file: PathBuf,
 }
 
@@ -94,9 +100,15 @@ pub(super) async fn run(
 
 /// Downloads a backup from the first node that can create one, verifies it and saves it to `out`.
 async fn save(out: &Path, globals: &GlobalArgs, offline: OfflineRunner) -> CliResult {
-    let mut file = AtomicOutputFile::create(out, OverwritePolicy::Replace)?;
+    let mut file = OutputFile::create(out, OverwritePolicy::Replace)?;
+    if file.is_terminal() {
+        return Err(CliError::usage(
+            "refusing to write a backup to a terminal",
+            "write to a file, or redirect stdout",
+        ));
+    }
     let mut refused = None;
-    for client in globals.client_per_node()? {
+    for client in responsive_first(globals.client_per_node()?).await {
         let first = match client.read_backup(v1::ReadBackupRequest::default()).await {
             Ok(first) => first,
             Err(error) => {
@@ -104,8 +116,22 @@ async fn save(out: &Path, globals: &GlobalArgs, offline: OfflineRunner) -> CliRe
                 continue;
             }
         };
-        let last = fetch(&client, first, |part| file.write(part)).await?;
-        offline(OfflineTask::Verify { file: file.path().to_owned() }).await?;
+        let last = match file.paths().map(|(temporary, _)| temporary.to_owned()) {
+            Some(temporary) => {
+                let last = fetch(&client, first, |part| file.write(part)).await?;
+                offline(OfflineTask::Verify { file: temporary }).await.map(|_| last)?
+            }
+            // A pipe gets the backup only once it is complete and verified.
+            None => {
+                let failed = |error| CliError::file(&std::env::temp_dir(), "written", &error);
+                let mut copy = tempfile::NamedTempFile::new().map_err(failed)?;
+                let last =
+                    fetch(&client, first, |part| copy.write_all(part).map_err(failed)).await?;
+                offline(OfflineTask::Verify { file: copy.path().to_owned() }).await?;
+                let piped = std::io::copy(&mut copy.reopen().map_err(failed)?, &mut file.handle()?);
+                piped.map(|_| last).map_err(|error| CliError::file(out, "written", &error))?
+            }
+        };
         let path = file.finish(OverwritePolicy::Replace)?.display().to_string();
         let made_at = last.made_at;
         let json = json!({"backup": {
@@ -124,12 +150,29 @@ async fn save(out: &Path, globals: &GlobalArgs, offline: OfflineRunner) -> CliRe
     Err(refused.unwrap_or_else(nobody).into())
 }
 
+/// Moves the first node that responds to the front, so that one that hangs does not use up the timeout.
+async fn responsive_first(mut clients: Vec<Client>) -> Vec<Client> {
+    let mut asked = tokio::task::JoinSet::new();
+    for (place, client) in clients.iter().cloned().enumerate().filter(|_| clients.len() > 1) {
+        asked.spawn(async move {
+            tokio::time::sleep(NODE_HEAD_START * place as u32).await;
+            // Any response will do, even a refusal.
+            drop(client.get_backup_schedule().await);
+            place
+        });
+    }
+    if let Some(Ok(place)) = asked.join_next().await {
+        clients.rotate_left(place);
+    }
+    clients
+}
+
 /// Passes all chunks of a backup to `write`, starting with the one in `answer`. Returns the last response.
 async fn fetch(
     client: &Client,
     mut answer: v1::ReadBackupAnswer,
-    mut write: impl FnMut(&[u8]) -> Result<(), crate::error::CliError>,
-) -> Result<v1::ReadBackupAnswer, crate::error::CliError> {
+    mut write: impl FnMut(&[u8]) -> Result<(), CliError>,
+) -> Result<v1::ReadBackupAnswer, CliError> {
     let mut offset = 0;
     loop {
         write(&answer.data)?;

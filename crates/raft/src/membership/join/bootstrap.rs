@@ -1,6 +1,6 @@
 //! A member's first start: bootstraps a new cluster with the other initial members, or joins an existing one.
 
-use super::introductions::{introduce, peers};
+use super::introductions::{have_all_answered, introduce, peers};
 use super::{DISPUTE_PAUSE, HELLO_PAUSE, JoinError};
 use crate::adapter::types::io_error;
 use crate::apply::Raft;
@@ -8,7 +8,7 @@ use crate::membership::PeerTracker;
 use crate::transport::messages::{HelloResponse, PeerIntroduction};
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::replica::Member;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Handles a first start. On the member with the lowest node id, returns the initial membership to bootstrap with. On
 /// the others, returns `None` once the cluster id is known.
@@ -71,7 +71,8 @@ pub(crate) async fn form_cluster(
             // peer that replicated to it can tell which, so all peers must respond. A non-voter need not wait, since no
             // quorum depends on what it may have lost.
             (Some(_), Some(id))
-                if answered.len() == peers.len() || has_no_vote(own.member.member, &answered) =>
+                if have_all_answered(&peers, &answered)
+                    || has_no_vote(own.member.member, &answered) =>
             {
                 return manager.adopt(id).map(|()| None).map_err(Into::into);
             }
@@ -79,7 +80,7 @@ pub(crate) async fn form_cluster(
                 if !std::mem::replace(&mut has_waited, true) {
                     let has_answered = |id: u32| answered.iter().any(|(node, _)| *node == id);
                     let silent = peers.iter().map(|it| it.node_id).filter(|id| !has_answered(*id));
-                    let silent: Vec<_> = silent.collect();
+                    let silent: BTreeSet<_> = silent.collect();
                     tracing::warn!(
                         ?silent,
                         "waiting for all other nodes to respond: start any that are not running"
@@ -90,7 +91,7 @@ pub(crate) async fn form_cluster(
             (None, Some(id)) if !founder && !has_asked && !joins => {
                 return manager.adopt(id).map(|()| None).map_err(Into::into);
             }
-            _ if founder && answered.len() == peers.len() => {
+            _ if founder && have_all_answered(&peers, &answered) => {
                 return found(manager, &own, &answered).map(Some);
             }
             _ => tokio::time::sleep(HELLO_PAUSE).await,

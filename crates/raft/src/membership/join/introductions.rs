@@ -1,12 +1,12 @@
 //! Discovers peers and exchanges introductions (`Hello` requests) with them.
 
 use crate::membership::PeerTracker;
+use crate::membership::peer_authorization::is_plausible_address;
 use crate::transport::messages::{HelloResponse, PeerIntroduction, PeerRequest, PeerResponse};
-use crate::transport::target_of;
 use crate::transport::{PeerTarget, TransportError};
 use conclave_core::ports::replica::Member;
 use futures::future::join_all;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Duration;
 
@@ -44,51 +44,48 @@ pub(super) async fn introduce(
             }
         }
     });
-    join_all(asked).await.into_iter().flatten().collect()
+    // A node may be reachable at two addresses, and must count once.
+    let mut seen = BTreeSet::new();
+    let answers = join_all(asked).await.into_iter().flatten();
+    answers
+        .filter(|(_, answer)| seen.insert((answer.member.node_id, answer.member.member)))
+        .collect()
 }
 
-/// Returns the peers from the membership (or the configuration if there is none), plus those learned from others.
+/// Returns every address at which a peer may be found: its current one in the membership (or in the configuration if there
+/// is no membership), and any other that is configured, stored or suggested. A node may therefore appear several times.
+///
+/// A configured address that differs finds a node that has moved. It also reveals a data directory that was brought here
+/// from another cluster.
 pub(crate) fn peers(manager: &PeerTracker) -> io::Result<Vec<PeerTarget>> {
-    let mut peers = known_peers(manager)?;
-    let learned = manager.nodes.addresses.lock().clone();
-    for (node_id, address) in learned {
-        if !peers.iter().any(|peer| peer.node_id == node_id && peer.address == address) {
-            peers.push(PeerTarget { node_id, member: None, address });
+    let local = &manager.local;
+    let configured = local.config.initial_members.iter().map(|it| (it.id, it.peer.clone()));
+    let membership = local.membership()?;
+    let members = membership.membership().nodes().map(|(_, node)| local.addresses.current(node));
+    let mut found: Vec<(u32, String)> = members.map(|it| (it.node_id, it.peer)).collect();
+    let own = local.config.member.node_id;
+    found.retain(|(node_id, _)| *node_id != own);
+    if found.is_empty() {
+        found.extend(configured.clone());
+    }
+    let known: BTreeSet<u32> = found.iter().map(|(node_id, _)| *node_id).collect();
+    let moved = local.addresses.moved().into_iter().map(|it| (it.node_id, it.peer));
+    found.extend(configured.chain(moved).filter(|(node_id, _)| known.contains(node_id)));
+    found.extend(manager.nodes.addresses.lock().clone());
+    let mut peers: Vec<PeerTarget> = Vec::new();
+    for (node_id, address) in found {
+        // Address the node, not the member id: the node may have rejoined under a new one.
+        let peer = PeerTarget { node_id, member: None, address };
+        if node_id != own && !peers.contains(&peer) {
+            peers.push(peer);
         }
     }
     Ok(peers)
 }
 
-fn known_peers(manager: &PeerTracker) -> io::Result<Vec<PeerTarget>> {
-    let own = &manager.local.config.member;
-    let membership = manager.local.membership()?;
-    let known: Vec<PeerTarget> = membership
-        .membership()
-        .nodes()
-        .filter(|(id, node)| **id != own.member && node.node_id != own.node_id)
-        // Address the node, not the member id: the node may have rejoined under a new one.
-        .map(|(id, node)| PeerTarget { member: None, ..target_of(*id, node) })
-        .collect();
-    if !known.is_empty() {
-        return Ok(known);
-    }
-    let configured = manager.local.config.initial_members.iter().filter(|m| m.id != own.node_id);
-    Ok(configured
-        .map(|m| PeerTarget { node_id: m.id, member: None, address: m.peer.clone() })
-        .collect())
-}
-
-/// Returns the peers whose configured address differs from that in the membership. Contacting them reveals a data
-/// directory moved here from another cluster, whose own members are unreachable. No node is counted twice.
-pub(super) fn configured_elsewhere(manager: &PeerTracker, peers: &[PeerTarget]) -> Vec<PeerTarget> {
-    let is_known =
-        |id, address: &str| peers.iter().any(|p| p.node_id == id && p.address == address);
-    let is_peer = |id| peers.iter().any(|p| p.node_id == id);
-    let configured = manager.local.config.initial_members.iter();
-    configured
-        .filter(|m| is_peer(m.id) && !is_known(m.id, &m.peer))
-        .map(|m| PeerTarget { node_id: m.id, member: None, address: m.peer.clone() })
-        .collect()
+/// Returns whether every node among `peers` has responded, at one of its addresses.
+pub(super) fn have_all_answered(peers: &[PeerTarget], answered: &[(u32, HelloResponse)]) -> bool {
+    peers.iter().all(|peer| answered.iter().any(|(node_id, _)| *node_id == peer.node_id))
 }
 
 impl PeerTracker {
@@ -109,18 +106,28 @@ impl PeerTracker {
         }
         let own = self.local.cluster_id();
         if answer.cluster_id.is_some() && (own.is_none() || own == answer.cluster_id) {
-            answer.members.iter().flatten().for_each(|member| self.meets(member));
+            for member in answer.members.iter().flatten() {
+                self.suggest_address(member.node_id, &member.peer);
+            }
         }
         Some((node_id, answer))
     }
 
-    /// Remembers the peer address of a node of this cluster, learned from an introduction or its response.
-    pub(crate) fn meets(&self, member: &Member) {
-        if member.node_id != self.local.config.member.node_id && !member.peer.is_empty() {
-            let mut met = self.nodes.addresses.lock();
-            if met.len() < MAX_LEARNED_PEERS || met.contains_key(&member.node_id) {
-                met.insert(member.node_id, member.peer.clone());
-            }
+    /// Remembers an address at which a node may be found. One that is known already does not displace a newer suggestion.
+    pub(crate) fn suggest_address(&self, node_id: u32, peer: &str) {
+        let is_same = |it: &Member| it.node_id == node_id && it.peer == peer;
+        let is_own = node_id == self.local.config.member.node_id;
+        if is_own || peer.is_empty() || !is_plausible_address(peer) {
+            return;
+        }
+        let is_known = self.local.members().iter().any(is_same);
+        let mut suggested = self.nodes.addresses.lock();
+        let has_place = match suggested.contains_key(&node_id) {
+            true => !is_known,
+            false => suggested.len() < MAX_LEARNED_PEERS,
+        };
+        if has_place {
+            suggested.insert(node_id, peer.to_owned());
         }
     }
 

@@ -18,7 +18,7 @@ use crate::transport::messages::{HelloResponse, PeerIntroduction, RaftProgress};
 use conclave_core::codec;
 use conclave_core::mutants::Mutant;
 use conclave_storage::{DataLossKind, FatalHook, LOST_NODE, LogFile, MetaKey};
-use introductions::{configured_elsewhere, introduce};
+use introductions::introduce;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::io;
@@ -35,8 +35,8 @@ const INCARNATION: MetaKey = MetaKey::new("incarnation");
 
 /// How often a running member checks for peers that have not received its introduction.
 const REINTRODUCE_INTERVAL: Duration = Duration::from_millis(500);
-/// How often a leader repeats its introduction to all peers.
-const LEADER_REINTRODUCE_INTERVAL: Duration = Duration::from_secs(10);
+/// How often a leader, or a member that cannot find a peer, repeats its introduction to all peers.
+const REINTRODUCE_TO_ALL_INTERVAL: Duration = Duration::from_secs(10);
 /// Delay before resending the introduction to peers that did not respond.
 const HELLO_PAUSE: Duration = Duration::from_millis(200);
 /// Delay before resending the introduction after a peer has reported this member as rolled back.
@@ -150,8 +150,7 @@ pub(crate) async fn ask_majority(manager: &PeerTracker) -> Result<BTreeSet<u64>,
     let mut answered: BTreeMap<u32, HelloResponse> = BTreeMap::new();
     loop {
         let own = manager.introduction()?;
-        let peers = peers(manager)?;
-        let asked = [&peers[..], &configured_elsewhere(manager, &peers)].concat();
+        let asked = peers(manager)?;
         let mut foreign: BTreeMap<u32, Uuid> = BTreeMap::new();
         let mut answers = introduce(manager, &own, &asked, &answered).await;
         answers.retain(|(node_id, answer)| match manager.other_cluster(answer) {
@@ -217,12 +216,14 @@ pub(crate) async fn keep_introducing(
     mut agreed: BTreeSet<u64>,
 ) -> Result<(), JoinError> {
     let mut heard: BTreeMap<u32, u64> = BTreeMap::new();
-    let mut all_since = Instant::now();
+    let (mut all_since, mut misses_one) = (Instant::now(), false);
     while !manager.local.is_stopping() {
         tokio::time::sleep(REINTRODUCE_INTERVAL).await;
         let leads = manager.local.leader().is_some_and(|(leader, _)| leader == manager.local.id());
         let is_led = manager.failover.append_streams.load(Ordering::Relaxed) > 0;
-        if !is_led && (!leads || all_since.elapsed() > LEADER_REINTRODUCE_INTERVAL) {
+        // If a peer cannot be found, the others may know where it has moved.
+        let is_due = (leads || misses_one) && all_since.elapsed() > REINTRODUCE_TO_ALL_INTERVAL;
+        if is_due || !is_led && !leads {
             heard.clear();
             all_since = Instant::now();
         }
@@ -233,13 +234,19 @@ pub(crate) async fn keep_introducing(
         };
         let open: Vec<PeerTarget> =
             peers(&manager)?.into_iter().filter(|it| !has_heard(it)).collect();
+        misses_one = open.iter().any(|peer| members.iter().any(|it| it.node_id == peer.node_id));
         if open.is_empty() {
             continue;
         }
         let answers = introduce(&manager, &manager.introduction()?, &open, &BTreeMap::new()).await;
         // Compare against the current vote and log, which may have advanced during the request.
         let own = manager.introduction()?;
-        heard.extend(answers.iter().map(|(peer, answer)| (*peer, answer.member.member)));
+        // A member that does not know this one yet has not stored its addresses.
+        let is_informed = |(peer, answer): &&(u32, HelloResponse)| {
+            answer.knows_caller || members.iter().all(|it| it.node_id != *peer)
+        };
+        let informed = answers.iter().filter(is_informed);
+        heard.extend(informed.map(|(peer, answer)| (*peer, answer.member.member)));
         // Ignore non-members: a node that lost its data has a new member id and no record of this member.
         let is_member = |(_, answer): &(u32, HelloResponse)| {
             members.iter().any(|it| it.member == answer.member.member)

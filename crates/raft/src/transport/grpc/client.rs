@@ -36,6 +36,9 @@ const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// Maximum bytes of snapshot data per frame.
 const SNAPSHOT_CHUNK: usize = 256 * 1024;
 
+/// Maximum addresses with cached connections. Only a peer that keeps announcing new addresses can reach it.
+const MAX_PEER_TARGETS: usize = 512;
+
 /// The transport over gRPC and mutual TLS. One connection for each member, kept open.
 pub struct GrpcTransport {
     this: Weak<GrpcTransport>,
@@ -138,6 +141,9 @@ impl GrpcTransport {
             let (tls, addresses) = (self.tls.clone(), &self.addresses);
             let channel = open(to.clone(), cluster, tls, addresses, revocation.clone())?;
             let directs = DirectConnectionPool::default();
+            if peers.len() >= MAX_PEER_TARGETS {
+                peers.clear();
+            }
             peers.insert(
                 to.clone(),
                 PeerConnections { channel, multiplexed: None, directs, revocation, own },

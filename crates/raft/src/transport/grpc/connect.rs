@@ -120,8 +120,9 @@ pub(super) async fn connect(
     let socket = TcpStream::connect(&to.address).await?;
     socket.set_nodelay(true)?;
     addresses.remember(socket.peer_addr()?.ip());
+    // Sent as SNI, for gateways that route by it. The certificate is checked for the node's id instead.
     let host = to.address.rsplit_once(':').map_or(to.address.as_str(), |(host, _)| host);
-    let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
+    let host = host.trim_matches(['[', ']']).to_owned();
     let name = ServerName::try_from(host).map_err(io::Error::other)?;
     let stream = TlsConnector::from(tls.client.clone()).connect(name, socket).await?;
     let shown = tls.shown(stream.get_ref().1.peer_certificates(), cluster);

@@ -1,116 +1,96 @@
-//! Transports for audit sinks: files, syslog and HTTP(S).
+//! Chooses the transport for an audit sink, and sends to HTTP(S) sinks.
 
-use conclave_formats::text::InputText;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_core::ports::platform::Clock;
-use conclave_storage::append_durably;
+use conclave_formats::text::InputText;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
-use http::{HeaderValue, Request};
+use http::{HeaderName, HeaderValue, Request};
 use http_body_util::Full;
-use hyper::body::Bytes;
-use jiff::Timestamp;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::UnixDatagram;
+use rustls::ClientConfig;
 use tokio::time::timeout;
 
-use crate::config::{AuditSinkAddress, AuditSinkConfig};
-use crate::outbound_client::{HttpsClient, OutboundStream, connect, https, with_causes};
-use crate::process::clock_and_entropy::SystemClock;
+use super::file::FileSink;
+use super::syslog::{self, SyslogStream};
+use crate::config::{AuditSinkAddress, AuditSinkConfig, ConfigErrors};
+use crate::outbound::{http_client, with_system_roots};
+use crate::tls::files;
 
-/// Facility "log audit", severity "informational" (RFC 5424).
-const PRIORITY: u32 = 13 * 8 + 6;
+/// The timeout for connecting to a server and sending one batch.
+const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A connection to an audit sink, opened lazily on the first send.
+/// A connection to an audit sink, opened on the first send.
 pub(super) struct AuditSinkConnection {
-    address: AuditSinkAddress,
-    token_file: Option<PathBuf>,
-    stream: Option<Box<dyn OutboundStream>>,
-    client: Option<HttpsClient<Full<Bytes>>>,
+    sink: AuditSinkConfig,
+    file: FileSink,
+    stream: Option<SyslogStream>,
+    /// The TLS configuration of an HTTPS sink. Its files are read again after a failure.
+    tls: Option<ClientConfig>,
 }
 
 impl AuditSinkConnection {
     pub(super) fn new(sink: &AuditSinkConfig) -> Self {
-        let (address, token_file) = (sink.to.clone(), sink.token_file.clone());
-        Self { address, token_file, stream: None, client: None }
+        Self { sink: sink.clone(), file: FileSink::default(), stream: None, tls: None }
     }
 
-    /// Drops the connection, so that the next send reconnects.
-    pub(super) fn close(&mut self) {
-        (self.stream, self.client) = (None, None);
-    }
-
-    /// Sends lines to the sink. After an error, some of them may have been delivered.
+    /// Sends lines to the sink. They count as delivered only after [`Self::confirm`].
     pub(super) async fn send(&mut self, lines: &[String]) -> Result<(), String> {
-        match self.address.clone() {
-            AuditSinkAddress::File(path) => append_durably(&path, text(lines).as_bytes())
-                .map_err(|error| format!("{}: {error}", path.display())),
-            AuditSinkAddress::Unix(path) => datagrams(&path, lines)
-                .await
-                .map_err(|error| format!("{}: {error}", path.display())),
-            AuditSinkAddress::Tcp(address) => self.stream(&address, false, lines).await,
-            AuditSinkAddress::Tls(address) => self.stream(&address, true, lines).await,
-            AuditSinkAddress::Web(url) => self.post(&url, lines).await,
+        let sent = async {
+            match self.sink.to.clone() {
+                AuditSinkAddress::File(path) => self
+                    .file
+                    .append(&path, lines)
+                    .map_err(|error| format!("{}: {error}", path.display())),
+                AuditSinkAddress::Unix(path) => syslog::send_datagrams(&path, lines)
+                    .await
+                    .map_err(|error| format!("{}: {error}", path.display())),
+                AuditSinkAddress::Tcp(address) => self.stream(&address, false, lines).await,
+                AuditSinkAddress::Tls(address) => self.stream(&address, true, lines).await,
+                AuditSinkAddress::Web(url) => self.post(&url, lines).await,
+            }
+        };
+        timeout(SEND_TIMEOUT, sent).await.unwrap_or_else(|_| Err("no response".to_owned()))
+    }
+
+    /// Whether confirming ends the connection, and so should not follow every batch.
+    pub(super) fn is_costly_to_confirm(&self) -> bool {
+        self.stream.is_some()
+    }
+
+    /// Waits until the sink has read everything that was sent.
+    pub(super) async fn confirm(&mut self) -> Result<(), String> {
+        match self.stream.take() {
+            Some(stream) => stream.close().await,
+            None => self.file.drained().await.map_err(|error| error.to_string()),
         }
     }
 
-    /// Sends lines as RFC 5424 syslog messages over TCP or TLS, with octet-counting framing (RFC 6587).
     async fn stream(
         &mut self,
         address: &str,
         is_tls: bool,
         lines: &[String],
     ) -> Result<(), String> {
-        if let Some(stream) = &mut self.stream
-            && timeout(Duration::ZERO, stream.read(&mut [0])).await.is_ok()
-        {
-            // A syslog server never sends data, so a readable stream means that it has disconnected.
-            self.stream = None;
-        }
         let stream = match &mut self.stream {
             Some(stream) => stream,
-            none => none.insert(connect(address, is_tls).await.map_err(|e| with_causes(&e))?),
+            none => {
+                let tls = is_tls.then(|| tls_config(&self.sink)).transpose()?;
+                none.insert(SyslogStream::connect(address, tls).await?)
+            }
         };
-        let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
-        let now = i64::try_from(SystemClock.wall_ms()).unwrap_or_default();
-        let now = Timestamp::from_millisecond(now).unwrap_or_default();
-        let process = std::process::id();
-        let mut bytes = Vec::new();
-        for line in lines {
-            let message = format!("<{PRIORITY}>1 {now} {host} conclave {process} audit - {line}");
-            bytes.extend_from_slice(format!("{} {message}", message.len()).as_bytes());
-        }
-        let sent = async {
-            stream.write_all(&bytes).await?;
-            stream.flush().await
-        };
-        sent.await.map_err(|error| error.to_string())
+        stream.send(lines).await
     }
 
     async fn post(&mut self, url: &str, lines: &[String]) -> Result<(), String> {
-        let client = match &mut self.client {
-            Some(client) => client,
-            none => none.insert(https().await?),
+        let tls = match &mut self.tls {
+            Some(tls) => tls.clone(),
+            none => none.insert(tls_config(&self.sink)?).clone(),
         };
         let request = Request::post(url).header(CONTENT_TYPE, "application/x-ndjson");
-        let mut request = request
-            .body(Full::from(text(lines).into_bytes()))
-            .map_err(|error| error.to_string())?;
-        if let Some(file) = &self.token_file {
-            // Read the token for each request, because it may have been rotated.
-            let unusable =
-                |error: &dyn std::fmt::Display| format!("the sink's token_file: {error}");
-            let token = InputText::read(file).map_err(|error| unusable(&error))?;
-            let token = token.password().map_err(|error| unusable(&error))?;
-            let token = HeaderValue::try_from(format!("Bearer {}", *token));
-            let mut token = token.map_err(|_| unusable(&"the token has an invalid character"))?;
-            token.set_sensitive(true);
-            request.headers_mut().insert(AUTHORIZATION, token);
-        }
-        let answer = client.request(request).await.map_err(|error| with_causes(&error))?;
-        let status = answer.status();
+        let request = request.body(Full::from(lines.join("\n") + "\n"));
+        let mut request = request.map_err(|error| error.to_string())?;
+        request.headers_mut().extend(token_header(&self.sink)?);
+        let status = http_client::send(request, tls, Arc::new(http_client::dial)).await?.status();
         status
             .is_success()
             .then_some(())
@@ -118,19 +98,36 @@ impl AuditSinkConnection {
     }
 }
 
-fn text(lines: &[String]) -> String {
-    let mut text = lines.join("\n");
-    text.push('\n');
-    text
+/// Builds the header that carries the sink's token. The file is read each time, because the token may have been rotated.
+fn token_header(sink: &AuditSinkConfig) -> Result<Option<(HeaderName, HeaderValue)>, String> {
+    let Some(file) = &sink.token_file else { return Ok(None) };
+    let unusable = |error: &dyn std::fmt::Display| format!("the sink's token_file: {error}");
+    let token = InputText::read(file).map_err(|error| unusable(&error))?;
+    let token = token.password().map_err(|error| unusable(&error))?;
+    let name = HeaderName::try_from(&sink.token_header).map_err(|error| error.to_string())?;
+    let value = match sink.token_scheme.as_deref().or((name == AUTHORIZATION).then_some("Bearer")) {
+        Some(scheme) => HeaderValue::try_from(format!("{scheme} {}", *token)),
+        None => HeaderValue::try_from(token.as_str()),
+    };
+    let mut value = value.map_err(|_| unusable(&"the token has an invalid character"))?;
+    value.set_sensitive(true);
+    Ok(Some((name, value)))
 }
 
-/// Sends each line as a datagram to the local syslog daemon's Unix socket.
-async fn datagrams(path: &Path, lines: &[String]) -> io::Result<()> {
-    let socket = UnixDatagram::unbound()?;
-    socket.connect(path)?;
-    for line in lines {
-        let message = format!("<{PRIORITY}>conclave[{}]: {line}", std::process::id());
-        socket.send(message.as_bytes()).await?;
-    }
-    Ok(())
+/// Reads the sink's CA and client certificate.
+pub(super) fn tls_config(sink: &AuditSinkConfig) -> Result<ClientConfig, String> {
+    let text = |errors: ConfigErrors| errors.first_problem();
+    let builder = match &sink.ca_cert {
+        Some(path) => ClientConfig::builder()
+            .with_root_certificates(files::roots("ca_cert", path).map_err(text)?),
+        None => with_system_roots()?,
+    };
+    let (Some(cert), Some(key)) = (&sink.client_cert, &sink.client_key) else {
+        return Ok(builder.with_no_client_auth());
+    };
+    let chain = files::certificates("client_cert", cert).map_err(text)?;
+    let key = files::private_key("client_key", key).map_err(text)?;
+    builder
+        .with_client_auth_cert(chain, key)
+        .map_err(|error| format!("client_cert and client_key: {error}"))
 }

@@ -4,8 +4,12 @@
 //! therefore blocks nothing else.
 
 mod connection;
+mod file;
+mod syslog;
 
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::thread;
@@ -14,20 +18,21 @@ use std::time::Duration;
 use conclave_cli::record_json;
 use conclave_core::audit::journal::file_reader::AuditFileReader;
 use conclave_core::audit::journal::search::{
-    AuditReadRequest, AuditSearchQuery, AuditSearchRecord, WorkerAuditCursors,
+    AuditReadRequest, AuditSearchQuery, AuditSearchRecord, JournalId, WorkerAuditCursors,
 };
 use conclave_core::codec::{self, Encodable};
 use conclave_core::health::alarms::{AlarmKind, Alarms};
 use conclave_core::ports::platform::Clock;
+use conclave_formats::values::counted;
 use conclave_service::node::Services;
 use conclave_storage::{
     AUDIT_DIRECTORY, AuditLogFiles, read_small_file, write_small_file_atomically,
 };
 use minicbor::{Decode, Encode};
 use tokio::runtime::Builder;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
-use crate::config::{AuditSinkConfig, AuditSinkFilter, Config};
+use crate::config::{AuditSinkConfig, AuditSinkFilter, Config, ConfigErrors};
 use crate::process::clock_and_entropy::SystemClock;
 use connection::AuditSinkConnection;
 
@@ -35,11 +40,13 @@ use connection::AuditSinkConnection;
 const SINK_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of records read from each audit log for one batch.
 const SINK_BATCH_SIZE: u32 = 1_000;
-/// The timeout for sending one batch to a sink.
-const SINK_SEND_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a syslog connection is used before it is closed to confirm the records. After a failure, they are all sent again.
+const CONFIRM_INTERVAL: Duration = Duration::from_secs(5);
+/// How long the alarm lasts after a sink has missed records.
+const MISSED_ALARM_TIME: Duration = Duration::from_secs(24 * 3_600);
 /// The cap on the exponential backoff between send attempts.
 const MAX_SINK_BACKOFF: Duration = Duration::from_secs(60);
-/// A sink that has accepted nothing for this long counts as stuck and raises an alarm.
+/// A sink that has confirmed nothing for this long counts as stuck and raises an alarm.
 const STUCK_THRESHOLD: Duration = Duration::from_secs(30);
 
 /// A sink's persisted position in the audit logs.
@@ -51,6 +58,12 @@ struct AuditSinkCursor {
     /// The resume positions in the data-plane journals; `None` means their beginning.
     #[n(1)]
     uses: Option<WorkerAuditCursors>,
+    /// The sequence number of the next record in each data-plane journal.
+    #[n(2)]
+    next_uses: Option<BTreeMap<u32, u64>>,
+    /// The number of records that were missing when their turn came, since the node started.
+    #[cbor(skip)]
+    skipped: u64,
 }
 
 impl Encodable for AuditSinkCursor {}
@@ -59,7 +72,9 @@ impl Encodable for AuditSinkCursor {}
 #[derive(Debug, Default)]
 struct AuditSinkStall {
     since: Option<Instant>,
-    why: String,
+    why: Option<String>,
+    /// When the sink last missed records, and how many it has missed recently.
+    missed: Option<(Instant, u64)>,
 }
 
 /// The sinks of a node.
@@ -111,41 +126,105 @@ impl AuditSinks {
     }
 }
 
-/// Returns the sink's name and last error if the sink is stuck.
+/// Checks that the sinks' certificates can be used.
+///
+/// # Errors
+/// Returns an error that names the sink and the file.
+pub fn check(config: &Config) -> Result<(), ConfigErrors> {
+    let has_files = |sink: &&AuditSinkConfig| sink.ca_cert.is_some() || sink.client_cert.is_some();
+    config.audit.sinks.iter().filter(has_files).try_for_each(|sink| {
+        let wrong = |why| {
+            ConfigErrors::one(
+                format!("audit sink {}: {why}", sink.name),
+                "correct the file or its path in audit.sinks",
+            )
+        };
+        connection::tls_config(sink).map(drop).map_err(wrong)
+    })
+}
+
+/// Returns the sink's name and problem if the sink is stuck or has missed records.
 fn stuck((name, waits): &(String, Arc<Mutex<AuditSinkStall>>)) -> Option<String> {
     let waits = waits.lock();
-    let is_stuck = waits.since.is_some_and(|since| since.elapsed() >= STUCK_THRESHOLD);
-    is_stuck.then(|| format!("{name}: {}", waits.why))
+    if waits.since.is_some_and(|since| since.elapsed() >= STUCK_THRESHOLD) {
+        return Some(format!("{name}: {}", waits.why.as_deref().unwrap_or("no response")));
+    }
+    let missed = waits.recently_missed();
+    (missed > 0).then(|| {
+        format!("{name}: it has missed {} that the node no longer had", counted(missed, "record"))
+    })
+}
+
+impl AuditSinkStall {
+    fn recently_missed(&self) -> u64 {
+        self.missed.filter(|(at, _)| at.elapsed() < MISSED_ALARM_TIME).map_or(0, |(_, count)| count)
+    }
+}
+
+impl AuditSinkCursor {
+    /// Advances past the record `seq`, and counts the records before it that are missing from its chain.
+    fn pass(&mut self, chain: Option<JournalId>, seq: u64) {
+        let expected = match chain {
+            None => Some(std::mem::replace(&mut self.change, seq + 1)).filter(|seq| *seq > 0),
+            Some(chain) => self.next_uses.get_or_insert_default().insert(chain.worker, seq + 1),
+        };
+        self.skipped += expected.map_or(0, |expected| seq.saturating_sub(expected));
+    }
 }
 
 impl AuditSinkWorker {
     async fn keep_sending(self) {
-        let mut connection = AuditSinkConnection::new(&self.sink);
-        let mut mark = self.noted().unwrap_or_default();
-        let mut noted = mark.clone();
-        let mut noted_at = Instant::now();
+        let mut delivered = self.noted().unwrap_or_default();
+        let mut pause = SINK_POLL_INTERVAL;
         loop {
-            let is_idle = match self.next(&mark) {
-                Ok((records, next)) => {
-                    if records.is_empty() {
-                        self.wait(None);
-                    } else {
-                        self.send(&mut connection, &records).await;
-                    }
-                    mark = next;
-                    records.is_empty()
-                }
-                Err(error) => {
-                    self.wait(Some(&format!("cannot read the local audit log: {error}")));
-                    true
-                }
-            };
-            // The position is saved lazily, so the most recent records are sent again after a crash.
-            if mark != noted && (is_idle || noted_at.elapsed() >= SINK_POLL_INTERVAL) {
-                self.note(&mark);
-                (noted, noted_at) = (mark.clone(), Instant::now());
+            let before = delivered.clone();
+            let Err(why) = self.deliver(&mut delivered).await;
+            if delivered != before {
+                pause = SINK_POLL_INTERVAL;
             }
-            if is_idle {
+            if pause == SINK_POLL_INTERVAL {
+                tracing::warn!(sink = self.sink.name, why, "cannot send audit records to the sink");
+            }
+            self.fails(why);
+            sleep(pause).await;
+            pause = (pause * 2).min(MAX_SINK_BACKOFF);
+        }
+    }
+
+    /// Sends the records after `delivered` until something fails, and advances it as the sink confirms them.
+    async fn deliver(&self, delivered: &mut AuditSinkCursor) -> Result<Infallible, String> {
+        let mut connection = AuditSinkConnection::new(&self.sink);
+        let (mut sent, mut unconfirmed_since) = (delivered.clone(), None);
+        let mut noted = (self.noted().unwrap_or_default(), Instant::now());
+        loop {
+            let next = self.next(&sent);
+            let (records, next) =
+                next.map_err(|error| format!("cannot read the local audit log: {error}"))?;
+            sent = next;
+            if !records.is_empty() {
+                self.waits.lock().since.get_or_insert_with(Instant::now);
+                unconfirmed_since.get_or_insert_with(Instant::now);
+                let json = |record| record_json(&self.services.audit_record(record)).to_string();
+                connection.send(&records.iter().map(json).collect::<Vec<_>>()).await?;
+            }
+            let may_wait = |since: Instant| {
+                connection.is_costly_to_confirm() && since.elapsed() < CONFIRM_INTERVAL
+            };
+            if !unconfirmed_since.is_some_and(may_wait) {
+                if unconfirmed_since.take().is_some() {
+                    connection.confirm().await?;
+                }
+                self.succeeds(sent.skipped.saturating_sub(delivered.skipped));
+                *delivered = sent.clone();
+            }
+            // The position is saved lazily, so the most recent records are sent again after a crash.
+            if *delivered != noted.0
+                && (records.is_empty() || noted.1.elapsed() >= SINK_POLL_INTERVAL)
+            {
+                self.note(delivered);
+                noted = (delivered.clone(), Instant::now());
+            }
+            if records.is_empty() {
                 sleep(SINK_POLL_INTERVAL).await;
             }
         }
@@ -163,10 +242,8 @@ impl AuditSinkWorker {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => Vec::new(),
                 changes => changes?,
             };
-            for change in changes.into_iter().take(SINK_BATCH_SIZE as usize) {
-                next.change = change.seq + 1;
-                records.push(AuditSearchRecord::from(change));
-            }
+            let changes = changes.into_iter().take(SINK_BATCH_SIZE as usize);
+            records.extend(changes.map(AuditSearchRecord::from));
         }
         if self.sink.records != AuditSinkFilter::Changes {
             let search = AuditSearchQuery {
@@ -183,40 +260,29 @@ impl AuditSinkWorker {
             records.extend(uses.records);
             next.uses = Some(uses.places);
         }
+        records.iter().for_each(|record| next.pass(record.chain, record.seq));
         records.sort_by_key(|record| record.at_ms);
         Ok((records, next))
     }
 
-    /// Sends a batch of records, retrying with backoff until the sink accepts it.
-    async fn send(&self, connection: &mut AuditSinkConnection, records: &[AuditSearchRecord]) {
-        let lines: Vec<String> = records
-            .iter()
-            .map(|record| record_json(&self.services.audit_record(record)).to_string())
-            .collect();
-        let mut pause = SINK_POLL_INTERVAL;
-        self.wait(Some("no response"));
-        loop {
-            let sent = timeout(SINK_SEND_TIMEOUT, connection.send(&lines)).await;
-            let why = match sent {
-                Ok(Ok(())) => break,
-                Ok(Err(why)) => why,
-                Err(_) => "no response".to_owned(),
-            };
-            if pause == SINK_POLL_INTERVAL {
-                tracing::warn!(sink = self.sink.name, why, "cannot send audit records to the sink");
-            }
-            self.wait(Some(&why));
-            connection.close();
-            sleep(pause).await;
-            pause = (pause * 2).min(MAX_SINK_BACKOFF);
-        }
-        self.wait(None);
+    fn fails(&self, why: String) {
+        let mut waits = self.waits.lock();
+        waits.since.get_or_insert_with(Instant::now);
+        waits.why = Some(why);
     }
 
-    fn wait(&self, why: Option<&str>) {
+    /// Notes that the sink is up to date, except for `skipped` records that the node no longer had.
+    fn succeeds(&self, skipped: u64) {
         let mut waits = self.waits.lock();
-        let since = waits.since.or_else(|| Some(Instant::now())).filter(|_| why.is_some());
-        *waits = AuditSinkStall { since, why: why.unwrap_or_default().to_owned() };
+        (waits.since, waits.why) = (None, None);
+        if skipped > 0 {
+            tracing::error!(
+                sink = self.sink.name,
+                skipped,
+                "audit records were deleted or damaged before they were sent"
+            );
+            waits.missed = Some((Instant::now(), waits.recently_missed() + skipped));
+        }
     }
 
     fn noted(&self) -> Option<AuditSinkCursor> {
@@ -235,5 +301,29 @@ impl AuditSinkWorker {
     /// Returns the path of the file that stores this sink's position.
     fn file(&self) -> String {
         format!("{AUDIT_DIRECTORY}/sent-{}", self.sink.name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_gap_in_a_chain_is_counted_once() {
+        let mut cursor = AuditSinkCursor::default();
+        // A new sink begins with whatever the node still has.
+        for (worker, seq, skipped) in [
+            (None, 40, 0),
+            (Some(0), 7, 0),
+            (Some(1), 0, 0),
+            (Some(0), 8, 0),
+            (Some(0), 12, 3),
+            (Some(1), 1, 3),
+            (None, 42, 4),
+        ] {
+            let chain = worker.map(|worker| JournalId { node: 1, worker });
+            cursor.pass(chain, seq);
+            assert_eq!(cursor.skipped, skipped, "{worker:?} {seq}");
+        }
     }
 }

@@ -31,13 +31,13 @@ pub fn resolve_target(path: &Path, source: &Path) -> Result<PathBuf, Error> {
     let failed = |error: io::Error| cannot_write(path, &error);
     let target = if path.exists() {
         let target = path.canonicalize().map_err(failed)?;
-        if fs::read_dir(&target).map_err(failed)?.next().is_some() {
-            let next = "choose a new or empty directory; a migration never overwrites data";
-            return Err(refused("is not empty", next));
-        }
         let device = |path: &Path| fs::metadata(path).map(|it| it.dev()).map_err(failed);
         if device(&target)? != device(parent_of(&target))? {
             return Err(refused("is a mount point", "choose a subdirectory of the mount point"));
+        }
+        if fs::read_dir(&target).map_err(failed)?.next().is_some() {
+            let next = "choose a new or empty directory; a migration never overwrites data";
+            return Err(refused("is not empty", next));
         }
         target
     } else {

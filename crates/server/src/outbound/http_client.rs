@@ -1,0 +1,76 @@
+//! Sends HTTP requests, through the proxy in `HTTPS_PROXY` unless `NO_PROXY` excludes the host.
+
+use std::sync::{Arc, LazyLock};
+
+use conclave_service::request::validate::is_loopback_host;
+use futures::future::BoxFuture;
+use http::header::{PROXY_AUTHORIZATION, USER_AGENT};
+use http::{HeaderMap, HeaderValue, Request, Response, Uri};
+use http_body_util::Full;
+use hyper::body::{Bytes, Incoming};
+use hyper_rustls::HttpsConnectorBuilder;
+use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::client::legacy::connect::proxy::Tunnel;
+use hyper_util::client::proxy::matcher::{Intercept, Matcher};
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use rustls::ClientConfig;
+use tokio::net::TcpStream;
+use tower::{ServiceExt, service_fn};
+
+use super::with_causes;
+
+const AGENT: HeaderValue =
+    HeaderValue::from_static(concat!("conclave/", env!("CARGO_PKG_VERSION")));
+
+static PROXIES: LazyLock<Matcher> = LazyLock::new(Matcher::from_env);
+
+/// The future of a TCP connection over which to send a request. The error is a description.
+pub type Connecting = BoxFuture<'static, Result<TokioIo<TcpStream>, String>>;
+
+/// Opens the connection for a URL; usually [`dial`].
+pub type Dialer = Arc<dyn Fn(Uri) -> Connecting + Send + Sync>;
+
+/// Returns the proxy for a URL. Plain HTTP and loopback addresses never use one.
+pub fn proxy_for(url: &Uri) -> Option<Intercept> {
+    let is_remote = url.scheme_str() == Some("https") && !url.host().is_some_and(is_loopback_host);
+    PROXIES.intercept(url).filter(|_| is_remote)
+}
+
+/// Connects to the host of `url`, or opens a tunnel to it.
+pub fn dial(url: Uri) -> Connecting {
+    Box::pin(async move {
+        let mut direct = HttpConnector::new();
+        direct.enforce_http(false);
+        let Some(proxy) = proxy_for(&url) else {
+            return direct.oneshot(url).await.map_err(|error| with_causes(&error));
+        };
+        // The URI no longer has the user name and password.
+        let failed = |why: &str| format!("proxy {} (HTTPS_PROXY): {why}", proxy.uri());
+        if proxy.uri().scheme_str() != Some("http") {
+            return Err(failed("only http:// proxies are supported"));
+        }
+        let mut headers = HeaderMap::from_iter([(USER_AGENT, AGENT)]);
+        headers.extend(proxy.basic_auth().map(|value| (PROXY_AUTHORIZATION, value.clone())));
+        let tunnel = Tunnel::new(proxy.uri().clone(), direct).with_headers(headers);
+        tunnel.oneshot(url).await.map_err(|error| failed(&with_causes(&error)))
+    })
+}
+
+/// Sends one request on a new connection, which `dial` opens. Redirects are not followed, as they could lead anywhere. The
+/// error does not contain the URL, which may hold a secret.
+pub async fn send(
+    mut request: Request<Full<Bytes>>,
+    tls: ClientConfig,
+    dial: Dialer,
+) -> Result<Response<Incoming>, String> {
+    request.headers_mut().insert(USER_AGENT, AGENT);
+    let connector =
+        HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1();
+    let connector = connector.wrap_connector(service_fn(move |url| dial(url)));
+    let client = Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build(connector);
+    client.request(request).await.map_err(|error| {
+        // The outermost error only says that the request failed.
+        with_causes(std::error::Error::source(&error).unwrap_or(&error))
+    })
+}
