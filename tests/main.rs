@@ -10,4 +10,5 @@ mod cluster;
 mod compatibility;
 mod faults;
 mod inputs;
+mod platforms;
 mod service;

@@ -1,10 +1,11 @@
 //! Tests that unauthenticated clients cannot deny service to authenticated ones.
 
 use std::fs;
+use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream as Socket};
 use std::os::unix::fs::PermissionsExt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -59,6 +60,8 @@ fn unfinished_messages_take_no_memory_for_good() -> Result<()> {
         ("all, JSON", AttackEncoding::Json, whole),
         ("all, deeply nested JSON", AttackEncoding::Nested, whole),
         ("all, many values for Key Protect", AttackEncoding::KeyProtect, whole),
+        ("all, compressed a thousandfold", AttackEncoding::Gzip, whole),
+        ("a byte of each, after the largest JWT", AttackEncoding::LargeJwt, 1),
     ] {
         let most = unfinished_messages(&mut cluster, &honest, form, sent)
             .map_err(|failure| cluster.with_logs(failure.context(what)))?;
@@ -84,6 +87,10 @@ enum AttackEncoding {
     Nested,
     /// A request to the Key Protect API that does end, with a meaningless JSON list of many small objects.
     KeyProtect,
+    /// A request that does end, with a small gzip body that expands to the largest message.
+    Gzip,
+    /// A gRPC request with the largest JWT that a node accepts.
+    LargeJwt,
 }
 
 /// Starts 2 000 messages that are never finished, and returns the node's peak memory use in KiB.
@@ -122,11 +129,11 @@ fn unfinished(form: AttackEncoding, sent: usize) -> http::Request<StreamBody<Att
     let length = MESSAGE.to_be_bytes();
     // The message has one field, the plaintext, which takes up nearly all of its length.
     let (kind, head, begins, fill) = match form {
-        AttackEncoding::Grpc => {
+        AttackEncoding::Grpc | AttackEncoding::LargeJwt => {
             let head = [&[0][..], &length].concat();
             ("application/grpc", head, &[0x12, 0xfc, 0xff, 0x3f][..], &[7][..])
         }
-        AttackEncoding::Json => {
+        AttackEncoding::Json | AttackEncoding::Gzip => {
             ("application/json", Vec::new(), &b"{\"plaintext\": \""[..], &b"A"[..])
         }
         AttackEncoding::Nested => ("application/json", Vec::new(), &b"["[..], &b"["[..]),
@@ -134,27 +141,47 @@ fn unfinished(form: AttackEncoding, sent: usize) -> http::Request<StreamBody<Att
             ("application/json", Vec::new(), &b"{\"resources\": ["[..], &b"{\"\":0},"[..])
         }
     };
-    let mut message = [begins, &fill.repeat(MESSAGE as usize / fill.len())].concat();
-    message.truncate(sent);
+    let message = || [begins, &fill.repeat(sent / fill.len())].concat()[..sent].to_vec();
+    let message = match form {
+        AttackEncoding::Gzip => COMPRESSED.get_or_init(|| gzip(&message())).clone(),
+        _ => message(),
+    };
     let begun = futures::stream::iter([Bytes::from(head), Bytes::from(message)]);
     let begun = begun.map(|bytes| Ok(Frame::data(bytes)));
     let body = match form {
-        AttackEncoding::Nested | AttackEncoding::KeyProtect => Box::pin(begun) as AttackBodyStream,
-        AttackEncoding::Grpc | AttackEncoding::Json => {
+        AttackEncoding::Nested | AttackEncoding::KeyProtect | AttackEncoding::Gzip => {
+            Box::pin(begun) as AttackBodyStream
+        }
+        AttackEncoding::Grpc | AttackEncoding::Json | AttackEncoding::LargeJwt => {
             Box::pin(begun.chain(futures::stream::pending())) as AttackBodyStream
         }
     };
     let path = match form {
         AttackEncoding::KeyProtect => "api/v2/keys",
-        AttackEncoding::Grpc | AttackEncoding::Json | AttackEncoding::Nested => {
-            "conclave.v1.Crypto/Encrypt"
-        }
+        _ => "conclave.v1.Crypto/Encrypt",
+    };
+    let (name, value) = match form {
+        AttackEncoding::Gzip => ("content-encoding", "gzip".to_owned()),
+        // {"alg":"RS256"} and {"iss":"x"}, with a long signature.
+        AttackEncoding::LargeJwt => (
+            "authorization",
+            format!("Bearer eyJhbGciOiJSUzI1NiJ9.eyJpc3MiOiJ4In0.{}", "A".repeat(24_500)),
+        ),
+        _ => ("bluemix-instance", "default".to_owned()),
     };
     http::Request::post(format!("http://node/{path}"))
         .header("content-type", kind)
-        .header("bluemix-instance", "default")
+        .header(name, value)
         .body(StreamBody::new(body))
         .expect("the parts are constants")
+}
+
+static COMPRESSED: OnceLock<Vec<u8>> = OnceLock::new();
+
+fn gzip(message: &[u8]) -> Vec<u8> {
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
+    encoder.write_all(message).unwrap();
+    encoder.finish().unwrap()
 }
 
 type AttackBodyStream = std::pin::Pin<

@@ -142,6 +142,12 @@ impl CliRunner {
         })
     }
 
+    /// Runs a bash script that must succeed, in which `conclave` is the program under test.
+    pub fn script(&self, script: &str) -> Result<CliOutput> {
+        let script = format!("set -euo pipefail; conclave() {{ \"$0\" \"$@\"; }}\n{script}");
+        self.clone().prefix(["bash", "-c", &script].map(str::to_owned).into()).ok(&[])
+    }
+
     /// Starts a command; its standard streams are pipes.
     pub(crate) fn spawn(&self, args: &[&str]) -> Result<Child> {
         self.binary

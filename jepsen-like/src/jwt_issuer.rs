@@ -14,6 +14,8 @@ use crate::failure::{Failure, Result};
 
 /// Lifetime of issued tokens, longer than any test.
 const LIFE_S: u64 = 3_600;
+/// Where the keys are. It has a query, as at Azure AD B2C.
+const KEYS: &str = "/keys?p=signin";
 
 /// A mock JWT issuer whose HTTP server runs until the process exits.
 pub struct MockJwtIssuer {
@@ -36,7 +38,7 @@ impl MockJwtIssuer {
             key: EncodingKey::from_ed_der(&pair.serialize_der()),
             jwks: jwks.to_string(),
         };
-        let about = json!({"issuer": issuer.url, "jwks_uri": format!("{}/keys", issuer.url)});
+        let about = json!({"issuer": issuer.url, "jwks_uri": format!("{}{KEYS}", issuer.url)});
         let pages = [about.to_string(), issuer.jwks.clone()];
         thread::Builder::new().name("issuer".to_owned()).spawn(move || {
             for connection in listener.incoming().flatten() {
@@ -84,7 +86,7 @@ fn answer(mut connection: &TcpStream, [about, keys]: &[String; 2]) -> std::io::R
     }
     let (status, body) = match request.split(' ').nth(1) {
         Some("/.well-known/openid-configuration") => ("200 OK", about.as_str()),
-        Some("/keys") => ("200 OK", keys.as_str()),
+        Some(KEYS) => ("200 OK", keys.as_str()),
         _ => ("404 Not Found", ""),
     };
     let length = body.len();

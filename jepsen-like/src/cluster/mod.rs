@@ -116,6 +116,18 @@ impl Cluster {
         Ok(())
     }
 
+    /// Gives all nodes, which must be stopped, new loopback addresses: in their configuration files, and in new
+    /// certificates. Their data is not touched.
+    pub fn move_all(&mut self) -> Result<()> {
+        (self.network, _) = Network::loopback(self.nodes.len() as u32)?;
+        for node in &mut self.nodes {
+            let (config, dir) = (node.config().clone(), node.dir().to_owned());
+            self.pki.reissue_node(config.id, &self.network.ip(config.id).to_string())?;
+            *node = Node::prepare(config, &self.network, self.binary.clone(), &dir)?;
+        }
+        Ok(())
+    }
+
     /// Starts three nodes, initializes the cluster and unseals all nodes.
     pub fn unsealed(binary: &BinaryUnderTest) -> Result<Cluster> {
         let cluster = Cluster::builder(binary).start()?;

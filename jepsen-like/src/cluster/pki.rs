@@ -37,6 +37,14 @@ impl Pki {
         self.issue(&["--node", &id.to_string(), "--host", host])
     }
 
+    /// Replaces the certificate of `node-N` with one for `host`.
+    pub fn reissue_node(&self, id: u32, host: &str) -> Result<()> {
+        let name = format!("node-{id}");
+        fs::remove_file(self.cert(&name))?;
+        fs::remove_file(self.key(&name))?;
+        self.issue_node(id, host)
+    }
+
     /// Replaces the certificate of `node-N` with one that expires after `life`. It is generated here because the CLI
     /// cannot issue certificates valid for less than a day.
     pub fn shorten_node(&self, id: u32, host: &str, life: Duration) -> Result<()> {

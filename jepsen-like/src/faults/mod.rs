@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 
 use crate::failure::{Failure, Result};
 
+pub mod delay;
 pub mod faketime;
 pub mod netns;
 pub mod strace;

@@ -43,13 +43,13 @@ pub struct ScenarioContext {
 /// Named counts from a passing scenario, which let a reader judge how much the run exercised.
 #[derive(Debug, Default)]
 pub struct ScenarioReport {
-    counts: Vec<(&'static str, u64)>,
+    counts: Vec<(String, u64)>,
 }
 
 impl ScenarioReport {
     /// Adds a count.
-    pub fn count(&mut self, what: &'static str, number: u64) {
-        self.counts.push((what, number));
+    pub fn count(&mut self, what: impl Into<String>, number: u64) {
+        self.counts.push((what.into(), number));
     }
 }
 
@@ -101,17 +101,32 @@ pub const ALL: &[Scenario] = &[
     Scenario {
         name: "dead-leader",
         about: "after kill -9 of the leader changes go on within two seconds",
-        run: availability::dead_leader,
+        run: availability::failover::dead_leader,
+    },
+    Scenario {
+        name: "silent-leader",
+        about: "after the leader is stopped or cut off in one direction, changes go on within 1.5 seconds",
+        run: availability::failover::silent_leader,
+    },
+    Scenario {
+        name: "busy-leader",
+        about: "there is no election under full load beside a compiler",
+        run: availability::stable_leader::under_load,
+    },
+    Scenario {
+        name: "distant-nodes",
+        about: "there is no election with 80 ms between the nodes, until the leader is stopped",
+        run: availability::stable_leader::at_a_distance,
     },
     Scenario {
         name: "hanging-disk",
         about: "a leader whose disk hangs hands leadership on; changes pause for three seconds at most",
-        run: availability::hanging_disk,
+        run: availability::disks::hanging_disk,
     },
     Scenario {
         name: "full-disk",
         about: "full disks end no node, and all go on by themselves when there is room",
-        run: availability::full_disk,
+        run: availability::disks::full_disk,
     },
     Scenario {
         name: "catch-up",

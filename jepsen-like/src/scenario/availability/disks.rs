@@ -1,70 +1,21 @@
-//! Availability scenarios: how long a client with failover stalls when the leader dies, its disk hangs, or disks fill up.
+//! How long a client with failover stalls when the leader's disk hangs, or disks fill up.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use conclave_bench::baseline::etcd::{self, EtcdBaseline};
-
-use super::{ScenarioContext, ScenarioReport};
+use super::WAIT_TIMEOUT;
 use crate::cluster::Cluster;
 use crate::failure::{Failure, Result, ensure, require};
 use crate::faults::strace::{self, StraceInjector, SyscallFault};
+use crate::scenario::{ScenarioContext, ScenarioReport};
 use crate::sdk::ClusterConnector;
 use crate::wait::{sleep_for, wait_until};
 use crate::workload::continuous_writer::ContinuousWriter;
 
-/// Maximum p95 write pause after the leader is killed.
-const MAX_PAUSE_AFTER_KILL: Duration = Duration::from_secs(2);
 /// Maximum write pause when the leader's disk hangs or is full.
 const MAX_PAUSE_AFTER_DISK_FAULT: Duration = Duration::from_secs(3);
-/// Timeout for waits whose duration is not under test.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Repeatedly kills the leader and measures the write pause. Does the same to a default etcd, for comparison.
-pub fn dead_leader(context: &ScenarioContext) -> Result<ScenarioReport> {
-    let program = etcd::program().ok_or_else(|| {
-        Failure::harness("etcd is not installed; on Debian: apt-get install etcd-server")
-    })?;
-    let mut cluster = Cluster::unsealed(&context.binary)?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let failed = |error: conclave_client::Error| Failure::harness(error.to_string());
-    let mut etcd =
-        runtime.block_on(EtcdBaseline::start(&program, cluster.dir())).map_err(failed)?;
-    let steady =
-        ContinuousWriter::start(&ClusterConnector::new(&cluster, &cluster.ids()), "steady")?;
-    let (mut pauses, mut others) = (Vec::new(), Vec::new());
-    for _ in 0..context.scale.pick(5, 30) {
-        let leader = cluster.wait_leader(&cluster.ids())?;
-        steady.wait_for_more(WAIT_TIMEOUT)?;
-        let killed = Instant::now();
-        cluster.node(leader).kill9()?;
-        steady.wait_for_more(WAIT_TIMEOUT).map_err(|failure| cluster.with_logs(failure))?;
-        pauses.push(steady.longest_pause(killed));
-        cluster.node(leader).start()?;
-        cluster.unseal_each(&[leader])?;
-        cluster.digests_agree(&cluster.ids())?;
-        others.push(runtime.block_on(etcd.measure_failover()).map_err(failed)?);
-    }
-    steady.stop()?;
-    let (median, p95) = median_and_p95(&mut pauses);
-    ensure(p95 <= MAX_PAUSE_AFTER_KILL, || format!("changes paused for {pauses:?}"))?;
-    let mut report = ScenarioReport::default();
-    report.count("kills", pauses.len() as u64);
-    report.count("median_ms", median.as_millis() as u64);
-    report.count("p95_ms", p95.as_millis() as u64);
-    let (median, p95) = median_and_p95(&mut others);
-    report.count("etcd_median_ms", median.as_millis() as u64);
-    report.count("etcd_p95_ms", p95.as_millis() as u64);
-    Ok(report)
-}
-
-/// Sorts `pauses` and returns their median and 95th percentile.
-fn median_and_p95(pauses: &mut [Duration]) -> (Duration, Duration) {
-    pauses.sort_unstable();
-    (pauses[pauses.len() / 2], pauses[pauses.len() * 19 / 20])
-}
 
 /// Delays each of the leader's syncs by 20 seconds, and checks that another node takes over quickly.
 pub fn hanging_disk(context: &ScenarioContext) -> Result<ScenarioReport> {

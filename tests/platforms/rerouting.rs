@@ -1,0 +1,40 @@
+//! Tests that the command line routes around a node that hangs.
+
+use std::net::TcpListener;
+use std::time::Duration;
+
+use conclave_harness::{CliRunner, Cluster, Result, ensure};
+
+use crate::common::binary;
+
+/// How much longer a command may take if its first address hangs.
+const MAX_DETOUR: Duration = Duration::from_millis(500);
+
+#[test]
+fn a_first_address_that_hangs_costs_half_a_second_at_most() -> Result<()> {
+    let mut cluster = Cluster::unsealed(&binary()?)?;
+    cluster.cli().ok(&["key", "create", "orders"])?;
+    let stopped = cluster.others(&[cluster.wait_leader(&cluster.ids())?])[0];
+    let healthy = cluster.addresses(&cluster.others(&[stopped]));
+    cluster.node(stopped).pause()?;
+    let mute = TcpListener::bind("127.0.0.1:0")?;
+    for first in [cluster.address(stopped).to_owned(), mute.local_addr()?.to_string()] {
+        for command in ["encrypt orders", "key rotate orders", "key list"] {
+            let time = |cli: CliRunner| {
+                Ok::<_, conclave_harness::Failure>(
+                    cli.ok(&command.split(' ').collect::<Vec<_>>())?.elapsed,
+                )
+            };
+            // A busy machine only ever adds time, so the best of a few pairs counts.
+            let mut detours = Vec::new();
+            while detours.len() < 8 && detours.iter().all(|detour| *detour > MAX_DETOUR) {
+                let usual = time(cluster.cli().addr(&healthy))?;
+                detours.push(
+                    time(cluster.cli().addr(&format!("{first},{healthy}")))?.saturating_sub(usual),
+                );
+            }
+            ensure(detours.last() <= Some(&MAX_DETOUR), || format!("{command}: {detours:?}"))?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,150 @@
+"""Starts clusters and other programs on loopback addresses. `CONCLAVE_BIN` names the program under test."""
+
+import contextlib
+import http.server
+import json
+import os
+import random
+import socket
+import subprocess
+import threading
+import time
+from pathlib import Path
+
+CONCLAVE = os.environ["CONCLAVE_BIN"]
+# No process of a test inherits a proxy or a cluster from the machine.
+ENVIRONMENT = {"PATH": os.environ["PATH"]}
+
+
+def wait(what, look, seconds=90):
+    deadline = time.monotonic() + seconds
+    while not (found := look()):
+        assert time.monotonic() < deadline, f"not within {seconds} s: {what}"
+        time.sleep(0.1)
+    return found
+
+
+def listens(host, port):
+    with contextlib.suppress(OSError), socket.create_connection((host, port), timeout=1):
+        return True
+    return False
+
+
+def read(path):
+    return path.read_text() if path.exists() else ""
+
+
+class Site:
+    """A directory with a CA, and a loopback subnet. Node N is at `ip(N)`, and other programs are at `ip(100)`."""
+
+    def __init__(self, directory: Path, cleanup: contextlib.ExitStack):
+        self.directory, self.cleanup, self.nodes = directory, cleanup, {}
+        self.subnet = f"127.{random.randrange(128, 255)}.{random.randrange(256)}"
+        self.host = self.ip(100)
+        self.environment = ENVIRONMENT | {"CONCLAVE_CA_CERT": "pki/ca.pem"}
+        self.run("pki", "init", "--dir", "pki", "--cluster", "test")
+        self.run("pki", "issue", "--dir", "pki", "--operator", "operator")
+
+    def ip(self, number):
+        return f"{self.subnet}.{number}"
+
+    def execute(self, *command, check=True, **options):
+        options = {"cwd": self.directory, "env": self.environment, "capture_output": True, "text": True} | options
+        done = subprocess.run([str(word) for word in command], timeout=120, **options)
+        assert not check or done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
+        return done
+
+    def run(self, *arguments, **options):
+        return self.execute(CONCLAVE, *arguments, **options)
+
+    def json(self, *arguments, **options):
+        return json.loads(self.run("-o", "json", *arguments, **options).stdout)
+
+    def spawn(self, name, *command, environment=()):
+        """Starts a process whose output goes to `NAME.log`."""
+        with open(self.directory / f"{name}.log", "a") as log:
+            options = {"cwd": self.directory, "env": ENVIRONMENT | dict(environment), "stdout": log, "stderr": log}
+            process = subprocess.Popen([str(word) for word in command], stdin=subprocess.DEVNULL, **options)
+        self.cleanup.callback(process.wait)
+        self.cleanup.callback(process.kill)
+        return process
+
+    def issue(self, node, *hosts):
+        """Issues a server certificate, and returns its files."""
+        self.run("pki", "issue", "--dir", "pki", "--node", node, *(word for it in hosts for word in ("--host", it)))
+        return self.directory / f"pki/node-{node}.pem", self.directory / f"pki/node-{node}.key"
+
+    def configure(self, count=1, extra="", api=""):
+        ids = range(1, count + 1)
+        members = ", ".join(f'{{id = {n}, peer = "{self.ip(n)}:7401", api = "{self.ip(n)}:7400"}}' for n in ids)
+        for node in ids:
+            ip = self.ip(node)
+            cert, key = self.issue(node, ip, self.host)
+            (self.directory / f"{node}.toml").write_text(
+                f'[cluster]\nname = "test"\ninitial_members = [{members}]\n'
+                f'[node]\nid = {node}\ndata_dir = "{self.directory}/data-{node}"\n'
+                f'[api]\nlisten = "{ip}:7400"\n{api}\n[peer]\nlisten = "{ip}:7401"\n[local]\nlisten = "{ip}:7402"\n'
+                f'[tls]\ncert = "{cert}"\nkey = "{key}"\nca = "{self.directory}/pki/ca.pem"\n{extra}\n'
+            )
+            self.nodes[node] = None
+        self.environment["CONCLAVE_ADDR"] = ",".join(f"{self.ip(node)}:7400" for node in ids)
+
+    def start(self, *nodes, environment=()):
+        for node in nodes or self.nodes:
+            if before := self.nodes[node]:
+                before.kill()
+                before.wait()
+            command = [CONCLAVE, "server", "--config", f"{node}.toml"]
+            self.nodes[node] = self.spawn(f"node-{node}", *command, environment=environment)
+            wait(f"node {node} listens", lambda node=node: listens(self.ip(node), 7400))
+
+    def init(self, *options):
+        operator = ["--client-cert", "pki/operator.pem", "--client-key", "pki/operator.key"]
+        command = ["operator", "init", "--shares", 3, "--threshold", 2, "--shares-dir", "shares", *operator, *options]
+        wait("init", lambda: self.run(*command, "--token-out", "admin.token", check=False).returncode != 3)
+        self.environment["CONCLAVE_TOKEN_FILE"] = "admin.token"
+
+    def unseal(self):
+        self.run("operator", "unseal", "--share-file", "shares/share-1.txt", "--share-file", "shares/share-2.txt")
+
+    def cluster(self, count=1, extra="", api="", environment=()):
+        """Starts an unsealed cluster with the key `orders`."""
+        self.configure(count, extra, api)
+        self.start(environment=environment)
+        self.init()
+        self.unseal()
+        self.run("key", "create", "orders")
+
+    def alarm(self, kind):
+        alarms = self.json("status", check=False)["cluster"]["alarms"]
+        return next((alarm["text"] for alarm in alarms if alarm["kind"] == kind), None)
+
+    def records(self):
+        return [json.loads(line) for line in self.run("audit", "export", "--out", "-").stdout.splitlines()]
+
+    def web_server(self, answer, tls=None, host=None):
+        """Serves `answer(request) -> (status, headers, body)`. Returns the port and the list of requests so far."""
+        requests = []
+
+        class Handler(http.server.BaseHTTPRequestHandler):
+            def do_POST(self):
+                self.body, self.at = self.rfile.read(int(self.headers.get("content-length", 0))), time.monotonic()
+                status, headers, body = answer(self)
+                requests.append(self)
+                self.send_response(status)
+                for name, value in (headers | {"Content-Length": len(body)}).items():
+                    self.send_header(name, value)
+                self.end_headers()
+                self.wfile.write(body)
+
+            do_GET = do_POST
+
+            def log_message(self, *_):
+                pass
+
+        server = http.server.ThreadingHTTPServer((host or self.host, 0), Handler)
+        if tls:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.cleanup.callback(server.shutdown)
+        return server.server_port, requests
