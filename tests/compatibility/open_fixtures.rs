@@ -119,6 +119,7 @@ fn data_opens(fixture: &ReleaseFixture, source: u32) -> Result<()> {
         tenant_policies_delay_nothing(cluster, &cluster.cli_for(&nodes))?;
     }
     cluster.digests_agree(&nodes)?;
+    let timers = timers(&cluster.cli_for(&nodes))?;
 
     for id in &nodes {
         cluster.node(*id).terminate()?;
@@ -128,7 +129,7 @@ fn data_opens(fixture: &ReleaseFixture, source: u32) -> Result<()> {
         fs::write(&config, fs::read_to_string(&config)? + FAST_CLOCK)?;
     }
     start(cluster, &nodes)?;
-    timers_run(cluster, &cluster.cli_for(&nodes))
+    timers_run(cluster, &cluster.cli_for(&nodes), &timers)
 }
 
 fn migrate(cluster: &Cluster, id: u32) -> Result<()> {
@@ -185,14 +186,23 @@ fn audit_log_is_kept(admin: &CliRunner) -> Result<()> {
     ensure(is_kept, || format!("the history has {history:?}, the audit log {audited:?}"))
 }
 
-/// Checks for the audit record of each timer, the only proof that it really ran: a read applies due timers to a copy of
-/// the key even if the cluster has lost their schedule.
-fn timers_run(cluster: &Cluster, admin: &CliRunner) -> Result<()> {
+/// Returns the keys that have a timer, with its action. They are named by ID, because a fast clock soon purges an alias.
+fn timers(admin: &CliRunner) -> Result<Vec<(String, &'static str)>> {
     let timers = [
         ("expiring", "ExpiryReached"),
         ("leaving", "GraceOver"),
         ("rotating", "ScheduledRotation"),
     ];
+    let by_id = |(alias, action)| {
+        let shown = admin.json(&["key", "show", alias])?;
+        Ok((shown["key"]["id"].as_str().unwrap().to_owned(), action))
+    };
+    timers.into_iter().map(by_id).collect()
+}
+
+/// Checks for the audit record of each timer, the only proof that it really ran: a read applies due timers to a copy of
+/// the key even if the cluster has lost their schedule.
+fn timers_run(cluster: &Cluster, admin: &CliRunner, timers: &[(String, &str)]) -> Result<()> {
     for (key, action) in timers {
         cluster.wait(TIMERS_WITHIN, &format!("{action} of the key {key}"), || {
             let listed = admin.json(&["audit", "list", "--key", key, "--action", action]);

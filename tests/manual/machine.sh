@@ -18,7 +18,7 @@ overlay /etc
 overlay /var
 cp --remove-destination /run/manual/{hosts,resolv.conf} /etc/
 empty /tmp 1777
-for folder in /mnt /srv /var/lib /var/log; do
+for folder in /mnt /srv /var/lib; do
     empty $folder
 done
 if [ -n "$address" ]; then

@@ -10,32 +10,34 @@ use crate::common::{all_of, binary, contains_all, single_node};
 
 /// Each script fails unless the result is right. `plain` is a small file, and `large` one that is encrypted as a stream.
 const SCRIPTS: &[&str] = &[
-    "conclave encrypt k plain --out - | conclave decrypt - --out - | cmp - plain",
-    "conclave encrypt k large --out /dev/stdout | conclave decrypt /dev/stdin --out - | cmp - large",
-    "conclave decrypt <(conclave encrypt k <(cat large)) --out >(cat >got); wait $!; cmp got large",
-    "mkfifo fifo; cat fifo >got & conclave encrypt k plain | conclave decrypt --out fifo; wait; cmp got plain; test -p fifo",
-    "conclave encrypt k plain --out /dev/null; test -c /dev/null",
-    "if conclave encrypt k plain --out /dev/full; then false; fi",
-    "echo old >target; ln -s target link; conclave encrypt k plain --out link; test -L link; conclave decrypt target | cmp - plain",
-    "ln -s missing dangling; conclave encrypt k plain --out dangling; test -L dangling; conclave decrypt missing | cmp - plain",
-    "echo first >log; conclave encrypt k plain --out /dev/fd/3 3>>log; test \"$(head -n 1 log)\" = first",
-    "conclave data-key k --wrapped-out wrapped --plain-out - >key; test $(wc -c <key) = 32; conclave decrypt wrapped | cmp - key",
-    "conclave token create admin --token-out - | conclave --token-file - key show k",
-    "conclave --token-file <(cat admin.token) --ca-cert <(cat pki/ca.pem) key show k",
-    "conclave encrypt k plain --aad-file <(echo a) | conclave decrypt --aad-file <(echo a) | cmp - plain",
+    "conclave encrypt orders plain --out - | conclave decrypt - --out - | cmp - plain",
+    "conclave encrypt orders large --out /dev/stdout | conclave decrypt /dev/stdin --out - | cmp - large",
+    "conclave decrypt <(conclave encrypt orders <(cat large)) --out >(cat >got); wait $!; cmp got large",
+    "mkfifo fifo; cat fifo >got & conclave encrypt orders plain | conclave decrypt --out fifo; wait; cmp got plain; test -p fifo",
+    "conclave encrypt orders plain --out /dev/null; test -c /dev/null",
+    "if conclave encrypt orders plain --out /dev/full; then false; fi",
+    "echo old >target; ln -s target link; conclave encrypt orders plain --out link; test -L link; conclave decrypt target | cmp - plain",
+    "ln -s missing dangling; conclave encrypt orders plain --out dangling; test -L dangling; conclave decrypt missing | cmp - plain",
+    "echo first >log; conclave encrypt orders plain --out /dev/fd/3 3>>log; test \"$(head -n 1 log)\" = first",
+    "conclave data-key orders --wrapped-out wrapped --plain-out - >key; test $(wc -c <key) = 32; conclave decrypt wrapped | cmp - key",
+    "conclave token create admin --token-out - | conclave --token-file - key show orders",
+    "conclave --token-file <(cat admin.token) --ca-cert <(cat pki/ca.pem) key show orders",
+    "conclave encrypt orders plain --aad-file <(echo a) | conclave decrypt --aad-file <(echo a) | cmp - plain",
     "conclave operator snapshot save --out - | tee backup | conclave operator snapshot verify -; conclave operator snapshot inspect backup",
     "conclave audit export --out - >records; grep -q CreateKey records",
     "conclave server --config <(cat node-1/conclave.toml) --check-config",
     "conclave operator seal --yes; cat shares/share-1.txt | conclave operator unseal --share-file - \
-     --share-file <(cat shares/share-2.txt) --share-file <(cat shares/share-3.txt); conclave encrypt k plain",
+     --share-file <(cat shares/share-2.txt) --share-file <(cat shares/share-3.txt); conclave encrypt orders plain",
 ];
 
 #[test]
 fn pipes_devices_links_and_a_dash_work_as_paths() -> Result<()> {
     let cluster = single_node(&[])?;
     let cli = cluster.cli();
-    cli.script("conclave key create k; echo secret >plain; head -c 300000 /dev/urandom >large")?;
-    let twice = cli.run(&["--token-file", "-", "encrypt", "k"])?;
+    cli.script(
+        "conclave key create orders; echo secret >plain; head -c 300000 /dev/urandom >large",
+    )?;
+    let twice = cli.run(&["--token-file", "-", "encrypt", "orders"])?;
     contains_all("the error", &twice.stderr, &["would both read stdin"])?;
     all_of(
         SCRIPTS

@@ -60,7 +60,7 @@ fn a_large_jwt_logs_in_and_an_oversized_one_is_refused_without_retries() -> Resu
     }
     for groups in [480, 1_000] {
         fs::write(&file, with_groups(&issuer, groups)?)?;
-        let error = jane.refused(&["encrypt", "orders"], 1, "TOO_LARGE")?;
+        let error = jane.refused(&["encrypt", "orders"], 2, "TOO_LARGE")?;
         contains_all("the error", &error.to_string(), &["JWT", "24576", "groups"])?;
     }
     contains_all(

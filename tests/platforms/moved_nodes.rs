@@ -30,7 +30,7 @@ fn all_nodes_move_at_once_also_one_that_joined_later() -> Result<()> {
         let plaintext = cluster.cli_at(id).stdin(&ciphertext).ok(&["decrypt"])?.stdout;
         ensure(plaintext == b"order", || format!("node {id}: {plaintext:?}"))?;
     }
-    let members = cluster.members(&cluster.cli().token(&olga))?;
+    let members = cluster.cli().json(&["status"])?["nodes"].as_array().cloned().unwrap();
     let is_current = |(member, id): (&serde_json::Value, u32)| member["api"] == cluster.address(id);
     ensure(members.len() == 4 && members.iter().zip(1..).all(is_current), || format!("{members:?}"))
 }
@@ -61,4 +61,23 @@ fn one_node_moves_and_the_others_remember_where() -> Result<()> {
     cluster.unseal_each(&[restarted])?;
     cluster.cli_at(restarted).ok(&["key", "create", "orders"])?;
     cluster.digests_agree(&[moved, restarted]).map(drop)
+}
+
+#[test]
+fn an_announced_address_that_does_not_work_is_not_adopted() -> Result<()> {
+    let mut cluster = Cluster::unsealed(&binary()?)?;
+    let leader = cluster.wait_leader(&cluster.ids())?;
+    let mistaken = cluster.others(&[leader])[0];
+    let nowhere = format!("{}:{PEER_PORT}", cluster.network().ip(100));
+    cluster.node(mistaken).kill9()?;
+    cluster.node(mistaken).set_binary(binary()?.with_env("CONCLAVE__PEER__ADVERTISE", nowhere));
+    cluster.node(mistaken).start()?;
+    let log = cluster.node(leader).log_file();
+    cluster.wait(Duration::from_secs(30), "a warning", || {
+        let log = fs::read_to_string(&log).ok();
+        log.filter(|log| log.contains("cannot be reached at its new address"))
+            .ok_or_else(String::new)
+    })?;
+    cluster.cli().ok(&["key", "create", "orders"])?;
+    cluster.digests_agree(&cluster.ids()).map(drop)
 }

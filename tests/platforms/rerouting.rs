@@ -1,8 +1,10 @@
-//! Tests that the command line routes around a node that hangs.
+//! Tests that the command line routes around a node that hangs, but not around a slow link.
 
 use std::net::TcpListener;
 use std::time::Duration;
 
+use conclave_harness::cluster::network::API_PORT;
+use conclave_harness::faults::delay::{Delay, delay_connections};
 use conclave_harness::{CliRunner, Cluster, Result, ensure};
 
 use crate::common::binary;
@@ -35,6 +37,23 @@ fn a_first_address_that_hangs_costs_half_a_second_at_most() -> Result<()> {
             }
             ensure(detours.last() <= Some(&MAX_DETOUR), || format!("{command}: {detours:?}"))?;
         }
+    }
+    Ok(())
+}
+
+#[test]
+fn a_large_request_completes_on_a_slow_link() -> Result<()> {
+    let cluster = Cluster::unsealed(&binary()?)?;
+    cluster.cli().ok(&["key", "create", "orders"])?;
+    let mut addresses = Vec::new();
+    for ip in cluster.ids().into_iter().map(|id| cluster.network().ip(id)) {
+        // 40 kB/s, less than the client allows for.
+        let delay = Delay { per_byte: Duration::from_micros(25), ..Delay::default() };
+        delay_connections((ip, 7410).into(), (ip, API_PORT).into(), delay)?;
+        addresses.push(format!("{ip}:7410"));
+    }
+    for known in [addresses.join(","), addresses[0].clone()] {
+        cluster.cli().addr(&known).timeout("30s").stdin(&[7; 64_000]).ok(&["encrypt", "orders"])?;
     }
     Ok(())
 }

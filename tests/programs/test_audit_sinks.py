@@ -4,6 +4,7 @@ import signal
 import socket
 import threading
 
+import pytest
 from support import listens, read, wait
 
 # Without `peer-verify`, syslog-ng requires a client certificate that it trusts.
@@ -88,3 +89,18 @@ def test_a_collector_may_want_a_query_and_another_scheme_or_header(site):
     for name, value in [("Authorization", "Splunk let-me-in"), ("DD-API-KEY", "let-me-in")]:
         has_everything(site, lambda n=name, v=value: "".join(it.body.decode() for it in requests if it.headers[n] == v))
     assert {(it.path, it.headers["User-Agent"].split("/")[0]) for it in requests} == {("/raw?channel=7", "conclave")}
+
+
+@pytest.mark.parametrize(
+    ("fields", "cause"),
+    [
+        ('to = "file://{}/data-1/ledger"', "own files"),
+        ('to = "file://{}/link"', "own files"),
+        ('to = "https://logs.example.test", token_file = "{}/missing"', "missing"),
+    ],
+)
+def test_check_config_refuses_a_sink_that_would_do_harm_or_fail(site, fields, cause):
+    site.configure(extra=f'[audit]\nsinks = [{{name = "siem", {fields.format(site.directory)}}}]')
+    (site.directory / "link").symlink_to("pki/node-1.key")
+    checked = site.run("server", "--config", "1.toml", "--check-config", check=False)
+    assert checked.returncode == 2 and cause in checked.stderr

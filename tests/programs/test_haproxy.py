@@ -65,3 +65,4 @@ def test_only_a_trusted_proxy_may_name_a_client(site):
     site.cluster()
     start_haproxy(site, server="send-proxy")
     assert site.run("--timeout", "1s", "key", "list", check=False).returncode == 3
+    wait("a warning", lambda: "not in api.trusted_proxies" in read(site.directory / "node-1.log"))

@@ -16,7 +16,7 @@ class MailServer:
     """Accepts the password `right`, and every recipient but `gone@`."""
 
     def __init__(self, site, password):
-        self.logins, self.recipients, self.mails = [], [], []
+        self.logins, self.recipients, self.mails, self.is_over_quota = [], [], [], False
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.load_cert_chain(*site.issue(9, site.host))
         options = {"tls_context": tls, "require_starttls": True, "auth_required": True, "authenticator": self.log_in}
@@ -31,6 +31,12 @@ class MailServer:
     def log_in(self, server, session, envelope, mechanism, credentials):
         self.logins.append(credentials.password)
         return AuthResult(success=credentials.password == b"right", handled=False)
+
+    async def handle_MAIL(self, server, session, envelope, address, options):
+        if self.is_over_quota:
+            return "550 5.4.5 daily limit exceeded"
+        envelope.mail_from = address
+        return "250 OK"
 
     async def handle_RCPT(self, server, session, envelope, address, options):
         self.recipients.append(address)
@@ -78,6 +84,17 @@ def test_a_wrong_password_is_tried_once_and_the_mail_waits_for_the_right_one(sit
     (site.directory / "password").write_text("right")
     wait("both mails", lambda: len(server.mails) >= 2)
     assert server.logins.count(b"wrong") == 1
+
+
+def test_mail_waits_while_its_sender_is_refused(site):
+    server = MailServer(site, "right")
+    server.is_over_quota = True
+    site.run("notify", "add", "ann", "--email", "ann@example.test", "--events", "key.state_changed")
+    site.run("key", "disable", "orders", "--yes")
+    wait("the refusal", lambda: "daily limit" in (subscription(site, "ann")["why"] or ""))
+    server.is_over_quota = False
+    site.run("notify", "test", "ann")
+    wait("the mail that waited", lambda: any("orders" in mail.as_string() for _, mail in server.mails))
 
 
 def test_webhooks_that_are_gone_or_ask_for_time(site):

@@ -40,8 +40,7 @@ fn the_annotated_example_is_valid() -> Result<()> {
     desk.check(&desk.cli, &here)?.done().map(|_| ())
 }
 
-/// systemd grants access to a credential with an ACL, which appears as a group permission bit. Outside the credentials
-/// directory, a key file must have no group permissions.
+/// systemd grants access to a credential with an ACL, which appears as a group permission bit.
 #[test]
 fn a_key_is_taken_from_the_credentials_of_the_service() -> Result<()> {
     let desk = DeploymentFixture::new()?;
@@ -49,11 +48,9 @@ fn a_key_is_taken_from_the_credentials_of_the_service() -> Result<()> {
     let text = fs::read_to_string(deploy("three-hosts/conclave-1.toml"))?;
     for (mode, credentials, code) in [
         (0o400, None, 0),
-        (0o440, None, 2),
-        (0o440, Some(desk.path("elsewhere")), 2),
         (0o440, Some(desk.path("pki")), 0),
         (0o444, Some(desk.path("pki")), 2),
-        (0o460, Some(desk.path("pki")), 2),
+        (0o442, Some(desk.path("pki")), 2),
     ] {
         fs::set_permissions(&key, Permissions::from_mode(mode))?;
         let mut cli = desk.cli.clone();

@@ -396,7 +396,7 @@ async fn wrong_fields_of_init() {
     threshold | threshold: a threshold of 6 is invalid; the threshold must be between 2 and the number of shares (5)
     threshold 1 | threshold: with a threshold of 1, any single share can unseal the cluster; use a threshold of at least 2, or allow a single share explicitly
     recipients | recipients: specify one recipient per share (5, not 1), or no recipients
-    recipient | recipients: unsupported age recipient; use a public key from `age-keygen`, which begins with `age1` (plugin, SSH and passphrase recipients are not supported)
+    recipient | recipients: the age recipient is incomplete or mistyped; copy the whole output of `age-keygen -y KEY`
     ttl | admin_ttl_s: must be 60 to 31536000, or 0 for 86400; got 1
     never | admin_never_expires: a credential that never expires requires a node with development.enabled; set admin_ttl_s instead
     "#);

@@ -98,7 +98,7 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
         Some(path) => certificate::read(path)?.sha256,
         None => Vec::new(),
     };
-    let file = OutputFile::create(&args.token_out, OverwritePolicy::Keep)?;
+    let file = OutputFile::create_to_keep(&args.token_out, OverwritePolicy::Keep)?;
     let request = v1::CreateTokenRequest {
         request_id: globals.request_id(),
         principal: args.principal,
@@ -129,7 +129,7 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
 async fn renew(args: RenewArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
     let is_own = globals.token_file.as_ref().is_some_and(|own| is_same_file(own, &args.token_out));
     let existing = if is_own { OverwritePolicy::Replace } else { OverwritePolicy::Keep };
-    let file = OutputFile::create(&args.token_out, existing)?;
+    let file = OutputFile::create_to_keep(&args.token_out, existing)?;
     let (request_id, ttl_s) = (globals.request_id(), args.ttl.as_secs());
     let answer = client.renew_token(v1::RenewTokenRequest { request_id, ttl_s }).await?;
     let secret = Zeroizing::new(answer.secret);
@@ -140,7 +140,11 @@ async fn renew(args: RenewArgs, globals: &GlobalArgs, client: &Client) -> CliRes
             "within a minute, renew again without --request-id; after that, ask for a new token";
         return Err(Error::new(Reason::AlreadyExists, text, next).into());
     }
-    let path = file.finish_with_line(&secret, existing)?;
+    let path = file.finish_with_line(&secret, existing).map_err(|failure| {
+        let text = format!("the token was renewed, but its new secret is lost: {}", failure.error().message);
+        let next = "within a minute, renew again with another --token-out; after that, ask for a new token";
+        Error::new(Reason::LocalFile, text, next)
+    })?;
     Ok(answer_of(&token, Some(&path), answer.log_index, answer.replayed))
 }
 

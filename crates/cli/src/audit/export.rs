@@ -24,7 +24,7 @@ use crate::io::value_formats::{counted, parse_time, time_json};
 /// Arguments of `audit export`.
 #[derive(Debug, Args)]
 pub struct ExportArgs {
-    /// Directory to create for the export. `-` or a pipe gets all records as JSON lines, without `export.json`
+    /// Directory to create for the export. `-` or a pipe gets all records as JSON lines, which `audit verify` cannot check
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
     /// Export only records since this time (`2027-03-01`, `2027-03-01 12:00` in UTC, or RFC 3339) or this long ago

@@ -62,7 +62,9 @@ pub(super) fn check(command: &Command, matches: &ArgMatches) -> Result<(), Strin
 }
 
 fn option(arg: &Arg) -> String {
-    arg.get_long().map_or_else(|| arg.get_id().as_str().to_uppercase(), |name| format!("--{name}"))
+    let name = arg.get_value_names().and_then(|names| names.first()).map(ToString::to_string);
+    let name = name.unwrap_or_else(|| arg.get_id().as_str().to_uppercase());
+    arg.get_long().map_or(name, |long| format!("--{long}"))
 }
 
 /// The second reader of stdin would find it empty.

@@ -49,7 +49,7 @@ pub(crate) async fn run(args: DataKeyArgs, globals: &GlobalArgs) -> CliResult {
             "use two different files",
         ));
     }
-    let mut wrapped_file = OutputFile::create(&args.wrapped_out, OverwritePolicy::Replace)?;
+    let mut wrapped_file = OutputFile::create_to_keep(&args.wrapped_out, OverwritePolicy::Replace)?;
     let plain_file = match &args.plain_out {
         Some(path) => Some(OutputFile::create(path, OverwritePolicy::Replace)?),
         None => None,

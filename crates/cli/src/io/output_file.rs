@@ -4,7 +4,7 @@
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use conclave_formats::text::is_dash;
@@ -63,8 +63,26 @@ impl OutputFile {
                 stream(File::options().append(true).open(target).map_err(failed)?)
             }
             Some(_) if existing == OverwritePolicy::Keep => Err(exists(target)),
+            None if !directory(&path).exists() => {
+                Err(CliError::file(target, "written", &"its directory does not exist"))
+            }
             _ => Self::atomic(target, path),
         }
+    }
+
+    /// Like [`Self::create`], for a result that cannot be requested again. Refuses a device that would discard it.
+    pub(crate) fn create_to_keep(
+        target: &Path,
+        existing: OverwritePolicy,
+    ) -> Result<Self, CliError> {
+        let output = Self::create(target, existing)?;
+        let is_device =
+            output.file().metadata().is_ok_and(|found| found.file_type().is_char_device());
+        if is_device && !output.is_terminal() {
+            let problem = format!("{} is a device that would discard the result", target.display());
+            return Err(CliError::usage(problem, "specify a file or a pipe"));
+        }
+        Ok(output)
     }
 
     /// Opens a regular file whose name the command has chosen. Fails if anything has that name, even a link or a device.

@@ -121,7 +121,10 @@ async fn start(
         Some(id) => (RecoveryGoal::Approval(ApprovalId(id)), None),
         None => {
             let (goal, token) = new_token()?;
-            (goal, Some((OutputFile::create(&args.token_out, OverwritePolicy::Keep)?, token)))
+            (
+                goal,
+                Some((OutputFile::create_to_keep(&args.token_out, OverwritePolicy::Keep)?, token)),
+            )
         }
     };
     custodian

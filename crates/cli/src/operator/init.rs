@@ -52,7 +52,7 @@ pub(super) async fn run(args: InitArgs, globals: &GlobalArgs) -> CliResult {
     check(&args, share_output::can_show(globals))?;
     let client = globals.client()?;
     let share_files = open_share_files(&args)?;
-    let create = |path| OutputFile::create(path, OverwritePolicy::Keep);
+    let create = |path| OutputFile::create_to_keep(path, OverwritePolicy::Keep);
     let token_file = args.token_out.as_deref().map(create).transpose()?;
     let request = v1::InitRequest {
         shares: args.shares,

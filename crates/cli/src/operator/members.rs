@@ -100,7 +100,7 @@ async fn add(node: u32, member_id: String, globals: &GlobalArgs, client: &Client
 }
 
 async fn invite(node: u32, path: PathBuf, globals: &GlobalArgs, client: &Client) -> CliResult {
-    let file = OutputFile::create(&path, OverwritePolicy::Keep)?;
+    let file = OutputFile::create_to_keep(&path, OverwritePolicy::Keep)?;
     let request = v1::InviteMemberRequest { request_id: globals.request_id(), node };
     let answer = client.invite_member(request).await?;
     let token = Zeroizing::new(answer.token);

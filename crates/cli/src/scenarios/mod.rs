@@ -124,7 +124,8 @@ async fn nothing_is_asked_if_the_result_could_not_be_kept() {
     for (line, code) in [
         ("encrypt orders @plain --out @no/such/c", 1),
         ("encrypt orders @missing --out @c", 1),
-        ("decrypt @plain --out /dev/null", 2),
+        ("data-key orders --wrapped-out /dev/null", 2),
+        ("token renew --token-out /dev/null", 2),
         ("data-key orders --wrapped-out @no/w", 1),
         ("data-key orders --wrapped-out @w --plain-out @w", 2),
         ("data-key orders --wrapped-out @w --plain-out @no/p", 1),

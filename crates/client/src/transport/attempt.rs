@@ -144,6 +144,7 @@ impl AttemptSender {
         let (start, mut may_renew) = (Instant::now(), true);
         let end = start + budget.answer;
         loop {
+            is_sent.store(false, Ordering::Relaxed);
             let credentials = self.credentials.current();
             let tls = &credentials.tls;
             let wire = match timeout_at(start + budget.connection, node.wire(tls)).await {

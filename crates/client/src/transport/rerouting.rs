@@ -31,16 +31,43 @@ const SEARCH_CONNECTIONS: usize = 8;
 /// The minimum interval between searches that fail.
 const SEARCH_PAUSE: Duration = Duration::from_secs(1);
 
+/// When an attempt may be given up for another node.
+#[derive(Clone, Copy)]
+pub(super) struct RerouteRules {
+    /// Whether a request that has not been sent moves even to a node that is not serving.
+    pub(super) may_skip: bool,
+    /// How much longer to wait once the request has been sent, since a health check queues behind it. `None` means that
+    /// it then stays at its node.
+    pub(super) patience: Option<Duration>,
+}
+
 impl Client {
     /// Runs beside an attempt at the node `place`. Returns the place at which to try instead, if the attempt should be
-    /// given up. Until `needs_serving` is set, any node that answers will do.
-    pub(super) async fn better_node(&self, place: usize, needs_serving: &AtomicBool) -> usize {
-        let mut quiet = QUIET;
+    /// given up.
+    pub(super) async fn better_node(
+        &self,
+        place: usize,
+        rules: RerouteRules,
+        is_sent: &AtomicBool,
+    ) -> usize {
+        let (mut quiet, always) = (QUIET, AtomicBool::new(true));
+        let needs_serving = if rules.may_skip { is_sent } else { &always };
+        let patience =
+            || if is_sent.load(Ordering::Relaxed) { rules.patience } else { Some(Duration::ZERO) };
         loop {
             let since = Instant::now();
             sleep(quiet).await;
+            if patience().is_none() {
+                return std::future::pending().await;
+            }
             // Boxed, because few calls get here.
-            if let Some(other) = Box::pin(self.compare_nodes(place, since, needs_serving)).await {
+            if let Some(other) = Box::pin(self.compare_nodes(place, since, needs_serving)).await
+                && let Some(patience) = patience()
+            {
+                // Even a sleep of no time would let the request be sent meanwhile.
+                if !patience.is_zero() {
+                    sleep(patience).await;
+                }
                 return other;
             }
             quiet = (2 * quiet).min(4 * QUIET);

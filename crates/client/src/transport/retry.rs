@@ -5,12 +5,13 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use conclave_proto::rpc::{Change, Effect, Rpc};
+use conclave_proto::rpc::{self, Change, Effect, Rpc};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::attempt::{AttemptOutcome, AttemptTimeouts, no_answer};
 use super::encoded_call::{AnyResponse, EncodedCall};
 use super::node::NodeEndpoint;
+use super::rerouting::RerouteRules;
 use crate::client::Client;
 use crate::error::Error;
 use crate::error_reason::Reason;
@@ -23,6 +24,12 @@ const MAX_BACKOFF: Duration = Duration::from_millis(500);
 const BETTER_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// An attempt is not started if less than this remains until the deadline.
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(5);
+
+/// The mutations that return a secret only to their first attempt.
+const SECRET_ONLY_ONCE: [&str; 3] =
+    [rpc::CreateToken::PATH, rpc::RenewToken::PATH, rpc::InviteMember::PATH];
+/// The time that each byte of a request may take to travel: that of a link with 50 kB/s.
+const TIME_PER_BYTE: Duration = Duration::from_micros(20);
 
 /// The retry semantics of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -133,7 +140,7 @@ impl Client {
         kind.saw(self.inner.caller.index());
         let mut seen = FailedAttempts::default();
         let mut pause = INITIAL_BACKOFF;
-        let (mut is_first_round, mut has_searched) = (true, false);
+        let (mut is_first_round, mut has_searched, mut has_abandoned) = (true, false, false);
         loop {
             let mut queue: VecDeque<usize> = self.order().collect();
             let (mut refusing, mut has_skipped) = (Vec::new(), false);
@@ -145,13 +152,18 @@ impl Client {
                 let node = &self.inner.nodes[place];
                 let is_first = !is_repeat && !seen.may_have_run;
                 let time = CallDeadline { end, waiting: queue.len() + 1 };
-                let may_skip = is_first_round && !has_skipped;
+                let rules = RerouteRules {
+                    may_skip: is_first_round && !has_skipped,
+                    patience: patience(kind, call).filter(|_| !has_abandoned),
+                };
                 let (outcome, instead) =
-                    self.ask_or_reroute(place, &mut kind, is_first, may_skip, call, time).await;
+                    self.ask_or_reroute(place, &mut kind, is_first, rules, call, time).await;
                 if let Some(other) = instead {
                     queue.retain(|queued| *queued != other);
                     queue.push_front(other);
                     has_skipped = true;
+                    // On a slow link every node seems to hang, so a request is sent again early only once.
+                    has_abandoned |= matches!(outcome, AttemptOutcome::Lost(_));
                 }
                 match outcome {
                     AttemptOutcome::Answered(answer) if is_good(&answer) => {
@@ -164,6 +176,15 @@ impl Client {
                         end = end.min(Instant::now() + BETTER_RESPONSE_TIMEOUT);
                     }
                     AttemptOutcome::Refused(_) if poor.is_some() => {}
+                    // These refusals come before the node looks for the outcome of an earlier attempt.
+                    AttemptOutcome::Refused(error)
+                        if seen.may_have_run
+                            && kind.request_id().is_some()
+                            && is_refused_early(&error.reason) =>
+                    {
+                        seen.best = Some(error);
+                        return Err(seen.verdict(kind));
+                    }
                     AttemptOutcome::Refused(error) if !is_node_specific(&error.reason) => {
                         self.prefer(place);
                         return Err(error.with_request_id(kind.request_id()));
@@ -210,30 +231,22 @@ impl Client {
     }
 
     /// Makes one attempt at the node `place`, but gives up if another node is more likely to respond, and then also returns
-    /// that node's place. With `may_skip`, a request that has not been sent moves even to a node that is not serving.
+    /// that node's place.
     async fn ask_or_reroute(
         &self,
         place: usize,
         kind: &mut RetryKind,
         is_first: bool,
-        may_skip: bool,
+        rules: RerouteRules,
         call: &EncodedCall,
         time: CallDeadline,
     ) -> (AttemptOutcome, Option<usize>) {
         let (node, begun) = (&self.inner.nodes[place], Instant::now());
-        let (is_sent, always) = (AtomicBool::new(false), AtomicBool::new(true));
-        let is_once = *kind == RetryKind::Once;
-        let better = async {
-            let other = self.better_node(place, if may_skip { &is_sent } else { &always }).await;
-            if is_once && is_sent.load(Ordering::Relaxed) {
-                return std::future::pending().await;
-            }
-            other
-        };
+        let is_sent = AtomicBool::new(false);
         let other = tokio::select! {
             biased;
             outcome = self.ask(node, kind, is_first, call, time, &is_sent) => return (outcome, None),
-            other = better => other,
+            other = self.better_node(place, rules, &is_sent) => other,
         };
         if other != place {
             node.forget();
@@ -306,6 +319,17 @@ impl CallDeadline {
             }
         }
     }
+}
+
+/// Returns [`RerouteRules::patience`] for a call.
+fn patience(kind: RetryKind, call: &EncodedCall) -> Option<Duration> {
+    let stays = matches!(kind, RetryKind::Once | RetryKind::LongRead)
+        || SECRET_ONLY_ONCE.contains(&call.path);
+    (!stays).then(|| TIME_PER_BYTE * u32::try_from(call.request.len()).unwrap_or(u32::MAX))
+}
+
+fn is_refused_early(reason: &Reason) -> bool {
+    matches!(reason, Reason::RateLimited | Reason::Unauthenticated | Reason::TokenExpired)
 }
 
 /// Whether the error is specific to the responding node, so that another node might succeed.

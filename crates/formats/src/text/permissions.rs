@@ -7,6 +7,7 @@ use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use rustix::fs::getxattr;
 use rustix::process::{getegid, geteuid, getgroups};
 
 /// The read and write permissions of a file's group.
@@ -16,17 +17,42 @@ const WORLD: u32 = 0o006;
 /// The write permissions of group and others.
 const WRITE: u32 = 0o022;
 
+/// Linux stores an ACL as a version and entries of a tag, permissions and an ID, all little-endian.
+const ACL_HEADER_BYTES: usize = 4;
+const ACL_USER: u8 = 2;
+const ACL_OWNING_GROUP: u8 = 4;
+const ACL_GROUP: u8 = 8;
+/// The largest extended attribute.
+const MAX_ACL_BYTES: usize = 64 << 10;
+
 /// Returns whether other users can read or change a file, or can add and remove files in a directory. Listing a directory
 /// reveals only names, and `mkfs` and systemd allow it by default.
 pub fn is_open_to_others(path: &Path, found: &Metadata) -> bool {
     let mode = if found.is_dir() { found.mode() & WRITE } else { found.mode() };
-    mode & WORLD != 0 || mode & GROUP != 0 && !is_private_group(found.gid()) && !is_credential(path)
-}
-
-/// Whether the file is a systemd credential. systemd grants the service's user access with an ACL, which appears as a group
-/// permission although no group has access.
-fn is_credential(path: &Path) -> bool {
-    std::env::var_os("CREDENTIALS_DIRECTORY").is_some_and(|directory| path.starts_with(directory))
+    if mode & WORLD != 0 || mode & GROUP == 0 {
+        return mode & WORLD != 0;
+    }
+    // systemd decides who may read a credential.
+    let credentials = std::env::var_os("CREDENTIALS_DIRECTORY");
+    if mode & WRITE == 0 && credentials.is_some_and(|directory| path.starts_with(directory)) {
+        return false;
+    }
+    // With an ACL, the group permissions are only the upper limit of its entries.
+    let mut acl = vec![0; MAX_ACL_BYTES];
+    let entries = match getxattr(path, "system.posix_acl_access", &mut acl[..]) {
+        Ok(length) => acl.get(ACL_HEADER_BYTES..length).unwrap_or_default(),
+        Err(_) => return !is_private_group(found.gid()),
+    };
+    entries.as_chunks().0.iter().any(|&[tag, _, permissions, _, ref id @ ..]: &[u8; 8]| {
+        let id = u32::from_le_bytes(*id);
+        (u32::from(permissions) << 3) & mode & GROUP != 0
+            && match tag {
+                ACL_USER => id != 0 && id != geteuid().as_raw(),
+                ACL_OWNING_GROUP => !is_private_group(found.gid()),
+                ACL_GROUP => !is_private_group(id),
+                _ => false,
+            }
+    })
 }
 
 fn is_private_group(gid: u32) -> bool {
@@ -57,6 +83,32 @@ fn has_other_member(gid: u32, own: u32, passwd: &str, group: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_acl_may_name_only_this_user() {
+        let (file, own) = (tempfile::NamedTempFile::new().unwrap(), geteuid().as_raw());
+        for (user, is_open) in [(own, false), (own + 1, true)] {
+            let entries = [
+                (1, 4, 0),
+                (ACL_USER, 4, user),
+                (ACL_OWNING_GROUP, 0, 0),
+                (0x10, 4, 0),
+                (0x20, 0, 0),
+            ];
+            let entries = entries.map(|(tag, permissions, id)| {
+                [[tag, 0, permissions, 0], id.to_le_bytes()].concat()
+            });
+            let acl = [vec![2, 0, 0, 0], entries.concat()].concat();
+            rustix::fs::setxattr(
+                file.path(),
+                "system.posix_acl_access",
+                &acl,
+                rustix::fs::XattrFlags::empty(),
+            )
+            .unwrap();
+            assert_eq!(is_open_to_others(file.path(), &file.path().metadata().unwrap()), is_open);
+        }
+    }
 
     #[test]
     fn a_group_is_shared_if_another_account_is_in_it() {

@@ -125,7 +125,8 @@ fn of_query(parts: &Parts) -> Result<(BodyEncoding, String, Bytes), ConnectError
     let codec = match take("encoding").as_str() {
         "json" => BodyEncoding::Json,
         "proto" => BodyEncoding::Binary,
-        _ => return Err(ConnectError::method(&parts.method, "POST")),
+        "" => return Err(ConnectError::method(&parts.method, "POST")),
+        _ => return Err(ConnectError::content_type()),
     };
     let message = take("message");
     let message = match take("base64") == "1" {

@@ -55,14 +55,14 @@ async fn a_body_that_does_not_fit_is_explained() {
 }
 
 #[tokio::test]
-async fn what_is_no_call_is_not_found() {
+async fn an_unknown_call_is_unimplemented() {
     let node = Node::new().await;
     let ask = |path, kind| post(&node, path, kind, b"{}".to_vec());
     ask("/conclave.v1.Keys/GetKy", JSON)
         .await
         .is(404)
         .has("did you mean /conclave.v1.Keys/GetKey?");
-    ask("/", "text/plain").await.is(404).has("\"code\":\"not_found\"");
+    ask("/", "text/plain").await.is(404).has("\"code\":\"unimplemented\"");
     ask("/conclave.v1.Keys/GetKey", "text/plain").await.is(415);
     assert_eq!(ask("/openapi.json", JSON).await.is(405).header("allow"), "GET");
 }
@@ -73,7 +73,7 @@ async fn its_own_errors_have_the_form_of_those_of_the_services() {
     let too_large = post(&node, ENCRYPT, JSON, vec![b' '; MAX_MESSAGE + 1]).await;
     let request = Request::post(ENCRYPT).header("content-type", JSON);
     let timeout = node.send(&node.admin, request.header("connect-timeout-ms", "x"), "{}").await;
-    let sentence = "must be a whole number of milliseconds, with at most 8 digits";
+    let sentence = "must be a whole number of milliseconds, with at most 10 digits";
     for (reply, expected) in [
         (too_large, ApiError::too_large("the body", MAX_MESSAGE + 1, MAX_MESSAGE)),
         (timeout, ApiError::field("connect-timeout-ms", sentence)),

@@ -3,6 +3,7 @@
 pub(crate) mod fast_failover;
 pub(crate) mod join;
 pub(crate) mod leadership_transfer;
+mod moved_members;
 pub(crate) mod peer_authorization;
 pub(crate) mod reconciler;
 
@@ -11,6 +12,7 @@ use crate::replication::SharedReplicationState;
 use crate::status::StatusReporter;
 use crate::validate::PeerValidator;
 use crate::write::propose::Proposer;
+use conclave_core::ports::replica::Member;
 use fast_failover::FailoverState;
 use join::RollbackDisputes;
 use parking_lot::Mutex;
@@ -39,6 +41,8 @@ struct PeerHandshakeInfo {
     member_ids: Mutex<BTreeMap<u32, u64>>,
     /// Unconfirmed addresses at which nodes may be found. They are only sent introductions.
     addresses: Mutex<BTreeMap<u32, String>>,
+    /// By member id, for each member whose move a task is following: the announcement that it has yet to check.
+    moving: Mutex<BTreeMap<u64, Option<Member>>>,
     /// The last logged reason why each node rejected this member's introduction.
     rejections: Mutex<BTreeMap<u32, String>>,
 }

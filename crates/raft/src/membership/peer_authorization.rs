@@ -192,7 +192,7 @@ impl PeerTracker {
             let saved = detector.saw_introduction(from.member, start, knowledge.vote_only());
             saved.await.map_err(rejection)?;
             if let Some(known) = known.filter(|_| is_of_this_cluster) {
-                self.local.addresses.learn(known, &member).await.map_err(rejection)?;
+                self.note_addresses(known, member).await.map_err(rejection)?;
             }
             // A running leader also sends `Hello`; only a higher incarnation means that it restarted.
             let is_new =

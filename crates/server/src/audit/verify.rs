@@ -78,6 +78,12 @@ struct ExportedChainHead {
 /// Verifies the audit files in `directory`. `anchors` is a file of externally stored records to compare with.
 pub fn check(directory: &Path, anchors: Option<&Path>) -> OfflineResult {
     let anchors = anchors.map_or_else(|| Ok(Anchors::new()), kept)?;
+    if directory.is_file() {
+        return Err(unusable(
+            directory,
+            "only an export to a directory can be verified, not one to a pipe or a file",
+        ));
+    }
     let about = directory.join(EXPORT_MANIFEST_FILE);
     let mut left_out = Vec::new();
     let checked = match about.exists() {

@@ -24,6 +24,14 @@ pub struct ConfigErrors {
 impl ConfigError {
     /// Creates the error for a field with an invalid value.
     pub fn value(field: &str, value: &str, problem: &str, allowed: &str) -> Self {
+        // A URL may contain a password.
+        let value = match value
+            .split_once("://")
+            .and_then(|(scheme, rest)| Some((scheme, rest.rsplit_once('@')?.1)))
+        {
+            Some((scheme, host)) => format!("{scheme}://…@{host}"),
+            None => value.to_owned(),
+        };
         Self {
             message: format!("{field} = {value}: {problem}; allowed: {allowed}"),
             next: format!("correct {field}, or {} in the environment", variable(field)),

@@ -332,6 +332,12 @@ impl TryFrom<String> for AuditSinkAddress {
         }
         match conclave_service::request::validate::is_safe_url(&text) {
             true => Ok(Self::Web(text)),
+            false if text.contains('@') => {
+                Err("a sink URL must not contain a login; use token_file")
+            }
+            false if text.starts_with("http://") => {
+                Err("plain HTTP is allowed only for loopback addresses")
+            }
             false => Err("not a supported sink URL"),
         }
     }

@@ -256,9 +256,7 @@ impl ValueKind {
 
     fn text_problem(self, text: &str) -> Option<&'static str> {
         match self {
-            Self::ClusterName => {
-                names::cluster_name(text).is_err().then_some("not a valid cluster name")
-            }
+            Self::ClusterName => names::cluster_name(text).is_err().then_some("not a valid name"),
             // A path that exists is meant as it is.
             Self::Path if text.contains(names::is_hidden) && !Path::new(text).exists() => {
                 Some("the path has an invisible character")

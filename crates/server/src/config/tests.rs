@@ -182,7 +182,7 @@ fn a_bad_value_is_refused_with_field_value_and_what_is_allowed() {
     let table = [
         (
             "cluster.name = \"Prod\"",
-            "cluster.name = \"Prod\": not a valid cluster name; allowed: 1 to 63 char",
+            "cluster.name = \"Prod\": not a valid name; allowed: 1 to 63 char",
         ),
         (
             "cluster.operators = [\"Al ice\"]",
@@ -239,6 +239,10 @@ fn a_bad_value_is_refused_with_field_value_and_what_is_allowed() {
         (
             r#"audit.sinks = [{name = "siem", to = "udp://h:1"}]"#,
             r#"audit.sinks[0].to = "udp://h:1": not a supported sink URL; allowed: file:///PATH"#,
+        ),
+        (
+            r#"audit.sinks = [{name = "siem", to = "https://kms:s3cret@h/in"}]"#,
+            r#"audit.sinks[0].to = "https://…@h/in": a sink URL must not contain a login"#,
         ),
         (r#"audit.sinks = [{to = "file:///x"}]"#, r#"missing field "audit.sinks[0].name""#),
         (

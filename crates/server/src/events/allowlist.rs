@@ -7,7 +7,7 @@ use http::Uri;
 use tokio::net::lookup_host;
 
 use crate::config::AllowedDestination;
-use crate::outbound::http_client;
+use crate::outbound::forward_proxy::proxy_for;
 
 /// A deliberately vague error, so that subscribers cannot probe the network. The node's log has the details.
 pub(super) const UNREACHABLE: &str = "the connection failed";
@@ -31,7 +31,7 @@ impl WebhookAllowlist {
 
     /// Returns whether the URL is reached through a proxy. The proxy resolves the name, so only a listed name may use it.
     pub(super) fn is_proxied(&self, url: &Uri, host: &str) -> bool {
-        self.names(host) && http_client::proxy_for(url).is_some()
+        self.names(host) && proxy_for(url).is_some()
     }
 
     /// Resolves `host` and returns the addresses that the allowlist permits. Fails if there are none.

@@ -11,9 +11,11 @@ use conclave_formats::values::address::Address;
 use conclave_service::ports::{DeliveryError, MailNotification, Retry};
 use lettre::Message;
 use lettre::message::header::{ContentType, HeaderName, HeaderValue, MIME_VERSION_1_0};
+use lettre::transport::smtp::Error as SmtpError;
 use lettre::transport::smtp::authentication::{Credentials, Mechanism};
 use lettre::transport::smtp::client::{AsyncSmtpConnection, AsyncTokioStream, TlsParameters};
-use lettre::transport::smtp::extension::ClientId;
+use lettre::transport::smtp::commands::{Data, Mail, Rcpt};
+use lettre::transport::smtp::extension::{ClientId, MailBodyParameter, MailParameter};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, timeout};
@@ -98,11 +100,9 @@ impl MailServer {
         };
         let server = timeout(SMTP_SETUP_TIMEOUT, set_up).await;
         let mut server = server.map_err(|error| self.unreachable(&error))??;
-        if let Err(error) = server.send(message.envelope(), &message.formatted()).await {
-            let is_of_node =
-                error.status().is_some_and(|code| code.to_string() == AUTHENTICATION_REQUIRED);
+        if let Err((error, is_of_node)) = transfer(&mut server, &message).await {
             let error = self.failure(&error);
-            if is_of_node {
+            if is_of_node && error.retry == Retry::Never {
                 refuse(&error.why);
                 return Err(error.why.into());
             }
@@ -175,7 +175,7 @@ impl MailServer {
         Ok(server)
     }
 
-    fn failure(&self, error: &lettre::transport::smtp::Error) -> DeliveryError {
+    fn failure(&self, error: &SmtpError) -> DeliveryError {
         let why = match error.status() {
             Some(_) => format!("the mail server returned an error: {}", with_causes(error)),
             // The server offers no TLS, or no authentication mechanism that this node supports.
@@ -190,6 +190,38 @@ impl MailServer {
         tracing::warn!(host, port, error = with_causes(error), "cannot reach the mail server");
         format!("mail server: {UNREACHABLE}")
     }
+}
+
+/// Runs one mail transaction. With an error, also returns whether it concerns the sender instead of this mail.
+async fn transfer(
+    server: &mut AsyncSmtpConnection,
+    message: &Message,
+) -> Result<(), (SmtpError, bool)> {
+    let (envelope, text) = (message.envelope(), message.formatted());
+    // The body and the subject are encoded, so only an address can be anything but ASCII.
+    let options = match text.is_ascii() {
+        true => Vec::new(),
+        false => {
+            vec![MailParameter::SmtpUtfEight, MailParameter::Body(MailBodyParameter::EightBitMime)]
+        }
+    };
+    let is_plain = options.is_empty();
+    server
+        .command(Mail::new(envelope.from().cloned(), options))
+        .await
+        .map_err(|error| (error, is_plain))?;
+    let rest = async {
+        for recipient in envelope.to() {
+            server.command(Rcpt::new(recipient.clone(), Vec::new())).await?;
+        }
+        server.command(Data).await?;
+        server.message(&text).await.map(drop)
+    };
+    rest.await.map_err(|error: SmtpError| {
+        let is_of_node =
+            error.status().is_some_and(|code| code.to_string() == AUTHENTICATION_REQUIRED);
+        (error, is_of_node)
+    })
 }
 
 /// A stream that fails once more than a fixed number of bytes has been read from it.

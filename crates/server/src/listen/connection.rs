@@ -108,8 +108,7 @@ impl ConnectionHandler {
     ) -> std::io::Result<(TlsStream<TcpStream>, Option<std::net::SocketAddr>)> {
         let mut stream = TcpStream::from_std(stream)?;
         let handshake = async {
-            let client =
-                if is_proxy { proxy_protocol::client_address(&mut stream).await? } else { None };
+            let client = proxy_protocol::client_address(&mut stream, is_proxy).await?;
             if let Some(client) = client {
                 place.comes_from(client.ip());
             }

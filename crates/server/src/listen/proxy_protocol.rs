@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::net::TcpStream;
@@ -13,11 +14,25 @@ const V2_SIGNATURE: &[u8; 12] = b"\r\n\r\n\0\r\nQUIT\n";
 const V1_MAX_BYTES: usize = 107;
 
 /// Consumes the header, if the connection begins with one. Returns the client's address, or `None` if the connection is the
-/// proxy's own, as for a health check. Call this only for a trusted proxy.
-pub async fn client_address(stream: &mut TcpStream) -> io::Result<Option<SocketAddr>> {
-    let mut first = [TLS_HANDSHAKE];
-    stream.peek(&mut first).await?;
-    if first == [TLS_HANDSHAKE] { Ok(None) } else { read_header(stream).await }
+/// proxy's own, as for a health check. Only a trusted proxy may send a header.
+pub async fn client_address(
+    stream: &mut TcpStream,
+    is_trusted: bool,
+) -> io::Result<Option<SocketAddr>> {
+    static HAS_WARNED: AtomicBool = AtomicBool::new(false);
+    let mut start = [TLS_HANDSHAKE; 5];
+    stream.peek(&mut start).await?;
+    if is_trusted && start[0] != TLS_HANDSHAKE {
+        return read_header(stream).await;
+    }
+    // Only once, because anybody can cause it.
+    if (start == *b"PROXY" || V2_SIGNATURE.starts_with(&start))
+        && !HAS_WARNED.swap(true, Ordering::Relaxed)
+    {
+        let source = stream.peer_addr()?.ip();
+        tracing::warn!(%source, "refused a PROXY protocol header from an address that is not in api.trusted_proxies");
+    }
+    Ok(None)
 }
 
 /// Reads no byte beyond the header.

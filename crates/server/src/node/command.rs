@@ -48,6 +48,8 @@ pub fn run(args: &ServerArgs) -> Result<u8, ExitError> {
     if let Some(name) = &args.test_mutant {
         crate::process::mutants::choose(name)?;
     }
+    super::preflight::refuse_sinks_on_own_files(&config)?;
+    super::preflight::warn_of_mismatched_addresses(&config);
     if args.check_config {
         NodeTls::load(&config, &SystemClock)?.check_chain(&SystemClock)?;
         crate::audit::sinks::check(&config)?;

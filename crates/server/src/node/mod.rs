@@ -4,6 +4,7 @@ pub(crate) mod command;
 pub(crate) mod data_dir;
 mod front_ends;
 mod join;
+mod preflight;
 mod reload;
 pub(crate) mod repair;
 mod seal_observer;

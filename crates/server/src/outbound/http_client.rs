@@ -1,8 +1,7 @@
-//! Sends HTTP requests, through the proxy in `HTTPS_PROXY` unless `NO_PROXY` excludes the host.
+//! Sends HTTP requests, directly or through a proxy.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
-use conclave_service::request::validate::is_loopback_host;
 use futures::future::BoxFuture;
 use http::header::{PROXY_AUTHORIZATION, USER_AGENT};
 use http::{HeaderMap, HeaderValue, Request, Response, Uri};
@@ -12,30 +11,22 @@ use hyper_rustls::HttpsConnectorBuilder;
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::proxy::Tunnel;
-use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use rustls::ClientConfig;
 use tokio::net::TcpStream;
 use tower::{ServiceExt, service_fn};
 
+use super::forward_proxy::proxy_for;
 use super::with_causes;
 
 const AGENT: HeaderValue =
     HeaderValue::from_static(concat!("conclave/", env!("CARGO_PKG_VERSION")));
-
-static PROXIES: LazyLock<Matcher> = LazyLock::new(Matcher::from_env);
 
 /// The future of a TCP connection over which to send a request. The error is a description.
 pub type Connecting = BoxFuture<'static, Result<TokioIo<TcpStream>, String>>;
 
 /// Opens the connection for a URL; usually [`dial`].
 pub type Dialer = Arc<dyn Fn(Uri) -> Connecting + Send + Sync>;
-
-/// Returns the proxy for a URL. Plain HTTP and loopback addresses never use one.
-pub fn proxy_for(url: &Uri) -> Option<Intercept> {
-    let is_remote = url.scheme_str() == Some("https") && !url.host().is_some_and(is_loopback_host);
-    PROXIES.intercept(url).filter(|_| is_remote)
-}
 
 /// Connects to the host of `url`, or opens a tunnel to it.
 pub fn dial(url: Uri) -> Connecting {

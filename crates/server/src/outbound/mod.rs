@@ -1,5 +1,6 @@
 //! Connections that a node opens to other services: identity providers, audit sinks, webhooks and mail servers.
 
+pub mod forward_proxy;
 pub mod http_client;
 pub mod issuer_keys;
 

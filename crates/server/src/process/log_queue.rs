@@ -31,11 +31,16 @@ struct PendingLines {
 impl LogQueue {
     /// Queues a line, or drops it if the queue is full.
     pub fn push(&self, line: &[u8]) {
-        let mut pending = self.pending.lock();
-        if pending.bytes + line.len() > MAX_QUEUED_BYTES {
+        if self.pending.lock().bytes + line.len() > MAX_QUEUED_BYTES {
             self.dropped.fetch_add(1, Ordering::Relaxed);
-            return;
+        } else {
+            self.push_always(line);
         }
+    }
+
+    /// Queues a line even if the queue is full.
+    pub fn push_always(&self, line: &[u8]) {
+        let mut pending = self.pending.lock();
         pending.bytes += line.len();
         pending.lines.push_back(line.to_vec());
         self.added.notify_one();

@@ -26,10 +26,10 @@ pub fn flush() {
     }
 }
 
-/// Writes text to standard error, after any queued log lines.
+/// Writes the reason for an exit to standard error, after any queued log lines.
 pub fn print(text: &str) {
     match QUEUE.get() {
-        Some(queue) => queue.push(text.as_bytes()),
+        Some(queue) => queue.push_always(text.as_bytes()),
         // If stderr is closed, there is nowhere to report the error.
         None => drop(std::io::stderr().write_all(text.as_bytes())),
     }

@@ -40,13 +40,14 @@ pub fn private_key(field: &str, path: &Path) -> Result<PrivateKeyDer<'static>, C
     if let Some(found) = found.filter(|found| is_open_to_others(path, found)) {
         return Err(ConfigErrors::one(
             format!(
-                "{field}: {}: mode {:04o} gives other users access; allowed: 0600, or 0640 with a group that only the \
-                 node's user is in",
+                "{field}: {}: mode {:04o} gives other users access; allowed: 0600, or 0640 if only the \
+                 node's user is in its group ({})",
                 path.display(),
-                found.mode() & 0o7777
+                found.mode() & 0o7777,
+                found.gid()
             ),
             format!(
-                "chmod 600 '{}'; for a Kubernetes Secret, set fsGroup and defaultMode: 0440",
+                "chmod 600 '{}'; for a Kubernetes Secret, set defaultMode: 0440 and an fsGroup that no other account in the image has",
                 path.display()
             ),
         ));

@@ -61,7 +61,7 @@ impl ConnectionAuthState {
 
 /// Returns the network that counts as one source: an IPv4 address, or an IPv6 /64, since one host can own a whole /64.
 pub fn network_of(source: IpAddr) -> IpAddr {
-    match source {
+    match source.to_canonical() {
         IpAddr::V6(address) => {
             IpAddr::V6(Ipv6Addr::from(u128::from(address) & !u128::from(u64::MAX)))
         }

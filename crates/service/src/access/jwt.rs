@@ -62,7 +62,9 @@ impl Jwt {
         if header.crit.is_some() {
             return Err(unauthenticated("the JWT requires an unsupported extension (`crit`)"));
         }
-        let algorithm = header.alg.parse().map_err(|_| {
+        // RFC 9864 gave EdDSA with this curve a name of its own.
+        let name = if header.alg == "Ed25519" { "EdDSA" } else { &header.alg };
+        let algorithm = name.parse().map_err(|_| {
             unauthenticated(format!(
                 "the JWT's algorithm {:?} is not supported",
                 shortened(&header.alg)
@@ -145,9 +147,14 @@ pub fn parse_key_set(text: &str) -> Result<JwkSet, serde_json::Error> {
     }
     let Listed { keys } = serde_json::from_str(text)?;
     let keys = keys.into_iter().filter_map(|mut key| {
-        for name in ["n", "e"] {
+        let numbers: &[(&str, usize)] = match key["crv"].as_str() {
+            Some("P-256") => &[("x", 32), ("y", 32)],
+            Some("P-384") => &[("x", 48), ("y", 48)],
+            _ => &[("n", 0), ("e", 0)],
+        };
+        for (name, width) in numbers {
             if let Some(number) = key.get_mut(name) {
-                *number = canonical_integer(number.as_str()?)?.into();
+                *number = canonical_integer(number.as_str()?, *width)?.into();
             }
         }
         serde_json::from_value(key).ok()
@@ -155,10 +162,26 @@ pub fn parse_key_set(text: &str) -> Result<JwkSet, serde_json::Error> {
     Ok(JwkSet { keys: keys.collect() })
 }
 
-/// Rewrites a number of an RSA key without padding and leading zeros, which providers built on Java's `BigInteger` add.
-fn canonical_integer(text: &str) -> Option<String> {
+/// Rewrites a number of a key without base64 padding, and with leading zeros only to fill `width` bytes. Providers built on
+/// Java's `BigInteger` add or drop such zeros.
+fn canonical_integer(text: &str, width: usize) -> Option<String> {
     let url_safe = BASE64URL_NOPAD.decode(text.trim_end_matches('=').as_bytes());
     let bytes = url_safe.or_else(|_| BASE64.decode(text.as_bytes())).ok()?;
     let zeros = bytes.iter().take_while(|byte| **byte == 0).count();
-    Some(BASE64URL_NOPAD.encode(&bytes[zeros..]))
+    let filler = vec![0; width.saturating_sub(bytes.len() - zeros)];
+    Some(BASE64URL_NOPAD.encode(&[&filler, &bytes[zeros..]].concat()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_numbers_of_a_key_get_their_standard_length() {
+        for (given, width, expected) in
+            [("AAEAAQ==", 0, "AQAB"), ("AP8=", 1, "_w"), ("/w==", 2, "AP8")]
+        {
+            assert_eq!(canonical_integer(given, width).unwrap(), expected);
+        }
+    }
 }

@@ -55,7 +55,7 @@ fn what_others_can_reach_is_refused_with_the_chmod_to_run() {
     disk.make_directory("snapshots").unwrap();
     write_small_file_atomically(&disk, "snapshots/file", b"x").unwrap();
     for (name, bad, good) in
-        [("", 0o750, 0o700), ("snapshots", 0o701, 0o700), ("snapshots/file", 0o640, 0o600)]
+        [("", 0o1777, 0o700), ("snapshots", 0o703, 0o700), ("snapshots/file", 0o644, 0o600)]
     {
         let path = if name.is_empty() { root.clone() } else { root.join(name) };
         fs::set_permissions(&path, Permissions::from_mode(bad)).unwrap();
@@ -66,6 +66,9 @@ fn what_others_can_reach_is_refused_with_the_chmod_to_run() {
         fs::set_permissions(&path, Permissions::from_mode(good)).unwrap();
         FsDisk::open(&root).unwrap();
     }
+    fs::set_permissions(&root, Permissions::from_mode(0o777)).unwrap();
+    FsDisk::open(&root).unwrap();
+    assert_eq!(root.metadata().unwrap().permissions().mode() & 0o777, 0o755);
 }
 
 #[test]

@@ -72,11 +72,11 @@ pub fn dead_leader(context: &ScenarioContext) -> Result<ScenarioReport> {
 
 /// Repeatedly stops or cuts off the leader and measures the write pause. etcd runs meanwhile, in a network of its own.
 pub fn silent_leader(context: &ScenarioContext) -> Result<ScenarioReport> {
-    let rounds = context.scale.pick(3, 30);
+    let (rounds, rest) = (context.scale.pick(3, 30), Duration::from_secs(context.scale.pick(0, 4)));
     let (lab, etcd_lab) = (Arc::new(NamespaceNetwork::new(3)?), NamespaceNetwork::new(3)?);
     let (own, others) = thread::scope(|scope| {
         let others =
-            scope.spawn(|| etcd_lab.as_client(|| block_on(etcd_pauses(&etcd_lab, rounds))));
+            scope.spawn(|| etcd_lab.as_client(|| block_on(etcd_pauses(&etcd_lab, rounds, rest))));
         (lab.as_client(|| pauses(context, &lab, rounds)), others.join())
     });
     let (mut own, mut others) =
@@ -129,12 +129,18 @@ fn pauses(
     Ok(all)
 }
 
-async fn etcd_pauses(lab: &NamespaceNetwork, rounds: u64) -> Result<[Vec<Duration>; 3]> {
+/// `rest` lets the connections between the followers recover from the previous fault.
+async fn etcd_pauses(
+    lab: &NamespaceNetwork,
+    rounds: u64,
+    rest: Duration,
+) -> Result<[Vec<Duration>; 3]> {
     let (dir, hosts) = (directory()?, [1, 2, 3].map(|id| (lab.ip(id), lab.exec_prefix(id))));
     let etcd = EtcdBaseline::start_on(&etcd_program()?, dir.path(), hosts).await.map_err(failed)?;
     let mut all: [Vec<Duration>; 3] = Default::default();
     for _ in 0..rounds {
         for ((silence, _), pauses) in SILENCES.into_iter().zip(&mut all) {
+            tokio::time::sleep(rest).await;
             let leader = etcd.leader().await.map_err(failed)?;
             let pid = etcd.pids()[leader].unsigned_abs();
             silence.begin(lab, leader as u32 + 1, pid)?;

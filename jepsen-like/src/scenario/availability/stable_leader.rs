@@ -9,7 +9,7 @@ use super::WAIT_TIMEOUT;
 use crate::cluster::Cluster;
 use crate::cluster::network::PEER_PORT;
 use crate::failure::{Failure, Result, ensure, require};
-use crate::faults::delay::delay_connections;
+use crate::faults::delay::{Delay, delay_connections};
 use crate::scenario::{ScenarioContext, ScenarioReport};
 use crate::sdk::ClusterConnector;
 use crate::wait::sleep_for;
@@ -88,7 +88,11 @@ pub fn at_a_distance(context: &ScenarioContext) -> Result<ScenarioReport> {
         cluster
             .node(id)
             .set_binary(context.binary.clone().with_env("CONCLAVE__PEER__LISTEN", listen));
-        delay_connections((ip, PEER_PORT).into(), (ip, HIDDEN_PEER_PORT).into(), DELAY)?;
+        delay_connections(
+            (ip, PEER_PORT).into(),
+            (ip, HIDDEN_PEER_PORT).into(),
+            Delay { latency: DELAY, ..Delay::default() },
+        )?;
     }
     cluster.start_all()?;
     cluster.init()?;

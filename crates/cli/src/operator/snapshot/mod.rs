@@ -100,7 +100,7 @@ pub(super) async fn run(
 
 /// Downloads a backup from the first node that can create one, verifies it and saves it to `out`.
 async fn save(out: &Path, globals: &GlobalArgs, offline: OfflineRunner) -> CliResult {
-    let mut file = OutputFile::create(out, OverwritePolicy::Replace)?;
+    let mut file = OutputFile::create_to_keep(out, OverwritePolicy::Replace)?;
     if file.is_terminal() {
         return Err(CliError::usage(
             "refusing to write a backup to a terminal",

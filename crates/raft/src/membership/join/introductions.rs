@@ -65,11 +65,13 @@ pub(crate) fn peers(manager: &PeerTracker) -> io::Result<Vec<PeerTarget>> {
     let mut found: Vec<(u32, String)> = members.map(|it| (it.node_id, it.peer)).collect();
     let own = local.config.member.node_id;
     found.retain(|(node_id, _)| *node_id != own);
+    // A member that has lost its state still knows who has moved.
+    let mut moved = Vec::new();
     if found.is_empty() {
         found.extend(configured.clone());
+        moved.extend(local.addresses.moved().into_iter().map(|it| (it.node_id, it.peer)));
     }
     let known: BTreeSet<u32> = found.iter().map(|(node_id, _)| *node_id).collect();
-    let moved = local.addresses.moved().into_iter().map(|it| (it.node_id, it.peer));
     found.extend(configured.chain(moved).filter(|(node_id, _)| known.contains(node_id)));
     found.extend(manager.nodes.addresses.lock().clone());
     let mut peers: Vec<PeerTarget> = Vec::new();
@@ -100,7 +102,8 @@ impl PeerTracker {
             return None;
         }
         // Record the peer's member id: peers do not introduce themselves again to a member that restarts during bootstrap.
-        if let Err(error) = self.introduce_first(node_id, answer.member.member) {
+        let has_members = self.local.membership().ok()?.membership().nodes().next().is_some();
+        if !has_members && let Err(error) = self.introduce_first(node_id, answer.member.member) {
             tracing::warn!(node_id, %error, "rejected a peer's handshake response");
             return None;
         }

@@ -153,9 +153,10 @@ pub(crate) async fn ask_majority(manager: &PeerTracker) -> Result<BTreeSet<u64>,
         let asked = peers(manager)?;
         let mut foreign: BTreeMap<u32, Uuid> = BTreeMap::new();
         let mut answers = introduce(manager, &own, &asked, &answered).await;
-        answers.retain(|(node_id, answer)| match manager.other_cluster(answer) {
-            Some(theirs) => foreign.insert(*node_id, theirs).is_some(),
-            None => true,
+        answers.retain(|(node_id, answer)| {
+            let theirs = manager.other_cluster(answer);
+            foreign.extend(theirs.map(|theirs| (*node_id, theirs)));
+            theirs.is_none()
         });
         if manager.is_disputed(&own, &answers).await? {
             if manager.local.is_stopping() {

@@ -90,7 +90,15 @@ impl AuditSinkConnection {
         let request = request.body(Full::from(lines.join("\n") + "\n"));
         let mut request = request.map_err(|error| error.to_string())?;
         request.headers_mut().extend(token_header(&self.sink)?);
-        let status = http_client::send(request, tls, Arc::new(http_client::dial)).await?.status();
+        let status = http_client::send(request, tls, Arc::new(http_client::dial)).await;
+        let advised = |why: String| {
+            if why.contains("UnknownIssuer") {
+                why + "; set ca_cert to the server's CA"
+            } else {
+                why
+            }
+        };
+        let status = status.map_err(advised)?.status();
         status
             .is_success()
             .then_some(())
@@ -98,10 +106,19 @@ impl AuditSinkConnection {
     }
 }
 
+/// Reads the files that a sink names.
+pub(super) fn check(sink: &AuditSinkConfig) -> Result<(), String> {
+    if sink.ca_cert.is_some() || sink.client_cert.is_some() {
+        tls_config(sink)?;
+    }
+    token_header(sink).map(drop)
+}
+
 /// Builds the header that carries the sink's token. The file is read each time, because the token may have been rotated.
 fn token_header(sink: &AuditSinkConfig) -> Result<Option<(HeaderName, HeaderValue)>, String> {
     let Some(file) = &sink.token_file else { return Ok(None) };
-    let unusable = |error: &dyn std::fmt::Display| format!("the sink's token_file: {error}");
+    let unusable =
+        |error: &dyn std::fmt::Display| format!("token_file: {}: {error}", file.display());
     let token = InputText::read(file).map_err(|error| unusable(&error))?;
     let token = token.password().map_err(|error| unusable(&error))?;
     let name = HeaderName::try_from(&sink.token_header).map_err(|error| error.to_string())?;

@@ -115,9 +115,9 @@ impl AuditSinks {
                 true => alarms.clear(AlarmKind::SinkStuck),
                 false => alarms.raise(
                     AlarmKind::SinkStuck,
-                    format!("the node cannot send audit records to sink {}", stuck.join("; sink ")),
-                    "fix the sink; the node will resume where it stopped. The sink will miss any \
-                     use records that audit.keep_mib evicts before then",
+                    format!("audit records have not reached sink {}", stuck.join("; sink ")),
+                    "fix the sink; the node keeps retrying. Use records that audit.keep_mib evicts before \
+                     then never arrive",
                     SystemClock.wall_ms(),
                 ),
             }
@@ -126,20 +126,18 @@ impl AuditSinks {
     }
 }
 
-/// Checks that the sinks' certificates can be used.
+/// Checks that the sinks' certificates and tokens can be used.
 ///
 /// # Errors
 /// Returns an error that names the sink and the file.
 pub fn check(config: &Config) -> Result<(), ConfigErrors> {
-    let has_files = |sink: &&AuditSinkConfig| sink.ca_cert.is_some() || sink.client_cert.is_some();
-    config.audit.sinks.iter().filter(has_files).try_for_each(|sink| {
-        let wrong = |why| {
+    config.audit.sinks.iter().try_for_each(|sink| {
+        connection::check(sink).map_err(|why| {
             ConfigErrors::one(
                 format!("audit sink {}: {why}", sink.name),
                 "correct the file or its path in audit.sinks",
             )
-        };
-        connection::tls_config(sink).map(drop).map_err(wrong)
+        })
     })
 }
 

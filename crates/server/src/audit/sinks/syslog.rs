@@ -65,7 +65,7 @@ impl SyslogStream {
         };
         match timeout(CLOSE_TIMEOUT, closed).await {
             Ok(closed) => closed.map_err(|error| describe(&error)),
-            Err(_) => Err("the server does not read its input".to_owned()),
+            Err(_) => Err("the server does not close the connection after the last record, so it may not have read them".to_owned()),
         }
     }
 
