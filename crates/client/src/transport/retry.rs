@@ -28,6 +28,8 @@ const SHORTEST_ATTEMPT: Duration = Duration::from_millis(5);
 /// The mutations that return a secret only to their first attempt.
 const SECRET_ONLY_ONCE: [&str; 3] =
     [rpc::CreateToken::PATH, rpc::RenewToken::PATH, rpc::InviteMember::PATH];
+/// The calls that keep a healthy node busy for seconds. Another node would start over, so one attempt gets all the time.
+const SLOW_CALLS: [&str; 1] = [rpc::CreateImportParams::PATH];
 /// The time that each byte of a request may take to travel: that of a link with 50 kB/s.
 const TIME_PER_BYTE: Duration = Duration::from_micros(20);
 
@@ -151,7 +153,8 @@ impl Client {
                 }
                 let node = &self.inner.nodes[place];
                 let is_first = !is_repeat && !seen.may_have_run;
-                let time = CallDeadline { end, waiting: queue.len() + 1 };
+                let waiting = if SLOW_CALLS.contains(&call.path) { 1 } else { queue.len() + 1 };
+                let time = CallDeadline { end, waiting };
                 let rules = RerouteRules {
                     may_skip: is_first_round && !has_skipped,
                     patience: patience(kind, call).filter(|_| !has_abandoned),
