@@ -92,15 +92,15 @@ def test_a_collector_may_want_a_query_and_another_scheme_or_header(site):
 
 
 @pytest.mark.parametrize(
-    ("fields", "cause"),
+    ("fields", "code", "cause"),
     [
-        ('to = "file://{}/data-1/ledger"', "own files"),
-        ('to = "file://{}/link"', "own files"),
-        ('to = "https://logs.example.test", token_file = "{}/missing"', "missing"),
+        ('to = "file://{}/data-1/ledger"', 2, "own files"),
+        ('to = "file://{}/link"', 2, "own files"),
+        ('to = "https://logs.example.test", token_file = "{}/missing"', 0, "missing"),
     ],
 )
-def test_check_config_refuses_a_sink_that_would_do_harm_or_fail(site, fields, cause):
+def test_check_config_reports_a_sink_that_would_do_harm_or_fail(site, fields, code, cause):
     site.configure(extra=f'[audit]\nsinks = [{{name = "siem", {fields.format(site.directory)}}}]')
     (site.directory / "link").symlink_to("pki/node-1.key")
     checked = site.run("server", "--config", "1.toml", "--check-config", check=False)
-    assert checked.returncode == 2 and cause in checked.stderr
+    assert checked.returncode == code and cause in checked.stderr

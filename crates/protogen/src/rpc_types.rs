@@ -27,7 +27,7 @@ fn calls<'a>(
     let (mut code, mut changes) = (String::new(), BTreeSet::new());
     for service in files.flat_map(|file| &file.service) {
         for method in &service.method {
-            let effect = effect(method, with_id.contains(&*message(method.input_type())));
+            let effect = effect(method, with_id.contains(message(method.input_type())));
             write_call(&mut code, service, method, effect)?;
             if effect == "Change" {
                 changes.insert(message(method.input_type()));

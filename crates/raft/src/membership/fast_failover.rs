@@ -7,6 +7,7 @@
 //! campaigns. A live leader is unaffected, because followers that hear it refuse pre-votes.
 
 use super::PeerTracker;
+use super::scheduling_load::SchedulingLoad;
 use crate::adapter::types::{RaftRoleMetrics, Vote};
 use crate::transport::messages::{PeerRequest, PeerResponse};
 use crate::transport::{TransportError, target_of};
@@ -15,6 +16,7 @@ use openraft::raft::TransferLeaderRequest;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// Number of probes of the leader's address. A dying process does not close all its sockets at once.
 const TRIES: u32 = 10;
@@ -57,9 +59,13 @@ pub(crate) struct FailoverState {
 pub(crate) async fn watch_leader(peers: Arc<PeerTracker>) {
     let (local, silent_checks) = (&peers.local, &peers.failover.silent_checks);
     let silence = (local.config.election / 2).max(3 * local.config.heartbeat);
-    let mut watched = None;
+    let (mut watched, mut load) = (None, SchedulingLoad::default());
     while !local.is_stopping() {
-        tokio::time::sleep(silence / SILENT_CHECKS).await;
+        // On an overloaded machine a healthy process can wait for a processor as long as a silent leader is given.
+        let silence = if load.is_overloaded() { 2 * silence } else { silence };
+        let due = Instant::now() + silence / SILENT_CHECKS;
+        tokio::time::sleep_until(due).await;
+        load.note_wakeup(due.elapsed());
         let followed = peers.followed();
         if std::mem::replace(&mut watched, followed) != followed {
             silent_checks.store(0, Ordering::Relaxed);

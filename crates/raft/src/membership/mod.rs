@@ -6,6 +6,7 @@ pub(crate) mod leadership_transfer;
 mod moved_members;
 pub(crate) mod peer_authorization;
 pub(crate) mod reconciler;
+mod scheduling_load;
 
 use crate::local::LocalMember;
 use crate::replication::SharedReplicationState;

@@ -111,7 +111,11 @@ pub(super) fn check(sink: &AuditSinkConfig) -> Result<(), String> {
     if sink.ca_cert.is_some() || sink.client_cert.is_some() {
         tls_config(sink)?;
     }
-    token_header(sink).map(drop)
+    // An agent may write the token after the node has started.
+    if let Err(why) = token_header(sink) {
+        tracing::warn!(sink = sink.name, why, "the sink's token cannot be used yet");
+    }
+    Ok(())
 }
 
 /// Builds the header that carries the sink's token. The file is read each time, because the token may have been rotated.

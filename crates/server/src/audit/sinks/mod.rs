@@ -126,7 +126,7 @@ impl AuditSinks {
     }
 }
 
-/// Checks that the sinks' certificates and tokens can be used.
+/// Checks that the sinks' certificates can be used, and warns if their tokens cannot.
 ///
 /// # Errors
 /// Returns an error that names the sink and the file.
