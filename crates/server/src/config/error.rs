@@ -24,14 +24,7 @@ pub struct ConfigErrors {
 impl ConfigError {
     /// Creates the error for a field with an invalid value.
     pub fn value(field: &str, value: &str, problem: &str, allowed: &str) -> Self {
-        // A URL may contain a password.
-        let value = match value
-            .split_once("://")
-            .and_then(|(scheme, rest)| Some((scheme, rest.rsplit_once('@')?.1)))
-        {
-            Some((scheme, host)) => format!("{scheme}://…@{host}"),
-            None => value.to_owned(),
-        };
+        let value = without_url_secrets(value);
         Self {
             message: format!("{field} = {value}: {problem}; allowed: {allowed}"),
             next: format!("correct {field}, or {} in the environment", variable(field)),
@@ -62,6 +55,19 @@ impl ConfigError {
             next: format!("set {field}, or {} in the environment", variable(field)),
         }
     }
+}
+
+/// Hides the login and the query of a URL in a quoted value, since either may hold a secret.
+fn without_url_secrets(value: &str) -> String {
+    let Some((scheme, rest)) = value.split_once("://") else { return value.to_owned() };
+    // With both characters, a password may contain `?` or a query `@`, so no part is safe to show.
+    let rest = match (rest.rsplit_once('@'), rest.split_once('?')) {
+        (Some(_), Some(_)) => "…\"".to_owned(),
+        (Some((_, address)), None) => format!("…@{address}"),
+        (None, Some((address, _))) => format!("{address}?…\""),
+        (None, None) => rest.to_owned(),
+    };
+    format!("{scheme}://{rest}")
 }
 
 impl ConfigErrors {

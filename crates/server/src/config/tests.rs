@@ -244,6 +244,14 @@ fn a_bad_value_is_refused_with_field_value_and_what_is_allowed() {
             r#"audit.sinks = [{name = "siem", to = "https://kms:s3cret@h/in"}]"#,
             r#"audit.sinks[0].to = "https://…@h/in": a sink URL must not contain a login"#,
         ),
+        (
+            r#"audit.sinks = [{name = "siem", to = "http://h/in?token=s3cret"}]"#,
+            r#"audit.sinks[0].to = "http://h/in?…": plain HTTP is allowed only"#,
+        ),
+        (
+            r#"audit.sinks = [{name = "siem", to = "http://h/in?token=s3@cret"}]"#,
+            r#"audit.sinks[0].to = "http://…": "#,
+        ),
         (r#"audit.sinks = [{to = "file:///x"}]"#, r#"missing field "audit.sinks[0].name""#),
         (
             r#"audit.sinks = [{name = "a", to = "file:///x"}, {name = "a", to = "file:///y"}]"#,
