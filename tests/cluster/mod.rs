@@ -13,6 +13,8 @@ mod cli_examples;
 mod data_plane_audit;
 mod dev;
 mod enable_all;
+mod erased_history;
+pub mod erasure;
 mod file_encryption;
 mod front_ends;
 mod health;

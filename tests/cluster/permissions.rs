@@ -198,6 +198,8 @@ rules! { |client, world|
     GetHistory => client.get_history("orders");
     GetUsage => client.get_usage("orders");
     GetImpact => client.get_impact("orders");
+    GetErasure => client.get_erasure(v1::GetErasureRequest { key: "orders".into(), wrapping_key: 0 });
+    ListErasures => client.list_erasures(v1::ListErasuresRequest::default());
 
     CreateInstance => client.create_instance(v1::CreateInstanceRequest {
         name: "shop".into(), ..Default::default()

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::fixture::{FixtureShutdown, ReleaseFixture, decrypt_shares};
 use super::probe::check_all;
+use crate::cluster::erasure::files_with;
 
 /// Two days pass in each second, so the timers of a fixture run within two seconds.
 const FAST_CLOCK: &str = "\n[development]\nenabled = true\nclock_rate = 172800\n";
@@ -118,6 +119,7 @@ fn data_opens(fixture: &ReleaseFixture, source: u32) -> Result<()> {
     if fixture.data_format > 1 {
         tenant_policies_delay_nothing(cluster, &cluster.cli_for(&nodes))?;
     }
+    earlier_purges_are_erased(cluster, &nodes)?;
     cluster.digests_agree(&nodes)?;
     let timers = timers(&cluster.cli_for(&nodes))?;
 
@@ -130,6 +132,24 @@ fn data_opens(fixture: &ReleaseFixture, source: u32) -> Result<()> {
     }
     start(cluster, &nodes)?;
     timers_run(cluster, &cluster.cli_for(&nodes), &timers)
+}
+
+/// The release has purged the key `purged-late`, and left it in its log.
+fn earlier_purges_are_erased(cluster: &Cluster, nodes: &[u32]) -> Result<()> {
+    let purger = cluster.cli_for(nodes).token(&cluster.dir().join("tokens/purger"));
+    cluster.wait(TIMERS_WITHIN, "the first erasure pass", || {
+        let listed = purger.json(&["erasure", "list"]).map_err(|failure| failure.to_string())?;
+        let oldest = listed["erasures"].as_array().and_then(|all| all.last());
+        let is_attested =
+            oldest.is_some_and(|it| it["kind"] == "upgrade" && it["attested"] == json!(nodes));
+        if is_attested { Ok(()) } else { Err(listed.to_string()) }
+    })?;
+    for id in nodes {
+        let mut left = files_with(&cluster.dir().join(format!("node-{id}/data")), b"purged-late")?;
+        left.retain(|file| !file.parent().is_some_and(|folder| folder.ends_with("audit")));
+        ensure(left.is_empty(), || format!("the purged key is still in {left:?}"))?;
+    }
+    Ok(())
 }
 
 fn migrate(cluster: &Cluster, id: u32) -> Result<()> {

@@ -77,8 +77,9 @@ pub(crate) struct GrpcServiceFactory<'a>(pub(crate) &'a NodeComponents);
 
 impl GrpcServiceFactory<'_> {
     pub(crate) fn keys(&self) -> KeysService {
-        let NodeComponents { ctx, entropy, mutations, key_use, backups, .. } = self.0.clone();
-        KeysService { ctx, entropy, mutations, key_use, backups }
+        let NodeComponents { ctx, entropy, mutations, key_use, backups, ceremonies, .. } =
+            self.0.clone();
+        KeysService { ctx, entropy, mutations, key_use, backups, ceremonies }
     }
 
     pub(crate) fn crypto(&self, journal: Arc<DataPlaneLogWriter>) -> CryptoService {

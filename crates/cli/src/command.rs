@@ -3,7 +3,7 @@
 use crate::access::{issuer, principal, role, token};
 use crate::approvals::{self, policy};
 use crate::instances::{self, key_ring};
-use crate::{audit, completions, crypto, events, keys, migrate, operator, pki, status};
+use crate::{audit, completions, crypto, erasure, events, keys, migrate, operator, pki, status};
 use clap::Subcommand;
 
 /// A verb and its arguments.
@@ -47,6 +47,9 @@ pub enum CliCommand {
     /// Search, export and verify the audit log
     #[command(subcommand)]
     Audit(audit::AuditSubcommand),
+    /// List and verify the receipts with which nodes attest that they have erased purged keys
+    #[command(subcommand)]
+    Erasure(erasure::ErasureSubcommand),
     /// Manage email and webhook notifications
     #[command(subcommand)]
     Notify(events::NotifySubcommand),

@@ -14,7 +14,7 @@ const INSTANCE_GROUPS: [&str; 7] =
     ["key", "key-ring", "encrypt", "decrypt", "rewrap", "data-key", "instance"];
 
 /// API names, each with the equivalent command or option.
-const CLI_EQUIVALENTS: [(&str, &str); 47] = [
+const CLI_EQUIVALENTS: [(&str, &str); 49] = [
     ("AcceptApprovers", "conclave policy accept SCOPE PRINCIPAL"),
     ("AcceptTime", "conclave operator accept-time"),
     ("AddCredential", "conclave principal credential add"),
@@ -29,6 +29,8 @@ const CLI_EQUIVALENTS: [(&str, &str); 47] = [
     ("Drill", "conclave operator drill"),
     ("EnableKey", "conclave key enable KEY"),
     ("ExportKey", "conclave key export KEY --out FILE"),
+    ("ListErasures", "conclave erasure list"),
+    ("GetKey", "conclave key show KEY"),
     ("GetImpact", "conclave key impact KEY"),
     ("ImportKey", "conclave key import"),
     ("Init", "conclave operator init"),

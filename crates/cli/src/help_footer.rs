@@ -78,6 +78,8 @@ pub const EXAMPLES: &[&str] = &[
     "conclave key delete-now invoices",
     "conclave key restore invoices",
     "conclave key purge invoices",
+    "conclave erasure list",
+    "conclave erasure node-keys",
     "conclave pki init --dir pki --cluster example",
     "conclave pki issue --dir pki --node 1 --host kms-1.example.org",
     "conclave pki issue --operator alice --dir pki",

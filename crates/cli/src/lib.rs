@@ -10,6 +10,7 @@ mod approvals;
 mod command;
 mod command_line;
 mod completions;
+mod erasure;
 mod error;
 pub mod error_advice;
 mod events;

@@ -108,6 +108,7 @@ pub(crate) async fn dispatch(
         CliCommand::Crypto(verb) => crypto::run(verb, globals).await,
         CliCommand::Principal(verb) => principal::run(verb, globals).await,
         CliCommand::Audit(verb) => audit::run(verb, globals, offline).await,
+        CliCommand::Erasure(verb) => crate::erasure::run(verb, globals).await,
         CliCommand::Notify(verb) => events::run(verb, globals).await,
         CliCommand::Issuer(verb) => issuer::run(verb, globals).await,
         CliCommand::Token(verb) => token::run(verb, globals).await,

@@ -59,3 +59,6 @@ pub const APPROVAL_REASONS: u32 = 12;
 /// From this level on, the state records the time of the last manual backup, and the audit record of a backup schedule
 /// includes its settings.
 pub const TRACKED_BACKUPS: u32 = 12;
+
+/// From this level on, the state records erasures and their receipts, and a deletion policy can drop a key's history.
+pub const ERASURE: u32 = 12;

@@ -14,6 +14,7 @@ pub mod approvals;
 pub mod audit;
 pub mod backup;
 pub mod codec;
+pub mod erasure;
 pub mod events;
 pub mod feature_levels;
 pub mod health;

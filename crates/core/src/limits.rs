@@ -201,3 +201,11 @@ pub const RECOVERY_DELAY_MS: u64 = DAY_MS;
 pub const RECOVERY_HELD_MS: u64 = 30 * DAY_MS;
 /// The lifetime of the Administrator that a recovery creates: long enough to appoint a permanent one.
 pub const RECOVERED_ADMIN_MS: u64 = HOUR_MS;
+/// The number of recent erasures that can be listed. Older ones can still be looked up by their subject.
+pub const LISTED_ERASURES: u64 = 10_000;
+/// Maximum erasure receipts per member: two weeks of constant purging. A later receipt covers all earlier erasures.
+pub const RECEIPTS_PER_MEMBER: u32 = 2_000;
+/// Maximum entries in each of a receipt's two lists of files.
+pub const FILES_PER_RECEIPT: usize = 32;
+/// Maximum runs of removed audit records that one change record lists, which keeps the record near 5 KB.
+pub const REMOVED_RUNS_PER_RECORD: usize = 250;

@@ -126,6 +126,10 @@ crate::named_enum::named_enum! {
     RecoversAtOnce => "recovers_at_once",
     /// A reserved block of key uses is counted as one use.
     BlocksCountOnce => "blocks_count_once",
+    /// A member signs its erasure receipt before it has erased its files.
+    AttestsBeforeErasing => "attests_before_erasing",
+    /// An erasure pass misses the changes that are synced while it copies the state.
+    RewriteMissesChanges => "rewrite_misses_changes",
 }
 
 impl Mutant {

@@ -224,6 +224,24 @@ type Answer = crate::v1::ImpactAnswer;
 const PATH: &'static str = "/conclave.v1.Keys/GetImpact";
 const EFFECT: Effect = Effect::None;
 }
+/// `conclave.v1.Keys/GetErasure`.
+#[derive(Clone, Copy, Debug)]
+pub struct GetErasure;
+impl Rpc for GetErasure {
+type Request = crate::v1::GetErasureRequest;
+type Answer = crate::v1::ErasureAnswer;
+const PATH: &'static str = "/conclave.v1.Keys/GetErasure";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Keys/ListErasures`.
+#[derive(Clone, Copy, Debug)]
+pub struct ListErasures;
+impl Rpc for ListErasures {
+type Request = crate::v1::ListErasuresRequest;
+type Answer = crate::v1::ListErasuresAnswer;
+const PATH: &'static str = "/conclave.v1.Keys/ListErasures";
+const EFFECT: Effect = Effect::None;
+}
 /// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! keys_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
@@ -252,6 +270,8 @@ unregister_resource(UnregisterResourceRequest) -> KeyAnswer: UnregisterResource;
 get_history(GetKeyRequest) -> HistoryAnswer: GetHistory;
 get_usage(GetKeyRequest) -> UsageAnswer: GetUsage;
 get_impact(GetKeyRequest) -> ImpactAnswer: GetImpact;
+get_erasure(GetErasureRequest) -> ErasureAnswer: GetErasure;
+list_erasures(ListErasuresRequest) -> ListErasuresAnswer: ListErasures;
 } }; }
 /// `conclave.v1.Instances/CreateInstance`.
 #[derive(Clone, Copy, Debug)]
@@ -1352,6 +1372,8 @@ unregister_resource(UnregisterResourceRequest) -> KeyAnswer: UnregisterResource;
 get_history(GetKeyRequest) -> HistoryAnswer: GetHistory;
 get_usage(GetKeyRequest) -> UsageAnswer: GetUsage;
 get_impact(GetKeyRequest) -> ImpactAnswer: GetImpact;
+get_erasure(GetErasureRequest) -> ErasureAnswer: GetErasure;
+list_erasures(ListErasuresRequest) -> ListErasuresAnswer: ListErasures;
 create_instance(CreateInstanceRequest) -> InstanceAnswer: CreateInstance;
 get_instance(GetInstanceRequest) -> InstanceAnswer: GetInstance;
 list_instances(ListInstancesRequest) -> ListInstancesAnswer: ListInstances;

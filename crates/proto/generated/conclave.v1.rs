@@ -187,6 +187,12 @@ pub struct DeletionPolicy {
     /// If true, the rotation period counts from the last rotation. If false, it counts from the previous due time.
     #[prost(bool, tag = "14")]
     pub rotation_restarts: bool,
+    /// "keep", or "drop" if the purge also removes the key's audit records.
+    #[prost(string, tag = "15")]
+    pub history: ::prost::alloc::string::String,
+    /// Whether roles cannot be granted on the key while it is pending deletion.
+    #[prost(bool, tag = "16")]
+    pub lock_grants: bool,
 }
 /// A partial update of a `DeletionPolicy`. Unset fields keep their values.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -220,6 +226,11 @@ pub struct PolicyChange {
     pub rotate_cooldown_s: ::core::option::Option<u64>,
     #[prost(bool, optional, tag = "14")]
     pub rotation_restarts: ::core::option::Option<bool>,
+    /// "keep" or "drop". If empty, it is unchanged.
+    #[prost(string, tag = "15")]
+    pub history: ::prost::alloc::string::String,
+    #[prost(bool, optional, tag = "16")]
+    pub lock_grants: ::core::option::Option<bool>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyVersion {
@@ -664,6 +675,118 @@ pub struct KeyAnswer {
     /// ID of the key. Set even if the key was purged.
     #[prost(string, tag = "4")]
     pub key_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetErasureRequest {
+    /// ID of a purged key, or ID or alias of a key whose restore window has ended.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// Instead of `key`: the generation of a retired wrapping key.
+    #[prost(uint32, tag = "2")]
+    pub wrapping_key: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ErasureAnswer {
+    #[prost(message, optional, tag = "1")]
+    pub erasure: ::core::option::Option<Erasure>,
+    /// The responding node's statement of what was erased at which log index, and which nodes have to attest it.
+    #[prost(message, optional, tag = "2")]
+    pub statement: ::core::option::Option<SignedText>,
+}
+/// The removal of secret data from the state, which every node repeats in its files.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Erasure {
+    /// "purge", "restore_window_ended", "wrapping_key_retired", or "upgrade" for all that earlier releases have removed.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// Empty unless the erasure is that of a key.
+    #[prost(string, tag = "2")]
+    pub key_id: ::prost::alloc::string::String,
+    /// The generation of the wrapping key, or 0.
+    #[prost(uint32, tag = "3")]
+    pub wrapping_key: u32,
+    #[prost(message, optional, tag = "4")]
+    pub at: ::core::option::Option<::prost_types::Timestamp>,
+    #[prost(uint64, tag = "5")]
+    pub log_index: u64,
+    /// IDs of the nodes that have a receipt, ascending.
+    #[prost(uint32, repeated, tag = "6")]
+    pub attested: ::prost::alloc::vec::Vec<u32>,
+    /// IDs of the nodes that may hold the data and have no receipt, ascending.
+    #[prost(uint32, repeated, tag = "7")]
+    pub open: ::prost::alloc::vec::Vec<u32>,
+    /// The open nodes that were removed from the cluster, and so will never attest.
+    #[prost(uint32, repeated, tag = "8")]
+    pub removed: ::prost::alloc::vec::Vec<u32>,
+    /// One for each node in `attested`. Returned only by `GetErasure`.
+    #[prost(message, repeated, tag = "9")]
+    pub receipts: ::prost::alloc::vec::Vec<ErasureReceipt>,
+}
+/// A node's statement that its files hold nothing more of the erasures up to a log index.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ErasureReceipt {
+    #[prost(uint32, tag = "1")]
+    pub node: u32,
+    #[prost(message, optional, tag = "2")]
+    pub attested_at: ::core::option::Option<::prost_types::Timestamp>,
+    #[prost(uint64, tag = "3")]
+    pub log_index: u64,
+    /// The files that the node replaced or removed.
+    #[prost(string, repeated, tag = "4")]
+    pub erased: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The files that the node left although they may hold the data, such as older backups.
+    #[prost(message, repeated, tag = "5")]
+    pub kept: ::prost::alloc::vec::Vec<KeptFile>,
+    /// The fields above, as the node has signed them.
+    #[prost(message, optional, tag = "6")]
+    pub signed: ::core::option::Option<SignedText>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeptFile {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// When the backup schedule will delete the file. Unset if nothing will.
+    #[prost(message, optional, tag = "2")]
+    pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SignedText {
+    #[prost(string, tag = "1")]
+    pub text: ::prost::alloc::string::String,
+    /// The node's Ed25519 public key.
+    #[prost(bytes = "vec", tag = "2")]
+    pub node_key: ::prost::alloc::vec::Vec<u8>,
+    /// The Ed25519 signature over the UTF-8 bytes of `text`.
+    #[prost(bytes = "vec", tag = "3")]
+    pub signature: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListErasuresRequest {
+    /// Page size, 1 to 1000. Default: 100.
+    #[prost(uint32, tag = "1")]
+    pub limit: u32,
+    /// The `next_cursor` of the previous page. Unset for the first page.
+    #[prost(uint64, optional, tag = "2")]
+    pub cursor: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListErasuresAnswer {
+    #[prost(message, repeated, tag = "1")]
+    pub erasures: ::prost::alloc::vec::Vec<Erasure>,
+    /// Unset on the last page.
+    #[prost(uint64, optional, tag = "2")]
+    pub next_cursor: ::core::option::Option<u64>,
+    /// The keys with which the present members sign, ascending by node ID.
+    #[prost(message, repeated, tag = "3")]
+    pub node_keys: ::prost::alloc::vec::Vec<NodeKey>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeKey {
+    #[prost(uint32, tag = "1")]
+    pub node: u32,
+    /// An Ed25519 public key.
+    #[prost(bytes = "vec", tag = "2")]
+    pub key: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -1450,6 +1573,54 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "GetImpact"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns the signed receipts of the nodes that have erased a key or a wrapping key from their files. Requires the
+        /// Auditor or KeyPurge role.
+        pub async fn get_erasure(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetErasureRequest>,
+        ) -> std::result::Result<tonic::Response<super::ErasureAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Keys/GetErasure",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Keys", "GetErasure"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists those of the cluster's latest 10000 erasures that the caller may see, newest first.
+        pub async fn list_erasures(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListErasuresRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListErasuresAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Keys/ListErasures",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Keys", "ListErasures"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -1599,6 +1770,20 @@ pub mod keys_server {
             &self,
             request: tonic::Request<super::GetKeyRequest>,
         ) -> std::result::Result<tonic::Response<super::ImpactAnswer>, tonic::Status>;
+        /// Returns the signed receipts of the nodes that have erased a key or a wrapping key from their files. Requires the
+        /// Auditor or KeyPurge role.
+        async fn get_erasure(
+            &self,
+            request: tonic::Request<super::GetErasureRequest>,
+        ) -> std::result::Result<tonic::Response<super::ErasureAnswer>, tonic::Status>;
+        /// Lists those of the cluster's latest 10000 erasures that the caller may see, newest first.
+        async fn list_erasures(
+            &self,
+            request: tonic::Request<super::ListErasuresRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListErasuresAnswer>,
+            tonic::Status,
+        >;
     }
     /// Creates keys and manages their lifecycle.
     ///
@@ -2756,6 +2941,92 @@ pub mod keys_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetImpactSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Keys/GetErasure" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetErasureSvc<T: Keys>(pub Arc<T>);
+                    impl<T: Keys> tonic::server::UnaryService<super::GetErasureRequest>
+                    for GetErasureSvc<T> {
+                        type Response = super::ErasureAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetErasureRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keys>::get_erasure(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetErasureSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Keys/ListErasures" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListErasuresSvc<T: Keys>(pub Arc<T>);
+                    impl<T: Keys> tonic::server::UnaryService<super::ListErasuresRequest>
+                    for ListErasuresSvc<T> {
+                        type Response = super::ListErasuresAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListErasuresRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keys>::list_erasures(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListErasuresSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -142,7 +142,9 @@ impl RaftConfig {
             // A snapshot here only marks the index up to which the log may be purged. The state file holds the data,
             // and a snapshot file is written only when a peer needs one.
             snapshot_policy: SnapshotPolicy::LogsSinceLast((self.log_kept / PURGES_PER_LOG).max(1)),
-            max_in_snapshot_log_to_keep: self.log_kept,
+            // The supervisor triggers purges. Raft's own policy would lower the target of a triggered purge that is still
+            // waiting for replication.
+            max_in_snapshot_log_to_keep: u64::MAX,
             replication_lag_threshold: self.log_kept.saturating_mul(2),
             enable_pre_vote: Some(true),
             // Use a very large queue so that the Raft task never blocks on the state machine.

@@ -2,7 +2,7 @@
 //!
 //! The modules form layers, and each holds handles only to those before it: [`adapter`] (openraft's types),
 //! [`transport`], [`apply`], `local` (what all parts share), [`replication`], `time`, `status`, `validate`, `write`,
-//! `read`, `proposal_forwarding`, `membership`, [`restore`], `audit`, `maintenance` and `peer_handler`. [`node`] assembles them.
+//! `read`, `proposal_forwarding`, `membership`, [`restore`], `audit`, `erasure`, `maintenance` and `peer_handler`. [`node`] assembles them.
 //! The one exception is the gRPC transport, which has a weak handle to `local`.
 //!
 //! Deliberately absent: command semantics, cryptography and the client API.
@@ -13,6 +13,7 @@ pub mod adapter;
 pub mod apply;
 mod audit;
 mod config;
+mod erasure;
 mod error;
 mod local;
 mod maintenance;

@@ -273,6 +273,8 @@ fn may_be_forwarded(proposal: &Proposal) -> bool {
             | Command::ReserveUses(_)
             | Command::RotateAtLimit(_)
             | Command::NoteBackup(_)
+            | Command::AttestErasure(_)
+            | Command::DropHistory(_)
             | Command::NoteDeliveries(_)
             | Command::TellAlarms(_)
     );

@@ -98,12 +98,6 @@ pub const SLOW_COMMIT: Duration = Duration::from_millis(500);
 /// The interval between free disk space checks. In this time a node writes far less than its disk headroom.
 pub const DISK_SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The disk headroom: with less free space, the node does not act as leader. It needs the remainder for its writes as a
-/// follower (Raft log, state and audit logs). Capped at `1 / RESERVE_PART` of the disk.
-pub const RESERVE_BYTES: u64 = 256 * 1024 * 1024;
-/// Caps the disk headroom `RESERVE_BYTES` at the disk size divided by this number.
-pub const RESERVE_PART: u64 = 10;
-
 /// A disk counts as nearly full when its free space is below both this and `1 / FREE_PART` of its size.
 pub const FREE_BYTES: u64 = 5 * 1024 * 1024 * 1024;
 /// A disk counts as nearly full only below its size divided by this, so that small disks raise no false alarm.

@@ -1,10 +1,12 @@
 //! The part of a node's configuration that the API services use.
 
+use crate::limits::DEFAULT_ERASURE_INTERVAL_S;
 use crate::ports::{AuditLogHandles, FetchIssuerKeys, HostCheckHook, NotificationTransportHandle};
 use arc_swap::ArcSwap;
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Configuration of the API services.
 #[derive(Clone, Debug)]
@@ -29,6 +31,8 @@ pub struct ApiConfig {
     pub fetch_keys: FetchIssuerKeys,
     /// Peer-assisted unseals that this node grants to a member per day. With 0 it neither grants nor requests any.
     pub readmissions_per_day: u32,
+    /// The minimum time between the starts of two erasure passes.
+    pub erasure_interval: Duration,
     /// Reloads the node's TLS certificate and trusted CAs, and reports any problem with them.
     pub reload: TlsReloadHook,
     /// Runs the host checks for the `Diagnose` RPC.
@@ -75,6 +79,7 @@ impl ApiConfig {
                 })
             },
             readmissions_per_day: 0,
+            erasure_interval: Duration::from_secs(DEFAULT_ERASURE_INTERVAL_S),
             reload: TlsReloadHook::default(),
             diagnose: HostCheckHook::default(),
             audit: AuditLogHandles::default(),

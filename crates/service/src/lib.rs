@@ -12,6 +12,7 @@ pub mod approvals;
 pub mod audit;
 pub mod backup;
 pub mod config;
+pub mod erasure;
 pub mod error;
 pub mod events;
 pub mod health;

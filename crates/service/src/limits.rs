@@ -128,3 +128,6 @@ pub const MAX_UNAUTHENTICATED_MESSAGE: usize = 64 * 1024;
 
 /// Stagger for background work that any unsealed node can do: each node waits this much longer than the previous one.
 pub const NODE_STAGGER_MS: u64 = 3_000;
+
+/// The default minimum time between two erasure passes, in seconds. Each pass copies the whole state file.
+pub const DEFAULT_ERASURE_INTERVAL_S: u64 = 600;

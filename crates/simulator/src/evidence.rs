@@ -56,6 +56,19 @@ pub struct RunEvidence {
     pub after_renewals: Option<RenewalCheckResults>,
     /// The restore at the end of a plan with backups, or why it failed.
     pub restored: Option<Result<RestoreCheckResults, String>>,
+    /// What the scans of the disks found after each erasure receipt.
+    pub erasure: ErasureScans,
+}
+
+/// The results of scanning the nodes' disks for key material that their receipts cover.
+#[derive(Clone, Debug, Default)]
+pub struct ErasureScans {
+    /// The number of pieces of wrapped material that a disk was searched for, summed over all receipts.
+    pub searched: usize,
+    /// Describes each piece that was found.
+    pub found: Vec<String>,
+    /// The number of passes that were interrupted on purpose.
+    pub interrupted: usize,
 }
 
 /// The results of probing a cluster that was restored from the newest backup.

@@ -111,6 +111,10 @@ pub struct MaintenanceCounts {
     pub decrypted_after_renewals: usize,
     /// Versions that decrypted after the restore.
     pub decrypted_after_restore: usize,
+    /// Erased key versions that a disk was searched for after a receipt.
+    pub erased_versions_searched: usize,
+    /// Erasure passes that were interrupted by a kill or a power loss.
+    pub passes_interrupted: usize,
 }
 
 impl MaintenanceCounts {
@@ -137,6 +141,8 @@ impl MaintenanceCounts {
             wrapping_keys_retired: done("RetireWrappingKey"),
             decrypted_after_renewals: renewed.iter().map(|it| decrypted(&it.decryptions)).sum(),
             decrypted_after_restore: restored.map(|it| decrypted(&it.decryptions)).sum(),
+            erased_versions_searched: evidence.erasure.searched,
+            passes_interrupted: evidence.erasure.interrupted,
         }
     }
 }
@@ -146,12 +152,14 @@ impl fmt::Display for MaintenanceCounts {
         write!(
             f,
             "{} versions at their limit, {} rekeys, {} wrapping keys retired, {} versions decrypted afterwards, \
-             {} after the restore",
+             {} after the restore, {} searched for after an erasure, {} passes interrupted",
             self.versions_at_limit,
             self.rekeys,
             self.wrapping_keys_retired,
             self.decrypted_after_renewals,
             self.decrypted_after_restore,
+            self.erased_versions_searched,
+            self.passes_interrupted,
         )
     }
 }

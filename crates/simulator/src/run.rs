@@ -294,6 +294,7 @@ impl SimulationRun {
             encryptions: recorded.encryptions,
             after_renewals: None,
             restored: None,
+            erasure: Default::default(),
         }
     }
 }

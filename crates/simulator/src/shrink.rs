@@ -110,8 +110,12 @@ impl<F: FnMut(&SimulationPlan) -> Option<u64>> PlanShrinker<F> {
     }
 
     fn simplify(&mut self) {
-        let removals: [fn(&mut MaintenancePlan); 3] =
-            [|it| it.usage_limit = None, |it| it.renewals.clear(), |it| it.backups = None];
+        let removals: [fn(&mut MaintenancePlan); 4] = [
+            |plan| plan.erasure = None,
+            |it| it.usage_limit = None,
+            |it| it.renewals.clear(),
+            |it| it.backups = None,
+        ];
         for remove in removals {
             let mut candidate = self.best.clone();
             remove(&mut candidate.maintenance);

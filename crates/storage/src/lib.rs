@@ -12,6 +12,7 @@
 
 pub mod audit;
 pub mod disk;
+pub mod erasure;
 pub mod limits;
 pub mod log;
 mod record_checksum;
@@ -43,6 +44,6 @@ pub use snapshot::{
     SnapshotWriter,
 };
 pub use state::{
-    ApplyTxn, PendingSync, ReadTxn, STATE_FILE, SnapshotStream, StagedStateFile, StateFile,
-    SyncedChanges,
+    ApplyTxn, PendingSync, ReadTxn, ReplacedStateFile, STATE_FILE, SnapshotStream, StagedStateFile,
+    StateFile, StateRewrite, SyncStart, SyncedChanges,
 };

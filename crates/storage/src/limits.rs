@@ -62,3 +62,12 @@ pub const AUDIT_SYNC_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Size of the test write, truncated afterwards, that probes whether a full disk has space again: one block.
 pub const AUDIT_PROBE_BYTES: usize = 4096;
+
+/// Bytes of records that an erasure pass copies at once: a few milliseconds, for which a sync may have to wait.
+pub const REWRITE_BATCH_BYTES: usize = 128 * 1024;
+
+/// Returns the disk headroom: with less free space, a node does not act as leader. It needs the remainder for its
+/// writes as a follower (Raft log, state and audit logs). The headroom is 256 MiB, or a tenth of a small disk.
+pub fn disk_headroom(disk_bytes: u64) -> u64 {
+    (disk_bytes / 10).min(256 * 1024 * 1024)
+}

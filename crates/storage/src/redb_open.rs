@@ -47,10 +47,10 @@ pub(crate) fn open_or_create(
 }
 
 /// Removes the temporary file left by an interrupted database creation or snapshot installation.
-fn discard_unfinished(disk: &dyn Disk, name: &str) -> Result<(), OpenError> {
+pub(crate) fn discard_unfinished(disk: &dyn Disk, name: &str) -> Result<(), OpenError> {
     let unfinished = unfinished(name);
     if disk.exists(&unfinished).map_err(OpenError::file(&unfinished, "look it up"))? {
-        tracing::info!(file = unfinished, "removed a file left by an interrupted installation");
+        tracing::info!(file = unfinished, "removed a file left by an interrupted write");
         disk.remove(&unfinished).map_err(OpenError::file(&unfinished, "remove it"))?;
     }
     Ok(())
@@ -81,19 +81,20 @@ pub(crate) fn create_unfinished(
         Ok(write.commit()?)
     };
     first_commit().map_err(OpenError::database(&unfinished))?;
-    Ok(StagedDatabase { database, may_wait })
+    Ok(StagedDatabase { database, may_wait, name: unfinished })
 }
 
 /// A new database that is still under its temporary file name.
 pub(crate) struct StagedDatabase {
     pub(crate) database: Database,
     may_wait: WaitForSpaceFlag,
+    name: String,
 }
 
 impl StagedDatabase {
     /// Durably renames the file to `name` and returns the database, which stays open.
     pub(crate) fn finish(self, disk: &dyn Disk, name: &str) -> io::Result<Database> {
-        disk.rename(&unfinished(name), name)?;
+        disk.rename(&self.name, name)?;
         disk.sync_dir("")?;
         self.may_wait.store(true, Ordering::Relaxed);
         Ok(self.database)

@@ -9,6 +9,7 @@ use crate::failure::{Failure, Result};
 pub mod delay;
 pub mod faketime;
 pub mod netns;
+pub mod small_disk;
 pub mod strace;
 
 /// Runs an external tool that must succeed, and returns its stdout.

@@ -17,8 +17,8 @@ use crate::scale::Scale;
 use crate::sdk::ClusterConnector;
 use crate::workload::block_on;
 
-/// Maximum CPU use of all three nodes together during a rewrap, as a percentage of the whole machine.
-const MAX_CPU_PERCENT: f64 = 15.0;
+/// Maximum CPU use of all three nodes together during background work, as a percentage of the whole machine.
+pub(super) const MAX_CPU_PERCENT: f64 = 15.0;
 const SERVES_WITHIN: Duration = Duration::from_millis(200);
 const REWRAPS_WITHIN: Duration = Duration::from_secs(900);
 

@@ -13,6 +13,7 @@ pub mod ceremony_cost;
 pub mod ceremony_crashes;
 pub mod clock_jump;
 pub mod dual_control;
+pub mod erasure;
 pub mod fault_injector_check;
 pub mod fsync_error;
 pub mod kill_all;
@@ -177,6 +178,16 @@ pub const ALL: &[Scenario] = &[
         name: "rewrap",
         about: "with many keys a rewrap is hardly noticed, and an unseal is as fast as with few",
         run: ceremony_cost::run,
+    },
+    Scenario {
+        name: "erasure-cost",
+        about: "an erasure pass is hardly noticed, and its time and space grow linearly with the keys",
+        run: erasure::cost,
+    },
+    Scenario {
+        name: "erasure-faults",
+        about: "a pass survives kill -9 at each of its file operations, and a full disk only delays it",
+        run: erasure::faults,
     },
     Scenario {
         name: "soak",

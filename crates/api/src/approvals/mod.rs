@@ -128,7 +128,9 @@ impl ApprovalsService {
         let Effect::Approval { approval, .. } = effect else { return Err(unexpected_effect()) };
         let snapshot = self.ctx.state_at(index, &call.deadline).await?;
         let state = State(&*snapshot);
-        let record = state.approval(approval).ok_or_else(unexpected_effect)?;
+        // The request is gone if its key has been purged in the meantime.
+        let record = state.approval(approval);
+        let record = record.ok_or_else(|| ApiError::not_found(ObjectKind::Approval, approval))?;
         Ok(v1::ApprovalAnswer {
             approval: Some(render::approval(
                 &state,

@@ -83,9 +83,14 @@ impl AuditService {
                 Err(_) => missing_nodes.push(member.node_id),
             }
         }
-        let found = merged(&search, all);
+        let (found, state) = (merged(&search, all), self.ctx.replica().state());
         Ok(v1::ListAuditAnswer {
-            records: records(&State(&*self.ctx.replica().state()), &point.view, &found.records),
+            records: records(
+                &State(&*state),
+                &point.view,
+                found.records,
+                is_for_verification(request),
+            ),
             looked_back_to: Some(timestamp(found.looked_back_to_ms)),
             kept_since: Some(found.kept_since_ms).filter(|since| *since > 0).map(timestamp),
             missing_nodes,
@@ -105,8 +110,14 @@ impl AuditService {
         let read =
             incremental_read::read(&self.ctx, call, search, &request.after, request.only_new);
         let (portion, next, missing_nodes, damaged_nodes) = read.await?;
+        let state = self.ctx.replica().state();
         Ok(v1::ReadAuditAnswer {
-            records: records(&State(&*self.ctx.replica().state()), &point.view, &portion.records),
+            records: records(
+                &State(&*state),
+                &point.view,
+                portion.records,
+                is_for_verification(&filter),
+            ),
             next,
             missing_nodes,
             damaged_nodes,
@@ -191,6 +202,12 @@ impl AuditService {
         })
         .await
     }
+}
+
+/// Whether a request reads whole chains. With a filter, a placeholder would reveal a field of the removed record.
+fn is_for_verification(request: &v1::ListAuditRequest) -> bool {
+    request.anchors
+        && [&request.key, &request.principal, &request.action].iter().all(|it| it.is_empty())
 }
 
 #[cfg(test)]

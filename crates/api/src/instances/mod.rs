@@ -52,9 +52,9 @@ impl InstancesService {
         let (action, on) = (Action::CreateInstance, AccessTarget::Cluster);
         let done = self
             .mutations
-            .run(Mutation { call, asked, action, on }, &mut |_| {
-                let (name, policy) = (name.clone(), policy.clone());
-                Ok(Command::CreateInstance(CreateInstance { id, name, policy }))
+            .run(Mutation { call, asked, action, on }, &mut |basis| {
+                let policy = policy.clone().for_new_instance(basis.point.view.feature_level());
+                Ok(Command::CreateInstance(CreateInstance { id, name: name.clone(), policy }))
             })
             .await?;
         self.instance_answer(call, done, Some(id)).await

@@ -1,6 +1,7 @@
 //! The service `conclave.v1.Keys`.
 
 mod create_and_rotate;
+mod erasure;
 mod import;
 mod list;
 pub mod parse_deletion_policy;
@@ -15,6 +16,7 @@ use conclave_service::backup::BackupManager;
 use conclave_service::keyring::KeyUseAuthorizer;
 use conclave_service::request::mutation::MutationPipeline;
 use conclave_service::request::node_context::NodeContext;
+use conclave_service::seal::CeremonyCoordinator;
 use std::sync::Arc;
 
 /// Implements the `Keys` gRPC service. See `proto/conclave/v1/keys.proto`.
@@ -24,6 +26,7 @@ pub struct KeysService {
     pub(crate) mutations: Arc<MutationPipeline>,
     pub(crate) key_use: Arc<KeyUseAuthorizer>,
     pub(crate) backups: Arc<BackupManager>,
+    pub(crate) ceremonies: Arc<CeremonyCoordinator>,
 }
 
 conclave_proto::keys_calls! { handlers Keys for KeysService, into_inner }

@@ -1,6 +1,7 @@
 //! Validates the request fields that change a key deletion policy.
 
 use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset, RestoredKeyState};
+use conclave_formats::values::name::choose;
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
 
@@ -30,6 +31,8 @@ pub fn policy_change(given: Option<&v1::PolicyChange>) -> Result<DeletionPolicyC
         restore_cooldown_ms: window("restore_cooldown_s", given.restore_cooldown_s)?,
         rotate_cooldown_ms: window("rotate_cooldown_s", given.rotate_cooldown_s)?,
         rotation_restarts: given.rotation_restarts,
+        drops_history: drops_history(&given.history)?,
+        locks_grants: given.lock_grants,
     })
 }
 
@@ -38,6 +41,14 @@ fn preset(text: &str) -> Result<Option<DeletionPreset>, ApiError> {
         return Ok(None);
     }
     text.parse().map(Some).map_err(|error| ApiError::field("preset", error))
+}
+
+fn drops_history(text: &str) -> Result<Option<bool>, ApiError> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let chosen = choose("history", text, ["keep", "drop"]);
+    Ok(Some(chosen.map_err(|error| ApiError::field("history", error))? == "drop"))
 }
 
 fn restore_to(number: i32) -> Result<RestoredKeyState, ApiError> {

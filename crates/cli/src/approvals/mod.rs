@@ -2,7 +2,7 @@
 
 mod bundle;
 pub(crate) mod policy;
-mod trust_file;
+pub(crate) mod trust_file;
 
 use crate::access::ed25519_key_file;
 use crate::error::CliError;

@@ -13,7 +13,7 @@ use crate::io::text_file;
 type Approvers = BTreeMap<[u8; 32], String>;
 
 /// Reads the Ed25519 entries. Other lines are ignored: keys of other types cannot sign approvals.
-pub(super) fn read(path: &Path) -> Result<Approvers, CliError> {
+pub(crate) fn read(path: &Path) -> Result<Approvers, CliError> {
     let text = text_file::read(path)?;
     let approvers = text.parse(entries).and_then(|approvers| match approvers.is_empty() {
         true => Err(text.missing("Ed25519 key")),

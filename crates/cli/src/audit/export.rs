@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use conclave_client::v1;
+use conclave_core::audit::model::REMOVED;
 use conclave_formats::text::is_stream;
 use prost_types::Timestamp;
 use serde_json::json;
@@ -62,7 +63,9 @@ pub(super) async fn run(args: ExportArgs, globals: &GlobalArgs) -> CliResult {
     let mut files = BTreeMap::new();
     // The file of the control-plane audit log is created even if it will be empty.
     files.insert((0, 0), AuditExportFile::create(folder.path(), 0, 0).map_err(failed)?);
+    let mut removed = 0_u64;
     let write = |record: &v1::AuditRecord| {
+        removed += u64::from(record.action == REMOVED);
         let (node, thread) = (record.node, record.thread);
         let file = match files.entry((node, thread)) {
             Entry::Occupied(entry) => entry.into_mut(),
@@ -87,6 +90,7 @@ pub(super) async fn run(args: ExportArgs, globals: &GlobalArgs) -> CliResult {
         "missing_nodes": missing,
         "damaged_nodes": damaged,
         "files": counts,
+        "removed": removed,
     });
     let file = File::create_new(folder.path().join("export.json")).map_err(failed)?;
     (&file).write_all(format!("{about}\n").as_bytes()).map_err(failed)?;

@@ -18,6 +18,7 @@ mod text;
 mod update;
 mod usage;
 
+use crate::erasure;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
 use change_summary::KeyChange;
@@ -100,6 +101,13 @@ pub enum KeySubcommand {
     Restore(KeyArg),
     /// Permanently remove a destroyed key; only a tombstone remains
     Purge(disable_and_delete::KeyConfirmationArgs),
+    /// Show which nodes have erased a purged key from their files, with their signed receipts
+    Erasure {
+        /// Key ID (UUID); a purged key has no alias
+        key: String,
+        #[command(flatten)]
+        bundle: erasure::BundleArg,
+    },
 }
 
 /// The key that a command acts on.
@@ -127,6 +135,10 @@ pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult 
         KeySubcommand::History(arg) => return history::run(&arg.key, &client).await,
         KeySubcommand::Usage(arg) => return usage::run(&arg.key, &client).await,
         KeySubcommand::Impact(arg) => return impact::run(&arg.key, &client).await,
+        KeySubcommand::Erasure { key, bundle } => {
+            let request = v1::GetErasureRequest { key, wrapping_key: 0 };
+            return erasure::show(request, bundle, &client).await;
+        }
         KeySubcommand::ImportParams(args) => {
             return import_export::params(args, globals, &client).await;
         }

@@ -1,6 +1,7 @@
 //! Calls that create keys and manage their lifecycle.
 
 mod deletion;
+mod erasure;
 mod resources_and_history;
 
 use conclave_proto::{rpc, v1};

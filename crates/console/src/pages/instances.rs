@@ -6,7 +6,10 @@ use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
 use crate::response::ConsoleResponse;
 use askama::Template;
-use conclave_core::keys::lifecycle::{DeletionPolicy, DeletionPreset, RestoredKeyState};
+use conclave_core::feature_levels;
+use conclave_core::keys::lifecycle::{
+    DeletionPolicy, DeletionPolicyChange, DeletionPreset, RestoredKeyState,
+};
 use conclave_proto::{rpc, v1};
 use futures::try_join;
 
@@ -102,7 +105,7 @@ impl PolicyComparison {
         let own = own.map(|(name, policy)| (format!("this instance ({name})"), policy));
         let presets = DeletionPreset::ALL
             .into_iter()
-            .map(|it| (it.name().to_owned(), in_seconds(&it.policy())));
+            .map(|it| (it.name().to_owned(), in_seconds(&of_new_instance(it))));
         let (names, policies): (Vec<_>, Vec<_>) = own.into_iter().chain(presets).unzip();
         let rows = windows()
             .map(|(name, meaning, value)| (name, meaning, policies.iter().map(value).collect()));
@@ -117,7 +120,7 @@ fn yes(is: bool) -> String {
 }
 
 /// Returns the deletion policy settings to show, each with a name, an explanation and a value formatter.
-fn windows() -> [DeletionSettingSpec; 9] {
+fn windows() -> [DeletionSettingSpec; 11] {
     [
         (
             "Grace period",
@@ -159,7 +162,20 @@ fn windows() -> [DeletionSettingSpec; 9] {
         ("Restore cooldown", "Minimum time before a destroyed key can be restored.", |policy| {
             span(policy.restore_cooldown_s)
         }),
+        ("History dropped", "Whether the purge also removes the key's audit records.", |policy| {
+            yes(policy.history == "drop")
+        }),
+        (
+            "Grants locked",
+            "Whether granting roles on a key is refused while its deletion is pending.",
+            |policy| yes(policy.lock_grants),
+        ),
     ]
+}
+
+fn of_new_instance(preset: DeletionPreset) -> DeletionPolicy {
+    let change = DeletionPolicyChange { preset: Some(preset), ..Default::default() };
+    change.for_new_instance(feature_levels::SUPPORTED).of(&preset.policy())
 }
 
 /// Converts a preset's policy to its API form, which uses seconds instead of milliseconds.
@@ -178,6 +194,8 @@ fn in_seconds(policy: &DeletionPolicy) -> v1::DeletionPolicy {
         restore_to: restore_to.into(),
         restore_cooldown_s: policy.restore_cooldown_ms / 1_000,
         rotate_cooldown_s: policy.rotate_cooldown_ms / 1_000,
+        history: if policy.drops_history == Some(true) { "drop" } else { "keep" }.to_owned(),
+        lock_grants: policy.locks_grants == Some(true),
         ..Default::default()
     }
 }

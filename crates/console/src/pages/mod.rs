@@ -4,6 +4,7 @@ mod access;
 mod approvals;
 mod audit;
 mod cluster;
+mod erasures;
 mod instances;
 mod key_actions;
 mod key_detail;
@@ -76,6 +77,8 @@ async fn route(visit: &ConsoleRequest) -> PageResult {
         (true, ["access"]) => access::change(visit).await,
         (false, ["audit"]) => audit::show(visit).await,
         (false, ["audit", "records.jsonl"]) => audit::export(visit).await,
+        (false, ["erasures"]) => erasures::list(visit).await,
+        (false, ["erasures", key]) => erasures::show(visit, key).await,
         (false, ["cluster"]) => cluster::show(visit).await,
         (false, ["cluster", "seal"]) => cluster::ask(visit).await,
         (true, ["cluster", "seal"]) => cluster::seal(visit).await,

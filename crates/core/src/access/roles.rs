@@ -1,6 +1,6 @@
 //! Roles and the actions they permit: the single permission matrix.
 
-use crate::feature_levels::{AUDIT, IMPORTS};
+use crate::feature_levels::{AUDIT, ERASURE, IMPORTS};
 use conclave_formats::values::name::{UnknownName, choose};
 use minicbor::{Decode, Encode};
 use std::fmt;
@@ -203,6 +203,8 @@ actions! {
     ExportKey = 32: Use, Destructive, since IMPORTS, [ReaderPlus];
     /// Read the audit logs. An Administrator may, since it could grant itself the Auditor role anyway.
     ReadAudit = 33: Read, Routine, since AUDIT, [Auditor, Administrator];
+    /// Read erasures and their receipts.
+    ReadErasure = 34: Read, Routine, since ERASURE, [KeyPurge, Auditor];
 }
 
 /// A row of the permission matrix.
@@ -296,6 +298,7 @@ impl Action {
             Self::Rewrap => "rewrapping ciphertexts",
             Self::ExportKey => "exporting key material",
             Self::ReadAudit => "reading the audit log",
+            Self::ReadErasure => "reading erasure receipts",
         }
     }
 }

@@ -238,9 +238,10 @@ pub fn is_visible_to(
     let held = HeldRoles::of(state, who, now_ms);
     let on = |scope: Scope| held.on(Resource::of_scope(state, scope));
     let approves = |need: PolicyInForce| on(need.place).any(|role| need.policy.is_approver(role));
-    who.caller().principal() == record.requested_by
+    let is_concerned = who.caller().principal() == record.requested_by
         || on(record.scope).next().is_some()
-        || record.needs(state).into_iter().any(approves)
+        || record.needs(state).into_iter().any(approves);
+    is_concerned && !crate::erasure::sweep::is_erased(state, record)
 }
 
 /// Moves a request to the granted state or a final state. A finished request is deleted after a retention period.

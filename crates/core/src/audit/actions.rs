@@ -7,9 +7,9 @@ use crate::keys::operation::Operation;
 /// check every new record against this list.
 const CHANGES: &str = "\
     AcceptApprovers AcceptTime AddAlias AddCredential AddIssuer AddMember AddSubscription AdmitMember AnchorAudit \
-    Approve BindRole CancelCeremony CancelDeletion CancelRenewal CloseInstance CompleteRecovery CompleteUnseal \
+    Approve AttestErasure BindRole CancelCeremony CancelDeletion CancelRenewal CloseInstance CompleteRecovery CompleteUnseal \
     ConfirmRestore CountUses CreateImportParams CreateInstance CreateKey CreatePrincipal CreateRing CreateToken \
-    DeleteInstance DeleteKey DeleteNow DeleteRing DisableKey DisablePrincipal EnableKey ExpireRenewal FinishRekey \
+    DeleteInstance DeleteKey DeleteNow DeleteRing DisableKey DisablePrincipal DropHistory EnableKey ExpireRenewal FinishRekey \
     HoldTime ImportKey ImportVersion InitializeSeal InviteMember MigrateData NoteBackup NoteDeliveries \
     ObjectToRecovery PromoteMember ProveNewShare ProveShare PurgeClosed PurgeKey RaiseFeatureLevel ReadmitMember \
     RecordShare RecoverQuorum RegisterResource RejectApproval Rekey RemoveAlias RemoveIssuer RemoveMember \

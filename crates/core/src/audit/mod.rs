@@ -6,6 +6,8 @@ pub mod attributes;
 pub(crate) mod commands;
 pub mod journal;
 pub mod model;
+pub mod removal;
+pub mod removal_check;
 
 use crate::feature_levels::AUDIT_FILES;
 use crate::ids::{KeyId, PrincipalId, RequestId};
@@ -65,6 +67,7 @@ pub(crate) fn append_with(
         request: draft.request,
         journals,
         about: is_kept.then_some(about),
+        removed: None,
     };
     machine.audit_head = record.hash();
     machine.next_audit += 1;

@@ -43,7 +43,13 @@ pub struct AuditRecord {
     /// Further attributes of the command; `None` if it has none or an older release wrote the record.
     #[n(10)]
     pub about: Option<AuditFacts>,
+    /// In the placeholder of a record that a purge removed: the hash of the original record.
+    #[cbor(n(11), with = "minicbor::bytes")]
+    pub removed: Option<[u8; 32]>,
 }
+
+/// The action name of the placeholder that stands in for a removed audit record.
+pub const REMOVED: &str = "Removed";
 
 /// How much audit data a node has durably written to its own files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -79,8 +85,41 @@ pub struct WorkerAuditLogHead {
 impl Encodable for AuditRecord {}
 
 impl AuditRecord {
+    /// Creates the placeholder of a removed record, which keeps only its position, time and hashes.
+    pub fn placeholder(seq: u64, prev: [u8; 32], at_ms: u64, hash: [u8; 32]) -> Self {
+        Self {
+            seq,
+            prev,
+            at_ms,
+            index: 0,
+            principal: PrincipalId::NOBODY,
+            action: REMOVED.to_owned(),
+            key: None,
+            refused: None,
+            request: RequestId::NONE,
+            journals: None,
+            about: None,
+            removed: Some(hash),
+        }
+    }
+
+    /// Returns the placeholder of this record.
+    #[must_use]
+    pub fn emptied(&self) -> Self {
+        Self::placeholder(self.seq, self.prev, self.at_ms, self.hash())
+    }
+
+    /// Whether this is a placeholder. One with any other content is not, since nothing would authenticate that content.
+    pub fn is_removed(&self) -> bool {
+        let placeholder = |hash| Self::placeholder(self.seq, self.prev, self.at_ms, hash);
+        self.removed.is_some_and(|hash| *self == placeholder(hash))
+    }
+
     /// The hash that the next record carries as `prev`.
     pub fn hash(&self) -> [u8; 32] {
+        if let Some(hash) = self.removed.filter(|_| self.is_removed()) {
+            return hash;
+        }
         let mut form = CanonicalHasher::new("conclave audit record v1");
         form.number(self.seq);
         if !Mutant::UnchainedAudit.active() {

@@ -94,6 +94,12 @@ crate::named_enum::named_enum! {
     /// The cluster has keys but no recent backup. Derived from the state and the reports of all nodes.
     #[n(23)]
     BackupMissing => "backup_missing",
+    /// The node's erasure pass has failed, for example for lack of disk space.
+    #[n(24)]
+    ErasureFails => "erasure_fails",
+    /// A member has not attested an erasure in time. Derived from the state, not reported by a node.
+    #[n(25)]
+    ErasureOverdue => "erasure_overdue",
 }
 
 /// A problem on one node that needs an operator's attention.

@@ -113,8 +113,7 @@ pub(crate) fn remove(step: &mut ApplyContext, instance: &InstanceRecord) {
     }
     step.state.delete_accepted(instance.id.0);
     step.state.delete_instance(instance);
-    let (index, purged_at_ms) = (step.index, step.now_ms);
-    let tombstone = Tombstone { instance: instance.id, index, purged_at_ms };
+    let tombstone = Tombstone::new(instance.id, step.index, step.now_ms);
     step.state.put_tombstone(instance.id.0, &tombstone);
 }
 

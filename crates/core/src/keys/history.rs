@@ -56,9 +56,30 @@ pub struct Tombstone {
     /// The time of the purge, in milliseconds since the Unix epoch.
     #[n(2)]
     pub purged_at_ms: u64,
+    /// The key's ring. `None` for an instance, and below [`crate::feature_levels::ERASURE`].
+    #[n(3)]
+    pub ring: Option<RingId>,
+    /// When the key was created, in milliseconds since the Unix epoch. `None` whenever `ring` is.
+    #[n(4)]
+    pub created_at_ms: Option<u64>,
+    /// See [`Tombstone::drops_history`].
+    #[n(5)]
+    pub drops_history: Option<bool>,
 }
 
 impl Encodable for Tombstone {}
+
+impl Tombstone {
+    /// Creates a tombstone with the fields that every release writes.
+    pub fn new(instance: InstanceId, index: u64, purged_at_ms: u64) -> Self {
+        Self { instance, index, purged_at_ms, ring: None, created_at_ms: None, drops_history: None }
+    }
+
+    /// Whether the key's audit records go with it.
+    pub fn drops_history(&self) -> bool {
+        self.drops_history == Some(true)
+    }
+}
 
 /// An event in the queue from which notifications are delivered.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -131,6 +131,11 @@ pub struct ImportExportFlags {
 impl Encodable for KeyRecord {}
 
 impl KeyRecord {
+    /// Whether nobody can be given a role on the key at present.
+    pub(crate) fn has_locked_grants(&self) -> bool {
+        self.state == KeyState::PendingDeletion && self.policy.locks_grants == Some(true)
+    }
+
     /// Returns the [`KeyRecord::origin`] field, which defaults to neither imported nor exportable.
     pub fn origin(&self) -> ImportExportFlags {
         self.origin.unwrap_or_default()

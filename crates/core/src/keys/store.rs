@@ -6,6 +6,7 @@ use super::model::KeyRecord;
 use super::timers;
 use crate::access::binding_limits_and_gc;
 use crate::approvals::accepted_approvers;
+use crate::erasure::{self, model::ErasureSubject};
 use crate::ids::{KeyId, RingId};
 use crate::instances::model::{KeyStateCounts, RingRecord};
 use crate::machine::context::ApplyContext;
@@ -46,6 +47,7 @@ fn erase(step: &mut ApplyContext, key: &KeyRecord, at_ms: u64) {
             step.state.put_version(key.id, &version);
         }
     }
+    erasure::record(step, ErasureSubject::KeyMaterial(key.id), at_ms);
     step.raise(key, at_ms, EventKind::MaterialErased);
 }
 
@@ -161,8 +163,13 @@ pub(crate) fn remove(step: &mut ApplyContext, key: &KeyRecord, at_ms: u64) {
     state.0.delete(Table::LastUses, key.id.bytes());
     state.delete_accepted(key.id.0);
     forget(state, key.id, None, at_ms, limits::HISTORY_PER_PURGE);
-    let tombstone = Tombstone { instance: key.instance, index: step.index, purged_at_ms: at_ms };
+    let mut tombstone = Tombstone::new(key.instance, step.index, at_ms);
+    if step.machine.feature_level() >= feature_levels::ERASURE {
+        (tombstone.ring, tombstone.created_at_ms) = (Some(key.ring), Some(key.created_at_ms));
+        tombstone.drops_history = key.policy.drops_history;
+    }
     state.put_tombstone(key.id.0, &tombstone);
+    erasure::record(step, ErasureSubject::PurgedKey(key.id), at_ms);
     binding_limits_and_gc::orphan(step, key.id.0);
     let kind = EventKind::StateChanged { from: Some(key.state), to: None };
     step.raise(key, at_ms, kind);

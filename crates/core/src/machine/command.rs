@@ -7,6 +7,7 @@ pub use crate::approvals::commands::*;
 pub use crate::audit::commands::*;
 pub use crate::backup::commands::*;
 use crate::codec::{Encodable, decoded_here};
+pub use crate::erasure::commands::*;
 pub use crate::events::commands::*;
 pub use crate::instances::commands::*;
 pub use crate::keys::commands::*;
@@ -130,6 +131,8 @@ commands! {
     78 = AcceptApprovers since 12,
     79 = ConfirmRestore since 12,
     80 = NoteBackup since 12,
+    81 = AttestErasure since 12,
+    82 = DropHistory since 12,
 }
 
 impl Encodable for Command {}

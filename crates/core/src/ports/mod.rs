@@ -1,5 +1,6 @@
 //! The traits through which other crates supply replication, time and entropy.
 
+pub mod eraser;
 pub mod platform;
 pub mod replica;
 use std::future::Future;

@@ -2,6 +2,7 @@
 //! them together.
 
 pub use super::BoxFuture;
+use super::eraser::FileEraser;
 use crate::audit::model::AuditFileProgress;
 use crate::health::alarms::{Alarm, AlarmKind};
 use crate::ids::MemberId;
@@ -69,6 +70,11 @@ pub trait Replica: Send + Sync + 'static {
         _max_bytes: usize,
     ) -> BoxFuture<'_, Option<Vec<EncodedLogEntry>>> {
         Box::pin(async { None })
+    }
+
+    /// Returns the eraser of this member's files. In-memory replicas have none.
+    fn eraser(&self) -> Option<&dyn FileEraser> {
+        None
     }
 
     /// Sends a seal protocol message to another member, and returns the response of its [`PeerSealHandler`].

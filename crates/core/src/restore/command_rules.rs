@@ -113,6 +113,8 @@ impl Command {
             | Self::AnchorAudit(_)
             | Self::CountUses(_)
             | Self::NoteBackup(_)
+            | Self::AttestErasure(_)
+            | Self::DropHistory(_)
             | Self::NoteDeliveries(_)
             | Self::TellAlarms(_) => Lost,
         }

@@ -260,6 +260,8 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
         | Table::Events
         | Table::Usage
         | Table::LastUses
+        | Table::Erasures
+        | Table::ErasureReceipts
         | Table::Deliveries => return None,
     };
     Some(derive)

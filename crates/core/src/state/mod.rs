@@ -3,6 +3,7 @@
 mod approvals;
 mod bindings;
 pub mod digest;
+mod erasure;
 pub mod record_store;
 mod table_keys;
 mod usage_and_notifications;
@@ -258,6 +259,7 @@ impl State<'_> {
             || self.machine().has_unplanned_warnings()
             || self.machine().sweeps_policies.is_some()
             || self.machine().releases_holds.is_some()
+            || self.has_erasure_work()
             || self.has_closed(now.at_ms)
             || self.machine().held.is_some_and(|held| held.noted) != now.is_held()
     }

@@ -103,6 +103,10 @@ crate::named_enum::named_enum! {
     /// Instant in ms (u64 big endian), id of a removed instance, key ring or key (16 bytes) -> nothing: when its role
     /// bindings are removed.
     BindingEnds = 41 => "binding_ends",
+    /// Erasure number (u64 big endian) -> erasure record. Holds only the newest ones.
+    Erasures = 42 => "erasures",
+    /// Member id and the last log index that the receipt covers (u64 big endian each) -> erasure receipt.
+    ErasureReceipts = 43 => "erasure_receipts",
 }
 
 impl Table {

@@ -272,9 +272,9 @@ fn of_a_purged_key_only_a_tombstone_is_left() {
     s.wait_ms(5 * HOUR);
     s.by("purger").purge("orders").unwrap();
     let tombstone = Tombstone {
-        instance: instance_id("shop"),
-        index: s.machine.index,
-        purged_at_ms: START_MS + 5 * HOUR,
+        ring: Some(instance_id("shop").default_ring()),
+        created_at_ms: Some(START_MS),
+        ..Tombstone::new(instance_id("shop"), s.machine.index, START_MS + 5 * HOUR)
     };
     assert_eq!(s.machine.state().tombstone(key_id("orders").0), Some(tombstone));
     for table in Table::ALL {

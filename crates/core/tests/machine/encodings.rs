@@ -7,6 +7,7 @@ use conclave_core::access::roles::Role;
 use conclave_core::audit::model::AuditRecord;
 use conclave_core::codec::{self, DecodeError, Encodable};
 use conclave_core::feature_levels;
+use conclave_core::keys::history::Tombstone;
 use conclave_core::keys::lifecycle::DeletionPreset;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::machine::command::{Command, CreateKey, Seal};
@@ -91,6 +92,10 @@ fn records_as_bytes() {
     hex(&mut table, "RegistrationRecord", &codec::encode(&registration_record()));
     hex(&mut table, "HistoryRecord", &codec::encode(&history_record()));
     hex(&mut table, "Tombstone", &codec::encode(&tombstone()));
+    let (ring, created_at_ms) = (Some(ring_id("till")), Some(START_MS));
+    let dropping = Tombstone { ring, created_at_ms, drops_history: Some(true), ..tombstone() };
+    hex(&mut table, "Tombstone that drops the history", &codec::encode(&dropping));
+    hex(&mut table, "AuditRecord, removed", &codec::encode(&audit_record().emptied()));
     hex(&mut table, "ImportParams", &codec::encode(&import_params()));
     hex(&mut table, "UsageRecord", &codec::encode(&usage_record()));
     hex(&mut table, "LastUse", &codec::encode(&last_use()));

@@ -14,6 +14,7 @@ mod deletion;
 mod derived_indexes;
 mod descriptions;
 mod encodings;
+mod erasure;
 mod examples;
 mod grants;
 mod idempotency;

@@ -173,6 +173,8 @@ fn the_cluster_itself_does_only_what_is_due() {
             | Command::AnchorAudit(_)
             | Command::CountUses(_)
             | Command::NoteBackup(_)
+            | Command::AttestErasure(_)
+            | Command::DropHistory(_)
             | Command::NoteDeliveries(_)
             | Command::TellAlarms(_) => {
                 assert_eq!(answer, Ok(Effect::Ticked { keys: 0, lapsed: 0 }));

@@ -72,6 +72,13 @@ impl NodeKey {
         signature.as_ref().try_into().expect("an Ed25519 signature has 64 bytes")
     }
 
+    /// Signs a text as it is, so that any Ed25519 tool can verify it. Its first line must name its purpose. It cannot be
+    /// mistaken for a message of [`NodeKey::sign`], which starts with a binary length.
+    pub fn sign_text(&self, text: &str) -> [u8; SIGNATURE_LEN] {
+        let signature = wiping_stack(|| self.pair.sign(text.as_bytes()));
+        signature.as_ref().try_into().expect("an Ed25519 signature has 64 bytes")
+    }
+
     /// Creates the key from `seed`, which must have `SEED_LEN` bytes.
     fn from_secret(seed: SecretBytes) -> Self {
         let pair = wiping_stack(|| Ed25519KeyPair::from_seed_unchecked(seed.expose()));

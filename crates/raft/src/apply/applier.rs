@@ -50,6 +50,8 @@ pub(super) enum ApplierJob {
         done: oneshot::Sender<io::Result<()>>,
     },
     Sync,
+    /// Gives readers a view of the state file that has replaced theirs.
+    RefreshView,
     Close {
         done: oneshot::Sender<io::Result<()>>,
     },
@@ -191,6 +193,7 @@ impl Applier {
                     self.observer.rests();
                 }
             }
+            ApplierJob::RefreshView => drop(self.newest.replace(self.state.read(), &self.meta)),
             ApplierJob::Close { done } => {
                 self.end_sync().await?;
                 let _ = done.send(self.syncs.now(self.meta.index()).await);
@@ -422,6 +425,12 @@ impl ApplierHandle {
     pub(crate) fn sync_soon(&self) {
         // The applier is gone only when the node stops.
         let _ = self.jobs.send(ApplierJob::Sync);
+    }
+
+    /// Makes readers let go of a state file that was replaced, even if no entry is applied.
+    pub(crate) fn refresh_view(&self) {
+        // The applier is gone only when the node stops.
+        let _ = self.jobs.send(ApplierJob::RefreshView);
     }
 
     /// Syncs the state file and stops the applier.

@@ -1,7 +1,9 @@
 //! Syncs the state file to disk on a separate thread, while the applier keeps running.
 
 use crate::adapter::types::io_error;
-use conclave_storage::{LogFailure, LogFile, Spawner, StateFile, SyncedChanges, ThreadPriority};
+use conclave_storage::{
+    LogFailure, LogFile, Spawner, StateFile, SyncStart, SyncedChanges, ThreadPriority,
+};
 use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
@@ -64,9 +66,14 @@ impl StateSyncer {
         if self.running.is_some() {
             return Ok(());
         }
-        let Some(sync) = self.state.begin_sync() else {
-            self.durable.send_replace(applied);
-            return Ok(());
+        let sync = match self.state.try_begin_sync() {
+            SyncStart::Begun(sync) => sync,
+            SyncStart::Durable => {
+                self.durable.send_replace(applied);
+                return Ok(());
+            }
+            // An erasure pass is renaming the file. The next request for a sync follows within seconds.
+            SyncStart::Busy => return Ok(()),
         };
         let log = self.log.clone();
         let (tell, done) = oneshot::channel();

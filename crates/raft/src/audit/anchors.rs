@@ -145,6 +145,7 @@ mod tests {
                 request: RequestId::NONE,
                 journals: None,
                 about: None,
+                removed: None,
             };
             records.put(Table::Audit, &seq.to_be_bytes(), codec::encode(&record));
         }

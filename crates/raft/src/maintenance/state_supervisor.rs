@@ -1,4 +1,4 @@
-//! Supervises a running member: syncs and scrubs the state periodically, compares state digests across replicas,
+//! Supervises a running member: syncs and scrubs the state, purges the log, compares state digests across replicas,
 //! records the followers' progress for rollback detection, and stops the process if Raft stops unexpectedly.
 
 use super::MaintenanceContext;
@@ -46,6 +46,7 @@ pub(crate) async fn supervise_member(tasks: Arc<MaintenanceContext>, raft: Raft)
         interval
     });
     let mut checked = 0;
+    let mut purge_target = None;
     let mut led = false;
     let mut pause = LEVEL_INTERVAL;
     let mut doubted = local.applier.digests.doubted();
@@ -77,6 +78,12 @@ pub(crate) async fn supervise_member(tasks: Arc<MaintenanceContext>, raft: Raft)
                 let now = raft.metrics().borrow_watched().clone();
                 if has_stopped(&tasks, &now, changed.is_err()) {
                     return;
+                }
+                let purgeable = now.snapshot.and_then(|id| id.index.checked_sub(local.config.log_kept));
+                if let Some(last) = purgeable.filter(|_| purgeable > purge_target) {
+                    purge_target = purgeable;
+                    // This fails only if Raft has stopped.
+                    let _ = raft.trigger().purge_log(last).await;
                 }
                 tasks.replication.rollback_detector.saw_metrics(&now);
                 let leads = now.state == ServerState::Leader;

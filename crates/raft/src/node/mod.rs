@@ -9,6 +9,7 @@ pub(crate) mod start;
 
 use crate::adapter::types::io_error;
 use crate::audit::control_plane_files::ControlAuditArchiver;
+use crate::erasure::MemberFileEraser;
 use crate::local::LocalMember;
 use crate::maintenance::MaintenanceContext;
 use crate::membership::PeerTracker;
@@ -42,6 +43,7 @@ struct NodeParts {
     membership: Arc<PeerTracker>,
     rebuilder: Arc<StateRebuilder>,
     audit: Arc<ControlAuditArchiver>,
+    eraser: MemberFileEraser,
     tasks: Arc<MaintenanceContext>,
     handler: PeerRequestHandler,
 }

@@ -6,6 +6,7 @@ use crate::adapter::types::io_error;
 use crate::apply::{Applier, ApplierDependencies, StateMachineAdapter, read_applied};
 use crate::audit::control_plane_files::{ControlAuditArchiver, run_audit_copier, run_audit_repair};
 use crate::config::{ClockRate, RaftConfig, RaftDependencies};
+use crate::erasure::MemberFileEraser;
 use crate::error::{MemberOpenError, check_feature_level};
 use crate::local::LocalMember;
 use crate::local::address_book::AddressBook;
@@ -160,6 +161,7 @@ fn assemble(local: Arc<LocalMember>, estimate: ClusterTimeEstimator) -> io::Resu
         audit: audit.clone(),
     };
     Ok(NodeParts {
+        eraser: MemberFileEraser(local.clone()),
         local,
         status,
         replication,

@@ -7,6 +7,7 @@ use crate::transport::messages::{PeerRequest, PeerResponse};
 use conclave_core::ids::MemberId;
 use conclave_core::machine::entry::{EntryTime, Proposal};
 use conclave_core::machine::outcome::Applied;
+use conclave_core::ports::eraser::FileEraser;
 use conclave_core::ports::replica::{
     AppliedStateRecords, Barrier, BoxFuture, EncodedLogEntry, Member, NodeReport, ProposeError,
     Replica, StateSnapshotFile, Unavailable,
@@ -132,6 +133,10 @@ impl Replica for RaftNode {
             let entries = self.inner.local.log.read(index + 1..=applied.index, max_bytes).await;
             entries.first().is_some_and(|(first, _)| *first == index + 1).then_some(entries)
         })
+    }
+
+    fn eraser(&self) -> Option<&dyn FileEraser> {
+        Some(&self.inner.eraser)
     }
 
     fn send_seal_message(

@@ -13,6 +13,7 @@ use conclave_core::audit::WorkerAuditLogHead;
 use conclave_core::audit::attributes::AuditFacts;
 use conclave_core::audit::journal::AuditOutcome;
 use conclave_core::audit::journal::search::{AuditSearchRecord, JournalId};
+use conclave_core::audit::removal_check::RemovalCheck;
 use conclave_core::ids::{KeyId, PrincipalId, RequestId};
 use conclave_storage::audit::journal::{
     Anchor, Anchors, AuditVerifyError, AuditVerifySummary, contradiction, journal_anchors, verify,
@@ -62,6 +63,8 @@ struct AuditExportManifest {
     damaged_nodes: Vec<u32>,
     /// The number of records in each file, by file name.
     files: BTreeMap<String, u64>,
+    /// The number of placeholders among them. Older clients omit this field.
+    removed: Option<u64>,
 }
 
 /// The head of one data-plane audit chain (record count and last hash), as recorded in an anchor.
@@ -77,7 +80,7 @@ struct ExportedChainHead {
 
 /// Verifies the audit files in `directory`. `anchors` is a file of externally stored records to compare with.
 pub fn check(directory: &Path, anchors: Option<&Path>) -> OfflineResult {
-    let anchors = anchors.map_or_else(|| Ok(Anchors::new()), kept)?;
+    let (anchors, removals) = anchors.map(kept).transpose()?.unwrap_or_default();
     if directory.is_file() {
         return Err(unusable(
             directory,
@@ -97,11 +100,11 @@ pub fn check(directory: &Path, anchors: Option<&Path>) -> OfflineResult {
                 .parse_structured(Syntax::Json, parse)
                 .map_err(|e| unusable(&about, &e.to_string()))?;
             left_out.extend(about.missing_nodes.iter().chain(&about.damaged_nodes).copied());
-            exported(directory, &about, &anchors)
+            exported(directory, &about, &anchors, removals)
         }
     };
     match checked {
-        Ok(AuditVerifySummary { files, changes, uses, anchors }) => {
+        Ok(AuditVerifySummary { files, changes, uses, anchors, removed, unconfirmed }) => {
             let json = json!({
                 "ok": true,
                 "first_break": null,
@@ -109,6 +112,8 @@ pub fn check(directory: &Path, anchors: Option<&Path>) -> OfflineResult {
                 "changes": changes,
                 "uses": uses,
                 "anchors": anchors,
+                "removed": removed,
+                "removed_unconfirmed": unconfirmed,
                 "incomplete_nodes": left_out,
             });
             let mut text = format!(
@@ -119,6 +124,16 @@ pub fn check(directory: &Path, anchors: Option<&Path>) -> OfflineResult {
                 counted(files, "file"),
                 counted(anchors, "anchor"),
             );
+            if removed > 0 {
+                text.push_str(&format!("Purges have removed {removed} of these.\n"));
+            }
+            if unconfirmed > 0 {
+                text.push_str(&format!(
+                    "Warning: for {} there is no DropHistory record here or among the anchors; verify again after \
+                     the next erasure pass, with newer anchors.\n",
+                    counted(unconfirmed, "removed record")
+                ));
+            }
             for node in left_out {
                 text.push_str(&format!("Warning: the export lacks use records of node {node}.\n"));
             }
@@ -139,6 +154,7 @@ fn exported(
     directory: &Path,
     about: &AuditExportManifest,
     kept: &Anchors,
+    mut removals: RemovalCheck,
 ) -> Result<AuditVerifySummary, AuditVerifyError> {
     let to_ms = about.to.parse::<Timestamp>().map_or(0, |to| to.as_millisecond());
     let to_ms = u64::try_from(to_ms).unwrap_or_default();
@@ -169,7 +185,9 @@ fn exported(
         for record in records {
             let next = last.as_ref().map_or(0, |last| last.seq + 1);
             let record = record.map_err(|what| broken(next, what.to_owned()))?;
-            if record.recompute_hash() != Some(record.hash) {
+            if record.is_removed() {
+                removals.add_placeholder(record.chain, record.seq, &record.prev, last.is_none());
+            } else if record.recompute_hash() != Some(record.hash) {
                 return Err(broken(
                     record.seq,
                     "the record's hash does not match its contents".to_owned(),
@@ -190,7 +208,8 @@ fn exported(
                 Some(_) => checked.uses += 1,
                 None => {
                     checked.changes += 1;
-                    newest_ms = record.at_ms;
+                    newest_ms = if record.is_removed() { newest_ms } else { record.at_ms };
+                    removals.add_change(&record);
                     let journals = record.journals.iter().flatten();
                     ends.extend(journals.map(|end| (record.at_ms, *end)));
                 }
@@ -234,16 +253,19 @@ fn exported(
             return Err(AuditVerifyError::Chain { segment, record: before, reason });
         }
     }
+    // An export can end, or be made, before the erasure pass that documents its placeholders.
+    let is_as_exported = about.removed == Some(removals.removals().count() as u64);
+    checked.count_removals(&removals, kept, |_| is_as_exported && kept.is_empty())?;
     Ok(checked)
 }
 
-/// Reads externally stored audit records from `file`, for use as anchors.
-fn kept(file: &Path) -> Result<Anchors, Error> {
+/// Reads externally stored audit records from `file`. Returns them as anchors, and the removals that they document.
+fn kept(file: &Path) -> Result<(Anchors, RemovalCheck), Error> {
     let bytes = conclave_formats::text::read_large(file)
         .map_err(|error| unusable(file, &error.to_string()))?;
     let input = InputText::decode(&bytes);
     let anchors = input.parse_exact(|text| {
-        let mut anchors = Anchors::new();
+        let (mut anchors, mut removals) = (Anchors::new(), RemovalCheck::default());
         // A line without any JSON is text around the records.
         for (line, text) in (1..).zip(text.lines()).filter(|(_, it)| it.contains(['{', '}', '"'])) {
             let parse =
@@ -251,8 +273,13 @@ fn kept(file: &Path) -> Result<Anchors, Error> {
             let record = InputText::from(text).parse_structured(Syntax::Json, parse)?;
             let anchor = Anchor { hash: record.hash.to_vec(), at_ms: record.at_ms };
             anchors.insert((record.chain, record.seq), anchor);
+            removals.add_change(&record);
         }
-        if anchors.is_empty() { Err(input.missing("audit record")) } else { Ok(anchors) }
+        if anchors.is_empty() {
+            Err(input.missing("audit record"))
+        } else {
+            Ok((anchors, removals))
+        }
     });
     anchors.map_err(|error| unusable(file, &error.to_string()))
 }

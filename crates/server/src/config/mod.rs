@@ -23,6 +23,7 @@ use conclave_formats::values::address::Address;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
+use conclave_service::limits::DEFAULT_ERASURE_INTERVAL_S;
 use declare::settings;
 pub use error::ConfigErrors;
 use schema::{ConfigField, ValueKind};
@@ -59,6 +60,8 @@ settings! {
         pub limits: RateLimitConfig,
         /// Audit log retention, durability and sinks.
         pub audit: AuditLogConfig,
+        /// How purged keys are erased from the node's files.
+        pub erasure: ErasureConfig,
         /// Webhook and email notification settings.
         pub notice: NotificationConfig,
         /// Raft timing settings.
@@ -187,6 +190,14 @@ settings! {
         pub readmission: bool = false => Flag,
         /// The maximum number of peer-assisted unseals per node and day; 1 to 10 000. Default: 3.
         pub readmissions_per_day: u32 = 3 => Number(1, 10_000),
+    }
+
+    /// The `[erasure]` configuration section: how purged keys are erased from the node's files.
+    pub struct ErasureConfig {
+        /// The minimum time between two erasure passes, in seconds; 1 to 86 400. Default: 600.
+        pub every_s: u64 = DEFAULT_ERASURE_INTERVAL_S => Number(1, 86_400),
+        /// What a pass does with the node's scheduled backups: `list` or `replace`. Default: `list`.
+        pub backups: ErasedBackups = ErasedBackups::List => OneOf(&["list", "replace"]),
     }
 
     /// The `[limits]` configuration section: request rate limits.
@@ -401,6 +412,16 @@ impl TryFrom<String> for AllowedDestination {
             true => Ok(Self::Host(text.to_ascii_lowercase())),
         }
     }
+}
+
+/// What an erasure pass does with the node's scheduled backups.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ErasedBackups {
+    /// Keeps them, and lists them in the receipt. They still protect against a purge made by mistake.
+    List,
+    /// Writes a new backup, then overwrites and deletes all older ones.
+    Replace,
 }
 
 /// The format of log lines.

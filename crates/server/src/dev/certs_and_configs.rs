@@ -151,6 +151,7 @@ fn configuration(
             "seal",
             vec![("readmission", true.into()), ("readmissions_per_day", 10_000.into())],
         ),
+        section("erasure", vec![("every_s", 5.into())]),
         section("console", vec![("enabled", true.into())]),
         // All nodes share one wall clock, so there is no need to wait for their clocks to agree.
         section("raft", vec![("settle_s", 0.into())]),

@@ -7,11 +7,12 @@ use std::time::Duration;
 use conclave_core::health::alarms::{AlarmKind, Alarms};
 use conclave_core::ports::platform::Clock;
 use conclave_raft::RaftNode;
+use conclave_storage::limits::disk_headroom;
 use tokio::time::sleep;
 
 use crate::limits::{
-    CERTIFICATE_WARNING, DISK_SPACE_CHECK_INTERVAL, FREE_BYTES, FREE_PART, RESERVE_BYTES,
-    RESERVE_PART, SELF_CHECK_INTERVAL, SLOW_COMMIT,
+    CERTIFICATE_WARNING, DISK_SPACE_CHECK_INTERVAL, FREE_BYTES, FREE_PART, SELF_CHECK_INTERVAL,
+    SLOW_COMMIT,
 };
 use crate::process::clock_and_entropy::SystemClock;
 use crate::tls::NodeTls;
@@ -93,7 +94,7 @@ impl CertAndDiskMonitor<'_> {
         let mut is_full = false;
         loop {
             if let Ok((free, size)) = self.free_and_size().await {
-                let reserve = RESERVE_BYTES.min(size / RESERVE_PART);
+                let reserve = disk_headroom(size);
                 // Hysteresis: the alarm clears only at twice the headroom, so that it does not flap with each write.
                 is_full = free < if is_full { 2 * reserve } else { reserve };
                 self.member.disk_is_full(is_full);

@@ -2,6 +2,7 @@
 
 pub(crate) mod command;
 pub(crate) mod data_dir;
+mod erasure;
 mod front_ends;
 mod join;
 mod preflight;
@@ -147,7 +148,9 @@ async fn live(
     ready(config);
     let watchdog = watch(&workers, member.node()).map_err(|error| cannot_run(&error))?;
     let data_dir = &config.node.data_dir;
-    let writer = BackupWriter { alarms: alarms.clone(), identity, data_dir };
+    let current = tokio::sync::Mutex::default();
+    let writer = BackupWriter { alarms: alarms.clone(), identity, data_dir, current };
+    let other_files = erasure::NodeFiles { config, writer: &writer, services: &services };
     let check =
         CertAndDiskMonitor { alarms: alarms.clone(), tls, data_dir, member: member.node().clone() };
     let failed = tokio::select! {
@@ -161,6 +164,7 @@ async fn live(
         () = services.run_peer_assisted_unseal() => None,
         () = services.keep_advancing_ceremonies() => None,
         () = writer.keep_writing(&services) => None,
+        () = services.keep_erasing(&other_files, &alarms) => None,
         () = join::keep_finding_members(config, member.node()) => None,
         () = repair::clean_up(data_dir, member.node()) => None,
         () = check.keep_checking() => None,
@@ -355,6 +359,7 @@ fn api_config(files: &ReloadableConfig, journals: &NodeAuditLogs) -> ApiConfig {
             true => config.seal.readmissions_per_day,
             false => 0,
         },
+        erasure_interval: Duration::from_secs(config.erasure.every_s),
         reload: TlsReloadHook(Some(Arc::new(reload))),
         diagnose: diagnose::of(&config.node.data_dir),
         audit: journals.records(),

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use conclave_core::ports::replica::{NodeRole, Replica};
 use conclave_raft::RaftNode;
+use conclave_storage::erasure::overwrite_and_remove;
 use conclave_storage::{
     DataLossKind, FsDisk, LOG_DIRECTORY, SNAPSHOT_DIRECTORY, STATE_FILE,
     write_small_file_atomically,
@@ -135,7 +136,7 @@ pub fn has_lost_its_log(data_dir: &Path) -> bool {
     data_dir.join(QUARANTINE_DIRECTORY).join(IDENTITY_FILE).exists()
 }
 
-/// Deletes the quarantined files once the node has rejoined the cluster. Never returns.
+/// Overwrites and deletes the quarantined files once the node has rejoined the cluster. Never returns.
 pub async fn clean_up(data_dir: &Path, member: &RaftNode) {
     let aside = data_dir.join(QUARANTINE_DIRECTORY);
     while aside.exists() {
@@ -144,7 +145,9 @@ pub async fn clean_up(data_dir: &Path, member: &RaftNode) {
         let is_member = member.members().iter().any(|it| it.member == member.member_id().0);
         let follows = report.role != NodeRole::Candidate && report.leader.is_some();
         if is_member && follows && report.applied_index > 0 {
-            match remove(&aside) {
+            let directory = aside.clone();
+            let removed = tokio::task::spawn_blocking(move || overwrite_and_remove(&directory));
+            match removed.await.map_err(io::Error::other).flatten() {
                 Ok(()) => {
                     tracing::info!("the node has rejoined the cluster; quarantined files deleted")
                 }

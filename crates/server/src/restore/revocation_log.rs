@@ -237,7 +237,7 @@ mod tests {
     fn state(index: u64) -> MemoryRecords {
         let mut records = MemoryRecords::default();
         for index in 1..=index {
-            let tombstone = Tombstone { instance: InstanceId(Uuid::nil()), index, purged_at_ms: 0 };
+            let tombstone = Tombstone::new(InstanceId(Uuid::nil()), index, 0);
             StateMut(&mut records).put_tombstone(Uuid::from_u128(index.into()), &tombstone);
         }
         records

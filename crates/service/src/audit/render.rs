@@ -7,6 +7,7 @@ use conclave_core::audit::attributes::AuditFacts;
 use conclave_core::audit::journal::AuditOutcome;
 use conclave_core::audit::journal::search::AuditSearchRecord;
 use conclave_core::audit::model::WorkerAuditLogHead;
+use conclave_core::audit::removal::RUNS_FACT;
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId};
 use conclave_core::machine::command::Scope;
 use conclave_core::state::State;
@@ -14,19 +15,25 @@ use conclave_core::state::view::{EmptyRecordStore, StateView};
 use conclave_proto::v1;
 use std::collections::BTreeMap;
 
-/// Renders audit records with the current instance name and aliases of their keys.
+/// Renders audit records with the current instance name and aliases of their keys. A dropped history is left out even
+/// before an erasure pass has removed it; `keeps_chain` puts placeholders in its place.
 pub fn records(
     state: &State<'_>,
     view: &StateView,
-    records: &[AuditSearchRecord],
+    records: Vec<AuditSearchRecord>,
+    keeps_chain: bool,
 ) -> Vec<v1::AuditRecord> {
     let mut names = BTreeMap::new();
-    let named = |one: &AuditSearchRecord| {
+    let named = |one: AuditSearchRecord| {
         let of_key = |id| names.entry(id).or_insert_with(|| key_names(state, view, id)).clone();
         let (key_instance, key_aliases) = one.key.map(of_key).unwrap_or_default();
-        v1::AuditRecord { key_instance, key_aliases, ..record(state, view, one) }
+        v1::AuditRecord { key_instance, key_aliases, ..record(state, view, &one) }
     };
-    records.iter().map(named).collect()
+    let visible = |one: AuditSearchRecord| match state.drops_record(&one) {
+        true => keeps_chain.then(|| one.emptied()),
+        false => Some(one),
+    };
+    records.into_iter().filter_map(visible).map(named).collect()
 }
 
 /// Renders a record for an audit sink. Omits key names to avoid a state read, since a sink receives every key use.
@@ -92,10 +99,9 @@ fn facts_text(state: &State<'_>, view: &StateView, facts: &AuditFacts) -> String
         }
         _ => None,
     };
-    let shown = facts
-        .0
-        .iter()
-        .filter(|(name, _)| *name != AuditFacts::SOURCE && *name != AuditFacts::APPROVED_BY);
+    let shown = facts.0.iter().filter(|(name, _)| {
+        ![AuditFacts::SOURCE, AuditFacts::APPROVED_BY, RUNS_FACT].contains(&name.as_str())
+    });
     let shown = shown
         .map(|(name, value)| format!("{name}={}", named(name, value).as_ref().unwrap_or(value)));
     shown.collect::<Vec<_>>().join(" ")

@@ -26,9 +26,11 @@ use conclave_proto::v1;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 pub use scheduled::{
@@ -39,6 +41,10 @@ pub use scheduled::{
 const BACKUP_CHUNK_BYTES: usize = 1 << 20;
 /// How long a finished on-demand backup stays available for download.
 const BACKUP_DOWNLOAD_TTL: Duration = Duration::from_secs(600);
+/// How long after the last read an erasure pass may end an unfinished download.
+const STALLED_DOWNLOAD: Duration = Duration::from_secs(60);
+/// How long after the last chunk was read an erasure pass may end the download. The client may repeat that request.
+const FINISHED_DOWNLOAD: Duration = Duration::from_secs(3);
 /// How long before the caller's deadline to stop waiting for a backup, so that the response arrives in time.
 const RESPONSE_MARGIN: Duration = Duration::from_millis(500);
 
@@ -51,6 +57,8 @@ pub struct BackupManager {
     newest: Mutex<Option<OnDemandBackup>>,
     /// The most recent scheduled backup that this node has written.
     written: ArcSwapOption<WrittenBackup>,
+    /// The scheduled backup is to reach this log index, because an erasure pass will purge the log up to there.
+    wanted_index: AtomicU64,
     /// Previews which files a schedule would delete. Set by the writer of scheduled backups.
     preview: OnceLock<BackupPrunePreviewHook>,
 }
@@ -71,6 +79,8 @@ struct SignedBackup {
     state: Arc<dyn StateSnapshotFile>,
     /// The principal and address of each client whose download is already in the audit log.
     readers: Mutex<BTreeSet<(PrincipalId, Option<IpAddr>)>>,
+    /// From when an erasure pass may end the download.
+    idle_from: Mutex<Instant>,
 }
 
 impl BackupManager {
@@ -80,7 +90,8 @@ impl BackupManager {
         key_use: Arc<KeyUseAuthorizer>,
     ) -> Self {
         let (newest, written) = (Mutex::default(), ArcSwapOption::empty());
-        Self { ctx, entropy, key_use, newest, written, preview: OnceLock::new() }
+        let (wanted_index, preview) = Default::default();
+        Self { ctx, entropy, key_use, newest, written, wanted_index, preview }
     }
 
     /// Returns one chunk of a backup. A request without an id starts a new backup, which replaces the previous one.
@@ -114,7 +125,10 @@ impl BackupManager {
         });
         let data =
             data.await.map_err(std::io::Error::other).flatten().map_err(|error| failed(&error))?;
-        if !data.is_empty() && offset + data.len() as u64 == length {
+        let is_finished = !data.is_empty() && offset + data.len() as u64 == length;
+        let pause = if is_finished { FINISHED_DOWNLOAD } else { STALLED_DOWNLOAD };
+        *complete.idle_from.lock() = Instant::now() + pause;
+        if is_finished {
             record_backup_saved(call, mutations).await;
         }
         Ok(v1::ReadBackupAnswer {
@@ -124,6 +138,13 @@ impl BackupManager {
             made_at: Some(timestamp(complete.header.at_ms)),
             data,
         })
+    }
+
+    /// Drops the on-demand backup unless a client is still downloading it.
+    pub(crate) fn release_idle_download(&self) {
+        self.newest.lock().take_if(|newest| {
+            matches!(&*newest.made.borrow(), Some(Ok(made)) if *made.idle_from.lock() <= Instant::now())
+        });
     }
 
     /// Writes the audit record of a download before any data is sent, once per principal and address.
@@ -233,7 +254,9 @@ impl BackupManager {
         let signature = self.key_use.seal.sign(&seal, &header.message());
         let signature = signature.ok_or_else(ApiError::sealed)?;
         let head = header.sealed(&signature);
-        Ok(SignedBackup { head, header, signature, state, readers: Mutex::default() })
+        let (readers, idle_from) =
+            (Mutex::default(), Mutex::new(Instant::now() + STALLED_DOWNLOAD));
+        Ok(SignedBackup { head, header, signature, state, readers, idle_from })
     }
 
     /// Returns the seal record from the latest state, which may be newer than the cached view.

@@ -23,6 +23,9 @@ use conclave_proto::{rpc, v1};
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
 /// Allowed backup interval in seconds. Below a minute, copying the state would dominate the node's work; above a year,
 /// the unit is probably wrong.
@@ -31,6 +34,8 @@ const BACKUP_INTERVAL_RANGE_S: RangeInclusive<u64> = 60..=365 * DAY_MS / 1_000;
 const RETAINED_BACKUPS_RANGE: RangeInclusive<u32> = 1..=10_000;
 /// Maximum bytes of log entries in one backup increment, unless a single entry is larger.
 const MAX_INCREMENT_BYTES: usize = 16 << 20;
+/// How long an erasure pass waits for an increment: three rounds of the backup writer.
+const INCREMENT_WAIT: Duration = Duration::from_secs(15);
 
 /// Callback that lists the backup files that this node would delete under a schedule, at a given cluster time.
 pub type BackupPrunePreviewHook = Box<
@@ -130,7 +135,7 @@ impl BackupManager {
     pub async fn next(&self, end: &BackupPosition) -> Result<BackupStep, ApiError> {
         let replica = self.ctx.replica();
         let audited = State(&*replica.state()).machine().next_audit;
-        if audited == end.audited {
+        if audited == end.audited && end.index >= self.wanted_index.load(Ordering::Relaxed) {
             return Ok(BackupStep::Nothing);
         }
         let entries = replica.entries_after(end.index, MAX_INCREMENT_BYTES).await;
@@ -155,6 +160,17 @@ impl BackupManager {
             bytes,
             BackupPosition { index, at_ms: point.at_ms, audited, signature, ..end.clone() },
         ))
+    }
+
+    /// Waits for a short time until the scheduled backup has the log entries up to `index`. If they were purged before
+    /// that, a full backup would have to replace the current file.
+    pub(crate) async fn wait_until_backed_up(&self, index: u64) {
+        self.wanted_index.store(index, Ordering::Relaxed);
+        let deadline = Instant::now() + INCREMENT_WAIT;
+        let is_behind = || self.written.load().as_ref().is_some_and(|it| it.end.index < index);
+        while is_behind() && self.key_use.seal.is_open() && Instant::now() < deadline {
+            sleep(INCREMENT_WAIT / 100).await;
+        }
     }
 
     /// Records this node's newest scheduled backup; `None` if the node no longer writes any.

@@ -108,7 +108,7 @@ impl ApiError {
     }
 
     /// Returns the error for a cluster that is not initialized and so has no root key yet.
-    pub(crate) fn not_initialized() -> Self {
+    pub fn not_initialized() -> Self {
         Refusal::NotInitialized.into()
     }
 

@@ -64,6 +64,8 @@ fn level_of(kind: AlarmKind) -> v1::FindingLevel {
         | AlarmKind::ClockDiffers
         | AlarmKind::DiskNearlyFull
         | AlarmKind::DiskSlow
+        | AlarmKind::ErasureFails
+        | AlarmKind::ErasureOverdue
         | AlarmKind::NodeLags
         | AlarmKind::NoticesStuck
         | AlarmKind::PeerSuspect

@@ -4,6 +4,7 @@ use super::ClusterHealth;
 use super::member_reports::{MemberReports, failures_survivable, majority_clock, skew};
 use super::readiness::NotReady;
 use super::status::is_quorum;
+use crate::erasure::overdue;
 use crate::limits::READY_TIMEOUT;
 use crate::metrics::{PAGE, PREFIX};
 use conclave_core::keys::lifecycle::KeyState;
@@ -130,6 +131,9 @@ impl ClusterHealth {
         let late_ms = oldest.first().map_or(0, |(due_ms, _)| time.at_ms.saturating_sub(*due_ms));
         let help = "How long the oldest scheduled rotation has been overdue";
         now.show("rotation_overdue_seconds", help, seconds(late_ms));
+        let pending = overdue::pending_for(&self.ctx, self.ctx.replica().member_id().0);
+        let help = "Age of the oldest erasure that this node has not attested";
+        now.show("erasure_pending_seconds", help, pending.as_secs_f64());
         let near_limit = metrics.near_limit.lock().scan_next_page(|after| {
             let keys = state.keys(after, PAGE).into_iter();
             let is_near = |key: &KeyRecord| {

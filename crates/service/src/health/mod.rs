@@ -9,6 +9,7 @@ pub mod readiness;
 pub mod status;
 
 use crate::audit::journal_writer::DataPlaneLogWriter;
+use crate::erasure::overdue;
 use crate::keyring::KeyUseAuthorizer;
 use crate::limits::{ALARM_CHECK_INTERVAL, REPORT_TIMEOUT};
 use crate::request::node_context::NodeContext;
@@ -20,7 +21,7 @@ use conclave_core::health::alarms::{Alarm, AlarmKind};
 use conclave_core::limits::{HOUR_MS, PROVEN_WITHIN_MS};
 use conclave_core::restore::deletion_hold::HeldDeletionCounts;
 use conclave_core::state::State;
-use member_reports::MemberReports;
+use member_reports::{MemberReports, is_sealed};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
@@ -108,6 +109,8 @@ impl ClusterHealth {
         found.extend(backup_alarm::missing(&State(&*self.ctx.replica().state()), reports, now_ms));
         found.extend([self.unproven(), self.recovery(), self.stuck()].into_iter().flatten());
         found.extend(self.unconfirmed_restore());
+        // A sealed cluster cannot commit receipts.
+        found.extend(overdue::alarm(&self.ctx).filter(|_| !is_sealed(reports)));
         found.extend(self.unsatisfiable_policy());
         found
     }

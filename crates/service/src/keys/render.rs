@@ -169,6 +169,8 @@ pub fn policy(policy: &DeletionPolicy) -> v1::DeletionPolicy {
         restore_cooldown_s: policy.restore_cooldown_ms / 1_000,
         rotate_cooldown_s: policy.rotate_cooldown_ms / 1_000,
         rotation_restarts: policy.rotation_restarts,
+        history: if policy.drops_history == Some(true) { "drop" } else { "keep" }.to_owned(),
+        lock_grants: policy.locks_grants == Some(true),
     }
 }
 

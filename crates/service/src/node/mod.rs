@@ -5,6 +5,7 @@ mod apply_observer;
 use crate::audit::render;
 use crate::backup::BackupManager;
 use crate::config::ApiConfig;
+use crate::erasure::{ErasureJob, OtherFiles};
 use crate::events::Notifier;
 use crate::events::notification_test_limit::SubscriptionTestLimiter;
 use crate::health::ClusterHealth;
@@ -20,6 +21,7 @@ use crate::request::proposal_signer::ProposalSigner;
 use crate::seal::CeremonyCoordinator;
 use apply_observer::NodeApplyObserver;
 use conclave_core::audit::journal::search::AuditSearchRecord;
+use conclave_core::health::alarms::Alarms;
 use conclave_core::ports::platform::{Clock, Entropy};
 use conclave_core::ports::replica::{ApplyObserver, PeerSealHandler, Replica};
 use conclave_crypto::identity::node_key::NodeKey;
@@ -157,6 +159,17 @@ impl Services {
     /// Advances renewals and recoveries after custodians have acted. The future never completes.
     pub fn keep_advancing_ceremonies(&self) -> BoxFuture<'_, ()> {
         Box::pin(async { self.0.ceremonies.keep_advancing().await })
+    }
+
+    /// Runs this node's erasure passes, and raises an alarm in `alarms` if one fails. The future never completes.
+    pub fn keep_erasing<'a>(
+        &'a self,
+        other_files: &'a dyn OtherFiles,
+        alarms: &'a Alarms,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(
+            async move { ErasureJob { node: &self.0, other_files, alarms }.keep_erasing().await },
+        )
     }
 
     /// Returns the source of the data for this node's scheduled backups.

@@ -2,6 +2,7 @@
 
 use super::messages::{SealPeerReply, SealPeerRequest, unexpected};
 use crate::audit::search;
+use crate::erasure::relay;
 use crate::error::ApiError;
 use crate::seal::CeremonyCoordinator;
 use conclave_core::machine::entry::Proposal;
@@ -93,6 +94,12 @@ impl SealAndAuditHandler {
             }
             SealPeerRequest::LacksNextKey => {
                 Ok(SealPeerReply::Whether(ceremonies.lacks_next_key().await?))
+            }
+            SealPeerRequest::Erasure(command) => {
+                let (ctx, mutations) = (&ceremonies.ctx, &ceremonies.mutations);
+                Ok(SealPeerReply::Whether(
+                    relay::propose_for_peer(ctx, mutations, member, *command).await?,
+                ))
             }
             SealPeerRequest::Uses(search) => {
                 Ok(SealPeerReply::Uses(search::uses(&ceremonies.ctx, search).await?))

@@ -7,6 +7,7 @@ use conclave_core::audit::journal::search::{
 };
 use conclave_core::codec::{self, Encodable};
 use conclave_core::ids::CeremonyId;
+use conclave_core::machine::command::Command;
 use conclave_crypto::seal::handover::SignedHandoverPublicKey;
 use conclave_formats::Reason;
 use minicbor::{Decode, Encode};
@@ -93,6 +94,9 @@ pub enum SealPeerRequest {
     /// Queries whether the receiver is unsealed but lacks the next wrapping key.
     #[n(9)]
     LacksNextKey,
+    /// Sent by a sealed member to an unsealed one: proposes a command of the sender's erasure pass.
+    #[n(10)]
+    Erasure(#[n(0)] Box<Command>),
 }
 
 /// A member's response to a seal ceremony or audit request.

@@ -54,7 +54,7 @@ pub struct CallContext {
     /// The highest applied index that the client has seen; see [`MIN_INDEX`].
     pub(crate) min_index: Option<u64>,
     /// The instance that the client selected; see [`INSTANCE`].
-    pub(crate) instance: Option<InstanceSelector>,
+    pub instance: Option<InstanceSelector>,
     /// The caller's justification for the request, shown to approvers.
     pub(crate) reason: Option<String>,
     /// The read barrier batcher of the runtime that serves this call.

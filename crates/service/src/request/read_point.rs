@@ -159,7 +159,7 @@ impl ViewAndTime {
     }
 
     /// Checks that a role permits `action` on the target `on`. `place` is the resolved target, if it exists.
-    pub(crate) fn permit(
+    pub fn permit(
         &self,
         call: &CallContext,
         who: &Authenticated,

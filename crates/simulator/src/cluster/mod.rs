@@ -17,7 +17,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use conclave_core::health::alarms::Alarms;
 use conclave_core::machine::entry::reached_by_majority;
+use conclave_core::ports::BoxFuture;
 use conclave_core::ports::platform::Clock as _;
 use conclave_core::ports::replica::{ApplyObserver, Replica};
 use conclave_core::seal::model::SealRecord;
@@ -25,6 +27,7 @@ use conclave_core::state::State;
 use conclave_raft::transport::messages::JoinSecret;
 use conclave_raft::{ClockRate, RaftConfig, RaftDependencies, RaftNode};
 use conclave_service::config::ApiConfig;
+use conclave_service::erasure::{OtherFiles, OtherFilesReport};
 use conclave_service::node::{NodeComponents, Services};
 use conclave_storage::{
     AuditLogFiles, DataLossKind, Disk, FatalHook, JournalConfig, OpenError, STATE_FILE,
@@ -64,6 +67,9 @@ const SETTLE: Duration = Duration::from_secs(5);
 
 /// Daily limit on peer-assisted unseals, set higher than the number of restarts of a node in any run.
 const READMISSIONS: u32 = 1_000;
+
+/// The minimum time between two erasure passes, in runs that have them.
+const ERASURE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Size limit of the data-plane audit log, small enough that segments fill up and are deleted during a run.
 const KEEP_BYTES: u64 = 64 * 1024;
@@ -267,7 +273,7 @@ impl SimCluster {
             changes,
             routes,
         };
-        keep_rotating(&life);
+        keep_rotating(&life, self.0.plan.maintenance.erasure.is_some());
         self.seat(node, |seat| seat.life = Some(Arc::new(life)));
         let lies = self.seat(node, |seat| seat.lies.clone());
         let side = Arc::new(ByzantinePeerHandler { side: raft.peer_handler(), lies });
@@ -435,13 +441,27 @@ impl SimCluster {
     /// Cuts the power to a node, including one that has just stopped on a fatal error. Unsynced writes are lost, torn
     /// or kept, depending on `seed`.
     pub fn crash(&self, node: u32, seed: u64) {
+        self.halt(node, |disk| disk.crash(seed));
+    }
+
+    /// Kills a node's process. The operating system keeps all that it has written.
+    pub fn kill(&self, node: u32) {
+        self.halt(node, SimDisk::hand_over);
+    }
+
+    /// Returns a handle to a node's disk.
+    pub(crate) fn disk(&self, node: u32) -> SimDisk {
+        self.seat(node, |seat| seat.disk.clone())
+    }
+
+    fn halt(&self, node: u32, next_disk: impl FnOnce(&SimDisk) -> SimDisk) {
         let alive = self.seat(node, |seat| seat.alive.take());
         if let Some(alive) = alive.filter(RunningFlag::is) {
             self.end(node, &alive, NodeStopReason::Crashed);
         }
         let mut seats = self.seats();
         let seat = seats.get_mut(&node).expect("a node of the plan");
-        seat.disk = seat.disk.crash(seed);
+        seat.disk = next_disk(&seat.disk);
         seat.disk.set_commit_delay(COMMIT);
         seat.excused = false;
         let life = seat.life.take();
@@ -637,9 +657,10 @@ fn keep_synced(files: &AuditLogFiles, alive: &RunningFlag) -> Arc<WorkerAuditJou
 }
 
 /// Runs a node's background tasks, such as scheduled key rotation, until the node stops.
-fn keep_rotating(life: &NodeIncarnation) {
+fn keep_rotating(life: &NodeIncarnation, erases: bool) {
     let (services, alive) = (life.services.clone(), life.alive.clone());
     tokio::spawn(async move {
+        let alarms = Alarms::default();
         tokio::select! {
             biased;
             () = alive.ended() => {}
@@ -647,8 +668,18 @@ fn keep_rotating(life: &NodeIncarnation) {
             () = services.run_peer_assisted_unseal() => {}
             () = services.keep_reporting_uses() => {}
             () = services.keep_advancing_ceremonies() => {}
+            () = services.keep_erasing(&NoOtherFiles, &alarms), if erases => {}
         }
     });
+}
+
+/// A simulated node keeps no backups or quarantined files.
+struct NoOtherFiles;
+
+impl OtherFiles for NoOtherFiles {
+    fn erase(&self) -> BoxFuture<'_, std::io::Result<OtherFilesReport>> {
+        Box::pin(async { Ok(OtherFilesReport::default()) })
+    }
 }
 
 fn reply<T>(answer: Result<tonic::Response<T>, Status>) -> Reply<T> {
@@ -674,6 +705,7 @@ fn api_config(seat: &SimHost, plan: &SimulationPlan) -> ApiConfig {
         version: "simulated".to_owned(),
         readmissions_per_day: if plan.readmission { READMISSIONS } else { 0 },
         refused: seat.refused.clone(),
+        erasure_interval: ERASURE_INTERVAL,
         ..ApiConfig::new(CLUSTER, seat.node)
     }
 }

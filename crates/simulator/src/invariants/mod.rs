@@ -12,6 +12,7 @@ pub mod deletion;
 pub mod digests_equal;
 pub mod dual_approval;
 pub mod enough_concurrency;
+pub mod erasure;
 pub mod idempotency;
 pub mod key_change_order;
 pub mod liveness;
@@ -39,7 +40,7 @@ use super::violation::Violation;
 pub type InvariantCheck = fn(&RunEvidence) -> Vec<Violation>;
 
 /// The name and check function of every invariant, except those of the linearizability checker.
-pub const ALL: [(&str, InvariantCheck); 19] = [
+pub const ALL: [(&str, InvariantCheck); 20] = [
     (no_fatal_errors::NAME, no_fatal_errors::check),
     (acknowledged_writes::NAME, acknowledged_writes::check),
     (idempotency::NAME, idempotency::check),
@@ -59,6 +60,7 @@ pub const ALL: [(&str, InvariantCheck); 19] = [
     (usage_limit::NAME, usage_limit::check),
     (renewal::NAME, renewal::check),
     (restore::NAME, restore::check),
+    (erasure::NAME, erasure::check),
 ];
 
 /// Maximum number of violations reported per invariant. Further ones are only counted.

@@ -329,6 +329,7 @@ impl ScriptedRun {
             encryptions: BTreeMap::new(),
             after_renewals: None,
             restored: None,
+            erasure: Default::default(),
         }
     }
 

@@ -62,7 +62,7 @@ fn every_invariant_has_a_name_of_its_own() {
 #[test]
 fn every_invariant_is_asked() {
     type EvidenceCorruption = fn(&mut RunEvidence);
-    let breaks: [(&str, EvidenceCorruption); 19] = [
+    let breaks: [(&str, EvidenceCorruption); 20] = [
         (no_fatal_errors::NAME, |evidence| evidence.panics.push("a panic".to_owned())),
         (acknowledged_writes::NAME, |evidence| evidence.ends.clear()),
         (idempotency::NAME, |evidence| {
@@ -124,6 +124,7 @@ fn every_invariant_is_asked() {
         }),
         (renewal::NAME, |evidence| evidence.after_renewals = Some(Default::default())),
         (restore::NAME, |evidence| evidence.restored = Some(Err("damaged".to_owned()))),
+        (erasure::NAME, |evidence| evidence.erasure.found.push("a key".to_owned())),
     ];
     assert_eq!(breaks.map(|(name, _)| name), ALL.map(|(name, _)| name));
     for (name, break_it) in breaks {

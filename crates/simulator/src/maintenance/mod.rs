@@ -1,6 +1,7 @@
-//! Runs a plan's maintenance (backups, rekeys, usage limits) alongside the workload and collects evidence on it.
+//! Runs a plan's maintenance (backups, rekeys, usage limits, erasure) alongside the workload and collects evidence on it.
 
 mod backup;
+mod erasure;
 mod renewal;
 mod restore;
 
@@ -13,6 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use self::backup::BackupFile;
+use self::erasure::ErasureWatcher;
 use self::renewal::RenewalDriver;
 use crate::cluster::{HEARTBEAT, PROGRESS_TIMEOUT, SimCluster};
 use crate::evidence::{LivenessProbeResult, RenewalCheckResults, RestoreCheckResults, RunEvidence};
@@ -32,6 +34,7 @@ pub(crate) struct MaintenanceTasks {
     custodians: Custodians,
     client: WorkloadClient,
     backup: BackupFile,
+    erasure: ErasureWatcher,
     dice: SeededRng,
     tasks: JoinSet<()>,
 }
@@ -69,8 +72,13 @@ impl MaintenanceTasks {
                 SeededRng::new(dice.roll()),
             ));
         }
+        let erasure = ErasureWatcher { cluster: cluster.clone(), scans: Default::default() };
+        if let Some(interruptions) = planned.erasure.clone() {
+            tasks.spawn(erasure.clone().scan(going.clone(), SeededRng::new(dice.roll())));
+            tasks.spawn(erasure.clone().interrupt(interruptions, SeededRng::new(dice.roll())));
+        }
         let (cluster, custodians) = (cluster.clone(), custodians.clone());
-        MaintenanceTasks { cluster, custodians, client, backup, dice, tasks }
+        MaintenanceTasks { cluster, custodians, client, backup, erasure, dice, tasks }
     }
 
     /// Waits for the interrupted maintenance tasks to complete, after all faults are healed.
@@ -88,6 +96,7 @@ impl MaintenanceTasks {
     /// Runs the final checks and adds their results. They restart nodes and change keys, so all other evidence must
     /// have been collected first.
     pub(crate) async fn check(mut self, evidence: &mut RunEvidence) {
+        evidence.erasure = self.erasure.scans.lock().unwrap().clone();
         if evidence.plan.maintenance.backups.is_some() {
             evidence.restored = Some(self.restore_backup().await);
         }

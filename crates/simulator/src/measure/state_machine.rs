@@ -100,6 +100,7 @@ pub(super) fn audit(meter: &mut impl BenchmarkMeter) {
         request: RequestId(Uuid::from_u128(3)),
         journals: None,
         about: None,
+        removed: None,
     };
     meter.meter(
         || (),

@@ -1,4 +1,4 @@
-//! The maintenance in a plan: usage limits, rekeys, wrapping-key rotations and backups alongside the workload.
+//! The maintenance in a plan: usage limits, rekeys, wrapping-key rotations, backups and erasure passes alongside the workload.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,6 +6,9 @@ use conclave_testkit::SeededRng;
 
 /// One seed in this many has maintenance. The others are cheaper, and keep rare interleavings of the ordinary workload.
 const EVERY_NTH_SEED: u64 = 5;
+
+/// Roughly the number of disk calls that a node makes during one erasure pass.
+const CALLS_PER_PASS: u64 = 400;
 
 /// XORed into the seed, so that maintenance and faults use independent RNG streams.
 const STREAM: u64 = 0x6D61_696E_745F_3100;
@@ -20,6 +23,17 @@ pub struct MaintenancePlan {
     pub renewals: Vec<PlannedRenewal>,
     /// Backups during the run. The newest one is restored at the end.
     pub backups: Option<PlannedBackups>,
+    /// If set, the nodes run erasure passes, and the first passes are interrupted in these ways.
+    pub erasure: Option<Vec<PassInterruption>>,
+}
+
+/// How a node is stopped in the middle of an erasure pass. It starts again at once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PassInterruption {
+    /// The number of disk calls that succeed after the pass has begun to copy the state.
+    pub after_calls: u64,
+    /// Whether unsynced writes can be lost. Otherwise only the process is killed.
+    pub is_power_loss: bool,
 }
 
 /// A planned rekey or wrapping-key rotation, and its earliest start time.
@@ -79,6 +93,12 @@ impl MaintenancePlan {
         let from_ms = dice.below(safety_ms / 2);
         let backups = PlannedBackups { from_ms, until_ms: from_ms + dice.below(safety_ms / 2) };
         // With a limit above 16, a node reserves more than one use at a time.
-        MaintenancePlan { usage_limit: Some(20 + dice.below(20)), renewals, backups: Some(backups) }
+        let usage_limit = Some(20 + dice.below(20));
+        let interruption = |_| PassInterruption {
+            after_calls: dice.below(CALLS_PER_PASS),
+            is_power_loss: dice.chance(70),
+        };
+        let erasure = Some((0..2).map(interruption).collect());
+        MaintenancePlan { usage_limit, renewals, backups: Some(backups), erasure }
     }
 }

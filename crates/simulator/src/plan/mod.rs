@@ -7,7 +7,9 @@ mod validate;
 
 use serde::{Deserialize, Serialize};
 
-pub use maintenance::{MaintenancePlan, PlannedBackups, PlannedRenewal, RenewalKind};
+pub use maintenance::{
+    MaintenancePlan, PassInterruption, PlannedBackups, PlannedRenewal, RenewalKind,
+};
 pub use validate::{InvalidFaultError, MAX_NODES, PlanError};
 
 /// The description of a simulation run. Together with the code, it fully determines the run.

@@ -23,6 +23,7 @@ fn plan() -> SimulationPlan {
             usage_limit: Some(20),
             renewals: vec![PlannedRenewal { at_ms: 3_000, kind: RenewalKind::Rekey }],
             backups: Some(PlannedBackups { from_ms: 1_000, until_ms: 2_000 }),
+            erasure: None,
         },
         stay_down: Vec::new(),
         faults: vec![

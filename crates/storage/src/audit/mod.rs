@@ -2,8 +2,10 @@
 
 pub mod control_plane;
 pub mod journal;
+pub mod removal;
 
-use std::collections::BTreeMap;
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -33,6 +35,8 @@ pub struct AuditLogFiles {
     pub changes: Arc<ControlAuditFiles>,
     /// The data-plane audit log, one journal per worker.
     pub uses: Arc<AuditJournals>,
+    /// The files from which records were removed since the last scrub. Locked while files are rewritten or checked.
+    rewritten: Arc<Mutex<BTreeSet<String>>>,
 }
 
 impl AuditLogFiles {
@@ -49,7 +53,12 @@ impl AuditLogFiles {
         let uses = AuditJournals::open(disk.clone(), clock, config, fatal.clone())?;
         let changes = ControlAuditFiles::open(disk.clone(), fatal)
             .map_err(OpenError::directory(AUDIT_DIRECTORY, "use it"))?;
-        Ok(Self { disk, changes: Arc::new(changes), uses: Arc::new(uses) })
+        Ok(Self {
+            disk,
+            changes: Arc::new(changes),
+            uses: Arc::new(uses),
+            rewritten: Arc::default(),
+        })
     }
 
     /// Returns the position up to which each audit log is durable.
@@ -85,6 +94,7 @@ impl AuditLogFiles {
     /// # Errors
     /// The first break in a hash chain.
     pub fn verify(&self) -> Result<(), AuditVerifyError> {
+        let _unchanged = self.rewritten.lock();
         let read = |name: &str| {
             let file = self.disk.open(&format!("{AUDIT_DIRECTORY}/{name}"), OpenMode::Existing)?;
             let mut bytes = vec![0; usize::try_from(file.len()?).map_err(io::Error::other)?];
@@ -98,8 +108,10 @@ impl AuditLogFiles {
     /// Returns the names of audit files that were deleted or modified. Each call checks the length of every file and
     /// the contents of the next few in rotation. An active data-plane segment is restored if possible.
     pub fn look(&self, seen: &mut AuditScrubState) -> io::Result<Vec<String>> {
+        let mut rewritten = self.rewritten.lock();
         let (all, mut wrong) = (self.lengths(), Vec::new());
-        seen.hashes.retain(|name, _| all.contains_key(name));
+        seen.hashes.retain(|name, _| all.contains_key(name) && !rewritten.contains(name));
+        rewritten.clear();
         for (name, expected) in &all {
             let length = match self.disk.open(name, OpenMode::Existing) {
                 Ok(file) => Some(file.len()?),

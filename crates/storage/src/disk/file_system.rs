@@ -13,6 +13,7 @@ use redb::{BackendError, StorageBackend};
 
 use super::{Disk, OpenMode};
 use crate::error::OpenError;
+use crate::limits::disk_headroom;
 
 /// Delay before retrying a write that failed because the disk is full.
 const DISK_FULL_RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -106,6 +107,13 @@ impl Disk for FsDisk {
 
     fn remove(&self, name: &str) -> io::Result<()> {
         fs::remove_file(self.path(name))
+    }
+
+    /// Keeps twice the headroom, because the alarm for a full disk clears only there.
+    fn spare_bytes(&self) -> io::Result<u64> {
+        let space = rustix::fs::statvfs(&self.root)?;
+        let (free, size) = (space.f_bavail * space.f_frsize, space.f_blocks * space.f_frsize);
+        Ok(free.saturating_sub(2 * disk_headroom(size)))
     }
 
     #[allow(clippy::disallowed_methods)] // Nobody tells when there is room again.

@@ -60,6 +60,11 @@ pub trait Disk: Send + Sync + 'static {
     /// Makes file creations, renames and removals in `directory` durable.
     fn sync_dir(&self, directory: &str) -> io::Result<()>;
 
+    /// Returns how many bytes optional work may write without endangering the node's own writes.
+    fn spare_bytes(&self) -> io::Result<u64> {
+        Ok(u64::MAX)
+    }
+
     /// Called when a write fails on a full disk: waits briefly and returns whether to retry. The simulator does not
     /// wait, since that would stall simulated time; there a full disk stops the node.
     fn wait_for_space(&self) -> bool {
@@ -89,6 +94,18 @@ pub(crate) fn retry_while_disk_full<T, E: Into<io::Error>>(
             done => return done,
         }
     }
+}
+
+/// Fails with `StorageFull` unless `bytes` can be written; see [`Disk::spare_bytes`].
+pub fn require_space(disk: &dyn Disk, bytes: u64) -> io::Result<()> {
+    let spare = disk.spare_bytes()?;
+    if spare >= bytes {
+        return Ok(());
+    }
+    let (needed, spare) = (bytes.div_ceil(1 << 20), spare >> 20);
+    let what =
+        format!("{needed} MiB are required, but only {spare} MiB are free beyond the reserve");
+    Err(io::Error::new(io::ErrorKind::StorageFull, what))
 }
 
 fn is_full(error: &io::Error) -> bool {

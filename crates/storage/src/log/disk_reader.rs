@@ -58,6 +58,10 @@ impl DiskEntryReader {
         let mut bytes = vec![0; place.length as usize];
         file.read(place.at, &mut bytes)?;
         if crc32fast::hash(&bytes) != place.check {
+            // An erasure pass overwrites a segment after its deletion, while this handle may still be open.
+            if !self.disk.exists(&segments::name(place.segment))? {
+                return Ok(None);
+            }
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the record is damaged"));
         }
         Ok(Some(bytes.into()))

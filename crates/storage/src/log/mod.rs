@@ -219,6 +219,14 @@ impl LogFile {
         }
     }
 
+    /// Starts a new segment. All entries that are durable now stay in closed ones, which a purge can delete.
+    ///
+    /// # Errors
+    /// The log has failed or is closed.
+    pub async fn rotate(&self) -> Result<(), LogFailure> {
+        self.run(|done| LogOperation::Rotate { done }).await
+    }
+
     /// For a mutant (injected bug): purges entries from disk but not from memory, so that only a restart loses them.
     ///
     /// # Errors

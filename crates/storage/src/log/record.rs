@@ -61,6 +61,8 @@ impl LogMetadata {
                 put_purge(frame, *last);
                 self.change(frame, changes);
             }
+            // A frame cannot be empty, so this removes a mark that never exists.
+            LogOperation::Rotate { .. } => put_change(frame, "#", None),
             // Marks a clean shutdown, so that a damaged frame before this one is not mistaken for a torn write.
             LogOperation::Close { .. } => frame.push(CLOSED),
         }

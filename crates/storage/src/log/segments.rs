@@ -35,7 +35,7 @@ pub(super) struct LogSegments {
 /// A log segment that is no longer appended to.
 struct ClosedLogSegment {
     number: u64,
-    /// Highest entry index in the segment, or `None` if it has no entries.
+    /// An upper bound on the indexes of the segment's entries that were not truncated; `None` if there are none.
     last: Option<u64>,
 }
 
@@ -75,8 +75,11 @@ impl LogSegments {
         }
         loaded.entries.evict_old_entries(options.in_memory);
         check_contiguous(&loaded)?;
+        // Truncated entries must not keep a segment from being deleted.
+        let last = loaded.entries.indexes().next_back().or(loaded.purged);
+        full.iter_mut().for_each(|full: &mut ClosedLogSegment| full.last = full.last.min(last));
         let active = match active {
-            Some(active) => active,
+            Some(active) => ActiveLogSegment { last: active.last.min(last), ..active },
             None => {
                 let number = full.last().map_or(1, |full: &ClosedLogSegment| full.number + 1);
                 begin(&*disk, number, options)
@@ -96,7 +99,9 @@ impl LogSegments {
         if batch.iter().all(LogOperation::is_empty) {
             return Ok(&[]);
         }
-        if self.active.end >= self.options.segment_bytes {
+        let rotates =
+            batch.iter().any(|operation| matches!(operation, LogOperation::Rotate { .. }));
+        if rotates || self.active.end >= self.options.segment_bytes {
             let next = begin(&*self.disk, self.active.number + 1, self.options)?;
             let ActiveLogSegment { number, last, .. } = std::mem::replace(&mut self.active, next);
             self.full.push(ClosedLogSegment { number, last });
@@ -110,8 +115,16 @@ impl LogSegments {
             self.standing.put_operation(&mut self.buffer, operation, |bytes, at| {
                 self.places.push(EntryLocation::of(bytes, number, end + at as u64));
             });
-            if let LogOperation::Append { entries, .. } = operation {
-                self.active.last = self.active.last.max(entries.last().map(|(index, _)| *index));
+            match operation {
+                LogOperation::Append { entries, .. } => {
+                    self.active.last =
+                        self.active.last.max(entries.last().map(|(index, _)| *index));
+                }
+                LogOperation::Truncate { kept, .. } => {
+                    self.active.last = self.active.last.min(*kept);
+                    self.full.iter_mut().for_each(|full| full.last = full.last.min(*kept));
+                }
+                _ => {}
             }
         }
         self.active.write(&*self.disk, &mut self.buffer, self.options.segment_bytes)?;

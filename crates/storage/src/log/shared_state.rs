@@ -29,6 +29,8 @@ pub(super) enum LogOperation {
     Truncate { last: Option<u64>, kept: Option<u64>, epoch: u64, done: LogDurableCallback },
     /// Drop the entries up to `last`.
     Purge { last: u64, changes: NamedMetaChanges, done: LogDurableCallback },
+    /// Close the active segment before this commit.
+    Rotate { done: LogDurableCallback },
     /// Commit all earlier operations and stop the writer.
     Close { done: Option<LogDurableCallback> },
 }
@@ -43,7 +45,10 @@ impl LogOperation {
         match self {
             Self::Append { entries, .. } => entries.is_empty(),
             Self::Meta { changes, .. } => changes.is_empty(),
-            Self::Truncate { .. } | Self::Purge { .. } | Self::Close { .. } => false,
+            Self::Truncate { .. }
+            | Self::Purge { .. }
+            | Self::Rotate { .. }
+            | Self::Close { .. } => false,
         }
     }
 
@@ -60,6 +65,7 @@ impl LogOperation {
         let (Self::Append { done, .. }
         | Self::Truncate { done, .. }
         | Self::Purge { done, .. }
+        | Self::Rotate { done }
         | Self::Meta { done: Some(done), .. }) = self
         else {
             return;
@@ -70,9 +76,10 @@ impl LogOperation {
     /// The callback, if there is one.
     pub(super) fn into_done(self) -> Option<LogDurableCallback> {
         match self {
-            Self::Append { done, .. } | Self::Truncate { done, .. } | Self::Purge { done, .. } => {
-                Some(done)
-            }
+            Self::Append { done, .. }
+            | Self::Truncate { done, .. }
+            | Self::Purge { done, .. }
+            | Self::Rotate { done } => Some(done),
             Self::Meta { done, .. } | Self::Close { done } => done,
         }
     }

@@ -11,6 +11,7 @@ mod lock;
 mod on_disk;
 mod overlay;
 mod read;
+mod rewrite;
 mod sorted_runs;
 mod write;
 
@@ -24,7 +25,7 @@ use conclave_core::ports::platform::Clock;
 use lock::{StateLock, StateLockGuard};
 use on_disk::OnDiskState;
 use overlay::{BatchChanges, LiveKeyLowerBounds, UnsyncedOverlay};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use read::StateVersion;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,6 +36,7 @@ pub use apply::ApplyTxn;
 pub use export::SnapshotStream;
 pub use install_snapshot::StagedStateFile;
 pub use read::ReadTxn;
+pub use rewrite::{ReplacedStateFile, StateRewrite};
 
 /// Name of the state file.
 pub const STATE_FILE: &str = "state.redb";
@@ -59,6 +61,8 @@ struct SharedStateFile {
     writing: StateLock,
     /// Lock for building a new state file from a snapshot.
     building: StateLock,
+    /// The copy that an erasure pass is making. Lock it after `writing` and before `turns`.
+    copy: Mutex<Option<rewrite::StateCopy>>,
     /// Set after a write has failed; no further commits are allowed.
     stopped: AtomicBool,
     current: RwLock<CurrentStateVersion>,
@@ -84,13 +88,23 @@ impl StateFile {
         fatal: FatalHook,
     ) -> Result<Self, OpenError> {
         let create = tables::create_all;
+        redb_open::discard_unfinished(&*disk, rewrite::REWRITTEN)?;
         let database = redb_open::open_or_create(&disk, STATE_FILE, DATABASE_OPTIONS, create)?;
         tables::create_missing(&database).map_err(OpenError::database(STATE_FILE))?;
         let current = RwLock::new(CurrentStateVersion::of(Arc::new(database), &fatal));
         let (turns, writing, building) = <(StateLock, StateLock, StateLock)>::default();
-        let stopped = AtomicBool::new(false);
-        let shared =
-            SharedStateFile { disk, clock, fatal, turns, writing, building, stopped, current };
+        let (stopped, copy) = (AtomicBool::new(false), Mutex::default());
+        let shared = SharedStateFile {
+            disk,
+            clock,
+            fatal,
+            turns,
+            writing,
+            building,
+            copy,
+            stopped,
+            current,
+        };
         Ok(Self { shared: Arc::new(shared) })
     }
 
@@ -130,7 +144,16 @@ impl StateFile {
     /// Starts a sync by freezing all commits so far, or returns `None` if they are already durable. Blocks while
     /// another sync is running or an [`ApplyTxn`] is open.
     pub fn begin_sync(&self) -> Option<PendingSync> {
-        let writing = self.shared.writing.take();
+        self.freeze(self.shared.writing.take())
+    }
+
+    /// Like [`StateFile::begin_sync`], but does not wait while the file is being written or replaced.
+    pub fn try_begin_sync(&self) -> SyncStart {
+        let Some(writing) = self.shared.writing.try_take() else { return SyncStart::Busy };
+        self.freeze(writing).map_or(SyncStart::Durable, SyncStart::Begun)
+    }
+
+    fn freeze(&self, writing: StateLockGuard) -> Option<PendingSync> {
         let _turn = self.turn();
         let CurrentStateVersion { database, version } = self.current();
         if version.overlay.is_synced() {
@@ -191,6 +214,16 @@ impl CurrentStateVersion {
     }
 }
 
+/// The result of [`StateFile::try_begin_sync`].
+pub enum SyncStart {
+    /// The sync has started.
+    Begun(PendingSync),
+    /// All commits are durable already.
+    Durable,
+    /// The file is being written or replaced; try again later.
+    Busy,
+}
+
 /// A sync that has been started but not yet written; later commits are not part of it. It must be finished: if it is
 /// dropped instead, the next attempt to change the state stops the node.
 pub struct PendingSync {
@@ -207,10 +240,15 @@ impl PendingSync {
         let shared = &self.state.shared;
         write::write(&self.database, &self.frozen)
             .unwrap_or_else(|error| shared.stop("the sync failed", &error));
-        let base = OnDiskState::new(self.database.clone(), shared.fatal.clone());
+        let base = Arc::new(OnDiskState::new(self.database.clone(), shared.fatal.clone()));
+        // Held until the new base is published, so that a copy cannot start from the old one and miss this sync.
+        let mut copy = shared.copy.lock();
+        if let Some(copy) = copy.as_mut() {
+            copy.follow(&self.database, &self.frozen, &base);
+        }
         let _turn = self.state.turn();
         let overlay = self.state.current().version.overlay.clone();
-        let version = StateVersion { base: Arc::new(base), frozen: None, overlay };
+        let version = StateVersion { base, frozen: None, overlay };
         let database = self.database.clone();
         self.state.set_current(CurrentStateVersion { database, version: Arc::new(version) });
         self.is_finished = true;

@@ -6,7 +6,10 @@ use std::ops::Bound;
 use std::sync::{Arc, OnceLock};
 
 use conclave_core::state::record_store::{Record, Table};
-use redb::{Database, ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable};
+use redb::{
+    Database, ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable,
+    ReadableTableMetadata,
+};
 
 use super::{STATE_FILE, stop};
 use crate::error::DataLossKind;
@@ -97,6 +100,11 @@ impl OnDiskState {
             let value = self.checked(table.name(), &key, stored.value());
             Some((place.to_vec(), table, key, value))
         })
+    }
+
+    /// Returns the number of records in the redb table that stores `table`.
+    pub(super) fn len(&self, table: Table) -> u64 {
+        self.readable(self.table(table).len().map_err(redb::Error::from))
     }
 
     fn table(&self, table: Table) -> &RecordTable {

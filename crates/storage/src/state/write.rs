@@ -6,6 +6,7 @@ use conclave_core::mutants::Mutant;
 use conclave_core::state::record_store::Table;
 use redb::{Database, Durability, ReadableTable};
 
+use super::on_disk::RecordWithRedbKey;
 use super::overlay::UnsyncedOverlay;
 use crate::disk::rest;
 use crate::record_checksum::with_checksum;
@@ -73,6 +74,24 @@ pub(super) fn write(database: &Database, committed: &UnsyncedOverlay) -> Result<
         applied.insert(name.as_str(), stored.as_slice())?;
     }
     drop(applied);
+    Ok(write.commit()?)
+}
+
+/// Writes records, which are sorted and belong to the redb table `definition`, without making them durable.
+pub(super) fn write_unsynced(
+    database: &Database,
+    definition: tables::RecordTable,
+    records: &[RecordWithRedbKey],
+) -> Result<(), redb::Error> {
+    let mut write = database.begin_write()?;
+    write.set_durability(Durability::None)?;
+    let changes = records.iter().map(|(place, table, key, value)| ChangeWithRedbKey {
+        place: place.clone(),
+        table: *table,
+        key,
+        value: Some(value),
+    });
+    write_alike(&mut write.open_table(definition)?, &changes.collect::<Vec<_>>())?;
     Ok(write.commit()?)
 }
 

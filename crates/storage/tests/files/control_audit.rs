@@ -34,6 +34,7 @@ pub fn chain(count: u64) -> Vec<AuditRecord> {
             request: RequestId::NONE,
             journals: None,
             about: None,
+            removed: None,
         });
     }
     records

@@ -6,6 +6,7 @@ mod common;
 mod control_audit;
 
 mod directory;
+mod erasure;
 mod journal;
 mod kill;
 mod log;

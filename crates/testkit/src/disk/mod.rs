@@ -99,11 +99,12 @@ impl SimDisk {
         SimDisk { state: Arc::new(Mutex::new(state)) }
     }
 
-    /// Simulates a clean process exit: fences this disk, and returns the disk that the next process sees, with all data
+    /// Simulates a process exit or `kill -9`: fences this disk, and returns the disk that the next process sees, with all data
     /// whether synced or not.
     pub fn hand_over(&self) -> SimDisk {
         let mut old = self.state();
-        let next = SimDiskState { watch: old.watch.take(), ..old.clone() };
+        let next =
+            SimDiskState { watch: old.watch.take(), crash_at: None, fenced: false, ..old.clone() };
         old.fenced = true;
         SimDisk { state: Arc::new(Mutex::new(next)) }
     }
@@ -171,6 +172,11 @@ impl SimDisk {
     pub fn content(&self, name: &str) -> Option<Vec<u8>> {
         let state = self.state();
         state.names.get(name).map(|&file| state.files[file].current.to_vec())
+    }
+
+    /// Returns the paths of all files.
+    pub fn names(&self) -> Vec<String> {
+        self.state().names.keys().cloned().collect()
     }
 
     /// Returns the number of unsynced writes and resizes of a file, which a crash could lose, or `None` if there is no

@@ -1,13 +1,11 @@
 //! How long a client with failover stalls when the leader's disk hangs, or disks fill up.
 
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use super::WAIT_TIMEOUT;
 use crate::cluster::Cluster;
-use crate::failure::{Failure, Result, ensure, require};
+use crate::failure::{Result, ensure};
+use crate::faults::small_disk::SmallDisk;
 use crate::faults::strace::{self, StraceInjector, SyscallFault};
 use crate::scenario::{ScenarioContext, ScenarioReport};
 use crate::sdk::ClusterConnector;
@@ -122,51 +120,4 @@ fn without_room_for_audit(cluster: &Cluster, node: u32, audit: &SmallDisk) -> Re
     audit.empty()?;
     says(200, "ready")?;
     cli.ok(&["key", "create", "recorded"]).map(drop)
-}
-
-/// A small tmpfs mount that a test can fill. It is unmounted on drop.
-struct SmallDisk(PathBuf);
-
-impl SmallDisk {
-    fn mount(path: &Path) -> Result<SmallDisk> {
-        fs::create_dir_all(path)?;
-        run(Command::new("mount")
-            .args(["-t", "tmpfs", "-o", "size=400m,mode=0700", "tmpfs"])
-            .arg(path))?;
-        Ok(SmallDisk(path.to_owned()))
-    }
-
-    /// Fills all remaining space. Can be called again if space has been freed since.
-    fn fill(&self) -> Result<()> {
-        let full = ["dd", "if=/dev/zero", "bs=1M", "oflag=append", "conv=notrunc"];
-        let filler = format!("of={}", self.filler().display());
-        // `dd` is expected to fail, once the disk is full.
-        let output = Command::new(full[0]).args(&full[1..]).arg(filler).output()?;
-        require(!output.status.success(), || "the disk did not fill up".to_owned())
-    }
-
-    fn empty(&self) -> Result<()> {
-        Ok(fs::remove_file(self.filler())?)
-    }
-
-    fn filler(&self) -> PathBuf {
-        self.0.join("filler")
-    }
-}
-
-impl Drop for SmallDisk {
-    fn drop(&mut self) {
-        // A lazy unmount completes once no process uses the file system any more.
-        let _ = run(Command::new("umount").arg("--lazy").arg(&self.0));
-    }
-}
-
-fn run(command: &mut Command) -> Result<()> {
-    let output = command.output()?;
-    let text = String::from_utf8_lossy(&output.stderr).into_owned();
-    if output.status.success() {
-        Ok(())
-    } else {
-        Err(Failure::harness(format!("{command:?}: {text}")))
-    }
 }

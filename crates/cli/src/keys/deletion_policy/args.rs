@@ -7,10 +7,11 @@ use conclave_client::v1;
 use crate::io::value_formats::parse_seconds;
 
 /// Argument ids of the [`DeletionWindowArgs`] flags, for clap groups that require at least one of them.
-pub(crate) const WINDOW_FLAGS: [&str; 4] = ["grace", "restore_window", "purge_floor", "auto_purge"];
+pub(crate) const WINDOW_FLAGS: [&str; 5] =
+    ["grace", "restore_window", "purge_floor", "auto_purge", "history"];
 
 /// Names of the flags of [`DeletionPolicyArgs`], without those of [`DeletionWindowArgs`].
-pub(crate) const POLICY_FLAGS: [&str; 10] = [
+pub(crate) const POLICY_FLAGS: [&str; 11] = [
     "preset",
     "delete_now",
     "rotate_disabled",
@@ -21,9 +22,10 @@ pub(crate) const POLICY_FLAGS: [&str; 10] = [
     "restore_cooldown",
     "rotate_cooldown",
     "rotation_restarts",
+    "lock_grants",
 ];
 
-/// The four windows of a policy.
+/// The settings that a single key can override: the four windows, and the history.
 #[derive(Debug, Args)]
 pub(crate) struct DeletionWindowArgs {
     /// Grace period: time from the deletion request until the key is destroyed, such as 30d, 12h, 1h30m or "90 days";
@@ -39,6 +41,9 @@ pub(crate) struct DeletionWindowArgs {
     /// Time from destruction until the key is purged automatically, such as 90d; 0s to purge immediately
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
     auto_purge: Option<u64>,
+    /// Whether the purge keeps or drops the key's audit records
+    #[arg(long, value_parser = choice::one_of(["keep", "drop"]))]
+    history: Option<String>,
 }
 
 /// A whole policy.
@@ -76,6 +81,9 @@ pub struct DeletionPolicyArgs {
     /// Whether a manual rotation restarts the rotation schedule
     #[arg(long, value_name = "yes|no", value_parser = choice::yes_or_no())]
     rotation_restarts: Option<bool>,
+    /// Whether granting roles on a key is refused while it is PendingDeletion
+    #[arg(long, value_name = "yes|no", value_parser = choice::yes_or_no())]
+    lock_grants: Option<bool>,
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -92,6 +100,7 @@ impl DeletionWindowArgs {
             restore_window_s: self.restore_window,
             purge_floor_s: self.purge_floor,
             auto_purge_s: self.auto_purge,
+            history: self.history.clone().unwrap_or_default(),
             ..Default::default()
         };
         (change != v1::PolicyChange::default()).then_some(change)
@@ -116,6 +125,7 @@ impl DeletionPolicyArgs {
             restore_cooldown_s: self.restore_cooldown,
             rotate_cooldown_s: self.rotate_cooldown,
             rotation_restarts: self.rotation_restarts,
+            lock_grants: self.lock_grants,
             ..self.windows.change().unwrap_or_default()
         };
         (change != v1::PolicyChange::default()).then_some(change)
@@ -149,7 +159,7 @@ mod tests {
         let all = "--preset scheduled --grace 1s --restore-window 2s --purge-floor 3s \
             --auto-purge 4s --delete-now no --rotate-disabled yes --rotate-pending no \
             --restore-to enabled --disable-deactivated yes --enable-cooldown 5s \
-            --restore-cooldown 6s --rotate-cooldown 7s --rotation-restarts no";
+            --restore-cooldown 6s --rotate-cooldown 7s --rotation-restarts no --history drop --lock-grants yes";
         let expected = v1::PolicyChange {
             preset: "scheduled".to_owned(),
             grace_s: Some(1),
@@ -165,6 +175,8 @@ mod tests {
             restore_cooldown_s: Some(6),
             rotate_cooldown_s: Some(7),
             rotation_restarts: Some(false),
+            history: "drop".to_owned(),
+            lock_grants: Some(true),
         };
         assert_eq!(change(all), Some(expected));
         assert_eq!(change("--grace 0s").unwrap().grace_s, Some(0));

@@ -26,23 +26,26 @@ pub(crate) fn policy_json(policy: &v1::DeletionPolicy) -> Value {
         "restore_cooldown_s": policy.restore_cooldown_s,
         "rotate_cooldown_s": policy.rotate_cooldown_s,
         "rotation_restarts": policy.rotation_restarts,
+        "history": history(policy),
+        "lock_grants": policy.lock_grants,
     })
 }
 
 /// Formats the time periods of a deletion policy on one line: `layered: grace 3d, restore window 30d, …`.
 pub(crate) fn windows_text(policy: &v1::DeletionPolicy) -> String {
     format!(
-        "{}: grace {}, restore window {}, purge floor {}, auto purge {}",
+        "{}: grace {}, restore window {}, purge floor {}, auto purge {}{}",
         policy.preset,
         seconds_text(policy.grace_s),
         seconds_text(policy.restore_window_s),
         seconds_text(policy.purge_floor_s),
         seconds_text(policy.auto_purge_s),
+        if history(policy) == "drop" { ", history dropped at the purge" } else { "" },
     )
 }
 
 /// Returns all settings of a deletion policy as fields, labelled after the flags that set them.
-pub(crate) fn policy_fields(policy: &v1::DeletionPolicy) -> [(&'static str, String); 14] {
+pub(crate) fn policy_fields(policy: &v1::DeletionPolicy) -> [(&'static str, String); 16] {
     let switch = |on| yes_no(on).to_owned();
     [
         ("preset", policy.preset.clone()),
@@ -59,7 +62,14 @@ pub(crate) fn policy_fields(policy: &v1::DeletionPolicy) -> [(&'static str, Stri
         ("restore cooldown", seconds_text(policy.restore_cooldown_s)),
         ("rotate cooldown", seconds_text(policy.rotate_cooldown_s)),
         ("rotation restarts", switch(policy.rotation_restarts)),
+        ("history", history(policy).to_owned()),
+        ("lock grants", switch(policy.lock_grants)),
     ]
+}
+
+/// Nodes of older releases do not return this field, and always keep the history.
+fn history(policy: &v1::DeletionPolicy) -> &str {
+    if policy.history.is_empty() { "keep" } else { &policy.history }
 }
 
 fn restore_to(policy: &v1::DeletionPolicy) -> Option<&'static str> {
@@ -99,7 +109,7 @@ pub(crate) mod tests {
             "purge_floor_s": 14_400, "auto_purge_s": 7_776_000, "delete_now": true,
             "rotate_while_disabled": true, "rotate_while_pending": true, "restore_to": "prior",
             "disable_deactivated": true, "enable_cooldown_s": 0, "restore_cooldown_s": 0,
-            "rotate_cooldown_s": 0, "rotation_restarts": true,
+            "rotate_cooldown_s": 0, "rotation_restarts": true, "history": "keep", "lock_grants": false,
         })
     }
 
@@ -129,7 +139,9 @@ pub(crate) mod tests {
              enable cooldown      0s\n\
              restore cooldown     0s\n\
              rotate cooldown      0s\n\
-             rotation restarts    yes\n"
+             rotation restarts    yes\n\
+             history              keep\n\
+             lock grants          no\n"
         );
     }
 }

@@ -8,6 +8,7 @@ use crate::access::model::BindingRecord;
 use crate::access::{HeldRoles, Resource, binding_limits_and_gc, principal_helpers};
 use crate::approvals::{PrivilegeImpact, accepted_approvers};
 use crate::ids::PrincipalId;
+use crate::keys::model::KeyRecord;
 use crate::machine::prelude::*;
 use crate::mutants::Mutant;
 use crate::state::State;
@@ -29,6 +30,7 @@ impl CommandRules for BindRole {
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         check_grant(step, who, &self.grant)?;
         scope_exists(&step.read(), self.grant.scope)?;
+        self.check_unlocked(step)?;
         if let Subject::Group(group) = &self.grant.subject {
             LimitKind::NameBytes.check(group.len(), limits::NAME_BYTES)?;
         }
@@ -36,13 +38,29 @@ impl CommandRules for BindRole {
         let (id, grant, until_ms) = (self.id, self.grant.clone(), self.until_ms);
         // Rebinding a role without extending it must not invalidate an approver's acceptance.
         let is_kept = |former: &BindingRecord| {
-            let end = |until_ms: Option<u64>| until_ms.unwrap_or(u64::MAX);
-            end(until_ms) <= end(former.until_ms) && accepted_approvers::is_required(&step.read())
+            end_ms(until_ms) <= end_ms(former.until_ms)
+                && accepted_approvers::is_required(&step.read())
         };
         let since = step.read().binding(&grant).filter(is_kept).map_or(step.since(), |it| it.since);
         step.state.put_binding(&BindingRecord { id, grant, until_ms, since });
         Ok(Effect::Binding(id))
     }
+}
+
+impl BindRole {
+    /// Refuses a new or longer right on a key whose policy locks grants while its deletion is pending.
+    fn check_unlocked(&self, step: &ApplyContext) -> Result<(), Refusal> {
+        let is_locked = step.key.as_ref().is_some_and(KeyRecord::has_locked_grants);
+        let shortens = |former: BindingRecord| end_ms(self.until_ms) <= end_ms(former.until_ms);
+        match is_locked && !step.read().binding(&self.grant).is_some_and(shortens) {
+            true => Err(Refusal::GrantsLocked),
+            false => Ok(()),
+        }
+    }
+}
+
+fn end_ms(until_ms: Option<u64>) -> u64 {
+    until_ms.unwrap_or(u64::MAX)
 }
 
 /// Checks that the subject exists and is not the caller (directly or through a group), and that the caller may grant

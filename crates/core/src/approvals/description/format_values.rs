@@ -28,6 +28,8 @@ pub(super) fn deletion_policy(change: &DeletionPolicyChange) -> Vec<String> {
         restore_cooldown_ms,
         rotate_cooldown_ms,
         rotation_restarts,
+        drops_history,
+        locks_grants,
     } = change;
     let periods = [
         ("grace period", grace_ms),
@@ -44,6 +46,8 @@ pub(super) fn deletion_policy(change: &DeletionPolicyChange) -> Vec<String> {
         ("scheduled rotation while pending deletion", rotate_while_pending),
         ("disabling a deactivated key", disable_deactivated),
         ("manual rotations restarting the schedule", rotation_restarts),
+        ("dropping the audit history at the purge", drops_history),
+        ("locking grants while pending deletion", locks_grants),
     ];
     let preset = preset.map(|preset| format!("preset {preset}"));
     let periods = periods.map(|(name, ms)| ms.map(|ms| format!("{name} {}", duration(ms))));

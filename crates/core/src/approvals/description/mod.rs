@@ -289,6 +289,8 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         | Command::AnchorAudit(_)
         | Command::CountUses(_)
         | Command::NoteBackup(_)
+        | Command::AttestErasure(_)
+        | Command::DropHistory(_)
         | Command::NoteDeliveries(_)
         | Command::TellAlarms(_)
         | Command::SignIn(_)

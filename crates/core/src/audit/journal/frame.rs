@@ -2,7 +2,9 @@
 
 use super::optional_fields::{self, OptionalAuditFields};
 use super::{AuditOutcome, DataPlaneRecord, HashChainPosition, LINK_BYTES, Operation, link};
+use crate::audit::model::REMOVED;
 use crate::ids::{KeyId, PrincipalId, RequestId};
+use std::ops::Range;
 use uuid::Uuid;
 
 /// The size of the length prefix, in bytes.
@@ -11,6 +13,15 @@ const LENGTH_BYTES: usize = 2;
 const FIELDS_BYTES: usize = 86;
 /// The maximum size of a reason; longer ones are truncated. Conclave's reason codes are under half of this.
 const MAX_REASON_BYTES: usize = 64;
+
+/// The end of the fields that a placeholder keeps: length, sequence number and time. It keeps the chain hash too.
+const KEPT_END: usize = LENGTH_BYTES + 16;
+/// The offset of the operation's number.
+const OPERATION_AT: usize = LENGTH_BYTES + 36;
+/// The operation number that marks a placeholder.
+const REMOVED_OPERATION: u8 = 0xff;
+/// Where a placeholder has its checksum, in place of the principal.
+const CHECKSUM: Range<usize> = OPERATION_AT + 2..OPERATION_AT + 18;
 
 /// The maximum number of bytes between the length prefix and the chain hash.
 const MAX_BODY_BYTES: usize = FIELDS_BYTES + optional_fields::MAX_OPTIONAL_BYTES + MAX_REASON_BYTES;
@@ -31,6 +42,15 @@ pub struct DecodedDataAuditRecord {
     pub link: [u8; LINK_BYTES],
     /// The size of the record in the file, in bytes.
     pub bytes: usize,
+    /// Whether this is the placeholder of a removed record, in which only the time is set.
+    pub is_removed: bool,
+}
+
+impl DecodedDataAuditRecord {
+    /// The action by which searches select the record.
+    pub fn action(&self) -> &str {
+        if self.is_removed { REMOVED } else { self.recorded.names().0 }
+    }
 }
 
 /// An error in decoding a data-plane audit record.
@@ -90,10 +110,26 @@ pub fn append_frame(
 /// The record is truncated, corrupt or has an unknown field.
 pub fn read_frame(chained: &[u8]) -> Result<DecodedDataAuditRecord, JournalFrameError> {
     let (covered, stored) = cut(chained.get(LINK_BYTES..).ok_or(JournalFrameError::Short)?)?;
-    if link(&chained[..LINK_BYTES + covered.len()]) != *stored {
-        return Err(JournalFrameError::Link);
-    }
-    frame(covered, stored)
+    let is_intact = match covered[OPERATION_AT] {
+        REMOVED_OPERATION => {
+            let mut expected = chained[..LINK_BYTES + covered.len() + LINK_BYTES].to_vec();
+            empty_frame(&mut expected);
+            chained.starts_with(&expected)
+        }
+        _ => link(&chained[..LINK_BYTES + covered.len()]) == *stored,
+    };
+    if is_intact { frame(covered, stored) } else { Err(JournalFrameError::Link) }
+}
+
+/// Turns a record into its placeholder, which has the same size so that readers' positions stay valid. `chained` is the
+/// previous chain hash followed by exactly one record. The checksum only detects corruption; see
+/// [`crate::audit::removal`] for tampering.
+pub fn empty_frame(chained: &mut [u8]) {
+    let end = chained.len() - LINK_BYTES;
+    chained[LINK_BYTES + KEPT_END..end].fill(0);
+    chained[LINK_BYTES + OPERATION_AT] = REMOVED_OPERATION;
+    let checksum = link(chained);
+    chained[LINK_BYTES..][CHECKSUM].copy_from_slice(&checksum[..CHECKSUM.len()]);
 }
 
 /// Decodes a record without verifying its chain hash, for searching data that this node wrote or has verified.
@@ -119,8 +155,16 @@ fn frame(
     covered: &[u8],
     stored: &[u8; LINK_BYTES],
 ) -> Result<DecodedDataAuditRecord, JournalFrameError> {
-    let (seq, recorded) = fields(&covered[LENGTH_BYTES..]).ok_or(JournalFrameError::Field)?;
-    Ok(DecodedDataAuditRecord { seq, recorded, link: *stored, bytes: covered.len() + LINK_BYTES })
+    let is_removed = covered[OPERATION_AT] == REMOVED_OPERATION;
+    let decode = if is_removed { placeholder_fields } else { fields };
+    let (seq, recorded) = decode(&covered[LENGTH_BYTES..]).ok_or(JournalFrameError::Field)?;
+    let bytes = covered.len() + LINK_BYTES;
+    Ok(DecodedDataAuditRecord { seq, recorded, link: *stored, bytes, is_removed })
+}
+
+fn placeholder_fields(mut rest: &[u8]) -> Option<(u64, DataPlaneRecord)> {
+    let (seq, at_ms) = (number(&mut rest)?, number(&mut rest)?);
+    Some((seq, DataPlaneRecord::of_copy(Operation::Call, at_ms, 0, 0)))
 }
 
 fn fields(mut rest: &[u8]) -> Option<(u64, DataPlaneRecord)> {

@@ -18,7 +18,7 @@ use std::borrow::Cow;
 pub use crate::keys::operation::Operation;
 pub use frame::{
     DecodedDataAuditRecord, JournalFrameError, MAX_JOURNAL_FRAME_BYTES, MIN_JOURNAL_FRAME_BYTES,
-    append_frame, parse_frame, read_frame,
+    append_frame, empty_frame, parse_frame, read_frame,
 };
 pub use optional_fields::OptionalAuditFields;
 

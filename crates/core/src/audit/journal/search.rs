@@ -6,7 +6,7 @@ use super::{
 };
 use crate::audit::ANCHOR;
 use crate::audit::attributes::AuditFacts;
-use crate::audit::model::{AuditRecord, WorkerAuditLogHead};
+use crate::audit::model::{AuditRecord, REMOVED, WorkerAuditLogHead};
 use crate::codec::Encodable;
 use crate::ids::{KeyId, PrincipalId, RequestId};
 use minicbor::{Decode, Encode};
@@ -39,7 +39,7 @@ pub struct AuditSearchQuery {
     /// The approximate number of records to return. Records of the same millisecond are never split.
     #[n(5)]
     pub limit: u32,
-    /// Whether to include the anchor records that the cluster writes every few seconds to link the logs.
+    /// Whether to include the records that only verification needs: anchors, and the placeholders of removed records.
     #[n(6)]
     pub anchors: Option<bool>,
 }
@@ -179,6 +179,9 @@ impl AuditSearchRecord {
     /// Converts a data-plane record whose predecessor has the hash `prev`.
     pub fn of_use(chain: JournalId, prev: [u8; LINK_BYTES], frame: DecodedDataAuditRecord) -> Self {
         let recorded = frame.recorded;
+        if frame.is_removed {
+            return Self::placeholder(Some(chain), frame.seq, prev, recorded.at_ms, frame.link);
+        }
         let (action, reason) = recorded.names();
         let (action, reason) = (action.to_owned(), reason.map(str::to_owned));
         Self {
@@ -203,6 +206,27 @@ impl AuditSearchRecord {
 }
 
 impl AuditSearchRecord {
+    fn placeholder(
+        chain: Option<JournalId>,
+        seq: u64,
+        prev: [u8; LINK_BYTES],
+        at_ms: u64,
+        hash: [u8; LINK_BYTES],
+    ) -> Self {
+        Self { chain, ..AuditRecord::placeholder(seq, prev, at_ms, hash).into() }
+    }
+
+    /// Returns the placeholder of this record; see [`crate::audit::removal`].
+    #[must_use]
+    pub fn emptied(&self) -> Self {
+        Self::placeholder(self.chain, self.seq, self.prev, self.at_ms, self.hash)
+    }
+
+    /// Whether this is the placeholder of a removed record.
+    pub fn is_removed(&self) -> bool {
+        self.action == REMOVED && *self == self.emptied()
+    }
+
     /// Recomputes the record's hash from its fields; `None` if no valid record can have these fields.
     pub fn recompute_hash(&self) -> Option<[u8; LINK_BYTES]> {
         if self.chain.is_none() {
@@ -249,6 +273,7 @@ impl AuditSearchRecord {
             request: self.request.unwrap_or(RequestId::NONE),
             journals: self.journals.clone(),
             about: self.about.clone(),
+            removed: None,
         }
     }
 
@@ -321,7 +346,7 @@ impl AuditSearchQuery {
             && (self.key.is_none() || self.key == key)
             && match &self.action {
                 Some(wanted) => wanted.eq_ignore_ascii_case(action),
-                None => action != ANCHOR || self.anchors == Some(true),
+                None => ![ANCHOR, REMOVED].contains(&action) || self.anchors == Some(true),
             }
     }
 }
@@ -451,6 +476,7 @@ mod tests {
                 request: RequestId::NONE,
                 journals: None,
                 about: None,
+                removed: None,
             };
             newest.add(record.into());
         }

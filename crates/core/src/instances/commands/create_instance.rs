@@ -10,6 +10,10 @@ impl CommandRules for CreateInstance {
         CommandSpec::of_place("CreateInstance", Action::CreateInstance, Scope::Cluster)
     }
 
+    fn since(&self) -> u32 {
+        self.policy.since()
+    }
+
     fn facts(&self) -> AuditFacts {
         AuditFacts::one("instance", self.id)
     }

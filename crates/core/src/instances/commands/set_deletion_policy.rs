@@ -13,6 +13,10 @@ impl CommandRules for SetInstancePolicy {
         )
     }
 
+    fn since(&self) -> u32 {
+        self.policy.since()
+    }
+
     fn facts(&self) -> AuditFacts {
         AuditFacts::one("instance", self.instance)
     }

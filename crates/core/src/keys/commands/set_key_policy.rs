@@ -15,7 +15,7 @@ impl CommandRules for SetKeyPolicy {
     }
 
     fn since(&self) -> u32 {
-        self.usage_limit.map_or(1, |_| feature_levels::CEREMONIES)
+        self.usage_limit.map_or(1, |_| feature_levels::CEREMONIES).max(self.windows.since())
     }
 
     fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
@@ -59,7 +59,7 @@ impl CommandRules for SetKeyPolicy {
     }
 }
 
-/// Checks that the new policy only lengthens the four deletion windows. Any other change needs approval.
+/// Checks that the new policy only lengthens the deletion windows or keeps the history. Anything else needs approval.
 fn check_longer(present: &DeletionPolicy, new: &DeletionPolicy) -> Result<(), DeletionPolicyError> {
     let windows = |policy: &DeletionPolicy| {
         [policy.grace_ms, policy.restore_window_ms, policy.purge_floor_ms, policy.auto_purge_ms]
@@ -70,6 +70,7 @@ fn check_longer(present: &DeletionPolicy, new: &DeletionPolicy) -> Result<(), De
         restore_window_ms,
         purge_floor_ms,
         auto_purge_ms,
+        drops_history: present.drops_history.and(new.drops_history),
         ..present.clone()
     };
     let longer = windows(present).iter().zip(windows(new)).all(|(old, new)| *old <= new);

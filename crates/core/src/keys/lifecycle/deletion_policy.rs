@@ -1,7 +1,7 @@
 //! Deletion policies: the four durations between a key's deletion request and its purge, plus the other settings in
 //! which NAVER Cloud KMS and IBM Key Protect differ.
 
-use crate::limits;
+use crate::{feature_levels, limits};
 use conclave_formats::values::name::{UnknownName, choose};
 use minicbor::{Decode, Encode};
 use std::fmt;
@@ -66,6 +66,12 @@ pub struct DeletionPolicy {
     /// counts from the previous due time.
     #[n(12)]
     pub rotation_restarts: bool,
+    /// `Some(true)` if the purge also removes the key's audit records, and otherwise `None`.
+    #[n(13)]
+    pub drops_history: Option<bool>,
+    /// `Some(true)` if no role can be granted on the key while it is PendingDeletion, and otherwise `None`.
+    #[n(14)]
+    pub locks_grants: Option<bool>,
 }
 
 /// A named, predefined deletion policy.
@@ -96,7 +102,7 @@ impl DeletionPreset {
         }
     }
 
-    /// Returns the deletion policy that this preset defines.
+    /// Returns the deletion policy that this preset defines. [`DeletionPolicyChange::for_new_instance`] adds to it.
     pub const fn policy(self) -> DeletionPolicy {
         match self {
             Self::Layered => DeletionPolicy {
@@ -113,6 +119,8 @@ impl DeletionPreset {
                 restore_cooldown_ms: 0,
                 rotate_cooldown_ms: 0,
                 rotation_restarts: true,
+                drops_history: None,
+                locks_grants: None,
             },
             // Per NAVER's documentation: zeroised 72 h after the request; rotation continues in every state.
             Self::Scheduled => DeletionPolicy {
@@ -191,9 +199,10 @@ pub enum DeletionPolicyError {
 }
 
 impl DeletionPolicy {
-    /// Returns the preset that equals this policy, if any.
+    /// Returns the preset that equals this policy, if any. Instances of one preset may differ in history and grants.
     pub fn preset(&self) -> Option<DeletionPreset> {
-        DeletionPreset::ALL.into_iter().find(|preset| preset.policy() == *self)
+        let compared = Self { drops_history: None, locks_grants: None, ..self.clone() };
+        DeletionPreset::ALL.into_iter().find(|preset| preset.policy() == compared)
     }
 
     /// The name on the wire: that of the preset, or `custom`.
@@ -274,13 +283,40 @@ pub struct DeletionPolicyChange {
     /// See [`DeletionPolicy::rotation_restarts`].
     #[n(13)]
     pub rotation_restarts: Option<bool>,
+    /// See [`DeletionPolicy::drops_history`].
+    #[n(14)]
+    pub drops_history: Option<bool>,
+    /// See [`DeletionPolicy::locks_grants`].
+    #[n(15)]
+    pub locks_grants: Option<bool>,
 }
 
 impl DeletionPolicyChange {
+    /// Adds what only new instances of the preset `scheduled` have. The preset itself cannot change, because stored
+    /// commands name it.
+    #[must_use]
+    pub fn for_new_instance(mut self, feature_level: u32) -> Self {
+        let is_scheduled = self.preset == Some(DeletionPreset::Scheduled);
+        if is_scheduled && feature_level >= feature_levels::ERASURE {
+            self.drops_history.get_or_insert(true);
+            self.locks_grants.get_or_insert(true);
+        }
+        self
+    }
+
+    /// The feature level that this change needs.
+    pub(crate) fn since(&self) -> u32 {
+        self.drops_history.or(self.locks_grants).map_or(1, |_| feature_levels::ERASURE)
+    }
+
     /// Applies the update to `present` and returns the resulting policy.
     pub fn of(&self, present: &DeletionPolicy) -> DeletionPolicy {
         let base = self.preset.map_or_else(|| present.clone(), DeletionPreset::policy);
+        // Naming `scheduled` again neither starts nor stops the dropping of history.
+        let kept = if self.preset == Some(DeletionPreset::Scheduled) { present } else { &base };
         DeletionPolicy {
+            drops_history: self.drops_history.or(kept.drops_history).filter(|is| *is),
+            locks_grants: self.locks_grants.or(kept.locks_grants).filter(|is| *is),
             grace_ms: self.grace_ms.unwrap_or(base.grace_ms),
             restore_window_ms: self.restore_window_ms.unwrap_or(base.restore_window_ms),
             purge_floor_ms: self.purge_floor_ms.unwrap_or(base.purge_floor_ms),

@@ -3,8 +3,8 @@
 use super::RaiseFeatureLevel;
 use crate::access::binding_limits_and_gc;
 use crate::approvals::key_policy_sweep;
-use crate::feature_levels;
 use crate::machine::prelude::*;
+use crate::{erasure, feature_levels};
 
 impl CommandRules for RaiseFeatureLevel {
     fn about(&self) -> CommandSpec {
@@ -30,5 +30,6 @@ pub(crate) fn raise_level(step: &mut ApplyContext, level: u32) -> u32 {
         step.machine.acceptances_since = Some(step.index);
         key_policy_sweep::start_index(step);
     }
+    erasure::start(step);
     level
 }

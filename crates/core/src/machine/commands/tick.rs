@@ -4,11 +4,11 @@ use super::Tick;
 use crate::access::{binding_limits_and_gc, principal_helpers};
 use crate::approvals::{self, key_policy_sweep};
 use crate::audit::{self, AuditRecordDraft};
-use crate::instances;
 use crate::keys::due_timers;
 use crate::machine::idempotency;
 use crate::machine::prelude::*;
 use crate::restore::deletion_hold;
+use crate::{erasure, instances};
 
 impl CommandRules for Tick {
     fn about(&self) -> CommandSpec {
@@ -23,7 +23,8 @@ impl CommandRules for Tick {
             + binding_limits_and_gc::remove_orphans(step)
             + idempotency::forget_old(step)
             + approvals::lapse(step)
-            + due_timers::warn(step);
+            + due_timers::warn(step)
+            + u32::from(erasure::sweep::advance(step));
         key_policy_sweep::sweep_next(step);
         audit_clock_jump(step);
         Ok(Effect::Ticked { keys, lapsed })

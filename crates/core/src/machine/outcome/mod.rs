@@ -257,6 +257,9 @@ pub enum Effect {
     /// The deletion timers that a restore paused are running again.
     #[n(30)]
     RestoreConfirmed,
+    /// The removal of a purged key's audit records was documented.
+    #[n(31)]
+    HistoryDropped,
     /// The feature level of the cluster was raised.
     #[n(13)]
     FeatureLevel {

@@ -233,6 +233,10 @@ pub enum Refusal {
         #[n(2)]
         allowed: Allowed,
     },
+    /// The key's policy allows no new role bindings on it while its deletion is pending.
+    #[error("roles cannot be granted on this key while its deletion is pending")]
+    #[n(56)]
+    GrantsLocked,
     /// The key's type or origin does not support the action.
     #[error("the key {problem}")]
     #[n(51)]
@@ -465,7 +469,9 @@ impl Refusal {
             Self::ShareRepeated { .. } => Reason::ShareRepeated,
             Self::NotFound { .. } => Reason::NotFound,
             Self::AlreadyExists { .. } => Reason::AlreadyExists,
-            Self::KeyState { .. } | Self::InstanceClosing { .. } => Reason::KeyState,
+            Self::KeyState { .. } | Self::InstanceClosing { .. } | Self::GrantsLocked => {
+                Reason::KeyState
+            }
             Self::VersionDisabled { .. } => Reason::VersionState,
             Self::VersionLimit => Reason::VersionLimit,
             Self::KeyKind { .. } => Reason::KeyKind,
@@ -484,6 +490,9 @@ impl Refusal {
                 facts.insert("state", state.to_string());
                 facts.insert("action", action.to_string());
                 facts.insert("allowed", allowed.list(","));
+            }
+            Self::GrantsLocked => {
+                facts.insert("state", KeyState::PendingDeletion.to_string());
             }
             Self::KeyKind { problem } => {
                 facts.insert("problem", format!("{problem:?}"));

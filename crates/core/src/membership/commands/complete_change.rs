@@ -1,6 +1,7 @@
 //! Recording that the leader has completed a desired membership change.
 
 use super::{MemberChange, SettleMember};
+use crate::erasure;
 use crate::machine::prelude::*;
 use crate::membership::Member;
 
@@ -31,6 +32,9 @@ impl CommandRules for SettleMember {
         let settled = settled.cloned().ok_or(Refusal::NotDue)?;
         if self.was_to == Some(MemberChange::Removed) {
             members.removed.insert(settled.node_id);
+        }
+        if self.was_to != Some(MemberChange::Voter) {
+            erasure::note_membership_change(step, &settled, self.was_to.is_some());
         }
         members.retire_pending_changes(&settled, step.index);
         step.state.put_members(&members);

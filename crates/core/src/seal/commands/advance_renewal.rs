@@ -1,6 +1,7 @@
 //! The automatic steps of a renewal (a rekey or wrapping-key rotation).
 
 use super::{AdvanceRenewal, RenewalStep};
+use crate::erasure::{self, model::ErasureSubject};
 use crate::keys::wrapped::WrappedMaterial;
 use crate::machine::prelude::*;
 use crate::seal;
@@ -47,7 +48,9 @@ impl CommandRules for AdvanceRenewal {
                 RenewalStep::RetireKey,
                 RenewalPhase::Rewrapping(RewrapState { cursor: None, .. }),
             ) => {
-                seal.wrapping_keys.retain(|key| key.generation == generation);
+                for old in seal.wrapping_keys.extract_if(.., |key| key.generation != generation) {
+                    erasure::record(step, ErasureSubject::WrappingKey(old.generation), step.now_ms);
+                }
                 seal.end_renewal();
             }
             _ => return Err(Refusal::Superseded),

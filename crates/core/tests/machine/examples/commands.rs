@@ -9,11 +9,13 @@ use crate::script::*;
 use conclave_core::access::roles::Role;
 use conclave_core::approvals::entitlement::{Entitlement, EntitlementKind};
 use conclave_core::audit::journal::Operation;
+use conclave_core::audit::removal::{RemovedRecords, RemovedRun};
 use conclave_core::events::model::NotificationDestination;
 use conclave_core::events::topic::Topic;
 use conclave_core::ids::{MemberId, RequestId};
 use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset, RestoredKeyState};
 use conclave_core::keys::model::ImportExportFlags;
+use conclave_core::machine::command::DropHistory;
 use conclave_core::machine::command::*;
 use conclave_core::machine::entry::*;
 use conclave_core::membership::RevokedCertificate;
@@ -221,6 +223,11 @@ pub fn commands() -> Vec<Command> {
         }),
         Command::ConfirmRestore(ConfirmRestore),
         Command::NoteBackup(NoteBackup),
+        crate::erasure::attest(1, 300),
+        Command::DropHistory(DropHistory(RemovedRecords {
+            journal: None,
+            runs: vec![RemovedRun::at(7, &[0x88; 32])],
+        })),
     ]
 }
 
@@ -253,6 +260,8 @@ fn policy_change() -> DeletionPolicyChange {
         restore_cooldown_ms: Some(6),
         rotate_cooldown_ms: Some(7),
         rotation_restarts: Some(true),
+        drops_history: None,
+        locks_grants: None,
     }
 }
 
@@ -340,6 +349,8 @@ pub fn position_of_command(command: &Command) -> usize {
         Command::AcceptApprovers(AcceptApprovers { .. }) => 78,
         Command::ConfirmRestore(ConfirmRestore) => 79,
         Command::NoteBackup(NoteBackup) => 80,
+        Command::AttestErasure(_) => 81,
+        Command::DropHistory(_) => 82,
     }
 }
 

@@ -186,7 +186,7 @@ pub fn history_record() -> HistoryRecord {
 }
 
 pub fn tombstone() -> Tombstone {
-    Tombstone { instance: instance_id("shop"), index: 300, purged_at_ms: START_MS }
+    Tombstone::new(instance_id("shop"), 300, START_MS)
 }
 
 pub fn event_records() -> Vec<EventRecord> {
@@ -513,5 +513,6 @@ pub fn audit_record() -> AuditRecord {
         request: RequestId(Uuid::from_u128(0x1234)),
         journals: Some(vec![journal_end()]),
         about: Some(AuditFacts([("role".to_owned(), "Auditor".to_owned())].into())),
+        removed: None,
     }
 }

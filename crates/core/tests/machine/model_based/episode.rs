@@ -431,5 +431,7 @@ fn change_to(policy: &Policy) -> DeletionPolicyChange {
         restore_cooldown_ms: Some(policy.restore_cooldown_ms),
         rotate_cooldown_ms: Some(policy.rotate_cooldown_ms),
         rotation_restarts: Some(policy.manual_rotation_restarts),
+        drops_history: None,
+        locks_grants: None,
     }
 }

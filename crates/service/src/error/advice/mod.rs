@@ -31,6 +31,7 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::InSession => {
             "authenticate with a token or a client certificate: `token_file`, `client_cert`"
         }
+        Refusal::GrantsLocked => "cancel the deletion first: `CancelDeletion`",
         Refusal::SelfGrant => "ask another Administrator or Manager",
         Refusal::GrantNotHeld { .. } => "ask an Administrator to bind the role",
         Refusal::NotInitialized => {

@@ -142,6 +142,9 @@ fn can_trigger(mutant: Mutant, plan: &SimulationPlan) -> bool {
         Mutant::AnyKeysOpen => plan.readmission && restarts_during_byzantine_fault(plan),
         Mutant::BlocksCountOnce => plan.maintenance.usage_limit.is_some(),
         Mutant::SwitchesEarly | Mutant::RewrapsOnePage => !plan.maintenance.renewals.is_empty(),
+        Mutant::AttestsBeforeErasing | Mutant::RewriteMissesChanges => {
+            plan.maintenance.erasure.is_some()
+        }
         Mutant::PurgedComesBack => plan.maintenance.backups.is_some(),
         _ => true,
     }

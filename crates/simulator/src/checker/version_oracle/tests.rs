@@ -216,6 +216,7 @@ fn an_effect_is_what_the_audit_chain_says() {
         request: RequestId(Uuid::from_u128(9)),
         journals: None,
         about: None,
+        removed: None,
     };
     let effect = |action| Some(LoggedKeyChange { index: 7, request: Uuid::from_u128(9), action });
     let table = [

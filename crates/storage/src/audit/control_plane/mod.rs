@@ -6,9 +6,10 @@
 //! Start reading at [`ControlAuditFiles`]; `frame` defines the file format and `check` verifies a copy.
 
 mod file_format;
+mod removal;
 mod verify;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
@@ -31,6 +32,8 @@ pub(crate) use verify::check;
 pub struct ControlAuditFiles {
     disk: Arc<dyn Disk>,
     fatal: FatalHook,
+    /// Held for writing while records are removed from a file, which changes its length. Lock it before `writes`.
+    layout: RwLock<()>,
     /// Serializes changes to the files. Held across disk I/O.
     writes: Mutex<()>,
     /// The file index. Never held across disk I/O, because the consensus thread reads the log's end from it.
@@ -110,7 +113,8 @@ impl ControlAuditFiles {
                 None => set_aside(&*disk, *first, "the file is damaged")?,
             }
         }
-        Ok(Self { disk, fatal, writes: Mutex::default(), files: Mutex::new(files) })
+        let (layout, writes) = Default::default();
+        Ok(Self { disk, fatal, layout, writes, files: Mutex::new(files) })
     }
 
     /// Returns the next sequence number to append. Every earlier record is durable or in a [`AuditGap`].
@@ -269,6 +273,7 @@ impl ControlAuditFiles {
     /// # Errors
     /// Any I/O error; [`io::ErrorKind::WouldBlock`] if the records are missing but may still be backfilled.
     pub fn read(&self, from: u64) -> io::Result<Vec<AuditRecord>> {
+        let _layout = self.layout.read();
         let (first, file) = {
             let files = self.files();
             let at = files.all.range(..=from).next_back().filter(|(_, file)| from < file.end);
@@ -329,6 +334,7 @@ impl ControlAuditFiles {
         search: &AuditSearchQuery,
         newest: &mut NewestRecordCollector,
     ) -> io::Result<()> {
+        let _layout = self.layout.read();
         let files = self.files().all.clone();
         if let Some((_, oldest)) = files.first_key_value().filter(|(first, _)| **first > 0) {
             newest.kept_since(oldest.first_ms);

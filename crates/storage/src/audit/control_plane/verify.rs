@@ -3,6 +3,8 @@
 use super::{file_format, parse};
 use crate::audit::journal::{Anchors, AuditFileSource, AuditVerifyError};
 use conclave_core::audit::WorkerAuditLogHead;
+use conclave_core::audit::removal::DROP_HISTORY;
+use conclave_core::audit::removal_check::RemovalCheck;
 
 /// The result of verifying the control-plane audit files.
 #[derive(Debug, Default)]
@@ -17,6 +19,10 @@ pub(crate) struct ControlAuditSummary {
     pub(crate) newest_ms: u64,
     /// The data-plane journal checkpoints found in the records, each with its record's timestamp.
     pub(crate) journals: Vec<(u64, WorkerAuditLogHead)>,
+    /// The placeholders among the records, and the removals that the records document.
+    pub(crate) removals: RemovalCheck,
+    /// Whether retention has deleted the oldest records.
+    pub(crate) is_trimmed: bool,
 }
 
 /// Verifies that no record in `folder` was modified, removed or reordered. Truncation at the end of the log can only be
@@ -30,6 +36,7 @@ pub(crate) fn check(
         names.filter_map(|name| parse(name).map(|first| (first, name.clone()))).collect();
     files.sort_unstable();
     let (mut changes, mut end) = (ControlAuditSummary::default(), None);
+    changes.is_trimmed = files.first().is_some_and(|(first, _)| *first > 0);
     for (first, name) in &files {
         let broken = |record, reason: String| AuditVerifyError::Chain {
             segment: name.clone(),
@@ -63,8 +70,15 @@ pub(crate) fn check(
             let ends = record.journals.iter().flatten();
             changes.journals.extend(ends.map(|end| (record.at_ms, *end)));
             changes.records += 1;
-            changes.newest_ms = record.at_ms;
+            if record.is_removed() {
+                changes.removals.add_placeholder(None, record.seq, &record.prev, end.is_none());
+            } else {
+                changes.newest_ms = record.at_ms;
+            }
             end = Some((record.seq + 1, hash));
+            if record.action == DROP_HISTORY {
+                changes.removals.add_change(&record.into());
+            }
         }
         changes.files += 1;
     }

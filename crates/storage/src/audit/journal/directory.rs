@@ -16,7 +16,7 @@ use crate::audit::ExpectedFileLength;
 use crate::disk::{Disk, OpenMode};
 use crate::error::OpenError;
 use crate::fatal::FatalHook;
-use crate::limits::{AUDIT_SEGMENT_BYTES, AUDIT_SEGMENTS_PER_WORKER};
+use crate::limits::{AUDIT_SEGMENT_BYTES, AUDIT_SEGMENTS_PER_WORKER, UNSYNCED_BYTES};
 use crate::redb_open::unfinished;
 
 /// Subdirectory of the data directory that holds the audit logs.
@@ -31,7 +31,7 @@ pub const REFUSED: u32 = 0;
 const REFUSED_QUOTA_DIVISOR: u64 = 4;
 
 /// Identifies a segment: the worker's number, and the segment's number within that worker's journal.
-pub(super) type SegmentId = (u32, u64);
+pub(crate) type SegmentId = (u32, u64);
 
 /// State shared by all of a node's journals: the disk, the configuration and the index of closed segments.
 pub(super) struct SegmentDirectory {
@@ -161,8 +161,13 @@ impl SegmentDirectory {
             self.disk.remove(&unfinished)?;
         }
         let file = self.disk.open(&unfinished, OpenMode::New)?;
-        file.write(0, bytes)?;
-        self.synced(file.sync_data())?;
+        // Sync in parts, because one large sync would stall the Raft log.
+        for (part, at) in
+            bytes.chunks(UNSYNCED_BYTES as usize).zip((0..).step_by(UNSYNCED_BYTES as usize))
+        {
+            file.write(at, part).inspect_err(|_| drop(self.disk.remove(&unfinished)))?;
+            self.synced(file.sync_data())?;
+        }
         self.disk.rename(&unfinished, &name)?;
         self.synced(self.disk.sync_dir(AUDIT_DIRECTORY))?;
         Ok(file.into())

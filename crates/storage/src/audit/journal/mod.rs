@@ -9,6 +9,7 @@
 mod directory;
 mod read;
 mod recovery;
+mod removal;
 mod search;
 mod segment_format;
 pub mod verify;

@@ -103,7 +103,7 @@ impl AuditJournals {
     }
 
     /// Returns each segment's creation time. Active segments come first, so one that closes meanwhile is not missed.
-    pub(super) fn begun(&self) -> BTreeMap<SegmentId, u64> {
+    pub(crate) fn begun(&self) -> BTreeMap<SegmentId, u64> {
         let open: Vec<_> = self.journals.iter().map(|journal| journal.segment()).collect();
         let begun = open.into_iter().map(|(id, (begun_ms, _))| (id, begun_ms));
         begun.chain(self.directory.begun()).collect()

@@ -8,6 +8,7 @@ use std::{fs, io};
 use conclave_core::audit::WorkerAuditLogHead;
 use conclave_core::audit::journal::search::JournalId;
 use conclave_core::audit::journal::{HashChainPosition, LINK_BYTES, read_frame};
+use conclave_core::audit::removal_check::{CheckedRemoval, RemovalCheck};
 
 use super::directory::{SegmentId, parse};
 use super::segment_format::{
@@ -49,6 +50,44 @@ pub struct AuditVerifySummary {
     /// Number of records that matched an anchor (a known hash) from the control-plane log or from the caller. Anchors
     /// for other nodes, or for records deleted by retention, do not count.
     pub anchors: u64,
+    /// Number of placeholders: records, counted above too, that purges have removed.
+    pub removed: u64,
+    /// Number of placeholders whose removal is documented by no available change record, or by one that is newer than
+    /// all of the caller's anchors.
+    pub unconfirmed: u64,
+}
+
+impl AuditVerifySummary {
+    /// Counts the placeholders that `check` has collected.
+    ///
+    /// # Errors
+    /// The first undocumented placeholder, unless `may_lack_record` accepts that its change record is unavailable.
+    pub fn count_removals(
+        &mut self,
+        check: &RemovalCheck,
+        anchors: &Anchors,
+        may_lack_record: impl Fn(&CheckedRemoval) -> bool,
+    ) -> Result<(), AuditVerifyError> {
+        let newest = anchors.range(..=(None, u64::MAX)).next_back().map(|((_, seq), _)| *seq);
+        for removal in check.removals() {
+            let is_confirmed = match removal.documented_by {
+                Some(change) => anchors.is_empty() || Some(change) <= newest,
+                None if may_lack_record(&removal) => false,
+                None => {
+                    let segment = removal.journal.map_or("change records".to_owned(), |it| {
+                        format!("use records of thread {} on node {}", it.worker, it.node)
+                    });
+                    let reason = "the record was removed, or an earlier one altered, and no \
+                                  DropHistory record documents that";
+                    let (record, reason) = (removal.seq, reason.to_owned());
+                    return Err(AuditVerifyError::Chain { segment, record, reason });
+                }
+            };
+            self.removed += 1;
+            self.unconfirmed += u64::from(!is_confirmed);
+        }
+        Ok(())
+    }
 }
 
 /// Why verification of the audit files failed.
@@ -109,12 +148,12 @@ pub(crate) fn verify_in(
     folder: &AuditFileSource<'_>,
     anchors: &Anchors,
 ) -> Result<AuditVerifySummary, AuditVerifyError> {
-    let changes = control_plane::check(folder, anchors)?;
+    let mut changes = control_plane::check(folder, anchors)?;
     let mut checked = AuditVerifySummary {
         files: changes.files,
         changes: changes.records,
-        uses: 0,
         anchors: changes.anchors,
+        ..AuditVerifySummary::default()
     };
     if let Some(broken) = contradiction(&changes.journals) {
         return Err(broken);
@@ -150,7 +189,8 @@ pub(crate) fn verify_in(
     for (id, name) in &segments {
         let bytes = (folder.read)(name)?;
         let of_thread = before.take().filter(|before| before.id.0 == id.0);
-        let (header, end) = segment((*id, name), &bytes, of_thread, &all, &mut checked)?;
+        let (header, end) =
+            segment((*id, name), &bytes, of_thread, &all, &mut checked, &mut changes.removals)?;
         let chain = JournalId { node: header.node, worker: header.worker };
         chains.insert(chain, VerifiedChainEnd { name: name.clone(), next_seq: end.next_seq });
         before = Some(PreviousSegment { id: *id, name: name.clone(), end });
@@ -182,6 +222,19 @@ pub(crate) fn verify_in(
             reason,
         });
     }
+    // Use records can outlive the change record that documented their removal, if they precede all checkpoints.
+    let mut first_checkpoints = BTreeMap::new();
+    for (_, end) in &changes.journals {
+        first_checkpoints
+            .entry(JournalId { node: end.node, worker: end.worker })
+            .or_insert(end.records);
+    }
+    let is_older = |removal: &CheckedRemoval| {
+        let precedes =
+            |journal| first_checkpoints.get(&journal).is_none_or(|end| removal.seq < *end);
+        changes.is_trimmed && removal.journal.is_some_and(precedes)
+    };
+    checked.count_removals(&changes.removals, anchors, is_older)?;
     Ok(checked)
 }
 
@@ -222,6 +275,7 @@ fn segment(
     before: Option<PreviousSegment>,
     anchors: &Anchors,
     checked: &mut AuditVerifySummary,
+    removals: &mut RemovalCheck,
 ) -> Result<(AuditSegmentHeader, HashChainPosition), AuditVerifyError> {
     let broken = |record, reason: &str| {
         let (segment, reason) = (name.to_owned(), reason.to_owned());
@@ -267,6 +321,10 @@ fn segment(
         if let Some(anchor) = anchors.get(&(chain, frame.seq)) {
             anchor.check(&frame.link).map_err(|what| broken(frame.seq, &what))?;
             checked.anchors += 1;
+        }
+        if frame.is_removed {
+            // A run never spans segments, so even the oldest segment starts with the start of one.
+            removals.add_placeholder(chain, frame.seq, &position.head, false);
         }
         position = HashChainPosition { next_seq: frame.seq + 1, head: frame.link };
         at += frame.bytes;

@@ -113,6 +113,16 @@ impl WorkerAuditJournal {
         self.rotate(&mut active)
     }
 
+    /// If `id` is the active segment, rotates to a new one.
+    pub(super) fn close_segment(&self, id: SegmentId) -> io::Result<()> {
+        let mut active = self.active.lock();
+        if id != (self.worker, active.number) {
+            return Ok(());
+        }
+        active.cut()?;
+        self.rotate(&mut active)
+    }
+
     /// Syncs the active segment if it is dirty, without holding the lock during the sync.
     pub(super) fn sync(&self) {
         let (file, end) = {

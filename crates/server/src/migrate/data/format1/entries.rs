@@ -284,5 +284,7 @@ fn policy_change(from: &mut PostcardReader<'_>) -> PostcardResult<DeletionPolicy
         restore_cooldown_ms: from.optional_u64()?,
         rotate_cooldown_ms: from.optional_u64()?,
         rotation_restarts: flag(from)?,
+        drops_history: None,
+        locks_grants: None,
     })
 }

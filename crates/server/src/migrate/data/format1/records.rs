@@ -120,6 +120,8 @@ fn policy(from: &mut PostcardReader<'_>) -> PostcardResult<DeletionPolicy> {
         restore_cooldown_ms: from.u64()?,
         rotate_cooldown_ms: from.u64()?,
         rotation_restarts: from.bool()?,
+        drops_history: None,
+        locks_grants: None,
     })
 }
 
@@ -178,7 +180,7 @@ pub fn history(from: &mut PostcardReader<'_>) -> PostcardResult<HistoryRecord> {
 
 pub fn tombstone(from: &mut PostcardReader<'_>) -> PostcardResult<Tombstone> {
     let instance = InstanceId(from.uuid()?);
-    Ok(Tombstone { instance, index: from.u64()?, purged_at_ms: from.u64()? })
+    Ok(Tombstone::new(instance, from.u64()?, from.u64()?))
 }
 
 pub fn event(from: &mut PostcardReader<'_>) -> PostcardResult<EventRecord> {
@@ -292,5 +294,6 @@ pub fn audit(from: &mut PostcardReader<'_>) -> PostcardResult<AuditRecord> {
         request: RequestId(from.uuid()?),
         journals: None,
         about: None,
+        removed: None,
     })
 }

@@ -1,6 +1,8 @@
 //! Scheduled backups. The node writes one file per schedule period: a full snapshot, followed by the log entries
 //! committed since.
 
+mod erasure;
+
 use std::fmt::Display;
 use std::path::Path;
 use std::sync::Arc;
@@ -12,6 +14,7 @@ use conclave_core::ports::platform::Clock;
 use conclave_service::backup::BackupManager;
 use conclave_service::backup::scheduled::{BackupPosition, BackupStep, FullBackup, WrittenBackup};
 use conclave_service::node::Services;
+use conclave_storage::disk::require_space;
 use conclave_storage::{AppendOnlyFile, Disk, FsDisk};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -19,7 +22,6 @@ use jiff::tz::TimeZone;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::limits::{RESERVE_BYTES, RESERVE_PART};
 use crate::node::data_dir::IdentityFile;
 use crate::process::clock_and_entropy::SystemClock;
 
@@ -44,10 +46,12 @@ pub struct BackupWriter<'a> {
     pub identity: Arc<IdentityFile>,
     /// The node's data directory. The backup folder must not be inside it.
     pub data_dir: &'a Path,
+    /// The current file. Locked while the backup folder is being changed.
+    pub current: tokio::sync::Mutex<Option<CurrentBackupFile>>,
 }
 
 /// The current backup file, to which increments are appended.
-struct CurrentBackupFile {
+pub struct CurrentBackupFile {
     schedule: BackupSchedule,
     /// The start of this file's schedule period, in cluster time (milliseconds since the Unix epoch).
     begun_ms: u64,
@@ -67,12 +71,12 @@ impl BackupWriter<'_> {
                 async move { outcome(spawn(move || preview(&prefix, &schedule, now_ms))?.await) },
             )
         }));
-        let mut open = None;
         let mut failed: Option<(BackupSchedule, Instant)> = None;
         loop {
             sleep(BACKUP_POLL_INTERVAL).await;
+            let mut open = self.current.lock().await;
             let Some(schedule) = backups.schedule() else {
-                open = None;
+                *open = None;
                 backups.note(None);
                 self.alarms.clear(AlarmKind::BackupFails);
                 continue;
@@ -88,7 +92,7 @@ impl BackupWriter<'_> {
             match self.write(backups, &schedule, now_ms, open.take()).await {
                 Ok(now_open) => {
                     backups.note(Some(now_open.written.clone()));
-                    open = Some(now_open);
+                    *open = Some(now_open);
                     self.alarms.clear(AlarmKind::BackupFails);
                 }
                 Err(error) => {
@@ -273,13 +277,7 @@ fn open_folder(folder: &str, data_dir: &Path) -> Result<FsDisk, String> {
 /// Writes a full backup to a temporary file and renames it into place. Each part is synced before the next is written,
 /// because one large sync would stall a Raft log on the same disk.
 fn copy(whole: &FullBackup, disk: &FsDisk, name: &str) -> Result<AppendOnlyFile, String> {
-    let space = rustix::fs::statvfs(disk.root()).map_err(text)?;
-    let (free, size) = (space.f_bavail * space.f_frsize, space.f_blocks * space.f_frsize);
-    let needed = whole.length() + 2 * RESERVE_BYTES.min(size / RESERVE_PART);
-    if free < needed {
-        let mib = |bytes: u64| bytes.div_ceil(1 << 20);
-        return Err(format!("{} MiB are required, but {} MiB are free", mib(needed), mib(free)));
-    }
+    require_space(disk, whole.length()).map_err(text)?;
     let mut file = AppendOnlyFile::replace(disk, name, "").map_err(text)?;
     while file.length() < whole.length() {
         file.append(whole.read(file.length()).map_err(text)?).map_err(text)?;

@@ -1,0 +1,122 @@
+//! RPCs that read erasures and their receipts.
+
+use super::KeysService;
+use conclave_core::access::Resource;
+use conclave_core::access::roles::Action;
+use conclave_core::erasure::statement;
+use conclave_core::erasure::status::Erasure;
+use conclave_core::machine::outcome::Refusal;
+use conclave_core::state::State;
+use conclave_formats::Reason;
+use conclave_proto::v1;
+use conclave_service::erasure::render;
+use conclave_service::error::ApiError;
+use conclave_service::request::call_context::CallContext;
+use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
+use conclave_service::request::validate::{self, KeySelector};
+
+impl KeysService {
+    pub(super) async fn get_erasure(
+        &self,
+        call: &CallContext,
+        request: v1::GetErasureRequest,
+    ) -> Result<v1::ErasureAnswer, ApiError> {
+        let selector = match (request.key.as_str(), request.wrapping_key) {
+            (key, 0) => Some(validate::key(key)?),
+            ("", _) => None,
+            _ => return Err(ApiError::field("wrapping_key", "cannot be combined with `key`")),
+        };
+        let point = self.ctx.fresh(call).await?;
+        let snapshot = self.ctx.replica().state();
+        let state = State(&*snapshot);
+        let erasure = match &selector {
+            Some(selector) => erasure_of_key(call, &point, &state, selector)?,
+            None => {
+                point.judge(call, Action::ReadErasure)?;
+                Erasure::of_wrapping_key(&state, request.wrapping_key).ok_or_else(|| {
+                    let message =
+                        format!("wrapping key {} has not been retired", request.wrapping_key);
+                    ApiError::new(Reason::NotFound, message, "list the erasures: `ListErasures`")
+                })?
+            }
+        };
+        let status = erasure.status(&state, &self.ctx.replica().members());
+        let keyspace = point.view.seal().ok_or_else(ApiError::not_initialized)?.keyspace;
+        let text = statement::text(keyspace, self.ctx.config.node_id, &erasure, &status);
+        let key = &self.ceremonies.node_key;
+        let (node_key, signature) = (key.public_key().to_vec(), key.sign_text(&text).to_vec());
+        let receipts = status.receipts.iter().map(render::receipt).collect();
+        Ok(v1::ErasureAnswer {
+            erasure: Some(v1::Erasure { receipts, ..render::erasure(&erasure, &status) }),
+            statement: Some(v1::SignedText { text, node_key, signature }),
+        })
+    }
+
+    pub(super) async fn list_erasures(
+        &self,
+        call: &CallContext,
+        request: v1::ListErasuresRequest,
+    ) -> Result<v1::ListErasuresAnswer, ApiError> {
+        let limit = validate::limit(request.limit)?;
+        let point = self.ctx.fresh(call).await?;
+        let held = point.held(&point.authenticate(call)?);
+        if held.scopes(Action::ReadErasure).next().is_none() {
+            return Err(Refusal::PermissionDenied { action: Action::ReadErasure }.into());
+        }
+        let within = call.instance.as_ref().map(|_| point.within(call)).transpose();
+        let (snapshot, mut members) = (self.ctx.replica().state(), self.ctx.replica().members());
+        let state = State(&*snapshot);
+        let end =
+            state.erasure_log().map_or(0, |log| log.next).min(request.cursor.unwrap_or(u64::MAX));
+        // An unknown instance has no erasures, like one that the caller may not see.
+        let is_selected =
+            |on: Resource| within.as_ref().is_ok_and(|it| it.is_none() || *it == on.instance());
+        let mut found = (0..end)
+            .rev()
+            .map_while(|number| Some((number, state.erasure(number)?)))
+            .filter_map(|(number, record)| Some((number, Erasure::of_record(&state, &record)?)))
+            .filter(|(_, it)| {
+                is_selected(it.resource) && held.permit(Action::ReadErasure, it.resource).is_ok()
+            });
+        let shown = |(_, it): (u64, Erasure)| render::erasure(&it, &it.status(&state, &members));
+        let erasures = found.by_ref().take(limit).map(shown).collect();
+        let next_cursor = found.next().map(|(number, _)| number + 1);
+        members.sort_by_key(|member| member.node_id);
+        let node_keys =
+            members.iter().map(|it| v1::NodeKey { node: it.node_id, key: it.node_key.to_vec() });
+        Ok(v1::ListErasuresAnswer { erasures, next_cursor, node_keys: node_keys.collect() })
+    }
+}
+
+fn erasure_of_key(
+    call: &CallContext,
+    point: &ViewAndTime,
+    state: &State<'_>,
+    selector: &KeySelector,
+) -> Result<Erasure, ApiError> {
+    let (on, existing) = (AccessTarget::Key(selector), point.key(call, state, selector));
+    let id = match selector {
+        KeySelector::Id(id) => Some(*id),
+        KeySelector::Alias(_) => existing.as_ref().map(|key| key.id),
+    };
+    let is_here = |erasure: &Erasure| {
+        call.instance.is_none()
+            || point.instance(call.instance.as_ref()) == erasure.resource.instance()
+    };
+    let erasure = id.and_then(|id| Erasure::of_key(state, id)).filter(is_here);
+    let place = erasure.map(|it| it.resource).or(existing.as_ref().map(Resource::of_key));
+    let who = point.authenticate(call)?;
+    point.permit(call, &who, Action::ReadErasure, on, place).map_err(|error| {
+        match error.reason() {
+            Some(Reason::NotFound) => {
+                error.with_next("a purged key has no alias; find its ID: `ListErasures`")
+            }
+            _ => error,
+        }
+    })?;
+    erasure.ok_or_else(|| {
+        let next =
+            "erasure starts at the end of the restore window or at the purge; see when: `GetKey`";
+        ApiError::new(Reason::KeyState, "the key still has its material", next)
+    })
+}

@@ -1,0 +1,92 @@
+//! `conclave erasure …` and `conclave key erasure`.
+
+mod bundle;
+mod render;
+
+use crate::access::ed25519_key_file;
+use crate::globals::GlobalArgs;
+use crate::io::output::{CliResult, CommandOutput};
+use clap::{Args, Subcommand};
+use conclave_client::{Client, v1};
+use serde_json::json;
+use std::path::PathBuf;
+
+/// Verbs of `erasure`.
+#[derive(Debug, Subcommand)]
+pub enum ErasureSubcommand {
+    /// List the latest erasures, newest first, and the nodes that have not attested them
+    List {
+        /// Maximum number of erasures, 1 to 1000
+        #[arg(long, value_name = "N", default_value_t = 100)]
+        limit: u32,
+        /// Continue an earlier list at this cursor
+        #[arg(long)]
+        cursor: Option<u64>,
+    },
+    /// Show the receipts for a retired wrapping key
+    WrappingKey {
+        /// Generation of the wrapping key, as `erasure list` shows it
+        #[arg(value_parser = clap::value_parser!(u32).range(1..))]
+        generation: u32,
+        #[command(flatten)]
+        bundle: BundleArg,
+    },
+    /// Print the public keys with which the nodes sign receipts, as a file for `erasure verify --trust`
+    NodeKeys,
+    /// Verify a bundle of receipts offline
+    ///
+    /// Exits with 1 if a signature is invalid or untrusted, or if a node has not attested the erasure.
+    Verify {
+        /// File written by `key erasure --bundle`
+        bundle: PathBuf,
+        /// File of trusted node keys, as `erasure node-keys` prints it
+        #[arg(long, value_name = "FILE")]
+        trust: PathBuf,
+    },
+}
+
+/// The option that saves the receipts.
+#[derive(Debug, Args)]
+pub struct BundleArg {
+    /// Also write the signed receipts to this file, for `conclave erasure verify`
+    #[arg(long, value_name = "FILE")]
+    bundle: Option<PathBuf>,
+}
+
+pub(crate) async fn run(verb: ErasureSubcommand, globals: &GlobalArgs) -> CliResult {
+    match verb {
+        ErasureSubcommand::List { limit, cursor } => {
+            let request = v1::ListErasuresRequest { limit, cursor };
+            Ok(render::list(&globals.client()?.list_erasures(request).await?))
+        }
+        ErasureSubcommand::WrappingKey { generation, bundle } => {
+            let request = v1::GetErasureRequest { key: String::new(), wrapping_key: generation };
+            show(request, bundle, &globals.client()?).await
+        }
+        ErasureSubcommand::NodeKeys => node_keys(&globals.client()?).await,
+        ErasureSubcommand::Verify { bundle, trust } => bundle::verify(&bundle, &trust),
+    }
+}
+
+pub(crate) async fn show(
+    request: v1::GetErasureRequest,
+    to: BundleArg,
+    client: &Client,
+) -> CliResult {
+    let answer = client.get_erasure(request).await?;
+    if let Some(path) = &to.bundle {
+        bundle::write(&answer, path)?;
+    }
+    Ok(render::erasure(&answer.erasure.unwrap_or_default()))
+}
+
+async fn node_keys(client: &Client) -> CliResult {
+    let answer = client.list_erasures(v1::ListErasuresRequest { limit: 1, cursor: None }).await?;
+    let (mut json, mut text) = (Vec::new(), String::new());
+    for v1::NodeKey { node, key } in answer.node_keys {
+        let key = ed25519_key_file::to_openssh(&key.try_into().unwrap_or([0; 32]));
+        text.push_str(&format!("{} {key}\n", bundle::trusted_name(node)));
+        json.push(json!({"node": node, "key": key}));
+    }
+    Ok(CommandOutput::new(json!({ "node_keys": json }), text))
+}

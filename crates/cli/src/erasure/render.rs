@@ -1,0 +1,114 @@
+//! The JSON and text output of erasures.
+
+use crate::io::output::CommandOutput;
+use crate::io::table;
+use crate::io::value_formats::{counted, text_json, time_json, time_or_empty, time_text};
+use conclave_client::v1;
+use data_encoding::BASE64;
+use serde_json::{Value, json};
+
+/// Shows an erasure with its receipts.
+pub(super) fn erasure(erasure: &v1::Erasure) -> CommandOutput {
+    let mut json = summary_json(erasure);
+    json["receipts"] = erasure.receipts.iter().map(receipt_json).collect();
+    let total = erasure.attested.len() + erasure.open.len();
+    let mut text = table::fields(&[
+        ("erasure of", subject(erasure)),
+        ("cause", cause(&erasure.kind).to_owned()),
+        ("at", format!("{} (log index {})", time_or_empty(erasure.at), erasure.log_index)),
+        ("attested by", format!("{} of {}", erasure.attested.len(), counted(total as u64, "node"))),
+    ]);
+    let attested = erasure.receipts.iter().map(|receipt| {
+        (receipt.node, format!("attested at {}", time_or_empty(receipt.attested_at)))
+    });
+    let open = erasure.open.iter().map(|node| match erasure.removed.contains(node) {
+        true => (*node, "open: the node was removed and cannot attest; wipe its disk".to_owned()),
+        false => (*node, "open".to_owned()),
+    });
+    let mut nodes: Vec<_> = attested.chain(open).collect();
+    nodes.sort();
+    let rows = nodes.into_iter().map(|(node, state)| [node.to_string(), state]);
+    text.push_str(&format!("\n{}", table::table(["NODE", "RECEIPT"], rows)));
+    let kept =
+        erasure.receipts.iter().flat_map(|it| it.kept.iter().map(move |file| (it.node, file)));
+    let kept = kept.map(|(node, file)| {
+        let expires = time_text(file.expires_at).unwrap_or_else(|| "never".to_owned());
+        [node.to_string(), file.name.clone(), expires]
+    });
+    let kept: Vec<_> = kept.collect();
+    if !kept.is_empty() {
+        let files = table::table(["NODE", "FILE", "EXPIRES"], kept.into_iter());
+        text.push_str(&format!("\nThese files were kept and may still hold the data:\n{files}"));
+    }
+    CommandOutput::new(json, text)
+}
+
+/// Shows one page of erasures.
+pub(super) fn list(answer: &v1::ListErasuresAnswer) -> CommandOutput {
+    let erasures: Vec<Value> = answer.erasures.iter().map(summary_json).collect();
+    let rows = answer.erasures.iter().map(|it| {
+        [
+            time_or_empty(it.at),
+            subject(it),
+            cause(&it.kind).to_owned(),
+            nodes(&it.attested),
+            nodes(&it.open),
+        ]
+    });
+    let mut text = match erasures.is_empty() {
+        true => "no erasures\n".to_owned(),
+        false => table::table(["AT", "ERASURE OF", "CAUSE", "ATTESTED", "OPEN"], rows),
+    };
+    if let Some(cursor) = answer.next_cursor {
+        text.push_str(&format!("more: --cursor {cursor}\n"));
+    }
+    CommandOutput::new(json!({"erasures": erasures, "next_cursor": answer.next_cursor}), text)
+}
+
+/// Formats node ids as a list.
+pub(super) fn nodes(ids: &[u32]) -> String {
+    ids.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")
+}
+
+fn subject(erasure: &v1::Erasure) -> String {
+    match (erasure.key_id.as_str(), erasure.wrapping_key) {
+        ("", 0) => "all that earlier releases purged".to_owned(),
+        ("", generation) => format!("wrapping key {generation}"),
+        (key, _) => format!("key {key}"),
+    }
+}
+
+fn cause(kind: &str) -> &str {
+    match kind {
+        "restore_window_ended" => "end of the restore window",
+        "wrapping_key_retired" => "retirement",
+        other => other,
+    }
+}
+
+fn summary_json(erasure: &v1::Erasure) -> Value {
+    json!({
+        "kind": erasure.kind,
+        "key_id": text_json(&erasure.key_id),
+        "wrapping_key": (erasure.wrapping_key > 0).then_some(erasure.wrapping_key),
+        "at": time_json(erasure.at),
+        "purged_at": time_json(erasure.at.filter(|_| erasure.kind == "purge")),
+        "log_index": erasure.log_index,
+        "attested": erasure.attested,
+        "open": erasure.open,
+        "removed": erasure.removed,
+    })
+}
+
+fn receipt_json(receipt: &v1::ErasureReceipt) -> Value {
+    let kept =
+        |file: &v1::KeptFile| json!({"name": file.name, "expires_at": time_json(file.expires_at)});
+    json!({
+        "node": receipt.node,
+        "attested_at": time_json(receipt.attested_at),
+        "log_index": receipt.log_index,
+        "erased": receipt.erased,
+        "kept": receipt.kept.iter().map(kept).collect::<Vec<_>>(),
+        "signature": receipt.signed.as_ref().map(|signed| BASE64.encode(&signed.signature)),
+    })
+}

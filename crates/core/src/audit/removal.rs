@@ -1,0 +1,124 @@
+//! The removal of a purged key's audit records.
+//!
+//! A removed record becomes a placeholder that keeps its hashes, so the chain continues across it. A placeholder's own
+//! hash cannot be recomputed, which would let anyone remove a record, or alter those before a placeholder. A change
+//! record therefore lists each run of placeholders in advance, with the hash that precedes the run.
+
+use super::attributes::AuditFacts;
+use super::journal::search::{AuditSearchRecord, JournalId};
+use super::model::AuditRecord;
+use crate::ids::KeyId;
+use crate::state::State;
+use minicbor::{Decode, Encode};
+
+/// The action name of the change record that documents a removal.
+pub const DROP_HISTORY: &str = "DropHistory";
+
+/// The name of the attribute that lists the runs. It is too long to show to people.
+pub const RUNS_FACT: &str = "runs";
+const LOG_FACT: &str = "log";
+const COUNT_FACT: &str = "records";
+/// The value of [`LOG_FACT`] for the control-plane log. A journal is written as `NODE/THREAD`.
+const CHANGES_LOG: &str = "changes";
+
+/// Consecutive records of one audit log that are removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RemovedRun {
+    /// The sequence number of the first record.
+    #[n(0)]
+    pub first: u64,
+    /// The number of records. Always 1 in the control-plane log, whose files end at different records on each node.
+    #[n(1)]
+    pub count: u64,
+    /// The start of the hash of the record before the run. Matching 96 bits would take a second preimage.
+    #[cbor(n(2), with = "minicbor::bytes")]
+    pub prev: [u8; 12],
+}
+
+impl RemovedRun {
+    /// Creates the run of the single record `seq`, whose predecessor has the hash `prev`.
+    pub fn at(seq: u64, prev: &[u8; 32]) -> Self {
+        Self { first: seq, count: 1, prev: std::array::from_fn(|at| prev[at]) }
+    }
+
+    /// The sequence number after the run.
+    pub fn end(&self) -> u64 {
+        self.first.saturating_add(self.count)
+    }
+
+    fn text(&self) -> String {
+        let prev = self.prev.iter().fold(0_u128, |number, byte| number << 8 | u128::from(*byte));
+        format!("{}+{}:{prev:024x}", self.first, self.count)
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let (first, rest) = text.split_once('+')?;
+        let (count, prev) = rest.split_once(':')?;
+        let prev = *u128::from_str_radix(prev, 16).ok()?.to_be_bytes().last_chunk()?;
+        Some(Self { first: first.parse().ok()?, count: count.parse().ok()?, prev })
+    }
+}
+
+/// The records that a member removes from one audit log.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RemovedRecords {
+    /// The data-plane log; `None` for the control-plane log.
+    #[n(0)]
+    pub journal: Option<JournalId>,
+    /// The runs, ascending.
+    #[n(1)]
+    pub runs: Vec<RemovedRun>,
+}
+
+impl RemovedRecords {
+    pub(crate) fn facts(&self) -> AuditFacts {
+        let log = self.journal.map(|JournalId { node, worker }| format!("{node}/{worker}"));
+        let count = self.runs.iter().map(|run| run.count).fold(0, u64::saturating_add);
+        let runs: Vec<_> = self.runs.iter().map(RemovedRun::text).collect();
+        AuditFacts::one(LOG_FACT, log.as_deref().unwrap_or(CHANGES_LOG))
+            .and(COUNT_FACT, count)
+            .and(RUNS_FACT, runs.join(","))
+    }
+
+    /// Returns the removal that a change record documents, if it does.
+    pub fn documented_by(record: &AuditSearchRecord) -> Option<Self> {
+        let is_accepted =
+            record.action == DROP_HISTORY && record.chain.is_none() && record.reason.is_none();
+        let facts = &record.about.as_ref().filter(|_| is_accepted)?.0;
+        let journal = match facts.get(LOG_FACT)?.as_str() {
+            CHANGES_LOG => None,
+            journal => {
+                let (node, worker) = journal.split_once('/')?;
+                Some(JournalId { node: node.parse().ok()?, worker: worker.parse().ok()? })
+            }
+        };
+        let runs = facts.get(RUNS_FACT)?.split(',').map(RemovedRun::parse);
+        Some(Self { journal, runs: runs.collect::<Option<_>>()? })
+    }
+}
+
+impl State<'_> {
+    /// Returns the log index at which a key was purged, if its history goes with it.
+    pub fn history_dropped_at(&self, key: KeyId) -> Option<u64> {
+        self.tombstone(key.0).filter(|it| it.drops_history()).map(|it| it.index)
+    }
+
+    /// Whether a change record belongs to a dropped history. The purge and later attempts on the key do not.
+    pub fn drops_change(&self, record: &AuditRecord) -> bool {
+        self.drops(key_of(record.key, record.about.as_ref()), record.index)
+    }
+
+    /// Like [`State::drops_change`], for a record of either audit log.
+    pub fn drops_record(&self, record: &AuditSearchRecord) -> bool {
+        self.drops(key_of(record.key, record.about.as_ref()), record.index)
+    }
+
+    fn drops(&self, key: Option<KeyId>, index: u64) -> bool {
+        key.and_then(|key| self.history_dropped_at(key)).is_some_and(|purge| index < purge)
+    }
+}
+
+/// Returns the key that a record is about. The record of a role binding names it only as the scope.
+fn key_of(key: Option<KeyId>, facts: Option<&AuditFacts>) -> Option<KeyId> {
+    key.or_else(|| facts?.0.get("scope")?.strip_prefix("key:")?.parse().ok().map(KeyId))
+}

@@ -1,0 +1,85 @@
+//! The kinds of files in a data directory. This is the one list of those that can hold wrapped key material.
+
+use crate::{AUDIT_DIRECTORY, LOCK_FILE, LOG_DIRECTORY, LOST_AND_FOUND, SNAPSHOT_DIRECTORY};
+use std::path::Path;
+use std::{fs, io};
+
+/// A kind of file in a data directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DataFileKind {
+    /// The state file. A pass replaces it and overwrites the old one.
+    State,
+    /// A state file that is still being built. It becomes the state file, or is removed.
+    StagedState,
+    /// A segment of the Raft log. A pass purges and overwrites the old ones.
+    LogSegment,
+    /// A temporary snapshot. A pass waits until it is no longer needed, and overwrites it.
+    Snapshot,
+    /// A file that a repair has put aside. It is overwritten once the node has rejoined.
+    Quarantined,
+    /// A file of the audit logs.
+    Audit,
+    /// An audit file that was put aside as evidence. A pass does not remove records from it.
+    AuditEvidence,
+    /// The node's identity, key, lock, revocation ledger, positions of audit sinks, and markers.
+    Bookkeeping,
+}
+
+/// The files of [`DataFileKind::Bookkeeping`] at the top of the data directory.
+const BOOKKEEPING: [&str; 6] = [LOCK_FILE, "node.json", "node.key", "ledger", "repair", "anew"];
+
+impl DataFileKind {
+    /// Classifies a path relative to the data directory. Returns `None` for a file that no node writes.
+    pub fn of(path: &str) -> Option<Self> {
+        let is_number = |name: &str| name.parse::<u64>().is_ok();
+        Some(match path.split_once('/') {
+            Some((LOG_DIRECTORY, name)) if is_number(name) => Self::LogSegment,
+            Some((SNAPSHOT_DIRECTORY, name)) if is_number(name) => Self::Snapshot,
+            Some(("damaged", _)) => Self::Quarantined,
+            Some((AUDIT_DIRECTORY, name)) => match name.split_once('-')?.0 {
+                "changes" | "uses" if name.ends_with(".aside") => Self::AuditEvidence,
+                "changes" | "uses" => Self::Audit,
+                "sent" => Self::Bookkeeping,
+                _ => return None,
+            },
+            Some(_) => return None,
+            None => match path {
+                "state.redb" => Self::State,
+                "state.redb.new" | "state.rewritten.new" => Self::StagedState,
+                name => {
+                    let name =
+                        name.strip_suffix(".tmp").or(name.strip_suffix(".new")).unwrap_or(name);
+                    BOOKKEEPING.contains(&name).then_some(Self::Bookkeeping)?
+                }
+            },
+        })
+    }
+
+    /// Whether files of this kind can hold wrapped key material.
+    pub fn can_hold_material(self) -> bool {
+        match self {
+            Self::State | Self::StagedState | Self::LogSegment | Self::Snapshot => true,
+            Self::Quarantined => true,
+            Self::Audit | Self::AuditEvidence | Self::Bookkeeping => false,
+        }
+    }
+}
+
+/// Lists the files below `directory`, as sorted relative paths. Links are listed, not followed.
+///
+/// # Errors
+/// A directory cannot be read.
+pub fn files_in(directory: &Path) -> io::Result<Vec<String>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if !entry.file_type()?.is_dir() {
+            files.push(name);
+        } else if name != LOST_AND_FOUND {
+            files.extend(files_in(&entry.path())?.iter().map(|below| format!("{name}/{below}")));
+        }
+    }
+    files.sort();
+    Ok(files)
+}

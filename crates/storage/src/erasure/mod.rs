@@ -1,0 +1,8 @@
+//! What erasure needs from storage, apart from rewriting the state and the audit files: which files can hold wrapped
+//! key material, and how to overwrite one.
+
+mod file_kinds;
+mod overwrite;
+
+pub use file_kinds::{DataFileKind, files_in};
+pub use overwrite::{DoomedFile, overwrite_and_remove};

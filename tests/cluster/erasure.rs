@@ -1,0 +1,271 @@
+//! Tests that a purge removes a key's bytes from every node's files, and that the nodes attest it.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use conclave_harness::secret_scan::files_below;
+use conclave_harness::{CliRunner, Cluster, Failure, Result, ensure, wait_until};
+use conclave_storage::erasure::{DataFileKind, files_in};
+use memchr::memmem;
+use serde_json::{Value, json};
+
+use super::backup_schedule::backup_with;
+use crate::common::{binary, contains_all};
+
+const ATTESTED_WITHIN: Duration = Duration::from_secs(90);
+/// How CBOR starts 48 bytes of material that is wrapped under the first wrapping key.
+const MATERIAL_HEAD: [u8; 4] = [0x82, 0x01, 0x58, 0x30];
+
+/// Runs a command whose arguments contain no spaces, and returns its JSON output.
+pub fn run(cli: &CliRunner, line: &str) -> Result<Value> {
+    cli.json(&line.split(' ').collect::<Vec<_>>())
+}
+
+/// Starts a cluster whose instance `brief` purges a key when it is deleted. Returns it and an Auditor.
+pub fn start(members: u32, erasure: &str, policy: &str) -> Result<(Cluster, CliRunner)> {
+    let extra = format!("\n[erasure]\n{erasure}\n");
+    let cluster = Cluster::builder(&binary()?).members(members).extra(&extra).start()?;
+    cluster.init()?;
+    cluster.unseal_all()?;
+    let admin = cluster.cli();
+    run(
+        &admin,
+        &format!(
+            "instance create brief {policy} --grace 0s --restore-window 0s --purge-floor 0s --auto-purge 0s"
+        ),
+    )?;
+    run(&admin, "principal create audrey")?;
+    run(&admin, "role bind Auditor --principal audrey")?;
+    let token = cluster.dir().join("audrey.token");
+    cluster.create_long_lived_token("audrey", &token)?;
+    Ok((cluster, admin.token(&token)))
+}
+
+/// Waits until exactly the nodes `open` have not attested the erasure that `command` shows.
+pub fn wait_open(auditor: &CliRunner, command: &str, open: &[u32]) -> Result<Value> {
+    wait_until(ATTESTED_WITHIN, "the receipts", || match run(auditor, command) {
+        Ok(shown) if shown["open"] == json!(open) => Ok(shown),
+        other => Err(format!("{other:?}")),
+    })
+}
+
+/// Returns the files below `folder` that contain `bytes`.
+pub fn files_with(folder: &Path, bytes: &[u8]) -> Result<Vec<PathBuf>> {
+    let has = |file: &PathBuf| fs::read(file).is_ok_and(|all| memmem::find(&all, bytes).is_some());
+    Ok(files_below(folder)?.into_iter().filter(has).collect())
+}
+
+fn data_dir(cluster: &Cluster, node: u32) -> PathBuf {
+    cluster.dir().join(format!("node-{node}/data"))
+}
+
+/// A key, and the bytes by which its traces are found.
+struct MarkedKey {
+    id: String,
+    label: String,
+    material: Vec<u8>,
+}
+
+impl MarkedKey {
+    /// Creates the key, and waits until it is in the state file and the log of every node.
+    fn create(cluster: &Cluster, alias: &str) -> Result<Self> {
+        let label = format!("label-of-{alias}");
+        let created = run(
+            &cluster.cli(),
+            &format!("--instance brief key create {alias} --label mark={label}"),
+        )?;
+        let material = wait_until(ATTESTED_WITHIN, "the key in the log", || {
+            let files = files_with(&data_dir(cluster, 1).join("log"), label.as_bytes());
+            let log =
+                files.ok().and_then(|files| fs::read(files.first()?).ok()).unwrap_or_default();
+            let after = &log[memmem::find(&log, label.as_bytes()).ok_or("no label")?..];
+            let at =
+                memmem::find(after, &MATERIAL_HEAD).ok_or("no material")? + MATERIAL_HEAD.len();
+            Ok(after[at..at + 48].to_vec())
+        })?;
+        let key = Self {
+            id: created["key"]["id"].as_str().unwrap_or_default().to_owned(),
+            label,
+            material,
+        };
+        for node in cluster.ids() {
+            wait_until(ATTESTED_WITHIN, "the key in the files", || {
+                match key.traces(&data_dir(cluster, node)) {
+                    Ok(files) if files.len() >= 4 => Ok(()),
+                    other => Err(format!("{other:?}")),
+                }
+            })?;
+        }
+        Ok(key)
+    }
+
+    fn traces(&self, folder: &Path) -> Result<Vec<PathBuf>> {
+        Ok([files_with(folder, self.label.as_bytes())?, files_with(folder, &self.material)?]
+            .concat())
+    }
+
+    fn purge(&self, admin: &CliRunner) -> Result<()> {
+        run(admin, &format!("key delete {} --yes", self.id)).map(drop)
+    }
+
+    fn wait_open(&self, auditor: &CliRunner, open: &[u32]) -> Result<Value> {
+        wait_open(auditor, &format!("key erasure {}", self.id), open)
+    }
+
+    fn is_gone(&self, cluster: &Cluster, nodes: &[u32]) -> Result<()> {
+        for node in nodes {
+            let (folder, traces) =
+                (data_dir(cluster, *node), self.traces(&data_dir(cluster, *node))?);
+            ensure(traces.is_empty(), || format!("still in {traces:?}"))?;
+            let mut unknown = files_in(&folder)?;
+            unknown.retain(|name| DataFileKind::of(name).is_none());
+            ensure(unknown.is_empty(), || format!("add these to DataFileKind: {unknown:?}"))?;
+        }
+        Ok(())
+    }
+}
+
+#[test]
+fn a_node_that_missed_the_purge_attests_when_it_returns() -> Result<()> {
+    let (mut cluster, auditor) = start(3, "every_s = 5", "--history keep")?;
+    let [first, second, third, lasting] =
+        ["first", "second", "third", "lasting"].map(|it| MarkedKey::create(&cluster, it));
+    let (first, second, third, lasting) = (first?, second?, third?, lasting?);
+    let sealed = cluster.cli().stdin(b"data").ok(&["encrypt", &lasting.id])?.stdout;
+    let leader = cluster.wait_leader(&cluster.ids())?;
+    let away = cluster.others(&[leader])[0];
+    let rest = cluster.others(&[away]);
+    let (admin, auditor) = (cluster.cli_for(&rest), auditor.addr(&cluster.addresses(&rest)));
+    auditor.refused(&["key", "erasure", &first.id], 1, "KEY_STATE")?;
+
+    // The others purge their logs in their passes, so the node needs a snapshot.
+    cluster.node(away).pause()?;
+    first.purge(&admin)?;
+    let shown = first.wait_open(&auditor, &[away])?;
+    ensure(shown["receipts"].as_array().map(Vec::len) == Some(2), || shown.to_string())?;
+    first.is_gone(&cluster, &rest)?;
+    ensure(!first.traces(&data_dir(&cluster, away))?.is_empty(), || "no scan works".to_owned())?;
+    run(&auditor, &format!("key erasure {} --bundle early.json", first.id))?;
+    cluster.node(away).resume()?;
+    first.wait_open(&auditor, &[])?;
+    first.is_gone(&cluster, &[away])?;
+
+    // Here it returns before their next passes, and catches up from the log.
+    cluster.node(away).pause()?;
+    second.purge(&admin)?;
+    cluster.node(away).resume()?;
+    second.wait_open(&auditor, &[])?;
+    second.is_gone(&cluster, &cluster.ids())?;
+
+    // A node attests even while it is sealed.
+    cluster.node(away).kill9()?;
+    third.purge(&admin)?;
+    third.wait_open(&auditor, &[away])?;
+    cluster.node(away).start()?;
+    third.wait_open(&auditor, &[])?;
+    third.is_gone(&cluster, &cluster.ids())?;
+    ensure(cluster.is_sealed(away)?, || "the node was unsealed".to_owned())?;
+
+    admin.refused(&["key", "erasure", &first.id], 1, "PERMISSION_DENIED")?;
+    run(&auditor, &format!("key erasure {} --bundle all.json", first.id))?;
+    fs::write(cluster.dir().join("nodes"), auditor.ok(&["erasure", "node-keys"])?.stdout)?;
+    cluster.digests_agree(&cluster.ids())?;
+    cluster.kill_all()?;
+    bundles_verify_offline(&cluster.cli_bare(&[1]), cluster.dir())?;
+    cluster.start_all()?;
+    cluster.unseal_all()?;
+    let plain = cluster.cli().stdin(&sealed).ok(&["decrypt"])?;
+    ensure(plain.stdout == b"data", || plain.describe())
+}
+
+fn bundles_verify_offline(cli: &CliRunner, dir: &Path) -> Result<()> {
+    let verify =
+        |bundle: &str, trust: &str| cli.run(&["erasure", "verify", bundle, "--trust", trust]);
+    contains_all(
+        "the result",
+        &verify("all.json", "nodes")?.done()?.text(),
+        &["valid", "1, 2, 3"],
+    )?;
+    let early = verify("early.json", "nodes")?;
+    ensure(early.code == 1 && early.text().contains("incomplete"), || early.describe())?;
+    let good: Value = serde_json::from_slice(&fs::read(dir.join("all.json"))?).expect("JSON");
+    let edits: [fn(&mut Value); 4] = [
+        |it| it["statement"]["lines"][4] = "key 00000000-0000-0000-0000-000000000001".into(),
+        |it| it["receipts"][0]["lines"][5] = "attested_at_ms 1".into(),
+        |it| it["receipts"][0] = it["receipts"][1].clone(),
+        |it| it["receipts"][0] = it["statement"].clone(),
+    ];
+    for (number, edit) in edits.into_iter().enumerate() {
+        let mut forged = good.clone();
+        edit(&mut forged);
+        fs::write(dir.join("forged.json"), forged.to_string())?;
+        ensure(verify("forged.json", "nodes")?.code == 1, || {
+            format!("edit {number} was accepted")
+        })?;
+    }
+    let swapped = fs::read_to_string(dir.join("nodes"))?.replace("node-1", "node-9");
+    fs::write(dir.join("others"), swapped)?;
+    ensure(verify("all.json", "others")?.code == 1, || "an unknown key was accepted".to_owned())
+}
+
+#[test]
+fn a_retired_wrapping_key_and_an_ended_restore_window_are_erased() -> Result<()> {
+    let (cluster, auditor) = start(1, "every_s = 1", "--history keep")?;
+    let admin = cluster.cli();
+    run(&admin, "instance policy brief --restore-window 1s --auto-purge 1d")?;
+    let (deleted, rewrapped) =
+        (MarkedKey::create(&cluster, "deleted")?, MarkedKey::create(&cluster, "rewrapped")?);
+    deleted.purge(&admin)?;
+    let shown = deleted.wait_open(&auditor, &[])?;
+    ensure(shown["kind"] == "restore_window_ended", || shown.to_string())?;
+    let is_found = |key: &MarkedKey| {
+        Ok::<_, Failure>(!files_with(&data_dir(&cluster, 1), &key.material)?.is_empty())
+    };
+    ensure(!is_found(&deleted)? && is_found(&rewrapped)?, || {
+        "the wrong material is left".to_owned()
+    })?;
+    cluster.rotate_wrapping_key("shares")?;
+    wait_open(&auditor, "erasure wrapping-key 1", &[])?;
+    ensure(!is_found(&rewrapped)?, || "material under the old wrapping key is left".to_owned())?;
+    auditor.refused(&["erasure", "wrapping-key", "2"], 1, "NOT_FOUND")?;
+    let first = run(&auditor, "erasure list --limit 1")?;
+    let second = run(&auditor, &format!("erasure list --cursor {}", first["next_cursor"]))?;
+    let is_ordered =
+        first["erasures"][0]["wrapping_key"] == 1 && second["erasures"][0]["key_id"] == deleted.id;
+    ensure(is_ordered && second["next_cursor"].is_null(), || format!("{first} {second}"))
+}
+
+#[test]
+fn backups_are_listed_or_replaced() -> Result<()> {
+    for mode in ["list", "replace"] {
+        let (cluster, auditor) =
+            start(1, &format!("every_s = 1\nbackups = \"{mode}\""), "--history keep")?;
+        let (admin, olga) = (cluster.cli(), cluster.cli().token(&cluster.create_operator()?));
+        let folder = cluster.dir().join("backups");
+        let (doomed, lasting) =
+            (MarkedKey::create(&cluster, "doomed")?, MarkedKey::create(&cluster, "lasting")?);
+        run(&olga, &format!("operator snapshot schedule --to {}", folder.display()))?;
+        let file = backup_with(&admin, &lasting.id)?;
+        // A download leaves a snapshot file, and a stray copy of the state is nobody's to delete.
+        run(&olga, "operator snapshot save --out saved")?;
+        fs::write(data_dir(&cluster, 1).join("state.copy"), "")?;
+        doomed.purge(&admin)?;
+        let receipt = doomed.wait_open(&auditor, &[])?["receipts"][0].take();
+        fs::remove_file(data_dir(&cluster, 1).join("state.copy"))?;
+        doomed.is_gone(&cluster, &[1])?;
+        let kept = &receipt["kept"];
+        let is_listed = kept[1]["name"] == json!(file) && kept[1]["expires_at"].is_string();
+        let is_in_backup = !doomed.traces(&folder)?.is_empty();
+        let is_right =
+            [is_listed, is_in_backup] == [mode == "list"; 2] && kept[0]["name"] == "state.copy";
+        ensure(is_right && !lasting.traces(&folder)?.is_empty(), || format!("{mode}: {receipt}"))?;
+        olga.ok(&[
+            "operator",
+            "snapshot",
+            "verify",
+            &backup_with(&admin, &lasting.id)?.to_string_lossy(),
+        ])?;
+    }
+    Ok(())
+}
