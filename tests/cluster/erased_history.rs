@@ -86,8 +86,11 @@ fn forged_placeholders_are_reported(cli: &CliRunner, dir: &Path, purged: Uuid) -
     };
     let changes = dir.join("after/changes.jsonl");
     let lines = fs::read_to_string(&changes)?;
-    let mut records =
-        lines.lines().map(serde_json::from_str).collect::<serde_json::Result<Vec<Value>>>().expect("JSON lines");
+    let mut records = lines
+        .lines()
+        .map(serde_json::from_str)
+        .collect::<serde_json::Result<Vec<Value>>>()
+        .expect("JSON lines");
     let mut placeholder =
         records.iter().find(|it| it["action"] == "Removed").cloned().unwrap_or_default();
     for record in

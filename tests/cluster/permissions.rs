@@ -195,6 +195,7 @@ rules! { |client, world|
             key: "orders".into(), resource: "db".into(), ..Default::default()
         }).await
     };
+    SyncKey => client.sync_key(v1::KeyRequest { key: "orders".into(), ..Default::default() });
     GetHistory => client.get_history("orders");
     GetUsage => client.get_usage("orders");
     GetImpact => client.get_impact("orders");
@@ -218,6 +219,7 @@ rules! { |client, world|
     });
     DeleteInstance => client.delete_instance(of_shop());
     CloseInstance => client.close_instance(of_shop());
+    RetireInstance => client.retire_instance(of_shop());
     ReopenInstance => client.reopen_instance(of_shop());
     CreateKeyRing => client.create_key_ring(v1::KeyRingRequest {
         name: "till".into(), ..Default::default()

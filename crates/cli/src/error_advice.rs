@@ -14,7 +14,7 @@ const INSTANCE_GROUPS: [&str; 7] =
     ["key", "key-ring", "encrypt", "decrypt", "rewrap", "data-key", "instance"];
 
 /// API names, each with the equivalent command or option.
-const CLI_EQUIVALENTS: [(&str, &str); 49] = [
+const CLI_EQUIVALENTS: [(&str, &str); 50] = [
     ("AcceptApprovers", "conclave policy accept SCOPE PRINCIPAL"),
     ("AcceptTime", "conclave operator accept-time"),
     ("AddCredential", "conclave principal credential add"),
@@ -31,6 +31,7 @@ const CLI_EQUIVALENTS: [(&str, &str); 49] = [
     ("ExportKey", "conclave key export KEY --out FILE"),
     ("ListErasures", "conclave erasure list"),
     ("GetKey", "conclave key show KEY"),
+    ("GetInstance", "conclave instance show NAME"),
     ("GetImpact", "conclave key impact KEY"),
     ("ImportKey", "conclave key import"),
     ("Init", "conclave operator init"),

@@ -42,6 +42,12 @@ impl Client {
         /// `APPROVAL_REQUIRED`, `RETENTION`, `NOT_FOUND`, `FEATURE_LEVEL`, or a [common error](crate#common-errors).
         fn close_instance(InstanceRequest) -> InstanceAnswer = change(CloseInstance);
 
+        /// Closes an instance whose keys are all destroyed. It is removed after the last of them has been purged.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `NOT_EMPTY`, or a [common error](crate#common-errors).
+        fn retire_instance(InstanceRequest) -> InstanceAnswer = change(RetireInstance);
+
         /// Reopens a closed instance.
         ///
         /// # Errors

@@ -62,3 +62,6 @@ pub const TRACKED_BACKUPS: u32 = 12;
 
 /// From this level on, the state records erasures and their receipts, and a deletion policy can drop a key's history.
 pub const ERASURE: u32 = 12;
+
+/// From this level on, instances have rules, keys and instances have annotations, and a key can be created with options.
+pub const INSTANCE_RULES: u32 = 12;

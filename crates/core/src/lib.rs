@@ -10,6 +10,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
 pub mod access;
+pub mod annotations;
 pub mod approvals;
 pub mod audit;
 pub mod backup;

@@ -209,3 +209,9 @@ pub const RECEIPTS_PER_MEMBER: u32 = 2_000;
 pub const FILES_PER_RECEIPT: usize = 32;
 /// Maximum runs of removed audit records that one change record lists, which keeps the record near 5 KB.
 pub const REMOVED_RUNS_PER_RECORD: usize = 250;
+/// Maximum networks from which an instance may be used, as in IBM Key Protect. Each call checks them in turn.
+pub const NETWORKS_PER_INSTANCE: usize = 1_000;
+/// Maximum length of a key ring's name, in bytes.
+pub const RING_NAME_BYTES: usize = texts::MAX_RING_NAME;
+/// How long after a key's subscribers were notified they can be notified again on request, as in IBM Key Protect.
+pub const SYNC_COOLDOWN_MS: u64 = HOUR_MS;

@@ -71,6 +71,9 @@ pub const MIN_ALIAS: usize = 2;
 /// Maximum length of an alias, in characters, as in IBM Key Protect.
 pub const MAX_ALIAS: usize = 90;
 
+/// Maximum length of a key ring's name, as in IBM Key Protect.
+pub const MAX_RING_NAME: usize = 100;
+
 /// Maximum number of aliases per key. Keeps the key record small enough to read on every use.
 pub const MAX_ALIASES_PER_KEY: usize = 5;
 

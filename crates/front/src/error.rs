@@ -50,6 +50,16 @@ impl CallError {
         self.fact("field")
     }
 
+    /// The kind of object that is missing, taken, not empty or at its limit, such as `Ring`.
+    pub fn object(&self) -> Option<&str> {
+        self.fact("object")
+    }
+
+    /// The name of the instance's rule that forbids the call.
+    pub fn rule(&self) -> Option<&str> {
+        self.fact("rule")
+    }
+
     /// The id of the approval request that the call waits for.
     pub fn pending_approval(&self) -> Option<&str> {
         self.fact("approval").filter(|_| self.reason == Some(Reason::ApprovalRequired))

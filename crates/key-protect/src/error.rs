@@ -65,6 +65,10 @@ impl RestError {
         Self::new(StatusCode::NOT_FOUND, "KEY_NOT_FOUND_ERR", "key does not exist")
     }
 
+    pub(crate) fn no_ring() -> Self {
+        Self::new(StatusCode::NOT_FOUND, "KEY_RING_NOT_FOUND_ERR", "key ring does not exist")
+    }
+
     pub(crate) fn gone() -> Self {
         Self::new(StatusCode::GONE, "KEY_DELETED_ERR", "key is deleted")
     }
@@ -85,6 +89,17 @@ impl RestError {
     pub(crate) fn no_such_path(method: &str) -> Self {
         let message = format!("no {method} endpoint exists at this path");
         Self::new(StatusCode::NOT_FOUND, "PATH_NOT_FOUND_ERR", message)
+    }
+
+    /// Builds the HTTP error response of the Resource Controller API.
+    pub(crate) fn into_controller_http(self) -> Response<Body> {
+        let message = if self.next.is_empty() {
+            self.message
+        } else {
+            format!("{}; {}", self.message, self.next)
+        };
+        let body = json!({ "message": message, "status_code": self.status.as_u16() });
+        response::plain(self.status, response::JSON, &body)
     }
 
     /// Builds the HTTP error response. `about` summarizes the operation that failed.
@@ -136,11 +151,14 @@ impl From<CallError> for RestError {
             return Self::new(code, "REQUEST_ERR", error.message());
         };
         let message = error.message();
-        let refused = match (of_reason(reason), error.key_origin()) {
+        let refused = match (
+            of_detail(&error, reason).unwrap_or(of_reason(reason)),
+            error.key_origin(),
+        ) {
             ((_, ""), _) => return denied(),
             (_, Some(KeyOrigin::Imported)) => Self::bad("KEY_PAYLOAD_REQ_ERR", message),
             (_, Some(_)) => Self::bad("INVALID_QUERY_PARAM_ERR", message),
-            _ if reason == Reason::NotFound => Self::no_key(),
+            ((_, "KEY_NOT_FOUND_ERR"), _) => Self::no_key(),
             _ if error.key_state() == Some(KeyState::Destroyed) => {
                 Self::new(StatusCode::GONE, "KEY_DELETED_ERR", message)
             }
@@ -150,9 +168,44 @@ impl From<CallError> for RestError {
             ),
             ((status, code), None) => Self::new(status, code, message),
         };
-        let target = error.field().map(|name| ("field", name.to_owned()));
+        let target = error.field().map(|name| ("field", field_name(name).to_owned()));
         Self { next: error.next().to_owned(), target, ..refused }
     }
+}
+
+/// Returns Key Protect's name for a field of a Conclave request.
+fn field_name(name: &str) -> &str {
+    match name {
+        "material" | "wrapped" => "payload",
+        "wrapped.nonce" => "encryptedNonce",
+        "expires_at" => "expirationDate",
+        "labels" => "name",
+        "associated_data" => "aad",
+        "valid_s" => "expiration",
+        "retrievals" => "maxAllowedRetrievals",
+        "networks" => "allowed_ip",
+        "ring" => "keyRingID",
+        name => name,
+    }
+}
+
+/// Returns the status and code for the errors that Key Protect distinguishes more finely than by Conclave's reason.
+fn of_detail(error: &CallError, reason: Reason) -> Option<(StatusCode, &'static str)> {
+    use StatusCode as S;
+    Some(match (reason, error.rule().or(error.object()).or(error.field())?) {
+        (Reason::NotFound, "Ring") => (S::NOT_FOUND, "KEY_RING_NOT_FOUND_ERR"),
+        (Reason::NotFound, "Alias") => (S::NOT_FOUND, "KEY_ALIAS_NOT_FOUND_ERR"),
+        (Reason::NotFound, "Instance") => (S::UNAUTHORIZED, ""),
+        (Reason::NotFound, "ImportParams") => (S::CONFLICT, "IMPORT_TOKEN_EXPIRED_ERR"),
+        (Reason::AlreadyExists, "Ring") => (S::CONFLICT, "KEY_RING_NOT_UNIQUE_ERR"),
+        (Reason::InvalidArgument, "wrapped.nonce") => (S::BAD_REQUEST, "INCORRECT_NONCE_ERR"),
+        (_, "Aliases") => (S::CONFLICT, "KEY_ALIAS_QUOTA_ERR"),
+        (_, "Rings") => (S::CONFLICT, "KEY_RING_QUOTA_ERR"),
+        (_, "Ring") if reason != Reason::NotEmpty => (S::BAD_REQUEST, "KEY_RING_RESERVED_ERR"),
+        (_, "admission") => (S::CONFLICT, "KEY_CREATE_IMPORT_ACCESS_ERR"),
+        (_, "private_only") => (S::FORBIDDEN, "CONFIG_RULE_CONFLICT_ERR"),
+        _ => return None,
+    })
 }
 
 fn too_long() -> RestError {

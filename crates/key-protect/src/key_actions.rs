@@ -1,9 +1,9 @@
-//! Key action endpoints: wrap, unwrap, rewrap, rotate, disable, enable, and authorize deletion.
+//! Key action endpoints: wrap, unwrap, rewrap, rotate, disable, enable, sync, and authorize deletion.
 
+use crate::create::imported;
+use crate::dual_authorization;
 use crate::error::{RestError, RestResult};
-use crate::key_json::{self, version_id};
-use crate::keys::imported;
-use crate::policies;
+use crate::key_json::version_id;
 use crate::request::{JsonObject, RestRequest};
 use crate::response::{self, ACTION};
 use conclave_formats::ciphertext::TEXT_PREFIX;
@@ -13,6 +13,7 @@ use http::StatusCode;
 use serde_json::{Value, json};
 
 const DATA_KEY: u32 = 32;
+const AAD_CHARACTERS: usize = 255;
 
 pub(crate) async fn act(asked: &RestRequest, key: &str, action: &str) -> RestResult {
     let request = || v1::KeyRequest { key: key.to_owned(), ..Default::default() };
@@ -31,14 +32,9 @@ pub(crate) async fn act(asked: &RestRequest, key: &str, action: &str) -> RestRes
         },
         "disable" => drop(asked.caller.change::<rpc::DisableKey>(request()).await?),
         "enable" => drop(asked.caller.change::<rpc::EnableKey>(request()).await?),
-        "setKeyForDeletion" => policies::set_key_for_deletion(asked, key).await?,
-        "unsetKeyForDeletion" => policies::unset_key_for_deletion(asked, key).await?,
-        // In Key Protect, `sync` notifies dependent services of the key's state. Here it is a no-op.
-        "sync" => {
-            if key_json::state(&asked.key(key).await?) == 5 {
-                return Err(RestError::gone());
-            }
-        }
+        "setKeyForDeletion" => dual_authorization::set(asked, key).await?,
+        "unsetKeyForDeletion" => dual_authorization::unset(asked, key).await?,
+        "sync" => drop(asked.caller.change::<rpc::SyncKey>(request()).await?),
         other => {
             return Err(RestError::query("action", &format!("unknown action {other:?}")));
         }
@@ -113,10 +109,7 @@ async fn rewrap(asked: &RestRequest, key: &str) -> RestResult {
 
 /// Returns the ciphertext and the associated data from the request body.
 fn given(asked: &RestRequest) -> Result<(Vec<u8>, Vec<u8>), RestError> {
-    if asked.body.is_empty() {
-        return Err(RestError::bad("NO_BODY_ERR", "a request body with a ciphertext is required"));
-    }
-    let body = asked.object()?;
+    let body = asked.required_object()?;
     let ciphertext = match body.text("ciphertext")? {
         // The node also reads the command line's text form.
         Some(text) if text.starts_with(TEXT_PREFIX) => Some(text.as_bytes().to_vec()),
@@ -131,10 +124,14 @@ fn given(asked: &RestRequest) -> Result<(Vec<u8>, Vec<u8>), RestError> {
 fn associated_data(body: &JsonObject) -> Result<Vec<u8>, RestError> {
     let mut bytes = Vec::new();
     for text in body.texts("aad")? {
-        let length = u8::try_from(text.len());
-        let length =
-            length.map_err(|_| RestError::field("aad", "each item must be at most 255 bytes"))?;
-        bytes.push(length);
+        match (u8::try_from(text.len()), u16::try_from(text.len())) {
+            (Ok(length), _) => bytes.push(length),
+            // No text starts with the byte 0xFF, so this differs from the encoding of every shorter item.
+            (_, Ok(length)) if text.chars().count() <= AAD_CHARACTERS => {
+                bytes.extend([1, 0xFF].into_iter().chain(length.to_be_bytes()));
+            }
+            _ => return Err(RestError::field("aad", "each item must have at most 255 characters")),
+        }
         bytes.extend_from_slice(text.as_bytes());
     }
     Ok(bytes)

@@ -1,15 +1,41 @@
 //! Converts Conclave keys to Key Protect's JSON representation.
 
 use crate::error::RestError;
+use crate::request::RestRequest;
 use crate::response::KEY;
+use conclave_formats::limits::MAX_LABEL_VALUE;
 use conclave_proto::v1;
 use prost_types::Timestamp;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use uuid::Uuid;
 
 /// The labels that store a key's Key Protect name and tags, for which Conclave has no fields.
 pub(crate) const NAME: &str = "name";
-pub(crate) const TAGS: &str = "tags";
+const TAGS: &str = "tags";
+
+/// Returns the labels that hold the tags, in order: `tags`, `tags-2` and so on. Each has tags separated by commas.
+fn tag_labels() -> impl Iterator<Item = String> {
+    std::iter::once(TAGS.to_owned()).chain((2..).map(|number| format!("{TAGS}-{number}")))
+}
+
+/// Returns the labels of a new key.
+pub(crate) fn labels(name: &str, tags: &[String]) -> Result<BTreeMap<String, String>, RestError> {
+    let mut values: Vec<String> = Vec::new();
+    for tag in tags {
+        if tag.contains(',') || tag.len() > MAX_LABEL_VALUE {
+            return Err(RestError::field(
+                "tags",
+                &format!("a tag must have no comma and at most {MAX_LABEL_VALUE} bytes"),
+            ));
+        }
+        match values.last_mut() {
+            Some(last) if last.len() + tag.len() < MAX_LABEL_VALUE => last.extend([",", tag]),
+            _ => values.push(tag.clone()),
+        }
+    }
+    Ok(tag_labels().zip(values).chain([(NAME.to_owned(), name.to_owned())]).collect())
+}
 
 /// Returns Key Protect's number for the key's state. Key Protect has no state 4.
 pub(crate) fn state(key: &v1::Key) -> u8 {
@@ -54,8 +80,12 @@ pub(crate) fn version(key: &v1::Key, number: u32) -> Value {
     json!({ "id": version_id(&key.id, number), "creationDate": date(created) })
 }
 
-pub(crate) fn crn(key: &v1::Key) -> String {
-    format!("crn:v1:conclave:private:kms:local:a/conclave:{}:key:{}", key.instance, key.id)
+/// The start of each cloud resource name (CRN), up to the instance.
+pub(crate) const CRN_PREFIX: &str = "crn:v1:conclave:private:kms:local:a/conclave:";
+
+/// Returns a key's CRN. It has the instance as the request gives it, because Terraform compares the two.
+pub(crate) fn crn(asked: &RestRequest, key: &v1::Key) -> String {
+    format!("{CRN_PREFIX}{}:key:{}", asked.instance_id(), key.id)
 }
 
 /// Returns the time of the key's last rotation, or `None` if it was never rotated.
@@ -69,14 +99,14 @@ pub(crate) fn updated_at(key: &v1::Key) -> Option<&Timestamp> {
 }
 
 /// Returns the short JSON form of a key, used in the response to a creation without a `Prefer` header.
-pub(crate) fn short(key: &v1::Key) -> Value {
+pub(crate) fn short(asked: &RestRequest, key: &v1::Key) -> Value {
     let mut shown = json!({
         "type": KEY,
         "id": key.id,
         "name": name(key),
         "state": state(key),
         "extractable": key.exportable,
-        "crn": crn(key),
+        "crn": crn(asked, key),
         "imported": key.origin() == v1::KeyOrigin::Imported,
         "keyRingID": key.ring,
         "deleted": state(key) == 5,
@@ -94,8 +124,8 @@ pub(crate) fn short(key: &v1::Key) -> Value {
 }
 
 /// Returns the full JSON representation of a key. `deletions` are those that await their second authorization.
-pub(crate) fn full(key: &v1::Key, deletions: &[v1::Approval], now_ms: u64) -> Value {
-    let mut shown = short(key);
+pub(crate) fn full(asked: &RestRequest, key: &v1::Key, deletions: &[v1::Approval]) -> Value {
+    let (mut shown, now_ms) = (short(asked, key), asked.clock.wall_ms());
     shown["creationDate"] = date(key.created_at.as_ref());
     shown["createdBy"] = key.created_by.as_str().into();
     shown["lastUpdateDate"] = date(updated_at(key));
@@ -108,8 +138,9 @@ pub(crate) fn full(key: &v1::Key, deletions: &[v1::Approval], now_ms: u64) -> Va
     if let Some(at) = rotated_at(key) {
         shown["lastRotateDate"] = date(Some(at));
     }
-    if let Some(tags) = key.labels.get(TAGS) {
-        shown["tags"] = tags.split(',').collect();
+    if key.labels.contains_key(TAGS) {
+        let values = tag_labels().map_while(|label| key.labels.get(&label));
+        shown["tags"] = values.flat_map(|tags| tags.split(',')).collect();
     }
     if let Some(deletion) = &key.deletion {
         let has_come = |at: Option<&Timestamp>| at.is_some_and(|at| millis(at) <= now_ms);
@@ -129,7 +160,8 @@ fn dual_auth(key: &v1::Key, deletions: &[v1::Approval]) -> Value {
     if !key.dual_auth {
         return json!({ "enabled": false });
     }
-    match deletions.iter().find(|it| it.target.strip_prefix("key:") == Some(&key.id)) {
+    let of_key = deletions.iter().filter(|it| it.key_id == key.id);
+    match of_key.max_by_key(|it| it.expires_at.as_ref().map(millis)) {
         Some(found) => json!({
             "enabled": true,
             "keySetForDeletion": true,

@@ -1,108 +1,21 @@
-//! Key endpoints: create, read, list, update, delete, restore and purge.
+//! Key endpoints: read, list, update, delete, restore and purge.
 
 use crate::error::{RestError, RestResult};
-use crate::key_json;
-use crate::list;
-use crate::policies::{self, KeyPolicies};
-use crate::request::{INSTANCE, JsonObject, MAX_PAGE_SIZE, RestRequest};
+use crate::request::{MAX_PAGE_SIZE, RestRequest};
 use crate::response::{self, KEY, VERSION};
-use conclave_proto::v1::import_key_request::Material;
+use crate::{dual_authorization, key_json, list};
 use conclave_proto::{rpc, v1};
 use http::StatusCode;
-use prost_types::Timestamp;
-use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use serde_json::Value;
 
 const PAGE: usize = 200;
 /// Page size for Conclave's `ListKeys` calls.
 const LIST_KEYS_PAGE_SIZE: u32 = 200;
 
-pub(crate) async fn create(asked: &RestRequest, overrides: bool) -> RestResult {
-    let new = asked.resource()?;
-    check_instance(asked).await?;
-    let name = new.text("name")?.ok_or_else(|| RestError::field("name", "a name is required"))?;
-    let is_secret = new.flag("extractable")?.unwrap_or(true);
-    let policies = if overrides { KeyPolicies::read(&new)? } else { KeyPolicies::default() };
-    let mut labels = BTreeMap::from([(key_json::NAME.to_owned(), name.to_owned())]);
-    let tags = new.texts("tags")?;
-    if !tags.is_empty() {
-        labels.insert(key_json::TAGS.to_owned(), tags.join(","));
-    }
-    let wrong_date = |_| RestError::field("expirationDate", "must be an RFC 3339 timestamp");
-    let expires_at = new.text("expirationDate")?.map(str::parse::<Timestamp>);
-    let expires_at = expires_at.transpose().map_err(wrong_date)?;
-    let mut aliases = new.texts("aliases")?.into_iter();
-    let alias = aliases.next().unwrap_or_default();
-    let description = new.text("description")?.unwrap_or_default().to_owned();
-    let algorithm = if is_secret { "secret" } else { "" }.to_owned();
-    let ring = asked.ring().unwrap_or_default().to_owned();
-    let made = match imported(&new)? {
-        Some(_) if policies.rotate_every_s.is_some_and(|seconds| seconds > 0) => {
-            let sentence = "imported keys cannot be rotated automatically";
-            return Err(RestError::field("rotation", sentence));
-        }
-        Some(material) => {
-            let request = v1::ImportKeyRequest {
-                alias,
-                algorithm,
-                description,
-                labels,
-                ring,
-                expires_at,
-                material: Some(material),
-                // Key Protect accepts any bytes.
-                literal: true,
-                ..Default::default()
-            };
-            asked.caller.change::<rpc::ImportKey>(request).await?
-        }
-        None => {
-            let request = v1::CreateKeyRequest {
-                alias,
-                algorithm,
-                description,
-                labels,
-                ring,
-                expires_at,
-                rotate_every_s: policies.rotate_every_s.unwrap_or_default(),
-                ..Default::default()
-            };
-            asked.caller.change::<rpc::CreateKey>(request).await?
-        }
-    };
-    let mut key = made.key.unwrap_or_default();
-    for alias in aliases {
-        let request = v1::AliasRequest { key: key.id.clone(), alias, ..Default::default() };
-        key = asked.caller.change::<rpc::AddAlias>(request).await?.key.unwrap_or_default();
-    }
-    if policies.dual_auth == Some(true) {
-        policies::require_dual_auth(asked, format!("key:{}", key.id)).await?;
-        key = asked.key(&key.id).await?;
-    }
-    let shown = match asked.header("prefer") {
-        Some("return=minimal") => json!({ "type": KEY, "id": key.id }),
-        Some(_) => full(asked, &key).await?,
-        None => key_json::short(&key),
-    };
-    Ok(response::one(StatusCode::CREATED, KEY, shown))
-}
-
-/// Rejects an instance with a deletion grace period, because in Key Protect deletion destroys a key immediately.
-async fn check_instance(asked: &RestRequest) -> Result<(), RestError> {
-    let instance = asked.header(INSTANCE).unwrap_or_default().to_owned();
-    let found = asked.caller.call::<rpc::GetInstance>(v1::GetInstanceRequest { instance }).await?;
-    let policy = found.instance.and_then(|instance| instance.deletion_policy);
-    if policy.is_some_and(|policy| policy.grace_s > 0) {
-        let sentence = "this instance has a deletion grace period, which the Key Protect API does not support; create an instance with --preset soft-delete";
-        return Err(RestError::header("Bluemix-Instance", sentence));
-    }
-    Ok(())
-}
-
 /// Returns the full JSON representation of a key, including its dual-authorization status.
 pub(crate) async fn full(asked: &RestRequest, key: &v1::Key) -> Result<Value, RestError> {
-    let deletions = if key.dual_auth { policies::open_deletions(asked).await? } else { Vec::new() };
-    Ok(key_json::full(key, &deletions, asked.clock.wall_ms()))
+    let deletions = dual_authorization::awaited(asked, std::slice::from_ref(key)).await?;
+    Ok(key_json::full(asked, key, &deletions))
 }
 
 pub(crate) async fn metadata(asked: &RestRequest, key: &str) -> RestResult {
@@ -179,11 +92,9 @@ pub(crate) async fn list(asked: &RestRequest) -> RestResult {
         })
         .await?;
     }
-    let is_dual = page.items.iter().any(|key| key.dual_auth);
-    let deletions = if is_dual { policies::open_deletions(asked).await? } else { Vec::new() };
-    let now_ms = asked.clock.wall_ms();
+    let deletions = dual_authorization::awaited(asked, &page.items).await?;
     let shown: Vec<_> =
-        page.items.iter().map(|key| key_json::full(key, &deletions, now_ms)).collect();
+        page.items.iter().map(|key| key_json::full(asked, key, &deletions)).collect();
     Ok(response::all(KEY, &shown, page.total()))
 }
 
@@ -207,7 +118,7 @@ async fn ordered(
 }
 
 pub(crate) async fn change(asked: &RestRequest, key: &str) -> RestResult {
-    let change = asked.object()?;
+    let change = asked.required_object()?;
     let ring = change.text("keyRingID")?;
     let ring =
         ring.ok_or_else(|| RestError::field("keyRingID", "the target key ring is required"))?;
@@ -235,13 +146,7 @@ pub(crate) async fn delete(asked: &RestRequest, key: &str) -> RestResult {
         return Err(RestError::conflict("KEY_ACTION_INVALID_STATE_ERR", message));
     }
     if key.dual_auth && key_json::state(&key) != 5 {
-        // Check registrations here: the first authorizer may have set `force`, but this caller has not.
-        if !force && !key.registrations.is_empty() {
-            let message =
-                "the key protects registered resources; use force=true to delete it anyway";
-            return Err(RestError::conflict("PROTECTED_RESOURCE_ERR", message));
-        }
-        policies::approve_deletion(asked, &key.id).await?;
+        dual_authorization::approve(asked, &key, force).await?;
         return gone(asked, Some(&asked.key(&key.id).await?)).await;
     }
     let request = v1::DeleteKeyRequest { key: key.id, force, ..Default::default() };
@@ -271,22 +176,4 @@ pub(crate) async fn versions(asked: &RestRequest, key: &str) -> RestResult {
     let newest_first = key.versions.iter().rev();
     let page = asked.page(PAGE)?.of(newest_first.map(|it| key_json::version(&key, it.version)));
     Ok(response::all(VERSION, &page.items, page.total()))
-}
-
-/// Extracts the key material to import, plain or wrapped. `None` if the request has no payload.
-pub(crate) fn imported(new: &JsonObject) -> Result<Option<Material>, RestError> {
-    let Some(payload) = new.bytes("payload")? else { return Ok(None) };
-    let Some(nonce) = new.bytes("encryptedNonce")? else {
-        return Ok(Some(Material::Plain(payload)));
-    };
-    if new.text("encryptionAlgorithm")?.is_some_and(|name| name != "RSAES_OAEP_SHA_256") {
-        return Err(RestError::field("encryptionAlgorithm", "must be RSAES_OAEP_SHA_256"));
-    }
-    Ok(Some(Material::Wrapped(v1::WrappedMaterial {
-        params: String::new(),
-        scheme: v1::ImportScheme::RsaOaepSha256.into(),
-        material: payload,
-        nonce,
-        iv: new.bytes("iv")?.unwrap_or_default(),
-    })))
 }

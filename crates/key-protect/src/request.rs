@@ -6,10 +6,12 @@ use conclave_formats::approval_reason;
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_formats::limits::MAX_REPAIRED_BODY;
 use conclave_formats::text::{InputError, InputText, Syntax};
-use conclave_front::InProcessClient;
 use conclave_front::http_helpers::{fields, path_segments};
+use conclave_front::{CallError, InProcessClient};
 use conclave_proto::{rpc, v1};
+use http::header::HOST;
 use http::request::Parts;
+use http::uri::Authority;
 use http::{HeaderMap, Method};
 use http_body_util::{BodyExt, Limited};
 use serde_json::{Map, Value};
@@ -23,7 +25,8 @@ pub(crate) const INSTANCE: &str = "bluemix-instance";
 /// The maximum page size, the same as in Key Protect.
 pub(crate) const MAX_PAGE_SIZE: usize = 5_000;
 /// Maximum number of JSON values in a body. A parsed value can take a hundred times its size in memory.
-const MAX_JSON_VALUES: usize = 1_000;
+/// The largest valid body is a policy with 1000 networks.
+const MAX_JSON_VALUES: usize = 1_100;
 
 /// A parsed Key Protect request, with the means to make API calls as its sender.
 pub(crate) struct RestRequest {
@@ -32,6 +35,8 @@ pub(crate) struct RestRequest {
     pub(crate) path: Vec<String>,
     query: BTreeMap<String, String>,
     pub(crate) headers: HeaderMap,
+    /// The host and port to which the client sent the request.
+    pub(crate) authority: Option<Authority>,
     pub(crate) body: Bytes,
     /// Makes Conclave API calls with the request's credentials.
     pub(crate) caller: InProcessClient,
@@ -91,13 +96,32 @@ impl RestRequest {
         if let Some(instance) = headers.get(INSTANCE) {
             caller = caller.in_instance(instance.clone());
         }
-        Ok(Self { method, path, query, headers, body, caller, clock })
+        let host = || headers.get(HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
+        let authority = uri.authority().cloned().or_else(host);
+        Ok(Self { method, path, query, headers, authority, body, caller, clock })
     }
 
     /// Fetches a key by id or alias, with the request's credentials.
     pub(crate) async fn key(&self, key: &str) -> Result<v1::Key, RestError> {
         let request = v1::GetKeyRequest { key: key.to_owned() };
         Ok(self.caller.call::<rpc::GetKey>(request).await?.key.unwrap_or_default())
+    }
+
+    /// Fetches the instance that the request selects.
+    pub(crate) async fn instance(&self) -> Result<v1::Instance, RestError> {
+        let request = v1::GetInstanceRequest { instance: self.instance_id().to_owned() };
+        Ok(self.caller.call::<rpc::GetInstance>(request).await?.instance.unwrap_or_default())
+    }
+
+    /// Returns the ID or name by which the request selects its instance.
+    pub(crate) fn instance_id(&self) -> &str {
+        self.header(INSTANCE).unwrap_or_default()
+    }
+
+    /// Returns the name of the principal that sent the request.
+    pub(crate) async fn principal(caller: &InProcessClient) -> Result<String, CallError> {
+        let request = v1::ListPermissionsRequest { scope: "cluster".into() };
+        Ok(caller.call::<rpc::ListPermissions>(request).await?.principal)
     }
 
     /// Returns an empty page configured from the query. `default` is the page size if `limit` is absent.
@@ -142,7 +166,7 @@ impl RestRequest {
 
     /// Returns the key ring named in the `x-kms-key-ring` header, if any.
     pub(crate) fn ring(&self) -> Option<&str> {
-        self.header("x-kms-key-ring")
+        self.header("x-kms-key-ring").filter(|ring| !ring.is_empty())
     }
 
     /// Parses the body as a JSON object. An empty body or `null` counts as an empty object.
@@ -180,6 +204,14 @@ impl RestRequest {
         }
     }
 
+    /// Parses the body of a request that must have one.
+    pub(crate) fn required_object(&self) -> Result<JsonObject, RestError> {
+        if self.body.is_empty() {
+            return Err(RestError::bad("NO_BODY_ERR", "a request body is required"));
+        }
+        self.object()
+    }
+
     /// Returns the single resource of the collection in the body; fails unless there is exactly one.
     pub(crate) fn resource(&self) -> Result<JsonObject, RestError> {
         let mut all = self.resources()?;
@@ -195,7 +227,10 @@ impl RestRequest {
 
     /// All resources of a collection in the body.
     pub(crate) fn resources(&self) -> Result<Vec<JsonObject>, RestError> {
-        let body = self.object()?;
+        let body = self.required_object()?;
+        if body.object("metadata")?.is_some_and(|metadata| metadata.0.is_empty()) {
+            return Err(RestError::bad("BAD_BODY_ERR", "CollectionMetadata is empty"));
+        }
         let resources = match body.get("resources") {
             Some(Value::Array(resources)) => resources.clone(),
             _ => Vec::new(),
@@ -221,6 +256,16 @@ impl JsonObject {
     pub(crate) fn get(&self, name: &str) -> Option<&Value> {
         let found = self.0.iter().find(|(key, _)| key.eq_ignore_ascii_case(name));
         found.map(|(_, value)| value).filter(|value| !value.is_null())
+    }
+
+    /// Refuses fields other than `known`, so that a misspelled setting is not ignored.
+    pub(crate) fn only(&self, known: &[&str]) -> Result<(), RestError> {
+        match self.0.keys().find(|key| !known.iter().any(|name| key.eq_ignore_ascii_case(name))) {
+            Some(key) => {
+                Err(RestError::bad("BAD_BODY_ERR", &format!("json: unknown field \"{key:.64}\"")))
+            }
+            None => Ok(()),
+        }
     }
 
     /// Reads a field with `convert`, which returns `None` if the value is not of the type that `needed` names.

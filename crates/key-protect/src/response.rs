@@ -14,6 +14,8 @@ pub(crate) const ALIAS: &str = "application/vnd.ibm.kms.alias+json";
 pub(crate) const REGISTRATION: &str = "application/vnd.ibm.kms.registration+json";
 pub(crate) const ACTION: &str = "application/vnd.ibm.kms.key_action+json";
 pub(crate) const IMPORT_TOKEN: &str = "application/vnd.ibm.kms.import_token+json";
+pub(crate) const IP_PORT: &str = "application/vnd.ibm.kms.allowed_ip_metadata+json";
+pub(crate) const JSON: &str = "application/json";
 
 /// Returns a response whose body is a JSON value.
 pub(crate) fn plain(status: StatusCode, kind: &'static str, body: &Value) -> Response<Body> {
@@ -37,14 +39,14 @@ pub(crate) fn all(kind: &'static str, resources: &[Value], of: Option<usize>) ->
     plain(StatusCode::OK, kind, &collection(kind, resources, of))
 }
 
-/// Builds a collection, omitting `resources` if there are none. `of` is the total across all pages.
+/// Builds a collection. As in Key Protect, an empty list of policies has no `resources`. `of` is the total across all pages.
 fn collection(kind: &str, resources: &[Value], of: Option<usize>) -> Value {
     let mut collection =
         json!({ "metadata": { "collectionType": kind, "collectionTotal": resources.len() } });
     if let Some(total) = of {
         collection["metadata"]["totalCount"] = total.into();
     }
-    if !resources.is_empty() {
+    if !resources.is_empty() || kind != POLICY {
         collection["resources"] = resources.into();
     }
     collection

@@ -5,7 +5,6 @@ use crate::key_json::{date, version};
 use crate::keys::each;
 use crate::request::RestRequest;
 use crate::response::{self, ALIAS, IMPORT_TOKEN, REGISTRATION, RING};
-use conclave_formats::Reason;
 use conclave_proto::{rpc, v1};
 use data_encoding::BASE64;
 use http::StatusCode;
@@ -19,11 +18,12 @@ const RINGS: usize = 51;
 pub(crate) async fn add_alias(asked: &RestRequest, key: &str, alias: &str) -> RestResult {
     let (key, alias) = (key.to_owned(), alias.to_owned());
     let request = v1::AliasRequest { key, alias: alias.clone(), ..Default::default() };
+    let principal = RestRequest::principal(&asked.caller).await?;
     let changed = asked.caller.change::<rpc::AddAlias>(request).await?.key.unwrap_or_default();
     let shown = json!({
         "keyId": changed.id,
         "alias": alias,
-        "createdBy": changed.created_by,
+        "createdBy": principal,
         "creationDate": date(changed.updated_at.as_ref()),
     });
     Ok(response::one(StatusCode::CREATED, ALIAS, shown))
@@ -36,9 +36,20 @@ pub(crate) async fn remove_alias(asked: &RestRequest, key: &str, alias: &str) ->
     Ok(response::nothing(StatusCode::NO_CONTENT))
 }
 
+async fn all_rings(asked: &RestRequest) -> Result<Vec<v1::KeyRing>, RestError> {
+    Ok(asked.caller.call::<rpc::ListKeyRings>(v1::ListKeyRingsRequest::default()).await?.rings)
+}
+
+/// Returns the error for a key that is not in the ring that the request names.
+pub(crate) async fn not_in_ring(asked: &RestRequest, ring: &str) -> RestError {
+    match all_rings(asked).await {
+        Ok(all) if all.iter().all(|it| it.name != ring) => RestError::no_ring(),
+        _ => RestError::no_key(),
+    }
+}
+
 pub(crate) async fn rings(asked: &RestRequest) -> RestResult {
-    let all =
-        asked.caller.call::<rpc::ListKeyRings>(v1::ListKeyRingsRequest::default()).await?.rings;
+    let all = all_rings(asked).await?;
     let shown = all.iter().map(|ring| match ring.name.as_str() {
         "default" => json!({ "id": ring.name }),
         name => json!({
@@ -107,6 +118,8 @@ fn registration(key: &v1::Key, registration: &v1::Registration) -> Value {
         "resourceCrn": registration.resource,
         "createdBy": registration.registered_by,
         "creationDate": date(registration.registered_at.as_ref()),
+        "updatedBy": registration.registered_by,
+        "lastUpdated": date(registration.registered_at.as_ref()),
         "description": registration.description,
         "preventKeyDeletion": registration.prevent_deletion,
         "keyVersion": version(key, registration.version),
@@ -116,8 +129,15 @@ fn registration(key: &v1::Key, registration: &v1::Registration) -> Value {
 pub(crate) async fn make_import_token(asked: &RestRequest) -> RestResult {
     let wanted = asked.object()?;
     let most = wanted.number("maxAllowedRetrievals")?.unwrap_or(1);
+    let valid_s = wanted.number("expiration")?.unwrap_or(IMPORT_LIFE_S);
+    // Conclave would read 0 as its default.
+    for (name, value) in [("maxAllowedRetrievals", most), ("expiration", valid_s)] {
+        if value == 0 {
+            return Err(RestError::field(name, "must not be 0"));
+        }
+    }
     let request = v1::CreateImportParamsRequest {
-        valid_s: wanted.number("expiration")?.unwrap_or(IMPORT_LIFE_S),
+        valid_s,
         retrievals: u32::try_from(most).unwrap_or(u32::MAX),
         ..Default::default()
     };
@@ -127,13 +147,7 @@ pub(crate) async fn make_import_token(asked: &RestRequest) -> RestResult {
 
 pub(crate) async fn import_token(asked: &RestRequest) -> RestResult {
     let request = v1::GetImportParamsRequest::default();
-    let found = asked.caller.change::<rpc::GetImportParams>(request).await;
-    let found = found.map_err(|error| match error.reason() {
-        Some(Reason::NotFound) => {
-            RestError::conflict("IMPORT_TOKEN_EXPIRED_ERR", "The import token has expired")
-        }
-        _ => error.into(),
-    })?;
+    let found = asked.caller.change::<rpc::GetImportParams>(request).await?;
     let pem = format!(
         "-----BEGIN PUBLIC KEY-----\n{}-----END PUBLIC KEY-----\n",
         lines(&BASE64.encode(&found.public_key))

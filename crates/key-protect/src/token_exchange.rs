@@ -6,7 +6,6 @@ use crate::request::RestRequest;
 use crate::response;
 use conclave_formats::limits::MAX_JWT;
 use conclave_formats::token::find_bearer;
-use conclave_proto::{rpc, v1};
 use data_encoding::BASE64URL_NOPAD;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue, StatusCode};
@@ -26,15 +25,18 @@ pub(crate) async fn login(asked: &RestRequest) -> RestResult {
     let token = token.filter(|it| (1..=MAX_JWT).contains(&it.len()));
     let token = token.and_then(|it| find_bearer(&it.as_str().into()).ok()).ok_or_else(unknown)?;
     // Validate the token with a call that every principal is allowed to make.
-    let request = v1::ListApprovalsRequest { limit: 1, ..Default::default() };
-    let known = asked.caller.clone().with_token(&token).call::<rpc::ListApprovals>(request).await;
-    if let Err(error) = known {
-        return Err(if error.code() == Code::Unauthenticated { unknown() } else { error.into() });
-    }
+    let principal = RestRequest::principal(&asked.caller.clone().with_token(&token)).await;
+    let principal = principal.map_err(|error| {
+        if error.code() == Code::Unauthenticated { unknown() } else { error.into() }
+    })?;
     let now_s = asked.clock.wall_ms() / 1_000;
     let claims = json!({
         "iss": "conclave",
         "sub": "conclave",
+        // Terraform's provider reads these three.
+        "id": principal,
+        "iam_id": principal,
+        "account": { "bss": "conclave" },
         "iat": now_s,
         "exp": now_s + JWT_LIFETIME_S,
         CLAIM: *token,
@@ -51,7 +53,7 @@ pub(crate) async fn login(asked: &RestRequest) -> RestResult {
         "expiration": now_s + JWT_LIFETIME_S,
         "scope": "ibm openid",
     });
-    Ok(response::plain(StatusCode::OK, "application/json", &body))
+    Ok(response::plain(StatusCode::OK, response::JSON, &body))
 }
 
 fn unknown() -> RestError {

@@ -179,6 +179,15 @@ type Answer = crate::v1::KeyAnswer;
 const PATH: &'static str = "/conclave.v1.Keys/SetKeyPolicy";
 const EFFECT: Effect = Effect::Change;
 }
+/// `conclave.v1.Keys/SyncKey`.
+#[derive(Clone, Copy, Debug)]
+pub struct SyncKey;
+impl Rpc for SyncKey {
+type Request = crate::v1::KeyRequest;
+type Answer = crate::v1::KeyAnswer;
+const PATH: &'static str = "/conclave.v1.Keys/SyncKey";
+const EFFECT: Effect = Effect::Change;
+}
 /// `conclave.v1.Keys/RegisterResource`.
 #[derive(Clone, Copy, Debug)]
 pub struct RegisterResource;
@@ -265,6 +274,7 @@ purge_key(KeyRequest) -> KeyAnswer: PurgeKey;
 add_alias(AliasRequest) -> KeyAnswer: AddAlias;
 remove_alias(AliasRequest) -> KeyAnswer: RemoveAlias;
 set_key_policy(SetKeyPolicyRequest) -> KeyAnswer: SetKeyPolicy;
+sync_key(KeyRequest) -> KeyAnswer: SyncKey;
 register_resource(RegisterResourceRequest) -> KeyAnswer: RegisterResource;
 unregister_resource(UnregisterResourceRequest) -> KeyAnswer: UnregisterResource;
 get_history(GetKeyRequest) -> HistoryAnswer: GetHistory;
@@ -336,6 +346,15 @@ type Answer = crate::v1::InstanceAnswer;
 const PATH: &'static str = "/conclave.v1.Instances/CloseInstance";
 const EFFECT: Effect = Effect::Change;
 }
+/// `conclave.v1.Instances/RetireInstance`.
+#[derive(Clone, Copy, Debug)]
+pub struct RetireInstance;
+impl Rpc for RetireInstance {
+type Request = crate::v1::InstanceRequest;
+type Answer = crate::v1::InstanceAnswer;
+const PATH: &'static str = "/conclave.v1.Instances/RetireInstance";
+const EFFECT: Effect = Effect::Change;
+}
 /// `conclave.v1.Instances/ReopenInstance`.
 #[derive(Clone, Copy, Debug)]
 pub struct ReopenInstance;
@@ -400,6 +419,7 @@ set_instance_policy(SetInstancePolicyRequest) -> InstanceAnswer: SetInstancePoli
 set_quota(SetQuotaRequest) -> InstanceAnswer: SetQuota;
 delete_instance(InstanceRequest) -> DeletedAnswer: DeleteInstance;
 close_instance(InstanceRequest) -> InstanceAnswer: CloseInstance;
+retire_instance(InstanceRequest) -> InstanceAnswer: RetireInstance;
 reopen_instance(InstanceRequest) -> InstanceAnswer: ReopenInstance;
 create_key_ring(KeyRingRequest) -> KeyRingAnswer: CreateKeyRing;
 list_key_rings(ListKeyRingsRequest) -> ListKeyRingsAnswer: ListKeyRings;
@@ -1367,6 +1387,7 @@ purge_key(KeyRequest) -> KeyAnswer: PurgeKey;
 add_alias(AliasRequest) -> KeyAnswer: AddAlias;
 remove_alias(AliasRequest) -> KeyAnswer: RemoveAlias;
 set_key_policy(SetKeyPolicyRequest) -> KeyAnswer: SetKeyPolicy;
+sync_key(KeyRequest) -> KeyAnswer: SyncKey;
 register_resource(RegisterResourceRequest) -> KeyAnswer: RegisterResource;
 unregister_resource(UnregisterResourceRequest) -> KeyAnswer: UnregisterResource;
 get_history(GetKeyRequest) -> HistoryAnswer: GetHistory;
@@ -1381,6 +1402,7 @@ set_instance_policy(SetInstancePolicyRequest) -> InstanceAnswer: SetInstancePoli
 set_quota(SetQuotaRequest) -> InstanceAnswer: SetQuota;
 delete_instance(InstanceRequest) -> DeletedAnswer: DeleteInstance;
 close_instance(InstanceRequest) -> InstanceAnswer: CloseInstance;
+retire_instance(InstanceRequest) -> InstanceAnswer: RetireInstance;
 reopen_instance(InstanceRequest) -> InstanceAnswer: ReopenInstance;
 create_key_ring(KeyRingRequest) -> KeyRingAnswer: CreateKeyRing;
 list_key_rings(ListKeyRingsRequest) -> ListKeyRingsAnswer: ListKeyRings;

@@ -66,6 +66,51 @@ pub struct Key {
     pub last_used_at: ::core::option::Option<::prost_types::Timestamp>,
     #[prost(message, optional, tag = "25")]
     pub usage_limit: ::core::option::Option<UsageLimit>,
+    #[prost(btree_map = "string, message", tag = "26")]
+    pub annotations: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        Annotation,
+    >,
+}
+/// A short text that a client has stored on a key or an instance. Names and values have the limits of labels.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Annotation {
+    #[prost(string, tag = "1")]
+    pub value: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub created_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// Name of the principal.
+    #[prost(string, tag = "3")]
+    pub created_by: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "4")]
+    pub updated_at: ::core::option::Option<::prost_types::Timestamp>,
+    #[prost(string, tag = "5")]
+    pub updated_by: ::prost::alloc::string::String,
+}
+/// Changes that take effect together with the rest of a request, or not at all.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PolicyExtras {
+    /// Sets or removes the approval policy `dual-delete`, with the role and approvals that `SetApprovalPolicy` requires.
+    #[prost(bool, optional, tag = "1")]
+    pub dual_auth: ::core::option::Option<bool>,
+    /// Annotations to write.
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub annotations: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+/// The less common settings of a new key.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct KeyOptions {
+    /// The aliases after the first.
+    #[prost(string, repeated, tag = "1")]
+    pub more_aliases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Do without the rotation period in the instance's rules.
+    #[prost(bool, tag = "2")]
+    pub no_default_rotation: bool,
+    #[prost(message, optional, tag = "3")]
+    pub extras: ::core::option::Option<PolicyExtras>,
 }
 /// Limits the number of encryptions per key version. Data key generation and rewraps count; decryptions do not.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -283,6 +328,8 @@ pub struct CreateKeyRequest {
     /// Whether `ExportKey` can return the key material. Cannot be changed later.
     #[prost(bool, tag = "9")]
     pub exportable: bool,
+    #[prost(message, optional, tag = "10")]
+    pub options: ::core::option::Option<KeyOptions>,
 }
 /// The fields of `CreateKeyRequest`, plus the key material. Imported keys have no rotation schedule.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -318,6 +365,8 @@ pub struct ImportKeyRequest {
     /// characters as the bytes of the key.
     #[prost(bool, tag = "12")]
     pub literal: bool,
+    #[prost(message, optional, tag = "13")]
+    pub options: ::core::option::Option<KeyOptions>,
     #[prost(oneof = "import_key_request::Material", tags = "10, 11")]
     pub material: ::core::option::Option<import_key_request::Material>,
 }
@@ -427,7 +476,7 @@ pub struct AliasRequest {
     #[prost(string, tag = "3")]
     pub alias: ::prost::alloc::string::String,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SetKeyPolicyRequest {
     /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
     /// generates one if this field is empty.
@@ -438,12 +487,14 @@ pub struct SetKeyPolicyRequest {
     /// Rotation period in seconds. 0 removes the schedule. If unset, the schedule is unchanged.
     #[prost(uint64, optional, tag = "3")]
     pub rotate_every_s: ::core::option::Option<u64>,
-    /// Lengthens the key's deletion windows. No other part of its deletion policy can be changed.
+    /// Lengthens the key's deletion windows, or keeps its history. Any other change requires approval.
     #[prost(message, optional, tag = "4")]
     pub windows: ::core::option::Option<PolicyChange>,
     /// If unset, the limit is unchanged.
     #[prost(message, optional, tag = "5")]
     pub usage_limit: ::core::option::Option<UsageLimit>,
+    #[prost(message, optional, tag = "6")]
+    pub extras: ::core::option::Option<PolicyExtras>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RegisterResourceRequest {
@@ -1465,6 +1516,26 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "SetKeyPolicy"));
             self.inner.unary(req, path, codec).await
         }
+        /// Notifies the key's subscribers of its present state again. Possible one hour after its last change of state, rotation
+        /// or such notification.
+        pub async fn sync_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::KeyRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static("/conclave.v1.Keys/SyncKey");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("conclave.v1.Keys", "SyncKey"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Registers a resource that the key protects, or updates a registration.
         pub async fn register_resource(
             &mut self,
@@ -1745,6 +1816,12 @@ pub mod keys_server {
         async fn set_key_policy(
             &self,
             request: tonic::Request<super::SetKeyPolicyRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
+        /// Notifies the key's subscribers of its present state again. Possible one hour after its last change of state, rotation
+        /// or such notification.
+        async fn sync_key(
+            &self,
+            request: tonic::Request<super::KeyRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
         /// Registers a resource that the key protects, or updates a registration.
         async fn register_resource(
@@ -2737,6 +2814,49 @@ pub mod keys_server {
                     };
                     Box::pin(fut)
                 }
+                "/conclave.v1.Keys/SyncKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct SyncKeySvc<T: Keys>(pub Arc<T>);
+                    impl<T: Keys> tonic::server::UnaryService<super::KeyRequest>
+                    for SyncKeySvc<T> {
+                        type Response = super::KeyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::KeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keys>::sync_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SyncKeySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/conclave.v1.Keys/RegisterResource" => {
                     #[allow(non_camel_case_types)]
                     struct RegisterResourceSvc<T: Keys>(pub Arc<T>);
@@ -3105,6 +3225,53 @@ pub struct Instance {
     /// Unset if no quota is set.
     #[prost(message, optional, tag = "8")]
     pub quota: ::core::option::Option<Quota>,
+    /// Unset if no rule was ever set.
+    #[prost(message, optional, tag = "9")]
+    pub rules: ::core::option::Option<InstanceRules>,
+    #[prost(btree_map = "string, message", tag = "10")]
+    pub annotations: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        Annotation,
+    >,
+}
+/// The rules of an instance. In a request, unset fields keep their values.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InstanceRules {
+    /// The rotation period of generated keys that are created without one. 0 means none.
+    #[prost(uint64, optional, tag = "1")]
+    pub rotate_every_s: ::core::option::Option<u64>,
+    #[prost(message, optional, tag = "2")]
+    pub admission: ::core::option::Option<KeyAdmission>,
+    /// Whether the nodes export the metric `conclave_instance_requests_total` for the instance.
+    #[prost(bool, optional, tag = "3")]
+    pub metrics: ::core::option::Option<bool>,
+    /// The networks from which keys can be used and managed. Calls that an Administrator may make are exempt.
+    #[prost(message, optional, tag = "4")]
+    pub networks: ::core::option::Option<Networks>,
+    /// Whether that is possible only from private, link-local and loopback addresses.
+    #[prost(bool, optional, tag = "5")]
+    pub private_only: ::core::option::Option<bool>,
+}
+/// The ways of getting a key that an instance forbids.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyAdmission {
+    #[prost(bool, tag = "1")]
+    pub no_generated_keys: bool,
+    #[prost(bool, tag = "2")]
+    pub no_generated_secrets: bool,
+    #[prost(bool, tag = "3")]
+    pub no_imported_keys: bool,
+    #[prost(bool, tag = "4")]
+    pub no_imported_secrets: bool,
+    /// Material must be wrapped under import parameters, for new versions too.
+    #[prost(bool, tag = "5")]
+    pub no_plain_imports: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Networks {
+    /// Up to 1000 addresses, or networks such as "10.0.0.0/8". Empty allows all.
+    #[prost(string, repeated, tag = "1")]
+    pub allowed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Resource limits of an instance.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3141,7 +3308,7 @@ pub struct StateCount {
     #[prost(uint64, tag = "3")]
     pub versions: u64,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CreateInstanceRequest {
     /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
     /// generates one if this field is empty.
@@ -3153,6 +3320,11 @@ pub struct CreateInstanceRequest {
     /// The deletion policy, as changes to the `layered` preset.
     #[prost(message, optional, tag = "3")]
     pub policy: ::core::option::Option<PolicyChange>,
+    #[prost(btree_map = "string, string", tag = "4")]
+    pub annotations: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InstanceRequest {
@@ -3188,7 +3360,7 @@ pub struct ListInstancesAnswer {
     #[prost(uint64, optional, tag = "3")]
     pub next_cursor: ::core::option::Option<u64>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SetInstancePolicyRequest {
     /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
     /// generates one if this field is empty.
@@ -3198,6 +3370,10 @@ pub struct SetInstancePolicyRequest {
     pub instance: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "3")]
     pub policy: ::core::option::Option<PolicyChange>,
+    #[prost(message, optional, tag = "4")]
+    pub rules: ::core::option::Option<InstanceRules>,
+    #[prost(message, optional, tag = "5")]
+    pub extras: ::core::option::Option<PolicyExtras>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetQuotaRequest {
@@ -3257,7 +3433,7 @@ pub struct KeyRingRequest {
     /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
-    /// 2 to 63 characters from `a-z 0-9 -`. Must not be a UUID.
+    /// 2 to 100 characters from `A-Z a-z 0-9 _ -`. Must not be a UUID.
     #[prost(string, tag = "2")]
     pub name: ::prost::alloc::string::String,
 }
@@ -3487,7 +3663,7 @@ pub mod instances_client {
                 .insert(GrpcMethod::new("conclave.v1.Instances", "ListInstances"));
             self.inner.unary(req, path, codec).await
         }
-        /// Changes the deletion policy that new keys copy. Existing keys keep their policies.
+        /// Changes the instance's rules, and the deletion policy that new keys copy. Existing keys keep their policies.
         pub async fn set_instance_policy(
             &mut self,
             request: impl tonic::IntoRequest<super::SetInstancePolicyRequest>,
@@ -3575,6 +3751,29 @@ pub mod instances_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("conclave.v1.Instances", "CloseInstance"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Closes an instance whose keys are all destroyed, at most 256. It is removed after the last of them has been purged as
+        /// planned, and can be reopened until then. Requires no second principal.
+        pub async fn retire_instance(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InstanceRequest>,
+        ) -> std::result::Result<tonic::Response<super::InstanceAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Instances/RetireInstance",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Instances", "RetireInstance"));
             self.inner.unary(req, path, codec).await
         }
         /// Reopens a closed instance.
@@ -3749,7 +3948,7 @@ pub mod instances_server {
             tonic::Response<super::ListInstancesAnswer>,
             tonic::Status,
         >;
-        /// Changes the deletion policy that new keys copy. Existing keys keep their policies.
+        /// Changes the instance's rules, and the deletion policy that new keys copy. Existing keys keep their policies.
         async fn set_instance_policy(
             &self,
             request: tonic::Request<super::SetInstancePolicyRequest>,
@@ -3768,6 +3967,12 @@ pub mod instances_server {
         /// Closes an instance, which makes all its keys unusable. Requires approval by two principals. The keys will be
         /// purged when the period for reopening the instance expires.
         async fn close_instance(
+            &self,
+            request: tonic::Request<super::InstanceRequest>,
+        ) -> std::result::Result<tonic::Response<super::InstanceAnswer>, tonic::Status>;
+        /// Closes an instance whose keys are all destroyed, at most 256. It is removed after the last of them has been purged as
+        /// planned, and can be reopened until then. Requires no second principal.
+        async fn retire_instance(
             &self,
             request: tonic::Request<super::InstanceRequest>,
         ) -> std::result::Result<tonic::Response<super::InstanceAnswer>, tonic::Status>;
@@ -4190,6 +4395,51 @@ pub mod instances_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CloseInstanceSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Instances/RetireInstance" => {
+                    #[allow(non_camel_case_types)]
+                    struct RetireInstanceSvc<T: Instances>(pub Arc<T>);
+                    impl<
+                        T: Instances,
+                    > tonic::server::UnaryService<super::InstanceRequest>
+                    for RetireInstanceSvc<T> {
+                        type Response = super::InstanceAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InstanceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Instances>::retire_instance(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RetireInstanceSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -172,12 +172,18 @@ fn people(loot: &AttackerKnowledge) -> [Command; 6] {
 
 fn instances(loot: &AttackerKnowledge) -> Vec<Command> {
     let policy = DeletionPolicyChange::default();
-    let create = |id| CreateInstance { id, name: id.to_string(), policy: policy.clone() };
+    let create =
+        |id| CreateInstance { id, name: id.to_string(), policy: policy.clone(), annotations: None };
     let mut commands: Vec<_> = ATTACKER_INSTANCES.map(create).map(Command::CreateInstance).to_vec();
     let (instance, id) = (ATTACKER_INSTANCES[0], RingId(id(33)));
     let ring = CreateRing { id, instance, name: "loot".into() };
     commands.extend([
-        Command::SetInstancePolicy(SetInstancePolicy { instance, policy: policy.clone() }),
+        Command::SetInstancePolicy(SetInstancePolicy {
+            instance,
+            policy: policy.clone(),
+            extras: None,
+            rules: None,
+        }),
         Command::SetQuota(SetQuota { instance, keys: Some(0), calls_per_second: Some(1) }),
         Command::CreateImportParams(import_params(loot)),
         Command::TakeImportParams(TakeImportParams { instance, id: ImportId(id.0) }),
@@ -185,7 +191,9 @@ fn instances(loot: &AttackerKnowledge) -> Vec<Command> {
         Command::DeleteRing(DeleteRing { instance, ring: id, force: true }),
     ]);
     commands.extend(
-        ATTACKER_INSTANCES.map(|instance| Command::CloseInstance(CloseInstance { instance })),
+        ATTACKER_INSTANCES.map(|instance| {
+            Command::CloseInstance(CloseInstance { instance, only_destroyed: None })
+        }),
     );
     commands
 }
@@ -240,6 +248,7 @@ fn keys(loot: &AttackerKnowledge) -> [Command; 12] {
         rotate_every_ms: None,
         material: loot.material(),
         origin: None,
+        options: None,
     };
     let register = RegisterResource {
         key,
@@ -259,6 +268,7 @@ fn keys(loot: &AttackerKnowledge) -> [Command; 12] {
         rotation: Some(RotationChange::Every(30 * DAY)),
         windows: DeletionPolicyChange::default(),
         usage_limit: None,
+        extras: None,
     };
     let covered = CoveredActions::Actions([Action::Decrypt].into());
     let (scope, policy_of) = (Scope::Key(create.key), Some(ApprovalPolicy::dual(covered)));

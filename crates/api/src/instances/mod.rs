@@ -2,9 +2,10 @@
 
 pub(crate) mod render;
 mod rings;
+mod rules;
 
 use crate::handler_macro::handlers;
-use crate::keys::parse_deletion_policy;
+use crate::keys::{parse_deletion_policy, parse_options};
 use crate::pagination::PageRequest;
 use conclave_core::access::roles::Action;
 use conclave_core::ids::InstanceId;
@@ -26,8 +27,8 @@ use conclave_service::request::mutation::{
 };
 use conclave_service::request::node_context::NodeContext;
 use conclave_service::request::read_point::AccessTarget;
-use conclave_service::request::selector;
 use conclave_service::request::visibility::Visibility;
+use conclave_service::request::{selector, validate};
 use std::sync::Arc;
 
 /// Implements the `Instances` gRPC service. See `proto/conclave/v1/instances.proto`.
@@ -48,13 +49,20 @@ impl InstancesService {
         let asked = call.asked::<rpc::CreateInstance>(request)?;
         let name = selector::group_name(&request.name)?;
         let policy = parse_deletion_policy::policy_change(request.policy.as_ref())?;
+        let annotations = validate::labels("annotations", request.annotations.clone())?;
+        let annotations = Some(annotations).filter(|all| !all.is_empty());
         let id = InstanceId(random_uuid(&*self.entropy));
         let (action, on) = (Action::CreateInstance, AccessTarget::Cluster);
         let done = self
             .mutations
             .run(Mutation { call, asked, action, on }, &mut |basis| {
                 let policy = policy.clone().for_new_instance(basis.point.view.feature_level());
-                Ok(Command::CreateInstance(CreateInstance { id, name: name.clone(), policy }))
+                Ok(Command::CreateInstance(CreateInstance {
+                    id,
+                    name: name.clone(),
+                    policy,
+                    annotations: annotations.clone(),
+                }))
             })
             .await?;
         self.instance_answer(call, done, Some(id)).await
@@ -68,6 +76,8 @@ impl InstancesService {
         let asked = call.asked::<rpc::SetInstancePolicy>(request)?;
         let selector = selector::instance("instance", &request.instance)?;
         let policy = parse_deletion_policy::policy_change(request.policy.as_ref())?;
+        let rules = request.rules.as_ref().map(rules::parse).transpose()?;
+        let extras = request.extras.clone().map(parse_options::extras).transpose()?;
         let (action, on) = (Action::SetInstancePolicy, AccessTarget::Instance(&selector));
         let done = self
             .mutations
@@ -76,6 +86,8 @@ impl InstancesService {
                 Ok(Command::SetInstancePolicy(SetInstancePolicy {
                     instance,
                     policy: policy.clone(),
+                    rules: rules.clone(),
+                    extras: extras.clone(),
                 }))
             })
             .await?;
@@ -132,7 +144,20 @@ impl InstancesService {
         request: &v1::InstanceRequest,
     ) -> Result<v1::InstanceAnswer, ApiError> {
         let asked = call.asked::<rpc::CloseInstance>(request)?;
-        let command = |instance| Command::CloseInstance(CloseInstance { instance });
+        let command =
+            |instance| Command::CloseInstance(CloseInstance { instance, only_destroyed: None });
+        self.open_or_close(call, asked, request, Action::DeleteInstance, command).await
+    }
+
+    async fn retire_instance(
+        &self,
+        call: &CallContext,
+        request: &v1::InstanceRequest,
+    ) -> Result<v1::InstanceAnswer, ApiError> {
+        let asked = call.asked::<rpc::RetireInstance>(request)?;
+        let command = |instance| {
+            Command::CloseInstance(CloseInstance { instance, only_destroyed: Some(true) })
+        };
         self.open_or_close(call, asked, request, Action::DeleteInstance, command).await
     }
 

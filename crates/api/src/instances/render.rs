@@ -5,7 +5,7 @@ use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::state::State;
 use conclave_core::state::view::StateView;
 use conclave_proto::v1;
-use conclave_service::keys::render::{key_state, name_of, policy};
+use conclave_service::keys::render::{annotations, key_state, name_of, policy};
 use conclave_service::time::timestamp;
 
 /// Renders an instance with its number of keys and versions in each state.
@@ -29,6 +29,8 @@ pub(crate) fn instance(
             .collect(),
         created_at: Some(timestamp(record.created_at_ms)),
         created_by: name_of(view, record.created_by),
+        rules: record.rules.as_ref().map(super::rules::render),
+        annotations: annotations(view, record.annotations.as_ref()),
         closing: record.closing.map(|closing| v1::Closing {
             closed_at: Some(timestamp(closing.closed_at_ms)),
             closed_by: name_of(view, closing.closed_by),

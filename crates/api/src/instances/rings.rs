@@ -25,7 +25,7 @@ impl InstancesService {
         request: &v1::KeyRingRequest,
     ) -> Result<v1::KeyRingAnswer, ApiError> {
         let asked = call.asked::<rpc::CreateKeyRing>(request)?;
-        let name = selector::group_name(&request.name)?;
+        let name = selector::ring_name(&request.name)?;
         let id = RingId(random_uuid(&*self.entropy));
         let (action, on) = (Action::ManageRings, AccessTarget::Here);
         let done = self

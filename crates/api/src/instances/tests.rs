@@ -6,12 +6,22 @@ fn soft_delete() -> v1::PolicyChange {
 }
 
 fn create(name: &str, policy: Option<v1::PolicyChange>) -> v1::CreateInstanceRequest {
-    v1::CreateInstanceRequest { request_id: request_id(), name: name.to_owned(), policy }
+    v1::CreateInstanceRequest {
+        request_id: request_id(),
+        name: name.to_owned(),
+        policy,
+        ..Default::default()
+    }
 }
 
 fn set(instance: &str, policy: v1::PolicyChange) -> v1::SetInstancePolicyRequest {
     let (request_id, instance) = (request_id(), instance.to_owned());
-    v1::SetInstancePolicyRequest { request_id, instance, policy: Some(policy) }
+    v1::SetInstancePolicyRequest {
+        request_id,
+        instance,
+        policy: Some(policy),
+        ..Default::default()
+    }
 }
 
 fn of(instance: &str) -> v1::InstanceRequest {

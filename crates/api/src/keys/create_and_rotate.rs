@@ -1,7 +1,7 @@
 //! RPCs that create keys and key versions, which need new key material.
 
 use super::import::{self, ImportedMaterial};
-use super::{KeysService, parse_deletion_policy};
+use super::{KeysService, parse_deletion_policy, parse_options};
 use conclave_core::access::roles::Action;
 use conclave_core::ids::KeyId;
 use conclave_core::keys::model::ImportExportFlags;
@@ -40,6 +40,7 @@ impl KeysService {
         let algorithm = validate::algorithm(&request.algorithm)?;
         validate::description(&request.description)?;
         let labels = validate::labels("labels", request.labels)?;
+        let options = parse_options::key_options(request.options)?;
         let ring = selector::ring(&request.ring)?;
         let expires_at_ms = validate::time("expires_at", request.expires_at)?;
         let rotate_every_ms = match request.rotate_every_s {
@@ -82,10 +83,18 @@ impl KeysService {
                     rotate_every_ms,
                     material,
                     origin,
+                    options: options.clone(),
                 }))
             })
             .await
-            .map_err(|error| taken(error, alias.as_deref()))?;
+            .map_err(|error| {
+                taken(
+                    error,
+                    alias
+                        .as_deref()
+                        .filter(|_| options.iter().all(|it| it.more_aliases.is_empty())),
+                )
+            })?;
         self.key_answer(call, done, Some(key)).await
     }
 

@@ -67,6 +67,7 @@ impl KeysService {
                 ring: request.ring,
                 expires_at: request.expires_at,
                 exportable: request.exportable,
+                options: request.options,
                 ..Default::default()
             };
             return self.create(call, asked, new, Some(given)).await;
@@ -94,7 +95,9 @@ impl KeysService {
         on: AccessTarget<'_>,
     ) -> Result<SecretBytes, ApiError> {
         let wrapped = match given.form {
-            MaterialForm::Plain(secret) => return Ok(secret),
+            MaterialForm::Plain(secret) => {
+                return self.admit_plain(call, action, on).await.map(|()| secret);
+            }
             MaterialForm::Wrapped(wrapped) => wrapped,
         };
         let scheme = scheme(wrapped.scheme())?;
@@ -140,6 +143,26 @@ impl KeysService {
             return Err(ApiError::field("wrapped.nonce", sentence));
         }
         Ok(secret)
+    }
+
+    /// Refuses unwrapped material if the rules of the instance forbid it.
+    async fn admit_plain(
+        &self,
+        call: &CallContext,
+        action: Action,
+        on: AccessTarget<'_>,
+    ) -> Result<(), ApiError> {
+        let point = self.ctx.fresh(call).await?;
+        let snapshot = self.ctx.replica().state();
+        let state = State(&*snapshot);
+        let instance =
+            point.place(call, &state, on).and_then(|place| state.instance(place.instance()?));
+        if instance.and_then(|it| it.rules?.admission).is_some_and(|it| it.no_plain_imports) {
+            point.authorize_to_request(call, action, &state, on)?;
+            let next = "wrap the material under import parameters: `CreateImportParams`";
+            return Err(ApiError::from(Refusal::KeyNotAdmitted).with_next(next));
+        }
+        Ok(())
     }
 
     pub(super) async fn create_import_params(

@@ -5,6 +5,7 @@ mod erasure;
 mod import;
 mod list;
 pub mod parse_deletion_policy;
+pub(crate) mod parse_options;
 mod read;
 mod state_and_metadata;
 mod usage;

@@ -1,12 +1,12 @@
 //! RPCs that change a key's state or metadata and need no new key material.
 
-use super::{KeysService, parse_deletion_policy};
+use super::{KeysService, parse_deletion_policy, parse_options};
 use conclave_core::access::roles::Action;
 use conclave_core::ids::KeyId;
 use conclave_core::machine::command::{
     CancelDeletion, Command, DeleteKey, DeleteNow, DisableKey, EnableKey, PurgeKey,
     RegisterResource, RestoreKey, RotationChange, SetAlias, SetKeyPolicy, SetVersionEnabled,
-    UnregisterResource, UpdateKey, UsageLimitChange,
+    SyncKey, UnregisterResource, UpdateKey, UsageLimitChange,
 };
 use conclave_formats::Reason;
 use conclave_proto::rpc::{self, Rpc};
@@ -79,6 +79,15 @@ impl KeysService {
     ) -> Result<v1::KeyAnswer, ApiError> {
         let command = |key| Command::PurgeKey(PurgeKey { key });
         self.transition_key::<rpc::PurgeKey>(call, request, Action::PurgeKey, command).await
+    }
+
+    pub(super) async fn sync_key(
+        &self,
+        call: &CallContext,
+        request: v1::KeyRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let command = |key| Command::SyncKey(SyncKey { key });
+        self.transition_key::<rpc::SyncKey>(call, request, Action::SyncKey, command).await
     }
 
     /// Runs a lifecycle command whose request has no parameter other than the key.
@@ -175,7 +184,7 @@ impl KeysService {
             .await;
         // Only the state machine rejects a ring that the caller may not see, and its error lacks the name. Add it.
         done.map_err(|error| match (&ring, error.reason()) {
-            (Some(ring), Some(Reason::NotFound)) if error.metadata().is_empty() => {
+            (Some(ring), Some(Reason::NotFound)) if !error.metadata().contains_key("name") => {
                 error.naming(ring)
             }
             _ => error,
@@ -239,11 +248,12 @@ impl KeysService {
         });
         let usage_limit =
             request.usage_limit.map(|it| UsageLimitChange { uses: it.uses, rotates: !it.refuses });
+        let extras = request.extras.map(parse_options::extras).transpose()?;
         let action = Action::SetKeyPolicy;
         let change = KeyChangeRequest { asked, key: &key, action };
         self.change_key(call, change, &|_, key| {
-            let windows = windows.clone();
-            Ok(Command::SetKeyPolicy(SetKeyPolicy { key, rotation, windows, usage_limit }))
+            let (windows, extras) = (windows.clone(), extras.clone());
+            Ok(Command::SetKeyPolicy(SetKeyPolicy { key, rotation, windows, usage_limit, extras }))
         })
         .await
     }

@@ -313,7 +313,12 @@ impl TestCaller {
     /// Creates an instance with `policy` applied to the default deletion policy, and returns its id.
     pub async fn instance(&self, name: &str, policy: v1::PolicyChange) -> String {
         let (request_id, name) = (request_id(), name.to_owned());
-        let request = v1::CreateInstanceRequest { request_id, name, policy: Some(policy) };
+        let request = v1::CreateInstanceRequest {
+            request_id,
+            name,
+            policy: Some(policy),
+            ..Default::default()
+        };
         self.create_instance(request).await.unwrap().instance.unwrap().id
     }
 

@@ -200,7 +200,12 @@ async fn wrong_fields_of_instance_requests() {
     let mut note = |label: &str, status: Status| table.push_str(&line(label, &status));
     for name in ["", "x", "Team", "-team", "00000000-0000-4000-8000-000000000000"] {
         let (request_id, name) = (request_id(), name.to_owned());
-        let request = v1::CreateInstanceRequest { request_id, name: name.clone(), policy: None };
+        let request = v1::CreateInstanceRequest {
+            request_id,
+            name: name.clone(),
+            policy: None,
+            ..Default::default()
+        };
         note("create", admin.create_instance(request.clone()).await.unwrap_err());
         let request = v1::KeyRingRequest { request_id: request.request_id, name };
         note("ring", admin.create_key_ring(request).await.unwrap_err());
@@ -214,6 +219,7 @@ async fn wrong_fields_of_instance_requests() {
         request_id: request_id(),
         instance: instance(),
         policy: None,
+        ..Default::default()
     };
     note("policy", admin.set_instance_policy(request).await.unwrap_err());
     for ring in ["", "a b"] {

@@ -102,7 +102,14 @@ pub(crate) async fn run(verb: InstanceSubcommand, globals: &GlobalArgs) -> CliRe
         InstanceSubcommand::Floor { duration } => return floor(duration, globals, &client).await,
         InstanceSubcommand::Create { name, policy } => {
             let policy = policy.change();
-            client.create_instance(v1::CreateInstanceRequest { request_id, name, policy }).await?
+            client
+                .create_instance(v1::CreateInstanceRequest {
+                    request_id,
+                    name,
+                    policy,
+                    ..Default::default()
+                })
+                .await?
         }
         InstanceSubcommand::Close(args) => {
             args.confirm("instance close", &client, render::close_impact).await?;
@@ -119,7 +126,12 @@ pub(crate) async fn run(verb: InstanceSubcommand, globals: &GlobalArgs) -> CliRe
         InstanceSubcommand::Policy(SetDeletionPolicyArgs { name, policy }) => {
             let (instance, policy) = (name, policy.change());
             client
-                .set_instance_policy(v1::SetInstancePolicyRequest { request_id, instance, policy })
+                .set_instance_policy(v1::SetInstancePolicyRequest {
+                    request_id,
+                    instance,
+                    policy,
+                    ..Default::default()
+                })
                 .await?
         }
     };

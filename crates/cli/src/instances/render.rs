@@ -24,11 +24,30 @@ pub(super) fn json(instance: &v1::Instance) -> Value {
             "ends_at": time_json(closing.ends_at),
             "held": closing.held,
         })),
+        "rules": instance.rules.as_ref().map(|rules| Map::from_iter(rule_values(rules).map(|(name, value)| (name.to_owned(), value)))),
         "quota": instance.quota.map(|quota| json!({
             "keys": limit_json(quota.keys),
             "calls_per_second": limit_json(quota.calls_per_second.into()),
         })),
     })
+}
+
+/// Returns each rule with its value, which is null if the rule restricts nothing.
+fn rule_values(rules: &v1::InstanceRules) -> [(&'static str, Value); 9] {
+    let (admission, flag) =
+        (rules.admission.unwrap_or_default(), |is: bool| is.then_some(true).into());
+    let networks = rules.networks.clone().map(|all| all.allowed).filter(|all| !all.is_empty());
+    [
+        ("rotate_every_s", limit_json(rules.rotate_every_s()).into()),
+        ("no_generated_keys", flag(admission.no_generated_keys)),
+        ("no_generated_secrets", flag(admission.no_generated_secrets)),
+        ("no_imported_keys", flag(admission.no_imported_keys)),
+        ("no_imported_secrets", flag(admission.no_imported_secrets)),
+        ("no_plain_imports", flag(admission.no_plain_imports)),
+        ("metrics", flag(rules.metrics())),
+        ("networks", networks.into()),
+        ("private_only", flag(rules.private_only())),
+    ]
 }
 
 fn limit_json(limit: u64) -> Option<u64> {
@@ -52,6 +71,8 @@ pub(super) fn text(instance: &v1::Instance) -> String {
         let limits: Vec<_> = limits.map(|(limit, unit, per)| counted(limit, unit) + per).collect();
         fields.push(("quota", limits.join(", ")));
     }
+    let rules = instance.rules.iter().flat_map(rule_values).filter(|(_, value)| !value.is_null());
+    fields.extend(rules.map(|(name, value)| ("rule", format!("{name} = {value}"))));
     if let Some(closing) = &instance.closing {
         let ends = match closing.held {
             true => "a full window after the restore from backup is confirmed".to_owned(),
@@ -164,6 +185,7 @@ mod tests {
             created_by: "admin".to_owned(),
             closing: None,
             quota: Some(v1::Quota { keys: 100, calls_per_second: 0 }),
+            ..Default::default()
         }
     }
 

@@ -56,6 +56,7 @@ impl CreateArgs {
             expires_at: new.expires,
             rotate_every_s: rotate_every.map_or(0, |period| period.as_secs()),
             exportable: new.exportable,
+            ..Default::default()
         }
     }
 }

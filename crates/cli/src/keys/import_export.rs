@@ -147,6 +147,7 @@ pub(super) async fn import(
         into: args.into.unwrap_or_default(),
         material: Some(Material::Wrapped(wrapped)),
         literal: args.literal,
+        ..Default::default()
     };
     Ok(client.import_key(request).await?)
 }

@@ -50,6 +50,7 @@ pub(super) async fn run(args: PolicyArgs, globals: &GlobalArgs, client: &Client)
         rotate_every_s: args.rotate_every,
         windows: args.windows.change(),
         usage_limit: args.max_uses.map(|uses| v1::UsageLimit { uses, refuses }),
+        ..Default::default()
     };
     Ok(change_output(&KeyChange::PolicyChanged, &client.set_key_policy(request).await?))
 }

@@ -22,6 +22,12 @@ impl Client {
         /// `NOT_FOUND` for the key or the registration, `KEY_STATE`, `RETENTION`, or a
         /// [common error](crate#common-errors).
         fn unregister_resource(UnregisterResourceRequest) -> KeyAnswer = change(UnregisterResource);
+
+        /// Notifies the key's subscribers of its present state again.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `TOO_EARLY` within an hour of the last notification, or a [common error](crate#common-errors).
+        fn sync_key(KeyRequest) -> KeyAnswer = change(SyncKey);
     }
 
     /// Returns the history of a key, oldest entry first, including refused commands.

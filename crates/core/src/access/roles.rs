@@ -1,6 +1,6 @@
 //! Roles and the actions they permit: the single permission matrix.
 
-use crate::feature_levels::{AUDIT, ERASURE, IMPORTS};
+use crate::feature_levels::{AUDIT, ERASURE, IMPORTS, INSTANCE_RULES};
 use conclave_formats::values::name::{UnknownName, choose};
 use minicbor::{Decode, Encode};
 use std::fmt;
@@ -205,6 +205,8 @@ actions! {
     ReadAudit = 33: Read, Routine, since AUDIT, [Auditor, Administrator];
     /// Read erasures and their receipts.
     ReadErasure = 34: Read, Routine, since ERASURE, [KeyPurge, Auditor];
+    /// Notify a key's subscribers of its state again.
+    SyncKey = 35: Change, Routine, since INSTANCE_RULES, [Writer];
 }
 
 /// A row of the permission matrix.
@@ -287,7 +289,7 @@ impl Action {
             Self::GetHistory => "viewing a key's history and usage",
             Self::CreateInstance => "creating instances or setting quotas",
             Self::GetInstance => "viewing instances and key rings",
-            Self::SetInstancePolicy => "changing an instance's deletion policy",
+            Self::SetInstancePolicy => "changing an instance's deletion policy or rules",
             Self::DeleteInstance => "closing or deleting instances",
             Self::SetDeletionFloor => {
                 "setting the deletion floor, accepting a clock jump or confirming a restore"
@@ -299,6 +301,7 @@ impl Action {
             Self::ExportKey => "exporting key material",
             Self::ReadAudit => "reading the audit log",
             Self::ReadErasure => "reading erasure receipts",
+            Self::SyncKey => "repeating a key's notification",
         }
     }
 }

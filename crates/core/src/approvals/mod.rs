@@ -15,6 +15,7 @@ pub mod accepted_approvers;
 pub(crate) mod commands;
 pub mod description;
 mod dry_run;
+pub mod dual_delete;
 pub mod entitlement;
 pub(crate) mod justification;
 pub(crate) mod key_policy_sweep;

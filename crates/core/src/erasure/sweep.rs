@@ -5,7 +5,7 @@ use super::model::ErasureSweep;
 use crate::access::grant::Scope;
 use crate::approvals::{ApprovalRecord, ApprovalState};
 use crate::limits;
-use crate::machine::command::Command;
+use crate::machine::command::{Command, SetKeyPolicy};
 use crate::machine::context::ApplyContext;
 use crate::state::State;
 
@@ -49,6 +49,7 @@ pub(crate) fn is_erased(state: &State<'_>, request: &ApprovalRecord) -> bool {
     let has_metadata = matches!(
         command,
         Command::UpdateKey(_)
+            | Command::SetKeyPolicy(SetKeyPolicy { extras: Some(_), .. })
             | Command::SetAlias(_)
             | Command::RegisterResource(_)
             | Command::UnregisterResource(_)

@@ -3,6 +3,7 @@
 pub(crate) mod check_open;
 pub(crate) mod commands;
 pub mod model;
+pub mod rules;
 
 use crate::access::binding_limits_and_gc;
 use crate::approvals::policy::ApprovalPolicy;
@@ -48,6 +49,8 @@ pub(crate) fn add(
         turned_at: None,
         quota: None,
         sweep: None,
+        rules: None,
+        annotations: None,
     });
     state.put_ring(&RingRecord {
         id: id.default_ring(),

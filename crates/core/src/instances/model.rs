@@ -1,5 +1,7 @@
 //! Instances and key rings.
 
+use super::rules::InstanceRules;
+use crate::annotations::Annotations;
 use crate::approvals::policy::ApprovalPolicy;
 use crate::codec::Encodable;
 use crate::ids::{ImportId, InstanceId, KeyId, PrincipalId, RingId};
@@ -46,6 +48,12 @@ pub struct InstanceRecord {
     /// The progress of a running sweep over the approval policies of the instance's keys.
     #[n(11)]
     pub sweep: Option<KeyPolicySweepCursor>,
+    /// The rules for new keys and for clients' addresses.
+    #[n(12)]
+    pub rules: Option<InstanceRules>,
+    /// The instance's annotations.
+    #[n(13)]
+    pub annotations: Option<Annotations>,
 }
 
 /// The progress of a sweep over the keys of an instance.

@@ -181,7 +181,7 @@ pub(crate) fn check_texts(
     Ok(())
 }
 
-fn effect(key: &KeyRecord) -> Effect {
+pub(crate) fn effect(key: &KeyRecord) -> Effect {
     Effect::Key {
         key: key.id,
         state: key.state,

@@ -2,6 +2,7 @@
 
 use super::lifecycle::{self, Allowed, DeletionPolicy, KeyAction, KeyState, LifecycleStatus};
 use super::wrapped::WrappedMaterial;
+use crate::annotations::Annotations;
 use crate::approvals::policy::ApprovalPolicy;
 use crate::codec::Encodable;
 use crate::ids::{InstanceId, KeyId, PrincipalId, RingId};
@@ -101,6 +102,9 @@ pub struct KeyRecord {
     /// Ascending inclusive ranges of version numbers that were lost in a restore. They are never used again.
     #[n(28)]
     pub skipped_versions: Option<Vec<(u32, u32)>>,
+    /// The key's annotations.
+    #[n(29)]
+    pub annotations: Option<Annotations>,
 }
 
 /// A limit on the number of encryptions with each version of a key.

@@ -133,6 +133,7 @@ commands! {
     80 = NoteBackup since 12,
     81 = AttestErasure since 12,
     82 = DropHistory since 12,
+    83 = SyncKey since 12,
 }
 
 impl Encodable for Command {}

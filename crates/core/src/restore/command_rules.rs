@@ -27,7 +27,10 @@ impl Command {
         use RestoreRule::{AsRequested, Holds, Lost, Reported, Voided};
         match self {
             // Keys. A deletion that is pending in the restored state is always cancelled.
-            Self::CreateKey(_) | Self::SetAlias(_) | Self::UnregisterResource(_) => Lost,
+            Self::CreateKey(_)
+            | Self::SetAlias(_)
+            | Self::UnregisterResource(_)
+            | Self::SyncKey(_) => Lost,
             Self::EnableKey(_) | Self::CancelDeletion(_) => Holds(&[R::EnabledKeys]),
             Self::DisableKey(_) | Self::UpdateKey(_) => Holds(&[R::DisabledKeys]),
             Self::DeleteKey(_) => Holds(&[R::DisabledKeys, R::PurgedKeys]),
@@ -37,12 +40,18 @@ impl Command {
                 Holds(&[R::SkippedVersions])
             }
             Self::SetVersionEnabled(_) => Holds(&[R::DisabledVersions]),
+            Self::SetKeyPolicy(it) if it.extras.is_some() => {
+                Holds(&[R::KeyPolicies, R::ApprovalPolicies])
+            }
             Self::SetKeyPolicy(_) => Holds(&[R::KeyPolicies]),
             Self::ReserveUses(_) => Holds(&[R::UseCounts]),
             Self::RegisterResource(_) => Holds(&[R::Registrations]),
 
             // Instances.
             Self::CreateInstance(_) | Self::CreateRing(_) => Lost,
+            Self::SetInstancePolicy(it) if it.extras.is_some() => {
+                Holds(&[R::InstancePolicies, R::ApprovalPolicies])
+            }
             Self::SetInstancePolicy(_) | Self::SetQuota(_) => Holds(&[R::InstancePolicies]),
             Self::SetDeletionFloor(_) => Holds(&[R::DeletionFloor]),
             Self::CloseInstance(_) => Holds(&[R::ClosedInstances]),

@@ -12,6 +12,7 @@ use crate::ids::{RecipientId, RingId};
 use crate::instances::model::{
     ImportParams, InstanceClosure, InstanceRecord, KeyStateCounts, Quota,
 };
+use crate::instances::rules::InstanceRules;
 use crate::keys::lifecycle::{DeletionPolicy, KeyState};
 use crate::keys::model::{KeyRecord, RegistrationRecord, VersionRecord};
 use crate::machine::model::MachineRecord;
@@ -75,6 +76,8 @@ pub(super) enum LedgerFact {
         /// Whether the instance's approval policy is still being extended to its existing keys.
         #[n(4)]
         covers_keys: bool,
+        #[n(5)]
+        rules: Option<InstanceRules>,
     },
     /// The number of keys in an instance, used to report how many a backup lacks.
     #[n(8)]
@@ -156,6 +159,10 @@ pub(super) struct DeletionWindows {
     auto_purge_ms: u64,
     #[n(4)]
     delete_now: bool,
+    #[n(5)]
+    drops_history: Option<bool>,
+    #[n(6)]
+    locks_grants: Option<bool>,
 }
 
 impl DeletionWindows {
@@ -166,9 +173,19 @@ impl DeletionWindows {
             purge_floor_ms,
             auto_purge_ms,
             delete_now,
+            drops_history,
+            locks_grants,
             ..
         } = *policy;
-        Self { grace_ms, restore_window_ms, purge_floor_ms, auto_purge_ms, delete_now }
+        Self {
+            grace_ms,
+            restore_window_ms,
+            purge_floor_ms,
+            auto_purge_ms,
+            delete_now,
+            drops_history,
+            locks_grants,
+        }
     }
 
     /// Returns `policy` with each window lengthened to at least the value in `self`.
@@ -179,6 +196,8 @@ impl DeletionWindows {
             purge_floor_ms: policy.purge_floor_ms.max(self.purge_floor_ms),
             auto_purge_ms: policy.auto_purge_ms.max(self.auto_purge_ms),
             delete_now: policy.delete_now && self.delete_now,
+            drops_history: policy.drops_history.and(self.drops_history),
+            locks_grants: policy.locks_grants.or(self.locks_grants),
             ..policy.clone()
         }
     }
@@ -199,7 +218,7 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
         Table::Registrations => |_, value| Some(LedgerFact::Registration(decode_record(value))),
         Table::Tombstones | Table::Rings => |_, _| Some(LedgerFact::Exists),
         Table::Instances => |_, value| {
-            let InstanceRecord { closing, policy, approvals, quota, sweep, .. } =
+            let InstanceRecord { closing, policy, approvals, quota, sweep, rules, .. } =
                 decode_record(value);
             let covers_keys = sweep.is_some_and(|sweep| sweep.covers);
             Some(LedgerFact::Instance {
@@ -208,6 +227,7 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
                 approvals,
                 quota,
                 covers_keys,
+                rules,
             })
         },
         Table::InstanceCounts => |_, value| {

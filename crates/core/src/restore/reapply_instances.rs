@@ -27,13 +27,22 @@ pub(super) fn instance(
         return merge.count(ReappliedChange::DeletedInstances);
     }
     let (mut closing, mut sweeps) = (instance.closing, false);
-    if let Some(LedgerFact::Instance { closing: later, windows, approvals, quota, covers_keys }) =
-        merge.fact(Table::Instances, key)
+    if let Some(LedgerFact::Instance {
+        closing: later,
+        windows,
+        approvals,
+        quota,
+        covers_keys,
+        rules,
+    }) = merge.fact(Table::Instances, key)
     {
         let policy = windows.lengthen(&instance.policy);
         merge.set(ReappliedChange::InstancePolicies, &mut instance.policy, policy);
         let quota = lower_quota(instance.quota.unwrap_or_default(), quota.unwrap_or_default());
         merge.set(ReappliedChange::InstancePolicies, &mut instance.quota, quota);
+        let rules = rules.map(|later| instance.rules.clone().unwrap_or_default().tightened(later));
+        let rules = rules.or(instance.rules.clone());
+        merge.set(ReappliedChange::InstancePolicies, &mut instance.rules, rules);
         merge.tighten(step, &mut instance.approvals, approvals);
         match (closing, later) {
             (None, Some(_)) => merge.count(ReappliedChange::ClosedInstances),

@@ -555,7 +555,7 @@ fn an_instance_is_closed_by_two_and_purged_later() {
         script.admin().send(Command::CreateKey(create_in("shop", &format!("k{n}")))).unwrap();
     }
     let shop = instance_id("shop");
-    let close = Command::CloseInstance(CloseInstance { instance: shop });
+    let close = Command::CloseInstance(CloseInstance { instance: shop, only_destroyed: None });
     let reopen = Command::ReopenInstance(ReopenInstance { instance: shop });
     script.admin().register("k7", "urn:bucket", true).unwrap();
     let held = Err(Refusal::Retention { registrations: 1 });

@@ -10,7 +10,9 @@ use conclave_core::erasure::receipt::{ErasureReceipt, KeptFile, SignedErasureRec
 use conclave_core::erasure::status::Erasure;
 use conclave_core::feature_levels;
 use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset};
-use conclave_core::machine::command::{AttestErasure, Command, DropHistory, RaiseFeatureLevel, Scope};
+use conclave_core::machine::command::{
+    AttestErasure, Command, DropHistory, RaiseFeatureLevel, Scope,
+};
 use conclave_core::machine::outcome::Refusal;
 use conclave_core::membership::Member;
 
@@ -153,10 +155,7 @@ fn a_pending_deletion_locks_grants_but_not_revocations() {
         s.admin().send(bind(on_key(Role::Reader), Some(START_MS + 2 * DAY))).unwrap();
         s.admin().delete("orders").unwrap();
         s.admin().send(bind(on_key(Role::Reader), Some(START_MS + DAY))).unwrap();
-        let grants = [
-            bind(on_key(Role::Writer), None),
-            bind(on_key(Role::Reader), None),
-        ];
+        let grants = [bind(on_key(Role::Writer), None), bind(on_key(Role::Reader), None)];
         for command in grants {
             assert_eq!(s.admin().send(command).err(), is_locked.then_some(Refusal::GrantsLocked));
         }

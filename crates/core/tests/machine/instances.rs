@@ -85,12 +85,14 @@ fn names_of_instances_and_rings_are_taken_once() {
         id: instance_id("twin"),
         name: "shop".into(),
         policy: DeletionPolicyChange::default(),
+        annotations: None,
     });
     assert_eq!(s.admin().send(twin), taken(ObjectKind::Instance));
     let same_id = Command::CreateInstance(CreateInstance {
         id: instance_id("shop"),
         name: "twin".into(),
         policy: DeletionPolicyChange::default(),
+        annotations: None,
     });
     assert_eq!(s.admin().send(same_id), taken(ObjectKind::Instance));
     s.admin().send(create_ring("shop", "till")).unwrap();
@@ -444,6 +446,7 @@ fn an_instance_without_keys_is_deleted_and_its_id_never_comes_back() {
         id: instance_id("new"),
         name: "shop".into(),
         policy: DeletionPolicyChange::default(),
+        annotations: None,
     });
     s.admin().send(same_name).expect("the name is free");
 }

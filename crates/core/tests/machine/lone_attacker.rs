@@ -143,7 +143,7 @@ impl AttackScenario {
             17 if dice.chance(20) => disable_principal("alice"),
             18 => add_credential("alice", subject("okta", &puppet)),
             19 => Command::AddIssuer(AddIssuer { issuer: issuer_record() }),
-            20 => Command::CloseInstance(CloseInstance { instance: home() }),
+            20 => Command::CloseInstance(CloseInstance { instance: home(), only_destroyed: None }),
             21 => remove_alias("orders", "orders"),
             22 => {
                 Command::CreateKey(CreateKey { alias: Some("orders".into()), ..create_of(fresh) })

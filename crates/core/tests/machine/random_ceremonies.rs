@@ -123,6 +123,7 @@ impl RandomCeremonyRun {
             rotation: None,
             windows: Default::default(),
             usage_limit,
+            extras: None,
         };
         script.admin().send(Command::SetKeyPolicy(limit)).unwrap();
         let first = signed_share(&script, share_of("a", 1, 1), share(1, 1));

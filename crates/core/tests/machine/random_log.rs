@@ -624,6 +624,8 @@ impl RandomLogGenerator {
             3..=4 => Command::SetInstancePolicy(SetInstancePolicy {
                 instance: id,
                 policy: self.policy(),
+                extras: None,
+                rules: None,
             }),
             5 => Command::DeleteInstance(DeleteInstance { instance: id }),
             6 => {
@@ -634,7 +636,7 @@ impl RandomLogGenerator {
                 let own = ring_id(&format!("{instance} {ring}"));
                 Command::CreateRing(CreateRing { id: own, instance: id, name: ring })
             }
-            10 => Command::CloseInstance(CloseInstance { instance: id }),
+            10 => Command::CloseInstance(CloseInstance { instance: id, only_destroyed: None }),
             11 => Command::ReopenInstance(ReopenInstance { instance: id }),
             12 => {
                 let params = self.machine.state().import_params_of(id).pop();

@@ -139,7 +139,10 @@ fn who_has_believed_a_month_still_sees_what_became_of_the_request() {
 #[test]
 fn nobody_agrees_to_what_would_be_refused_now() {
     let mut s = deleted();
-    let close = Command::CloseInstance(CloseInstance { instance: instance_id("shop") });
+    let close = Command::CloseInstance(CloseInstance {
+        instance: instance_id("shop"),
+        only_destroyed: None,
+    });
     let Ok(Effect::Waits { approval }) = s.by("ann").send(close) else { panic!("two must agree") };
     clocks_are_ahead(&mut s, 2 * HOUR);
     let agree = Command::Approve(Approve { approval, signature: None });

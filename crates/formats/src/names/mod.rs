@@ -1,5 +1,6 @@
 //! Validation of names for keys, principals, clusters and labels, and parsing of the names in certificates.
 
+use crate::limits::MAX_RING_NAME;
 use std::fmt;
 
 use uuid::Uuid;
@@ -30,9 +31,14 @@ pub enum NameError {
     ClusterName,
     /// The instance or key ring name has an invalid character or length, or is a UUID.
     #[error(
-        "an instance or key ring name must have {MIN_ALIAS} to {MAX_CLUSTER_NAME} characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID"
+        "an instance name must have {MIN_ALIAS} to {MAX_CLUSTER_NAME} characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID"
     )]
     GroupName,
+    /// Not a valid key ring name.
+    #[error(
+        "a key ring name must have {MIN_ALIAS} to {MAX_RING_NAME} characters from A-Z a-z 0-9 _ -, and not be a UUID"
+    )]
+    RingName,
     /// A resource that is empty or too long.
     #[error("a resource name must have 1 to {MAX_RESOURCE} bytes")]
     Resource,
@@ -92,7 +98,14 @@ pub fn cluster_name(name: &str) -> Result<(), NameError> {
     if fits { Ok(()) } else { Err(NameError::ClusterName) }
 }
 
-/// Validates the name of an instance or a key ring. The name must not parse as a UUID.
+/// Validates the name of a key ring. The name must not parse as a UUID.
+pub fn ring_name(name: &str) -> Result<(), NameError> {
+    let allowed = |c: u8| c.is_ascii_alphanumeric() || c == b'_' || c == b'-';
+    let fits = (MIN_ALIAS..=MAX_RING_NAME).contains(&name.len()) && name.bytes().all(allowed);
+    if fits && Uuid::try_parse(name).is_err() { Ok(()) } else { Err(NameError::RingName) }
+}
+
+/// Validates the name of an instance. The name must not parse as a UUID.
 pub fn group_name(name: &str) -> Result<(), NameError> {
     let allowed = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-';
     let fits = (MIN_ALIAS..=MAX_CLUSTER_NAME).contains(&name.len())

@@ -244,6 +244,7 @@ fn long_proposal(number: u128) -> Proposal {
         rotate_every_ms: None,
         origin: None,
         material: WrappedMaterial { generation: 1, wrapped: vec![0; 48] },
+        options: None,
     });
     Proposal { command, ..crate::test_cluster::proposal(number) }
 }

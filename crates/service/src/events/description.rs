@@ -279,6 +279,8 @@ fn changed(
         deletion.map(|(key, deletion)| DeletionTimes::of(key, deletion)).unwrap_or_default();
     match change {
         (None, _) => said(format!("{full} was created{by}")),
+        (Some(from), Some(to)) if from == to => said(format!("{full} is still {to}"))
+            .meaning(format!("This notification was requested{by}. The key has not changed.")),
         (_, None) => said(format!("{full} was purged{by}"))
             .meaning("Data encrypted with this key can never be decrypted again."),
         (Some(PendingDeletion), Some(to @ (Enabled | Disabled | Deactivated))) => {

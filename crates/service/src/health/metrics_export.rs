@@ -13,7 +13,7 @@ use conclave_core::limits::VERSIONS_WARNED;
 use conclave_core::ports::replica::{NodeReport, NodeRole};
 use conclave_core::state::State;
 use prometheus_client::encoding::text::{encode_eof, encode_registry};
-use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
@@ -89,6 +89,7 @@ impl ClusterHealth {
         now.node(&self.ctx.replica().report(None, Duration::ZERO).await, ready);
         self.add_cluster(&mut now, &reports, is_quorum(&barrier));
         self.add_state(&mut now);
+        self.add_instances(&mut now);
         let help =
             "Log lines that were dropped because the reader of standard error was gone or too slow";
         now.add(
@@ -121,6 +122,25 @@ impl ClusterHealth {
         });
         let help = "Active alarms across the cluster; node 0 means the whole cluster";
         now.labelled("alarm", help, alarms.collect());
+    }
+
+    fn add_instances(&self, now: &mut ScrapeGauges) {
+        let (view, family) = (self.ctx.view.load(), Family::<Labels, Counter>::default());
+        self.ctx.quota.requests.lock().retain(|id, count| {
+            let found = view
+                .instance(*id)
+                .filter(|it| it.rules.as_ref().is_some_and(|it| it.metrics == Some(true)));
+            let Some(instance) = found else { return false };
+            family
+                .get_or_create_owned(&vec![("kms_instance", instance.name.clone())])
+                .inc_by(*count);
+            true
+        });
+        now.add(
+            "instance_requests",
+            "Permitted requests in each instance whose rules ask for metrics",
+            family,
+        );
     }
 
     fn add_state(&self, now: &mut ScrapeGauges) {

@@ -3,6 +3,7 @@
 use crate::time::timestamp;
 use conclave_core::access::AccessLookup;
 use conclave_core::access::roles::Action;
+use conclave_core::annotations::{Annotation, Annotations};
 use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_core::instances::model::ImportParams;
 use conclave_core::keys::history::HistoryRecord;
@@ -98,10 +99,26 @@ fn key_of(
         deletion,
         registrations: registrations(state, view, &record),
         dual_auth: record.approvals.as_ref().is_some_and(|policy| policy.covers(Action::DeleteKey)),
+        annotations: annotations(view, record.annotations.as_ref()),
         aliases: record.aliases,
         description: record.description,
         labels: record.labels.into_iter().collect(),
     }
+}
+
+/// Renders the annotations of a key or an instance.
+pub fn annotations<M: FromIterator<(String, v1::Annotation)>>(
+    view: &StateView,
+    all: Option<&Annotations>,
+) -> M {
+    let shown = |it: &Annotation| v1::Annotation {
+        value: it.value.clone(),
+        created_at: Some(timestamp(it.created_at_ms)),
+        created_by: name_of(view, it.created_by),
+        updated_at: Some(timestamp(it.updated_at_ms)),
+        updated_by: name_of(view, it.updated_by),
+    };
+    all.into_iter().flatten().map(|(name, it)| (name.clone(), shown(it))).collect()
 }
 
 /// Returns a principal's name, or its id if the principal no longer exists.

@@ -70,6 +70,8 @@ pub struct CallContext {
     is_in_chain: AtomicBool,
     /// Whether the call only revokes access, which exempts it from the instance's quota.
     revokes: AtomicBool,
+    /// Whether the call is in the metric of its instance.
+    is_metered: AtomicBool,
     /// Cached result of the per-principal rate limit, so that repeated authorization counts the call only once.
     counted: OnceLock<Result<(), ApiError>>,
     /// Cached result of the rate limit of the first instance that the call targets.
@@ -126,6 +128,7 @@ impl CallContext {
             object: OnceLock::new(),
             is_in_chain: AtomicBool::new(false),
             revokes: AtomicBool::new(false),
+            is_metered: AtomicBool::new(false),
             counted: OnceLock::new(),
             counted_in: OnceLock::new(),
             leaves: OnceLock::new(),
@@ -195,6 +198,13 @@ impl CallContext {
         let now_ms = || self.deadline.elapsed_ms();
         let count = || self.quota.count_instance(instance, per_second, now_ms());
         self.counted_in.get_or_init(count).clone()
+    }
+
+    /// Counts this call, once, for the metric of an instance's requests.
+    pub(crate) fn meter(&self, instance: InstanceId) {
+        if !self.is_metered.swap(true, Ordering::Relaxed) {
+            *self.quota.requests.lock().entry(instance).or_default() += 1;
+        }
     }
 
     /// Returns the presented credential, or the error from parsing it.

@@ -19,6 +19,8 @@ pub struct CallRateLimits {
     of_principals: Option<RateLimiter<PrincipalId>>,
     /// Limiters only for the instances that have a quota in the replicated state.
     of_instances: Mutex<BTreeMap<InstanceId, RateLimiter<()>>>,
+    /// The number of calls in each instance whose rules ask for metrics.
+    pub(crate) requests: Mutex<BTreeMap<InstanceId, u64>>,
 }
 
 impl CallRateLimits {
@@ -28,6 +30,7 @@ impl CallRateLimits {
             of_sources: config.calls_per_source.map(limiter),
             of_principals: config.calls_per_principal.map(limiter),
             of_instances: Mutex::default(),
+            requests: Mutex::default(),
         }
     }
 

@@ -38,7 +38,7 @@ pub struct NodeContext {
     pub tally: Arc<UsageCounters>,
     entropy: Arc<dyn Entropy>,
     issuers: Arc<JwtVerifier>,
-    quota: Arc<CallRateLimits>,
+    pub(crate) quota: Arc<CallRateLimits>,
     /// Serializes reads of the audit logs.
     pub(crate) searches: Arc<tokio::sync::Mutex<()>>,
     replica: OnceLock<Arc<dyn Replica>>,

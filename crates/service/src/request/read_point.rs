@@ -6,7 +6,7 @@ use super::validate::KeySelector;
 use super::visibility::Visibility;
 use crate::audit::journal_writer::AuditDraft;
 use crate::error::ApiError;
-use conclave_core::access::roles::Action;
+use conclave_core::access::roles::{Action, Role};
 use conclave_core::access::{self, Authenticated, Authorized, HeldRoles, Resource};
 use conclave_core::approvals;
 use conclave_core::ids::{InstanceId, KeyId, RingId};
@@ -17,6 +17,7 @@ use conclave_core::machine::entry::{Caller, EntryTime};
 use conclave_core::machine::outcome::{ObjectKind, Refusal};
 use conclave_core::state::State;
 use conclave_core::state::view::StateView;
+use conclave_formats::Reason;
 use std::borrow::Borrow;
 use std::convert::Infallible;
 use std::num::NonZeroU32;
@@ -204,7 +205,7 @@ impl ViewAndTime {
                 if action == Action::DisableKey {
                     call.revokes();
                 }
-                let counted = place.instance().map(|instance| self.count(call, instance));
+                let counted = place.instance().map(|instance| self.admit(call, action, instance));
                 counted.transpose().map(|_| permitted)
             }
             (Ok(_), None) | (Err(Refusal::NotFound { .. }), _) => Err(on.missing(call)),
@@ -212,9 +213,31 @@ impl ViewAndTime {
         }
     }
 
-    /// Counts the call against the instance's quota, if the instance has one.
-    fn count(&self, call: &CallContext, instance: InstanceId) -> Result<(), ApiError> {
-        let quota = self.view.instance(instance).and_then(|instance| instance.quota);
+    /// Applies the instance's rules and quota to a call. The network rules spare what an Administrator may do, so that a
+    /// wrong rule can always be corrected.
+    fn admit(
+        &self,
+        call: &CallContext,
+        action: Action,
+        instance: InstanceId,
+    ) -> Result<(), ApiError> {
+        let Some(record) = self.view.instance(instance) else { return Ok(()) };
+        if let Some(rules) = &record.rules {
+            let rule = rules
+                .refusing(call.peer.address())
+                .filter(|_| !Role::Administrator.permits(action));
+            if let Some(rule) = rule {
+                let message = "the rules of the instance do not allow requests from this address";
+                let next = "connect from an allowed network; see the rules: `GetInstance`";
+                return Err(
+                    ApiError::new(Reason::PermissionDenied, message, next).with("rule", rule)
+                );
+            }
+            if rules.metrics == Some(true) {
+                call.meter(instance);
+            }
+        }
+        let quota = record.quota;
         match quota.and_then(|quota| NonZeroU32::new(quota.calls_per_second)) {
             Some(per_second) => call.count_for_instance(instance, per_second),
             None => Ok(()),
@@ -237,7 +260,7 @@ impl ViewAndTime {
     ) -> Result<InstanceId, ApiError> {
         let instance = self.instance(call.instance.as_ref());
         match instance.filter(|instance| sight.has_instance(*instance)) {
-            Some(instance) => self.count(call, instance).map(|()| instance),
+            Some(instance) => self.admit(call, action, instance).map(|()| instance),
             None => {
                 self.authorize_on(call, action, state, AccessTarget::Here)?;
                 Err(AccessTarget::Here.missing(call))
@@ -326,7 +349,7 @@ impl ViewAndTime {
     }
 
     /// Resolves a call's target to a resource, or returns `None` if it does not exist.
-    pub(crate) fn place(
+    pub fn place(
         &self,
         call: &CallContext,
         state: &State<'_>,

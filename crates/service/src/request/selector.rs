@@ -85,7 +85,7 @@ pub fn ring(text: &str) -> Result<RingSelector, ApiError> {
     if let Ok(id) = Uuid::try_parse(text) {
         return Ok(RingSelector::Id(RingId(id)));
     }
-    match names::group_name(text) {
+    match names::ring_name(text) {
         Ok(()) => Ok(RingSelector::Name(text.to_owned())),
         Err(error) => {
             Err(ApiError::field("ring", format!("expected an ID (UUID) or a name; {error}")))
@@ -93,7 +93,13 @@ pub fn ring(text: &str) -> Result<RingSelector, ApiError> {
     }
 }
 
-/// Validates the name of a new instance or key ring.
+/// Validates the name of a new key ring.
+pub fn ring_name(text: &str) -> Result<String, ApiError> {
+    names::ring_name(text).map_err(|error| ApiError::field("name", error))?;
+    Ok(text.to_owned())
+}
+
+/// Validates the name of a new instance.
 pub fn group_name(text: &str) -> Result<String, ApiError> {
     names::group_name(text).map_err(|error| ApiError::field("name", error))?;
     Ok(text.to_owned())

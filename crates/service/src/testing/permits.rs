@@ -115,5 +115,6 @@ fn record(id: KeyId, primary_version: u32, changed_at: u64) -> KeyRecord {
         told_end_ms: None,
         usage_limit: None,
         skipped_versions: None,
+        annotations: None,
     }
 }

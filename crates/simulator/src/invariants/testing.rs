@@ -99,6 +99,7 @@ impl ScriptedRun {
                     auto_purge_ms: Some(windows.purge_ms),
                     ..DeletionPolicyChange::default()
                 },
+                annotations: None,
             });
             script.step(admin(), command);
         }
@@ -487,6 +488,7 @@ fn create(key: KeyId, instance: InstanceId, alias: String) -> Command {
         rotate_every_ms: None,
         material: material(),
         origin: None,
+        options: None,
     })
 }
 

@@ -152,5 +152,6 @@ fn key(instance: InstanceId, number: u64) -> CreateKey {
         rotate_every_ms: None,
         origin: None,
         material: WrappedMaterial { generation: 1, wrapped: vec![7; 48] },
+        options: None,
     }
 }

@@ -51,6 +51,7 @@ impl ApprovalParticipants {
             request_id: setup.request_id(),
             name: INSTANCE.to_owned(),
             policy: None,
+            ..Default::default()
         };
         expect(setup.admin.create_instance(1, instance).await);
         let policy = v1::SetApprovalPolicyRequest {

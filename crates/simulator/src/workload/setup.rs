@@ -43,6 +43,7 @@ impl WorkloadSetup<'_> {
             request_id: self.request_id(),
             name: windows.instance.to_owned(),
             policy: Some(windows.policy()),
+            ..Default::default()
         };
         expect(self.admin.create_instance(1, instance).await);
     }

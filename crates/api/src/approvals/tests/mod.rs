@@ -157,6 +157,7 @@ async fn an_instance_closes_when_two_agree_and_one_can_reopen_it() {
         request_id: request_id(),
         name: "lab".to_owned(),
         policy: None,
+        ..Default::default()
     };
     admin.create_instance(create).await.unwrap();
     let id = waits(&admin.close_instance(change()).await.unwrap_err());

@@ -25,6 +25,7 @@ fn rotate_every(days: u64) -> v1::SetKeyPolicyRequest {
         rotate_every_s: Some(days * DAY / 1_000),
         windows: None,
         usage_limit: None,
+        ..Default::default()
     }
 }
 
@@ -35,6 +36,7 @@ fn windows(change: v1::PolicyChange) -> v1::SetKeyPolicyRequest {
         rotate_every_s: None,
         windows: Some(change),
         usage_limit: None,
+        ..Default::default()
     }
 }
 

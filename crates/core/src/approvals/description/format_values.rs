@@ -1,8 +1,10 @@
 //! Human-readable formatting of the settings and values inside commands.
 
 use crate::access::issuers::IssuerRecord;
+use crate::approvals::dual_delete::PolicyExtras;
 use crate::approvals::policy::{ApprovalPolicy, CoveredActions};
 use crate::codec::hex;
+use crate::instances::rules::InstanceRules;
 use crate::keys::lifecycle::{DeletionPolicyChange, RestoredKeyState};
 use crate::limits::{DAY_MS, HOUR_MS};
 use crate::machine::command::{RotationChange, UsageLimitChange};
@@ -10,6 +12,45 @@ use crate::machine::model::BackupSchedule;
 use crate::seal::renewal_model::RekeyParams;
 use aws_lc_rs::digest::{SHA256, digest};
 pub(super) use conclave_formats::values::counted;
+
+/// One phrase for each rule that changes.
+pub(super) fn rules(change: &InstanceRules) -> Vec<String> {
+    let InstanceRules { rotate_every_ms, admission, metrics, networks, private_only } = change;
+    let listed = |items: Vec<String>, none: &str| {
+        if items.is_empty() { none.to_owned() } else { items.join(" and ") }
+    };
+    let phrases = [
+        rotate_every_ms.map(|ms| match ms {
+            0 => "no default rotation".to_owned(),
+            ms => format!("default rotation every {}", duration(ms)),
+        }),
+        admission.map(|it| {
+            format!(
+                "forbid {}",
+                listed(it.forbidden().into_iter().map(str::to_owned).collect(), "no kind of key")
+            )
+        }),
+        metrics.map(|is_on| format!("metrics {}", if is_on { "on" } else { "off" })),
+        networks.as_ref().map(|all| {
+            format!(
+                "allow clients from {}",
+                listed(all.iter().map(ToString::to_string).collect(), "any network")
+            )
+        }),
+        private_only
+            .map(|is_on| format!("{} public addresses", if is_on { "forbid" } else { "allow" })),
+    ];
+    phrases.into_iter().flatten().collect()
+}
+
+pub(super) fn extras(PolicyExtras { dual_delete, annotations }: &PolicyExtras) -> Vec<String> {
+    let dual = dual_delete.map(|is_on| {
+        format!("dual authorization of deletions {}", if is_on { "on" } else { "off" })
+    });
+    let annotations =
+        annotations.iter().map(|(name, value)| format!("annotation {name}={}", quoted(value)));
+    dual.into_iter().chain(annotations).collect()
+}
 
 /// One phrase for each setting that changes.
 pub(super) fn deletion_policy(change: &DeletionPolicyChange) -> Vec<String> {

@@ -70,15 +70,17 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
             format!("destroy {} now, skipping the rest of its grace period", words.key(key))
         }
         Command::RestoreKey(RestoreKey { key }) => format!("restore {}", words.key(key)),
+        Command::SyncKey(SyncKey { key }) => format!("notify the subscribers of {} again", words.key(key)),
         Command::PurgeKey(PurgeKey { key }) => format!("purge {}", words.key(key)),
         Command::SetAlias(SetAlias { key, alias, present }) => match present {
             true => format!("add the alias {alias} to {}", words.key(key)),
             false => format!("remove the alias {alias} from {}", words.key(key)),
         },
-        Command::SetKeyPolicy(SetKeyPolicy { key, rotation, windows, usage_limit }) => {
+        Command::SetKeyPolicy(SetKeyPolicy { key, rotation, windows, usage_limit, extras }) => {
             let mut changes = format_values::deletion_policy(windows);
             changes.extend(rotation.map(format_values::rotation));
             changes.extend(usage_limit.map(format_values::usage_limit));
+            changes.extend(extras.iter().flat_map(format_values::extras));
             format!("change the policy of {}: {}", words.key(key), list(changes, "no change"))
         }
         Command::RegisterResource(RegisterResource {
@@ -118,19 +120,25 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
             format!("retrieve the import parameters {id} of {}", words.instance(instance))
         }
 
-        Command::CreateInstance(CreateInstance { id: _, name, policy }) => {
+        Command::CreateInstance(CreateInstance { id: _, name, policy, annotations: _ }) => {
             let policy = list(format_values::deletion_policy(policy), "the default");
             format!("create instance {name} with this deletion policy: {policy}")
         }
-        Command::SetInstancePolicy(SetInstancePolicy { instance, policy }) => {
-            let changes = list(format_values::deletion_policy(policy), "no change");
-            format!("change the deletion policy of {}: {changes}", words.instance(instance))
+        Command::SetInstancePolicy(SetInstancePolicy { instance, policy, rules, extras }) => {
+            let mut changes = format_values::deletion_policy(policy);
+            changes.extend(rules.iter().flat_map(format_values::rules));
+            changes.extend(extras.iter().flat_map(format_values::extras));
+            let what = if rules.is_some() || extras.is_some() { "policies" } else { "deletion policy" };
+            format!("change the {what} of {}: {}", words.instance(instance), list(changes, "no change"))
         }
         Command::SetQuota(SetQuota { instance, keys, calls_per_second }) => {
             let changes = format_values::quota(*keys, *calls_per_second);
             format!("change the quota of {}: {changes}", words.instance(instance))
         }
-        Command::CloseInstance(CloseInstance { instance }) => {
+        Command::CloseInstance(CloseInstance { instance, only_destroyed: Some(true) }) => {
+            format!("close {}, whose keys are all destroyed", words.instance(instance))
+        }
+        Command::CloseInstance(CloseInstance { instance, only_destroyed: _ }) => {
             let instance = words.instance(instance);
             format!("close {instance}: its keys will stop working immediately and will be purged later")
         }
@@ -352,6 +360,7 @@ impl CommandDescriber<'_> {
             rotate_every_ms,
             material: _,
             origin,
+            options,
         } = command;
         let ImportExportFlags { imported, exportable } = origin.unwrap_or_default();
         let mut details = vec![format!("algorithm {}", algorithm.name())];
@@ -366,6 +375,11 @@ impl CommandDescriber<'_> {
         }
         details
             .extend(labels.iter().map(|(name, value)| format!("label {name}={}", quoted(value))));
+        if let Some(KeyOptions { more_aliases, no_default_rotation, extras }) = options.as_deref() {
+            details.extend(more_aliases.iter().map(|alias| format!("alias {alias}")));
+            details.extend(no_default_rotation.then(|| "no default rotation".to_owned()));
+            details.extend(format_values::extras(extras));
+        }
         let ring = self.scope(&Scope::Ring(*instance, *ring));
         format!("create key {key} in {ring}: {}", details.join(", "))
     }

@@ -5,7 +5,10 @@ use crate::approvals::PrivilegeImpact;
 use crate::ids::InstanceId;
 use crate::instances;
 use crate::instances::model::InstanceClosure;
+use crate::keys::model::KeyRecord;
+use crate::keys::timers::DeletionTimes;
 use crate::machine::prelude::*;
+use crate::{feature_levels, limits};
 
 impl CommandRules for CloseInstance {
     fn about(&self) -> CommandSpec {
@@ -16,8 +19,15 @@ impl CommandRules for CloseInstance {
         )
     }
 
+    fn since(&self) -> u32 {
+        self.only_destroyed.map_or(1, |_| feature_levels::INSTANCE_RULES)
+    }
+
     fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
-        PrivilegeImpact::AllKeys(Scope::Instance(self.instance))
+        match self.only_destroyed {
+            Some(true) => PrivilegeImpact::Nothing,
+            _ => PrivilegeImpact::AllKeys(Scope::Instance(self.instance)),
+        }
     }
 
     fn facts(&self) -> AuditFacts {
@@ -34,16 +44,28 @@ impl CommandRules for CloseInstance {
             let registrations = u32::try_from(protected).unwrap_or(u32::MAX);
             return Err(Refusal::Retention { registrations });
         }
+        let last_purge_ms =
+            if self.only_destroyed == Some(true) { last_purge_ms(step, self.instance)? } else { 0 };
         step.check_clock_confirmed()?;
         let closing = InstanceClosure {
             closed_at_ms: step.now_ms,
             closed_by: step.principal,
-            ends_at_ms: instances::reopen_until_ms(step),
+            ends_at_ms: instances::reopen_until_ms(step).max(last_purge_ms),
             held: None,
         };
         instances::set_closing(step, &instance, Some(closing));
         Ok(Effect::Instance(self.instance))
     }
+}
+
+/// Returns when the last of the instance's keys will be purged. Refuses unless all are destroyed and have such a time.
+fn last_purge_ms(step: &mut ApplyContext, id: InstanceId) -> Result<u64, Refusal> {
+    let ids = step.read().keys_of(id, None, limits::KEYS_PER_BULK + 1);
+    let (count, not_empty) = (ids.len(), Refusal::NotEmpty { what: ObjectKind::Instance });
+    let keys = instances::all_destroyed(step, ids).ok_or(not_empty.clone())?;
+    LimitKind::KeysAtOnce.check(count, limits::KEYS_PER_BULK)?;
+    let purge_ms = |key: &KeyRecord| DeletionTimes::of(key, key.deletion.as_ref()?).purge_at_ms;
+    keys.iter().try_fold(0, |last, key| Some(purge_ms(key)?.max(last))).ok_or(not_empty)
 }
 
 /// Counts the instance's keys under retention. Scans the keys only if the instance predates the stored counter.

@@ -1,9 +1,10 @@
 //! Creating an instance.
 
 use super::CreateInstance;
+use crate::instances::model::InstanceRecord;
 use crate::keys::lifecycle::DeletionPolicy;
 use crate::machine::prelude::*;
-use crate::{instances, limits, seal};
+use crate::{annotations, feature_levels, instances, limits, seal};
 
 impl CommandRules for CreateInstance {
     fn about(&self) -> CommandSpec {
@@ -11,7 +12,7 @@ impl CommandRules for CreateInstance {
     }
 
     fn since(&self) -> u32 {
-        self.policy.since()
+        self.annotations.as_ref().map_or(self.policy.since(), |_| feature_levels::INSTANCE_RULES)
     }
 
     fn facts(&self) -> AuditFacts {
@@ -30,7 +31,13 @@ impl CommandRules for CreateInstance {
         LimitKind::NameBytes.check(name.len(), limits::NAME_BYTES)?;
         let count = step.read().instances().len();
         LimitKind::Instances.check(count + 1, limits::INSTANCES as usize)?;
+        let annotations =
+            annotations::write(step, None, &self.annotations.clone().unwrap_or_default())?;
         instances::add(step.state, step.now_ms, id, name, policy, step.principal);
+        if annotations.is_some() {
+            let instance = instances::find(step, id)?;
+            step.state.put_instance(&InstanceRecord { annotations, ..instance });
+        }
         Ok(Effect::Instance(id))
     }
 }

@@ -3,7 +3,7 @@
 use super::CreateRing;
 use crate::instances::model::RingRecord;
 use crate::machine::prelude::*;
-use crate::{instances, limits};
+use crate::{feature_levels, instances, limits};
 
 impl CommandRules for CreateRing {
     fn about(&self) -> CommandSpec {
@@ -21,7 +21,9 @@ impl CommandRules for CreateRing {
         if taken || step.read().ring_named(instance, name).is_some() {
             return Err(Refusal::AlreadyExists { what: ObjectKind::Ring });
         }
-        LimitKind::NameBytes.check(name.len(), limits::NAME_BYTES)?;
+        let is_upgraded = step.machine.feature_level() >= feature_levels::INSTANCE_RULES;
+        let longest = if is_upgraded { limits::RING_NAME_BYTES } else { limits::NAME_BYTES };
+        LimitKind::NameBytes.check(name.len(), longest)?;
         LimitKind::Rings.check(record.rings as usize + 1, limits::RINGS_PER_INSTANCE as usize)?;
         record.rings += 1;
         step.state.put_instance(&record);

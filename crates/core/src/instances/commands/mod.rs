@@ -9,6 +9,9 @@ mod reopen_instance;
 mod set_deletion_floor;
 mod set_deletion_policy;
 mod set_quota;
+use super::rules::InstanceRules;
+use crate::annotations::AnnotationValues;
+use crate::approvals::dual_delete::PolicyExtras;
 use crate::ids::{InstanceId, RingId};
 use crate::keys::lifecycle::DeletionPolicyChange;
 use minicbor::{Decode, Encode};
@@ -25,6 +28,9 @@ pub struct CreateInstance {
     /// The deletion policy that new keys copy, given as changes to the default policy.
     #[n(2)]
     pub policy: DeletionPolicyChange,
+    /// The instance's first annotations.
+    #[n(3)]
+    pub annotations: Option<AnnotationValues>,
 }
 
 /// Changes an instance's deletion policy, which new keys copy.
@@ -36,6 +42,12 @@ pub struct SetInstancePolicy {
     /// The changes to the deletion policy.
     #[n(1)]
     pub policy: DeletionPolicyChange,
+    /// The change to the instance's rules.
+    #[n(2)]
+    pub rules: Option<InstanceRules>,
+    /// Further changes.
+    #[n(3)]
+    pub extras: Option<PolicyExtras>,
 }
 
 /// Deletes an empty instance. The instance may still contain destroyed keys past their purge floor if the caller may
@@ -90,6 +102,10 @@ pub struct CloseInstance {
     /// The instance to close.
     #[n(0)]
     pub instance: InstanceId,
+    /// `Some(true)` closes the instance only if all its keys are destroyed, and purges none earlier than planned. Since
+    /// nothing is lost, one principal can do that.
+    #[n(1)]
+    pub only_destroyed: Option<bool>,
 }
 
 /// Reopens a closed instance with its keys unchanged. Does nothing if the instance is open.

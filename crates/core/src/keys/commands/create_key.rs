@@ -1,14 +1,17 @@
 //! Creating a key.
 
-use super::CreateKey;
 use super::set_alias::is_free;
+use super::{CreateKey, KeyOptions};
+use crate::access::{self, Resource};
+use crate::approvals::PrivilegeImpact;
 use crate::instances::check_open;
+use crate::instances::rules::InstanceRules;
 use crate::keys::lifecycle::KeyState;
 use crate::keys::model::KeyRecord;
 use crate::keys::{self, check_texts, rotation};
 use crate::machine::outcome::KeyKindProblem;
 use crate::machine::prelude::*;
-use crate::{feature_levels, instances, seal};
+use crate::{annotations, feature_levels, instances, limits, seal};
 
 impl CommandRules for CreateKey {
     fn about(&self) -> CommandSpec {
@@ -21,10 +24,19 @@ impl CommandRules for CreateKey {
 
     fn since(&self) -> u32 {
         let of_origin = if self.origin.is_some() { feature_levels::IMPORTS } else { 1 };
-        of_origin.max(self.algorithm.spec().since)
+        let of_options = self.options.as_ref().map_or(1, |_| feature_levels::INSTANCE_RULES);
+        of_origin.max(of_options).max(self.algorithm.spec().since)
     }
 
-    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
+        let inherited = || step.read().instance(self.instance)?.approvals;
+        match self.options.as_ref().is_some_and(|it| it.extras.changes(inherited().as_ref())) {
+            true => PrivilegeImpact::Policy(Scope::Key(self.key)),
+            false => PrivilegeImpact::Nothing,
+        }
+    }
+
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let seal = seal::confirmed(step.state)?;
         let now_ms = step.now_ms;
         let instance = step.read().instance(self.instance);
@@ -37,13 +49,21 @@ impl CommandRules for CreateKey {
         if step.read().key(self.key).is_some() || step.read().tombstone(self.key.0).is_some() {
             return Err(Refusal::AlreadyExists { what: ObjectKind::Key });
         }
-        if let Some(alias) = &self.alias {
-            is_free(step, self.instance, alias)?;
-        }
+        let options = self.options.as_deref().cloned().unwrap_or_default();
+        let aliases = self.free_aliases(step, &options)?;
+        let rules = instance.rules.unwrap_or_default();
+        rules
+            .admission
+            .unwrap_or_default()
+            .check(self.is_imported(), !self.algorithm.is_cipher())?;
         if self.is_imported() && self.rotate_every_ms.is_some() {
             return Err(Refusal::KeyKind { problem: KeyKindProblem::Imported });
         }
-        let every_ms = self.rotate_every_ms.map(rotation::check_period).transpose()?;
+        let every_ms = self.rotation_period(step, who, &rules, &options)?;
+        let ring = Scope::Ring(self.instance, self.ring);
+        let approvals =
+            options.extras.approval_policy(step, who, ring, instance.approvals.as_ref())?;
+        let annotations = annotations::write(step, None, &options.extras.annotations)?;
         if self.expires_at_ms.is_some_and(|end| end <= now_ms) {
             return Err(Refusal::ExpiryInThePast);
         }
@@ -53,7 +73,7 @@ impl CommandRules for CreateKey {
             id: self.key,
             instance: self.instance,
             ring: self.ring,
-            aliases: self.alias.iter().cloned().collect(),
+            aliases,
             algorithm: self.algorithm,
             state: KeyState::Enabled,
             description: self.description.clone(),
@@ -72,13 +92,14 @@ impl CommandRules for CreateKey {
             history: 0,
             revision: 1,
             changed_at: step.index,
-            approvals: instance.approvals,
+            approvals,
             turned_at: None,
             origin: self.origin,
             updated_at_ms: None,
             told_end_ms: None,
             usage_limit: None,
             skipped_versions: None,
+            annotations,
         };
         if let Some(policy) = &key.approvals {
             instances::note_approvals(step, key.instance, policy);
@@ -88,6 +109,45 @@ impl CommandRules for CreateKey {
 }
 
 impl CreateKey {
+    /// Returns all aliases of the new key, if none is taken or repeated.
+    fn free_aliases(
+        &self,
+        step: &mut ApplyContext,
+        options: &KeyOptions,
+    ) -> Result<Vec<String>, Refusal> {
+        let aliases: Vec<String> =
+            self.alias.iter().chain(&options.more_aliases).cloned().collect();
+        LimitKind::Aliases.check(aliases.len(), limits::ALIASES_PER_KEY)?;
+        for (at, alias) in aliases.iter().enumerate() {
+            is_free(step, self.instance, alias)?;
+            if aliases[..at].contains(alias) {
+                return Err(Refusal::AlreadyExists { what: ObjectKind::Alias });
+            }
+        }
+        for alias in &options.more_aliases {
+            LimitKind::NameBytes.check(alias.len(), limits::NAME_BYTES)?;
+        }
+        Ok(aliases)
+    }
+
+    /// Returns the key's rotation period. Deviating from the instance's takes the right to change a key's policy.
+    fn rotation_period(
+        &self,
+        step: &ApplyContext,
+        who: &Authenticated,
+        rules: &InstanceRules,
+        options: &KeyOptions,
+    ) -> Result<Option<u64>, Refusal> {
+        let can_rotate = !self.is_imported() && self.algorithm.is_cipher();
+        let default = rules.rotate_every_ms.filter(|ms| *ms > 0 && can_rotate);
+        let every_ms = self.rotate_every_ms.or(default.filter(|_| !options.no_default_rotation));
+        if default.is_some() && every_ms != default {
+            let on = Resource::Ring(self.instance, self.ring);
+            access::authorize(&step.read(), who, Action::SetKeyPolicy, on, step.time.rights_ms())?;
+        }
+        every_ms.map(rotation::check_period).transpose()
+    }
+
     fn is_imported(&self) -> bool {
         self.origin.is_some_and(|origin| origin.imported)
     }

@@ -20,6 +20,7 @@ mod scheduled_rotation;
 mod set_alias;
 mod set_key_policy;
 mod set_version_enabled;
+mod sync_key;
 mod unregister_resource;
 mod update_key;
 use super::lifecycle::DeletionPolicyChange;
@@ -27,6 +28,7 @@ use super::model::ImportExportFlags;
 use super::operation::{KeyUsePurpose, Operation};
 use super::usage_counts::UsageReportId;
 use super::wrapped::WrappedMaterial;
+use crate::approvals::dual_delete::PolicyExtras;
 use crate::ids::{ImportId, InstanceId, KeyId, MemberId, PrincipalId, RingId};
 use conclave_formats::Algorithm;
 use minicbor::{Decode, Encode};
@@ -68,6 +70,9 @@ pub struct CreateKey {
     /// Whether the material is imported or exportable; `None` means generated and not exportable.
     #[n(10)]
     pub origin: Option<ImportExportFlags>,
+    /// Further settings.
+    #[n(11)]
+    pub options: Option<Box<KeyOptions>>,
 }
 
 /// Rotates a key by adding a new primary version.
@@ -215,6 +220,9 @@ pub struct SetKeyPolicy {
     /// The usage limit, if it changes.
     #[n(3)]
     pub usage_limit: Option<UsageLimitChange>,
+    /// Further changes.
+    #[n(4)]
+    pub extras: Option<PolicyExtras>,
 }
 
 /// A change of a rotation schedule.
@@ -373,3 +381,25 @@ pub struct ReserveUses {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(transparent)]
 pub struct RotateAtLimit(#[n(0)] pub RotateKey);
+
+/// The less common settings of a new key.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct KeyOptions {
+    /// The aliases after the first.
+    #[n(0)]
+    pub more_aliases: Vec<String>,
+    /// Whether the key does without the rotation period in its instance's rules.
+    #[n(1)]
+    pub no_default_rotation: bool,
+    /// The key's approval policy and annotations.
+    #[n(2)]
+    pub extras: PolicyExtras,
+}
+
+/// Notifies a key's subscribers of its present state again.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SyncKey {
+    /// The key.
+    #[n(0)]
+    pub key: KeyId,
+}

@@ -2,12 +2,12 @@
 
 use super::{RotationChange, SetKeyPolicy, UsageLimitChange};
 use crate::approvals::PrivilegeImpact;
-use crate::feature_levels;
 use crate::keys::lifecycle::{DeletionPolicy, DeletionPolicyError, KeyAction};
 use crate::keys::model::UsageLimit;
 use crate::keys::{decide, on_key, rotation};
 use crate::machine::outcome::KeyKindProblem;
 use crate::machine::prelude::*;
+use crate::{annotations, feature_levels};
 
 impl CommandRules for SetKeyPolicy {
     fn about(&self) -> CommandSpec {
@@ -15,7 +15,11 @@ impl CommandRules for SetKeyPolicy {
     }
 
     fn since(&self) -> u32 {
-        self.usage_limit.map_or(1, |_| feature_levels::CEREMONIES).max(self.windows.since())
+        let of_extras = self.extras.as_ref().map_or(1, |_| feature_levels::INSTANCE_RULES);
+        self.usage_limit
+            .map_or(1, |_| feature_levels::CEREMONIES)
+            .max(self.windows.since())
+            .max(of_extras)
     }
 
     fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
@@ -23,16 +27,27 @@ impl CommandRules for SetKeyPolicy {
             .key
             .as_ref()
             .is_some_and(|key| check_longer(&key.policy, &self.windows.of(&key.policy)).is_err());
-        if shortens { PrivilegeImpact::Promise } else { PrivilegeImpact::Nothing }
+        let present = step.key.as_ref().and_then(|key| key.approvals.as_ref());
+        if shortens {
+            PrivilegeImpact::Promise
+        } else if self.extras.as_ref().is_some_and(|extras| extras.changes(present)) {
+            PrivilegeImpact::Policy(Scope::Key(self.key))
+        } else {
+            PrivilegeImpact::Nothing
+        }
     }
 
-    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let floor_ms = step.machine.deletion_floor_ms;
         on_key(step, self, |step, key| {
             let next = decide(key, KeyAction::SetPolicy, step.now_ms)?;
             let policy = self.windows.of(&key.policy);
             if policy != key.policy {
                 if step.approved_by.is_empty() {
+                    check_longer(&key.policy, &policy).map_err(Refusal::PolicyInvalid)?;
+                }
+                // Approvals for shorter windows must not stand in for those of a new approval policy.
+                if self.extras.as_ref().is_some_and(|it| it.changes(key.approvals.as_ref())) {
                     check_longer(&key.policy, &policy).map_err(Refusal::PolicyInvalid)?;
                 }
                 policy.check(floor_ms).map_err(Refusal::PolicyInvalid)?;
@@ -53,6 +68,16 @@ impl CommandRules for SetKeyPolicy {
                 crate::keys::use_permit::check_limit_applies(key)?;
                 key.usage_limit =
                     (uses > 0).then_some(UsageLimit { uses, rotates, set_at: step.index });
+            }
+            if let Some(extras) = &self.extras {
+                key.approvals = extras.approval_policy(
+                    step,
+                    who,
+                    Scope::Key(key.id),
+                    key.approvals.as_ref(),
+                )?;
+                key.annotations =
+                    annotations::write(step, key.annotations.as_ref(), &extras.annotations)?;
             }
             Ok(next)
         })

@@ -237,6 +237,18 @@ pub enum Refusal {
     #[error("roles cannot be granted on this key while its deletion is pending")]
     #[n(56)]
     GrantsLocked,
+    /// The instance's rules forbid this kind of key, or this way of importing it.
+    #[error("the rules of the instance do not allow creating or importing this key")]
+    #[n(57)]
+    KeyNotAdmitted,
+    /// The key's subscribers were notified of its state a short time ago.
+    #[error("the key's subscribers were notified less than an hour ago")]
+    #[n(58)]
+    SyncTooEarly {
+        /// The earliest time at which the command is allowed, in cluster time.
+        #[n(0)]
+        from_ms: u64,
+    },
     /// The key's type or origin does not support the action.
     #[error("the key {problem}")]
     #[n(51)]
@@ -474,7 +486,8 @@ impl Refusal {
             }
             Self::VersionDisabled { .. } => Reason::VersionState,
             Self::VersionLimit => Reason::VersionLimit,
-            Self::KeyKind { .. } => Reason::KeyKind,
+            Self::KeyKind { .. } | Self::KeyNotAdmitted => Reason::KeyKind,
+            Self::SyncTooEarly { .. } => Reason::TooEarly,
             Self::Limit { .. } | Self::NodeRemoved { .. } => Reason::InvalidArgument,
             Self::NotReadmitted { .. } | Self::NotProven => Reason::Sealed,
             Self::Superseded => Reason::OutcomeUnknown,
@@ -490,6 +503,18 @@ impl Refusal {
                 facts.insert("state", state.to_string());
                 facts.insert("action", action.to_string());
                 facts.insert("allowed", allowed.list(","));
+            }
+            Self::KeyNotAdmitted => {
+                facts.insert("rule", "admission".to_owned());
+            }
+            Self::SyncTooEarly { from_ms } => {
+                facts.insert("not_before_ms", from_ms.to_string());
+            }
+            Self::NotFound { what }
+            | Self::AlreadyExists { what }
+            | Self::NotEmpty { what }
+            | Self::Permanent { what } => {
+                facts.insert("object", format!("{what:?}"));
             }
             Self::GrantsLocked => {
                 facts.insert("state", KeyState::PendingDeletion.to_string());
@@ -549,7 +574,8 @@ impl Refusal {
             Self::VersionLimit => {
                 facts.insert("limit", limits::VERSIONS_PER_KEY.to_string());
             }
-            Self::Limit { limit, .. } => {
+            Self::Limit { what, limit } => {
+                facts.insert("object", format!("{what:?}"));
                 facts.insert("limit", limit.to_string());
             }
             _ => {}

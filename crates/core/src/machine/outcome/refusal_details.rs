@@ -242,6 +242,9 @@ pub enum LimitKind {
     /// Purged keys of an instance.
     #[n(30)]
     Tombstones,
+    /// Networks in the rules of an instance.
+    #[n(31)]
+    Networks,
 }
 
 impl std::fmt::Display for LimitKind {
@@ -277,6 +280,7 @@ impl std::fmt::Display for LimitKind {
             Self::OwnSubscriptions => "subscriptions per principal",
             Self::Entitlements => "roles and credentials accepted at once; name fewer principals",
             Self::InstanceBindings => "role bindings per instance",
+            Self::Networks => "networks per instance",
             Self::Tombstones => {
                 "purged keys in this instance; a higher key quota raises this limit"
             }

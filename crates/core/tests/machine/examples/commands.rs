@@ -15,7 +15,6 @@ use conclave_core::events::topic::Topic;
 use conclave_core::ids::{MemberId, RequestId};
 use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset, RestoredKeyState};
 use conclave_core::keys::model::ImportExportFlags;
-use conclave_core::machine::command::DropHistory;
 use conclave_core::machine::command::*;
 use conclave_core::machine::entry::*;
 use conclave_core::membership::RevokedCertificate;
@@ -84,6 +83,7 @@ pub fn commands() -> Vec<Command> {
                 ..DeletionPolicyChange::default()
             },
             usage_limit: Some(UsageLimitChange { uses: 10_000, rotates: true }),
+            extras: None,
         }),
         register("orders", "urn:bucket", true),
         unregister("orders", "urn:bucket"),
@@ -107,7 +107,10 @@ pub fn commands() -> Vec<Command> {
         Command::RenewToken(RenewToken { shown: [1; 32], hash: [2; 32], ttl_ms: DAY }),
         Command::AddIssuer(AddIssuer { issuer: issuer_record() }),
         Command::RemoveIssuer(RemoveIssuer { name: "okta".into() }),
-        Command::CloseInstance(CloseInstance { instance: instance_id("shop") }),
+        Command::CloseInstance(CloseInstance {
+            instance: instance_id("shop"),
+            only_destroyed: None,
+        }),
         Command::ReopenInstance(ReopenInstance { instance: instance_id("shop") }),
         Command::UseKey(UseKey { key, purpose: KeyUsePurpose::Decrypt { ciphertext: [0x44; 32] } }),
         Command::AddMember(AddMember { member: member(3) }),
@@ -228,6 +231,7 @@ pub fn commands() -> Vec<Command> {
             journal: None,
             runs: vec![RemovedRun::at(7, &[0x88; 32])],
         })),
+        Command::SyncKey(SyncKey { key: key_id("orders") }),
     ]
 }
 
@@ -351,6 +355,7 @@ pub fn position_of_command(command: &Command) -> usize {
         Command::NoteBackup(NoteBackup) => 80,
         Command::AttestErasure(_) => 81,
         Command::DropHistory(_) => 82,
+        Command::SyncKey(SyncKey { .. }) => 83,
     }
 }
 

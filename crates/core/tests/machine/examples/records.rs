@@ -90,6 +90,7 @@ pub fn key_record() -> KeyRecord {
         told_end_ms: Some(START_MS + 365 * DAY),
         usage_limit: Some(UsageLimit { uses: 10_000, rotates: true, set_at: 300 }),
         skipped_versions: Some(vec![(3, 4)]),
+        annotations: None,
     }
 }
 
@@ -136,6 +137,8 @@ pub fn instance_record() -> InstanceRecord {
         turned_at: Some(400),
         quota: Some(Quota { keys: 100, calls_per_second: 50 }),
         sweep: Some(KeyPolicySweepCursor { after: Some(key_id("orders")), covers: true }),
+        annotations: None,
+        rules: None,
     }
 }
 

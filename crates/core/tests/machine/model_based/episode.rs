@@ -337,6 +337,7 @@ impl Episode {
                     rotation: Some(change),
                     windows,
                     usage_limit: None,
+                    extras: None,
                 })
             }
             ModelCommand::LengthenWindows {
@@ -358,6 +359,7 @@ impl Episode {
                     rotation: None,
                     windows,
                     usage_limit: None,
+                    extras: None,
                 })
             }
             ModelCommand::Encrypt { .. }

@@ -224,6 +224,7 @@ pub fn situations() -> Vec<(&'static str, TwoRefusalScenario)> {
                 rotation: Some(RotationChange::Every(every_ms)),
                 windows: DeletionPolicyChange { grace_ms, ..Default::default() },
                 usage_limit: None,
+                extras: None,
             }))
         }),
         ("instance: name taken, policy that cannot be", |first, second| {
@@ -236,6 +237,7 @@ pub fn situations() -> Vec<(&'static str, TwoRefusalScenario)> {
                 id,
                 name: name.into(),
                 policy,
+                annotations: None,
             }))
         }),
         ("instance: policy that cannot be, name too long", |first, second| {

@@ -74,7 +74,7 @@ fn command(s: &ScriptedCluster, dice: &mut SeededRng, number: u64) -> Command {
                 Some(ApprovalPolicy::dual(CoveredActions::Preset(ApprovalPreset::DualDelete))),
             )
         }
-        26..=27 => Command::CloseInstance(CloseInstance { instance }),
+        26..=27 => Command::CloseInstance(CloseInstance { instance, only_destroyed: None }),
         28..=29 => reopen(shop),
         _ => match state.approvals(None, usize::MAX).pop() {
             Some(request) => approve(request.id),

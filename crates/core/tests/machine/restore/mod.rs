@@ -87,7 +87,10 @@ fn pass_time(script: &mut ScriptedCluster, ms: u64) {
 }
 
 fn close(script: &mut ScriptedCluster, instance: &str) {
-    let close = Command::CloseInstance(CloseInstance { instance: instance_id(instance) });
+    let close = Command::CloseInstance(CloseInstance {
+        instance: instance_id(instance),
+        only_destroyed: None,
+    });
     let request = waits(script.admin().send(close));
     script.by("mary").send(approve(request)).unwrap();
 }
@@ -322,6 +325,7 @@ fn revocations_and_protections_hold() {
             ..DeletionPolicyChange::default()
         },
         usage_limit: Some(UsageLimitChange { uses: 100, rotates: false }),
+        extras: None,
     };
     let dual_delete = || guard(CoveredActions::Preset(ApprovalPreset::DualDelete));
     let changes = [

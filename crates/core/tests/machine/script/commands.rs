@@ -58,6 +58,7 @@ pub fn create_of(alias: &str) -> CreateKey {
         rotate_every_ms: None,
         material: material(1),
         origin: None,
+        options: None,
     }
 }
 
@@ -90,6 +91,7 @@ pub fn set_rotation(alias: &str, rotation: RotationChange) -> Command {
         rotation: Some(rotation),
         windows,
         usage_limit: None,
+        extras: None,
     })
 }
 
@@ -99,6 +101,7 @@ pub fn set_windows(alias: &str, windows: DeletionPolicyChange) -> Command {
         rotation: None,
         windows,
         usage_limit: None,
+        extras: None,
     })
 }
 
@@ -123,11 +126,21 @@ pub fn preset(preset: DeletionPreset) -> DeletionPolicyChange {
 }
 
 pub fn create_instance(name: &str, policy: DeletionPolicyChange) -> Command {
-    Command::CreateInstance(CreateInstance { id: instance_id(name), name: name.into(), policy })
+    Command::CreateInstance(CreateInstance {
+        id: instance_id(name),
+        name: name.into(),
+        policy,
+        annotations: None,
+    })
 }
 
 pub fn set_instance_policy(name: &str, policy: DeletionPolicyChange) -> Command {
-    Command::SetInstancePolicy(SetInstancePolicy { instance: instance_id(name), policy })
+    Command::SetInstancePolicy(SetInstancePolicy {
+        instance: instance_id(name),
+        policy,
+        extras: None,
+        rules: None,
+    })
 }
 
 /// Builds a command that limits the instance `name` to `keys` keys.

@@ -32,6 +32,8 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
             "authenticate with a token or a client certificate: `token_file`, `client_cert`"
         }
         Refusal::GrantsLocked => "cancel the deletion first: `CancelDeletion`",
+        Refusal::KeyNotAdmitted => "see the rules of the instance: `GetInstance`",
+        Refusal::SyncTooEarly { .. } => "retry when the hour has passed",
         Refusal::SelfGrant => "ask another Administrator or Manager",
         Refusal::GrantNotHeld { .. } => "ask an Administrator to bind the role",
         Refusal::NotInitialized => {

@@ -136,6 +136,7 @@ impl RealStateMachine {
                 rotate_every_ms: None,
                 material,
                 origin: None,
+                options: None,
             }),
             Action::Enable(_) => Command::EnableKey(EnableKey { key: KEY }),
             Action::Disable(_) => Command::DisableKey(DisableKey { key: KEY }),

@@ -172,6 +172,7 @@ fn command(from: &mut PostcardReader<'_>) -> PostcardResult<Command> {
             rotation: from.option(rotation_change)?,
             windows: policy_change(from)?,
             usage_limit: None,
+            extras: None,
         }),
         26 => Command::RegisterResource(c::RegisterResource {
             key: key(from)?,
@@ -187,10 +188,13 @@ fn command(from: &mut PostcardReader<'_>) -> PostcardResult<Command> {
             id: InstanceId(from.uuid()?),
             name: from.string()?,
             policy: policy_change(from)?,
+            annotations: None,
         }),
         29 => Command::SetInstancePolicy(c::SetInstancePolicy {
             instance: InstanceId(from.uuid()?),
             policy: policy_change(from)?,
+            extras: None,
+            rules: None,
         }),
         30 => Command::DeleteInstance(c::DeleteInstance { instance: InstanceId(from.uuid()?) }),
         31 => Command::SetDeletionFloor(c::SetDeletionFloor { floor_ms: from.u64()? }),
@@ -245,6 +249,7 @@ fn create_key(from: &mut PostcardReader<'_>) -> PostcardResult<c::CreateKey> {
         rotate_every_ms: from.optional_u64()?,
         material: material(from)?,
         origin: None,
+        options: None,
     })
 }
 

@@ -97,6 +97,7 @@ pub fn key(from: &mut PostcardReader<'_>) -> PostcardResult<KeyRecord> {
         told_end_ms: None,
         usage_limit: None,
         skipped_versions: None,
+        annotations: None,
     })
 }
 
@@ -220,6 +221,8 @@ pub fn instance(from: &mut PostcardReader<'_>) -> PostcardResult<InstanceRecord>
         turned_at: None,
         quota: None,
         sweep: None,
+        annotations: None,
+        rules: None,
     })
 }
 

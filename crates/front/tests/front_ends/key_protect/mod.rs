@@ -1,5 +1,10 @@
 //! The Key Protect front end. JSON is disabled throughout, because Key Protect must not depend on it.
 
+mod atomicity;
+mod fields_and_codes;
+mod instances;
+mod policies;
+
 use crate::fixture::{Node, Reply};
 use conclave_api::testing::{DAY, HOUR, TestCaller, request_id};
 use conclave_proto::v1;
@@ -62,10 +67,40 @@ impl Api {
         keys.map(|key| key["name"].as_str().unwrap().to_owned()).collect()
     }
 
+    /// Sends a request that names a key ring.
+    async fn in_ring(&self, ring: &str, line: &str, body: Value) -> Reply {
+        let (method, path) = line.split_once(' ').unwrap();
+        let request = Request::builder().method(method).uri(format!("/api/v2/{path}"));
+        let request = request.header("bluemix-instance", INSTANCE).header("x-kms-key-ring", ring);
+        self.0.send(&self.0.admin, request, &body.to_string()).await
+    }
+
+    /// Returns the resources of a collection.
+    async fn rows(&self, path: &str) -> Vec<Value> {
+        let list = self.call(&format!("GET {path}")).await.is(200).json();
+        list["resources"].as_array().cloned().unwrap_or_default()
+    }
+
+    async fn set_instance_policy(&self, kind: &str, data: Value) -> Reply {
+        let policy = json!({"policy_type": kind, "policy_data": data});
+        self.send(&format!("PUT instance/policies?policy={kind}"), one(policy)).await
+    }
+
+    async fn managers(&self) -> (TestCaller, TestCaller) {
+        (
+            self.0.admin.colleague("ann", "Manager").await,
+            self.0.admin.colleague("bob", "Manager").await,
+        )
+    }
+
     async fn login(&self, api_key: &str) -> Reply {
         let form = format!("grant_type=apikey&apikey={api_key}");
         self.0.send(&self.0.nobody, Request::post("/identity/token"), &form).await
     }
+}
+
+fn one(resource: Value) -> Value {
+    json!({"resources": [resource]})
 }
 
 /// Asserts the HTTP status and the Key Protect error code.

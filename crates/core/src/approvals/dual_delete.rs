@@ -1,0 +1,62 @@
+//! Switches the `dual-delete` policy as part of another command, so that both changes happen or neither does.
+
+use super::policy::{ApprovalPolicy, ApprovalPreset, CoveredActions};
+use super::roster::check_satisfiable;
+use super::{PolicyInForce, accepted_approvers};
+use crate::access::grant::Scope;
+use crate::access::roles::Action;
+use crate::access::{self, Authenticated, Resource};
+use crate::annotations::AnnotationValues;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::Refusal;
+use minicbor::{Decode, Encode};
+
+/// What a command that creates a key or changes a policy can do in addition.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct PolicyExtras {
+    /// Whether deleting a key is to need two principals. `None` leaves the approval policy as it is.
+    #[n(0)]
+    pub dual_delete: Option<bool>,
+    /// The annotations to write.
+    #[n(1)]
+    pub annotations: AnnotationValues,
+}
+
+impl PolicyExtras {
+    /// Whether this changes the approval policy `present`.
+    pub(crate) fn changes(&self, present: Option<&ApprovalPolicy>) -> bool {
+        let is_dual = present.is_some_and(|policy| policy.covers(Action::DeleteKey));
+        self.dual_delete.is_some_and(|wanted| wanted != is_dual)
+    }
+
+    /// Returns the approval policy that replaces `present` in `scope`. Only an instance can lose its policy.
+    pub(crate) fn approval_policy(
+        &self,
+        step: &ApplyContext,
+        who: &Authenticated,
+        scope: Scope,
+        present: Option<&ApprovalPolicy>,
+    ) -> Result<Option<ApprovalPolicy>, Refusal> {
+        if !self.changes(present) {
+            return Ok(present.cloned());
+        }
+        let (state, dual) = (step.read(), CoveredActions::Preset(ApprovalPreset::DualDelete));
+        let on = Resource::of_scope(&state, scope);
+        access::authorize(&state, who, Action::SetApprovalPolicy, on, step.time.rights_ms())?;
+        match present {
+            None => {
+                let set_at = accepted_approvers::is_required(&state).then_some(step.index);
+                let need = PolicyInForce::of(
+                    scope,
+                    ApprovalPolicy { set_at, ..ApprovalPolicy::dual(dual) },
+                );
+                check_satisfiable(step, &need)?;
+                Ok(Some(need.policy))
+            }
+            Some(policy) if policy.covered == dual && matches!(scope, Scope::Instance(_)) => {
+                Ok(None)
+            }
+            Some(_) => Err(Refusal::PolicyStays),
+        }
+    }
+}

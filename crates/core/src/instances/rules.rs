@@ -1,0 +1,175 @@
+//! The rules of an instance: which keys can be created in it, and from which addresses it can be used.
+
+use crate::keys::rotation;
+use crate::limits;
+use crate::machine::outcome::{LimitKind, Refusal};
+use ipnet::IpNet;
+use minicbor::{Decode, Encode};
+use std::fmt;
+use std::net::IpAddr;
+use std::str::FromStr;
+
+/// The rules of an instance. `None` means no restriction or, in a command, no change.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct InstanceRules {
+    /// The rotation period of generated cipher keys that are created without one; 0 for none.
+    #[n(0)]
+    pub rotate_every_ms: Option<u64>,
+    /// The kinds of new keys that are refused.
+    #[n(1)]
+    pub admission: Option<KeyAdmission>,
+    /// Whether the nodes export a metric of the instance's requests.
+    #[n(2)]
+    pub metrics: Option<bool>,
+    /// The networks from which the instance's keys can be used and managed; empty for all.
+    #[n(3)]
+    pub networks: Option<Vec<Network>>,
+    /// Whether that is possible only from private, link-local and loopback addresses.
+    #[n(4)]
+    pub private_only: Option<bool>,
+}
+
+/// The ways of getting a key that an instance forbids.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct KeyAdmission {
+    /// Generating a cipher key.
+    #[n(0)]
+    pub no_generated_keys: bool,
+    /// Generating a secret.
+    #[n(1)]
+    pub no_generated_secrets: bool,
+    /// Importing a cipher key.
+    #[n(2)]
+    pub no_imported_keys: bool,
+    /// Importing a secret.
+    #[n(3)]
+    pub no_imported_secrets: bool,
+    /// Importing a key or a version that is not wrapped under import parameters. The receiving node checks this.
+    #[n(4)]
+    pub no_plain_imports: bool,
+}
+
+impl KeyAdmission {
+    pub(crate) fn check(self, is_imported: bool, is_secret: bool) -> Result<(), Refusal> {
+        let is_forbidden = match (is_imported, is_secret) {
+            (false, false) => self.no_generated_keys,
+            (false, true) => self.no_generated_secrets,
+            (true, false) => self.no_imported_keys,
+            (true, true) => self.no_imported_secrets,
+        };
+        if is_forbidden { Err(Refusal::KeyNotAdmitted) } else { Ok(()) }
+    }
+
+    /// Describes what is forbidden.
+    pub fn forbidden(self) -> Vec<&'static str> {
+        let all = [
+            (self.no_generated_keys, "generated keys"),
+            (self.no_generated_secrets, "generated secrets"),
+            (self.no_imported_keys, "imported keys"),
+            (self.no_imported_secrets, "imported secrets"),
+            (self.no_plain_imports, "unwrapped imports"),
+        ];
+        all.into_iter().filter_map(|(is_forbidden, name)| is_forbidden.then_some(name)).collect()
+    }
+}
+
+/// An IP network.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Network(#[n(0)] IpAddr, #[n(1)] u8);
+
+impl FromStr for Network {
+    type Err = ipnet::AddrParseError;
+
+    /// Parses CIDR notation, or a single address.
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let network = text.parse::<IpAddr>().map(IpNet::from).or_else(|_| text.parse())?;
+        Ok(Self(network.addr(), network.prefix_len()))
+    }
+}
+
+impl fmt::Display for Network {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.0, self.1)
+    }
+}
+
+impl InstanceRules {
+    /// Returns the name of the rule that keeps a client at `address` out, if one does.
+    pub fn refusing(&self, address: Option<IpAddr>) -> Option<&'static str> {
+        let address = address.map(|address| address.to_canonical());
+        let is_private = address.is_some_and(|address| match address {
+            IpAddr::V4(it) => it.is_private() || it.is_loopback() || it.is_link_local(),
+            IpAddr::V6(it) => {
+                it.is_unique_local() || it.is_loopback() || it.is_unicast_link_local()
+            }
+        });
+        let contains = |network: &Network| {
+            IpNet::new(network.0, network.1)
+                .is_ok_and(|net| address.is_some_and(|it| net.contains(&it)))
+        };
+        let networks = self.networks.as_deref().unwrap_or_default();
+        if self.private_only == Some(true) && !is_private {
+            Some("private_only")
+        } else {
+            (!networks.is_empty() && !networks.iter().any(contains)).then_some("networks")
+        }
+    }
+
+    /// Applies this change to `present`.
+    pub(crate) fn of(&self, present: Option<Self>) -> Result<Self, Refusal> {
+        self.rotate_every_ms.filter(|ms| *ms > 0).map(rotation::check_period).transpose()?;
+        LimitKind::Networks
+            .check(self.networks.as_ref().map_or(0, Vec::len), limits::NETWORKS_PER_INSTANCE)?;
+        let present = present.unwrap_or_default();
+        Ok(Self {
+            rotate_every_ms: self.rotate_every_ms.or(present.rotate_every_ms),
+            admission: self.admission.or(present.admission),
+            metrics: self.metrics.or(present.metrics),
+            networks: self.networks.clone().or(present.networks),
+            private_only: self.private_only.or(present.private_only),
+        })
+    }
+
+    /// Adds the restrictions of `later` to these rules, for a restore. A later list of networks replaces the earlier one.
+    pub(crate) fn tightened(self, later: Self) -> Self {
+        let (a, b) = (self.admission.unwrap_or_default(), later.admission.unwrap_or_default());
+        let admission = KeyAdmission {
+            no_generated_keys: a.no_generated_keys || b.no_generated_keys,
+            no_generated_secrets: a.no_generated_secrets || b.no_generated_secrets,
+            no_imported_keys: a.no_imported_keys || b.no_imported_keys,
+            no_imported_secrets: a.no_imported_secrets || b.no_imported_secrets,
+            no_plain_imports: a.no_plain_imports || b.no_plain_imports,
+        };
+        Self {
+            rotate_every_ms: later.rotate_every_ms.filter(|ms| *ms > 0).or(self.rotate_every_ms),
+            admission: self.admission.or(later.admission).map(|_| admission),
+            metrics: self.metrics,
+            networks: later.networks.filter(|all| !all.is_empty()).or(self.networks),
+            private_only: self.private_only.max(later.private_only),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_must_satisfy_both_rules() {
+        let networks =
+            Some(["10.1.0.0/16", "192.0.2.7", "fd00::/8"].map(|it| it.parse().unwrap()).into());
+        let rules = InstanceRules { networks, private_only: Some(true), ..Default::default() };
+        for (address, rule) in [
+            ("10.1.2.3", None),
+            ("::ffff:10.1.2.3", None),
+            ("fd00::1", None),
+            ("10.2.0.1", Some("networks")),
+            ("192.0.2.7", Some("private_only")),
+        ] {
+            assert_eq!(rules.refusing(address.parse().ok()), rule, "{address}");
+        }
+        assert!(
+            rules.refusing(None).is_some() && InstanceRules::default().refusing(None).is_none()
+        );
+    }
+}

@@ -1,0 +1,97 @@
+//! Deletion by two principals. `setKeyForDeletion` opens an approval request, and `DELETE` approves it.
+
+use crate::error::RestError;
+use crate::key_json;
+use crate::request::RestRequest;
+use conclave_proto::{rpc, v1};
+
+/// Lists the open requests to delete any of `keys`.
+pub(crate) async fn awaited(
+    asked: &RestRequest,
+    keys: &[v1::Key],
+) -> Result<Vec<v1::Approval>, RestError> {
+    let mut found = Vec::new();
+    if !keys.iter().any(|key| key.dual_auth && key_json::state(key) != 5) {
+        return Ok(found);
+    }
+    let is_awaited =
+        |it: &v1::Approval| it.command == "DeleteKey" && keys.iter().any(|key| key.id == it.key_id);
+    let mut request =
+        v1::ListApprovalsRequest { state: "open".into(), limit: 1_000, ..Default::default() };
+    loop {
+        let page = asked.caller.call::<rpc::ListApprovals>(request.clone()).await?;
+        found.extend(page.approvals.into_iter().filter(is_awaited));
+        if page.next_cursor.is_empty() {
+            return Ok(found);
+        }
+        request.cursor = page.next_cursor;
+    }
+}
+
+async fn dual_key(asked: &RestRequest, key: &str) -> Result<v1::Key, RestError> {
+    let key = asked.key(key).await?;
+    key_json::must_be_active(&key)?;
+    if !key.dual_auth {
+        let message = "The key does not need dual authorization to be deleted";
+        return Err(RestError::conflict("NOT_DUAL_AUTH_ERR", message));
+    }
+    Ok(key)
+}
+
+/// Gives the first of two authorizations. Dual authorization is permanent, so this never deletes the key.
+pub(crate) async fn set(asked: &RestRequest, key: &str) -> Result<(), RestError> {
+    let key = dual_key(asked, key).await?;
+    // This action has no `force`: whether registrations are overridden is up to the second principal.
+    let force = !key.registrations.is_empty();
+    let request = v1::DeleteKeyRequest { key: key.id, force, ..Default::default() };
+    match asked.caller.change::<rpc::DeleteKey>(request).await {
+        Err(error) if error.pending_approval().is_none() => Err(error.into()),
+        _ => Ok(()),
+    }
+}
+
+/// Cancels the requests to delete a key: withdraws each one if the caller may, and otherwise rejects it.
+pub(crate) async fn unset(asked: &RestRequest, key: &str) -> Result<(), RestError> {
+    let key = dual_key(asked, key).await?;
+    for approval in awaited(asked, &[key]).await? {
+        let request = v1::DecideRequest { id: approval.id, ..Default::default() };
+        if asked.caller.change::<rpc::WithdrawApproval>(request.clone()).await.is_err() {
+            asked.caller.change::<rpc::RejectApproval>(request).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Gives the second authorization, which deletes the key.
+pub(crate) async fn approve(
+    asked: &RestRequest,
+    key: &v1::Key,
+    force: bool,
+) -> Result<(), RestError> {
+    let message = "1 prior authorization(s) are required for deletion: Key could not be deleted";
+    let mut refused = RestError::conflict("AUTHORIZATIONS_NOT_MET", message);
+    let mut open = awaited(asked, std::slice::from_ref(key)).await?;
+    open.sort_by_key(|it| std::cmp::Reverse(it.requested_at.as_ref().map(key_json::millis)));
+    for approval in open {
+        // An approval whose deletion fails is used up, so check beforehand.
+        if key.registrations.iter().any(|it| it.prevent_deletion) {
+            let message = "a registered resource prevents the deletion of the key";
+            return Err(RestError::conflict("PREV_KEY_DEL_ERR", message));
+        }
+        if !force && !key.registrations.is_empty() {
+            let message =
+                "the key protects registered resources; use force=true to delete it anyway";
+            return Err(RestError::conflict("PROTECTED_RESOURCE_ERR", message));
+        }
+        let request = v1::ApproveRequest { id: approval.id, ..Default::default() };
+        match asked.caller.change::<rpc::Approve>(request).await {
+            Ok(answer) => match answer.approval.unwrap_or_default() {
+                done if done.state == "executed" => return Ok(()),
+                failed if failed.state == "failed" => refused = RestError::because(&failed.failure),
+                _ => {}
+            },
+            Err(error) => refused = error.into(),
+        }
+    }
+    Err(refused)
+}
