@@ -1,8 +1,8 @@
-"""Runs the integration suite of IBM's Key Protect SDK, as its makers ship it, against a cluster for development.
+"""Runs the integration suites of IBM's Key Protect SDKs, as their makers ship them, against a cluster for development.
 
     . conclave-dev/env && python3 tests/clients/key_protect.py path/to/conclave
 
-The suite meets the nodes through a proxy that leads each connection to the next of them: what one node has done, the
+The suites meet the nodes through a proxy that leads each connection to the next of them: what one node has done, the
 others must know.
 """
 
@@ -53,10 +53,18 @@ def proxy(addresses):
     return listener.getsockname()[1]
 
 
-def suite():
+def suite(package, name):
     """The file in the package."""
-    files = importlib.metadata.files("keyprotect")
-    return next(str(file.locate()) for file in files if file.name == "test_ibm_key_protect_api_v2.py")
+    return next(str(file.locate()) for file in importlib.metadata.files(package) if file.name == name)
+
+
+def account_owner(conclave, folder):
+    """Returns the token file of a principal that can create instances, and manage and purge keys in all of them."""
+    file = str(Path(folder, "owner.token"))
+    commands = [["role", "bind", role, "--principal", "owner"] for role in ("Administrator", "Manager", "KeyPurge")]
+    for command in [["principal", "create", "owner"], *commands, ["token", "create", "owner", "--token-out", file]]:
+        subprocess.run([conclave, *command], check=True, stdout=subprocess.DEVNULL)
+    return file
 
 
 def main(conclave):
@@ -71,17 +79,29 @@ def main(conclave):
         file.touch(mode=0o600)
         file.write_text("".join(lines))
         ours = {"REQUESTS_CA_BUNDLE": os.environ["CONCLAVE_CA_CERT"], "CONCLAVE": conclave, "KEY_PROTECT": url}
-        known = os.environ | ours
-        tests = [suite(), str(Path(__file__).with_name("test_key_protect.py").resolve())]
-        command = [sys.executable, "-m", "pytest", "-q", "-rA", "--tb=short", "-p", "no:cacheprovider", *tests]
-        ran = subprocess.run(command, cwd=folder, env=known, stdout=subprocess.PIPE, text=True)
-    results = re.findall(r"^(PASSED|FAILED|ERROR) \S+::(\w+)", ran.stdout, re.MULTILINE)
+        here = Path(__file__).resolve().parent
+        known = os.environ | ours | {"OWNER_TOKEN_FILE": account_owner(conclave, folder), "PYTHONPATH": str(here), "RUN_PURGE_TESTS": "true"}
+        runs = [
+            [suite("keyprotect", "test_ibm_key_protect_api_v2.py")],
+            ["-p", "redstone_addresses", suite("redstone", "test_keyprotect.py"), suite("redstone", "test_resourcecontroller.py")],
+            [str(here / "test_key_protect.py"), str(here / "test_terraform_calls.py")],
+        ]
+        command = [sys.executable, "-m", "pytest", "-q", "-rA", "--tb=short", "-p", "no:cacheprovider"]
+        # The suites mostly wait for cool-downs, so they run at the same time.
+        running = [subprocess.Popen(command + tests, cwd=folder, env=known, stdout=subprocess.PIPE, text=True) for tests in runs]
+        outputs = [it.communicate()[0] for it in running]
+    return max([judge(output) for output in outputs])
+
+
+def judge(output):
+    """Prints the result of one run of pytest, and returns 1 if a test failed that must pass."""
+    results = re.findall(r"^(PASSED|FAILED|ERROR|SKIPPED) (?:\S+::)?(\S+)", output, re.MULTILINE)
     passed = [name for result, name in results if result == "PASSED"]
     failed = [name for result, name in results if result != "PASSED"]
     wrong = [name for name in failed if not any(word in name for word in REFUSED)]
     print(f"{len(passed)} passed, {len(failed)} refused by name: {', '.join(failed)}")
     if wrong or not passed:
-        print(ran.stdout)
+        print(output)
         print(f"these must pass: {', '.join(wrong)}")
     return 1 if wrong or not passed else 0
 

@@ -92,7 +92,7 @@ def test_a_key_is_imported_under_a_token(people):
     assert ann.shown(f"keys/{imported}")["imported"]
     assert refusal(ann.ask("POST", f"keys/{imported}/actions/rotate")) == (400, "KEY_PAYLOAD_REQ_ERR")
     wrong = {"resources": [{"name": "wrong", **wrapped, "iv": text(os.urandom(12))}]}
-    assert refusal(ann.ask("POST", "keys", wrong))[0] == 400
+    assert refusal(ann.ask("POST", "keys", wrong)) == (400, "INCORRECT_NONCE_ERR")
     ann.ask("GET", "import_token")
     assert refusal(ann.ask("GET", "import_token")) == (409, "IMPORT_TOKEN_EXPIRED_ERR")
 
@@ -148,7 +148,7 @@ def test_refusals_have_the_codes_that_clients_know(people):
         ("POST", f"keys/{key}/actions/unwrap", None, 400, "NO_BODY_ERR"),
         ("POST", "keys", {"resources": [{"name": "a"}, {"name": "b"}]}, 400, "BAD_BODY_ERR"),
         ("GET", "keys?state=7", None, 400, "INVALID_QUERY_PARAM_ERR"),
-        ("PUT", "instance/policies", policy("allowedIP", attributes={"allowed_ip": ["10.0.0.0/8"]}), 400, "INVALID_FIELD_ERR"),
+        ("PUT", "instance/policies", policy("allowedIP", attributes={"allowed_ip": ["10.0.0.0/88"]}), 400, "INVALID_FIELD_ERR"),
         ("GET", "kmip_adapters", None, 501, "NOT_IMPLEMENTED_ERR"),
     ]
     for method, path, body, status, code in cases:
@@ -167,7 +167,7 @@ def test_lists_count_search_and_filter(people):
     total = ann.ask("HEAD", "keys").headers["key-total"]
     every = ann.ask("GET", "keys?state=&sort=-creationDate&limit=5000").json()["metadata"]["collectionTotal"]
     assert int(total) == every > 1
-    assert "resources" not in ann.ask("GET", "keys?search=exact:nothing").json()
+    assert ann.ask("GET", "keys?search=exact:nothing").json()["resources"] == []
 
 
 def test_somebody_without_a_token_learns_nothing(people):

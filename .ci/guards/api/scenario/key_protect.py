@@ -47,6 +47,7 @@ def calls(s: Session, node: Node) -> None:
         "PUT /api/v2/instance/policies", {"resources": [{"policy_type": "allowedNetwork", "policy_data": network}]}
     )
     web.call("GET /api/v2/instance/policies?policy=allowedNetwork")
+    web.call("GET /v2/resource_instances/shop")
     web.call(f"DELETE {KEY}?force=true", None, {"prefer": "return=representation"}, key=key)
     web.call(f"POST {KEY}/restore", key=key)
     web.call(f"DELETE {KEY}", key=standard)
@@ -58,8 +59,10 @@ def actions(web: Web, key: str) -> None:
     plain = {"plaintext": base64.b64encode(b"attack at dawn").decode()}
     wrapped = {"ciphertext": pick(web.call(f"POST {KEY}/actions/wrap", plain, key=key), "ciphertext")}
     web.call(f"POST {KEY}?action=wrap", {}, key=key)
+    # Before the other actions, each of which blocks it for an hour.
+    web.call(f"POST {KEY}/actions/sync", key=key)
     web.call(f"POST {KEY}/actions/rotate", {}, key=key)
     for action in ("unwrap", "rewrap"):
         web.call(f"POST {KEY}/actions/{action}", wrapped, key=key)
-    for action in ("disable", "enable", "sync", "setKeyForDeletion", "unsetKeyForDeletion"):
+    for action in ("disable", "enable", "setKeyForDeletion", "unsetKeyForDeletion"):
         web.call(f"POST {KEY}/actions/{action}", key=key)

@@ -78,6 +78,20 @@ def lifecycle(s: Session) -> None:
     key = pick(s.ok("key create doomed --instance shop"), "key.id")
     s.ok("key delete doomed --yes --instance shop")
     s.ok("key purge {key} --yes --token-file purger.token", key=key)
+    erasures(s, key)
+
+
+def erasures(s: Session, key: object) -> None:
+    """Fetches and verifies the receipts for a purged key."""
+    if not s.offers("erasure list"):
+        return
+    s.wait_for("attested.2", f"key erasure {key} --token-file purger.token")
+    s.ok("key erasure {key} --bundle receipts.json --token-file purger.token", key=key)
+    s.describe_file("erasure bundle", "receipts.json")
+    s.ok("erasure list --token-file purger.token")
+    keys = pick(s.ok("erasure node-keys --token-file purger.token"), "node_keys")
+    (s.work / "node-keys").write_text("".join(f"node-{it['node']} {it['key']}\n" for it in keys))
+    s.ok("erasure verify receipts.json --trust node-keys")
 
 
 def cryptography(s: Session) -> None:

@@ -126,6 +126,7 @@ def renewals(s: Session) -> None:
     s.ok("operator rotate-wrapping-key status")
     s.ok(f"operator rotate-wrapping-key share {share(2)} {share(3)}")
     s.ok("operator rotate-wrapping-key status --wait")
+    s.ok("erasure wrapping-key 1 --token-file purger.token")
     s.ok("operator rekey start --yes")
     s.ok(f"operator rekey cancel {share(1)}")
     s.ok("operator rekey start --shares 3 --threshold 2 --yes")
