@@ -61,8 +61,9 @@ fn examples_of_the_help(cli: &CliRunner, here: &Path) -> Result<()> {
         // The cluster is already running, initialised and unsealed.
         "conclave dev",
         "conclave operator ",
-        // This example requires a role that the first administrator does not have.
+        // These examples require a role that the first administrator does not have.
         "conclave key purge ",
+        "conclave erasure ",
         // This example requires externally wrapped key material; the `imports` tests cover it.
         "conclave key import ",
         // Runs for several seconds; `.ci/api` covers it.

@@ -3,6 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use conclave_client::v1;
+use conclave_harness::sdk::ClusterConnector;
+use conclave_harness::workload::block_on;
 use conclave_harness::{Cluster, Result, ensure};
 
 use crate::common::binary;
@@ -40,6 +43,23 @@ fn figures_follow_what_happens() -> Result<()> {
             r#"conclave_commands_total{command="CreateKey",outcome="ok"} 1"#,
         ],
     )?;
+
+    block_on(async {
+        let rules = Some(v1::InstanceRules { metrics: Some(true), ..Default::default() });
+        let request = v1::SetInstancePolicyRequest {
+            instance: "default".into(),
+            rules,
+            ..Default::default()
+        };
+        ClusterConnector::new(&cluster, &[1])
+            .client(FOLLOWS_WITHIN)?
+            .set_instance_policy(request)
+            .await
+            .unwrap();
+        Ok(())
+    })?;
+    cli.clone().stdin(b"a letter").ok(&["encrypt", "orders"])?;
+    shows(&cluster, &[r#"conclave_instance_requests_total{kms_instance="default"} 1"#])?;
 
     cli.ok(&["principal", "create", "max"])?;
     cli.ok(&["role", "bind", "Manager", "--principal", "max"])?;

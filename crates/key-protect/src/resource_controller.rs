@@ -128,6 +128,7 @@ async fn create(asked: &RestRequest) -> RestResult {
     let given = given.ok_or_else(|| RestError::field("name", "a name is required"))?;
     let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
     let name: String = given.chars().take(NAME_BYTES).map(plain).collect();
+    let name = Some(name.trim_matches('-')).filter(|it| !it.is_empty()).unwrap_or("kms").to_owned();
     let create = |name| {
         asked.caller.change::<rpc::CreateInstance>(v1::CreateInstanceRequest {
             name,

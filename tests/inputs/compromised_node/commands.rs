@@ -10,6 +10,8 @@ use conclave_core::access::model::TokenRecord;
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::approvals::policy::{ApprovalPolicy, CoveredActions};
 use conclave_core::audit::journal::Operation;
+use conclave_core::audit::removal::{RemovedRecords, RemovedRun};
+use conclave_core::erasure::receipt::{ErasureReceipt, SignedErasureReceipt};
 use conclave_core::events::model::{DeliveryRecord, NotificationDestination, StandingAlarm};
 use conclave_core::ids::*;
 use conclave_core::keys::lifecycle::DeletionPolicyChange;
@@ -482,6 +484,24 @@ fn renewal(loot: &AttackerKnowledge) -> [Command; 10] {
         Command::StopRecovery(StopRecovery { recovery }),
         Command::ConfirmRestore(ConfirmRestore),
         Command::NoteBackup(NoteBackup),
+        Command::AttestErasure(AttestErasure(Box::new(SignedErasureReceipt {
+            receipt: ErasureReceipt {
+                keyspace: loot.seal.keyspace,
+                node: loot.honest.node_id,
+                member: loot.honest.member,
+                covers: 1,
+                attested_at_ms: 1,
+                erased: Vec::new(),
+                kept: Vec::new(),
+            },
+            node_key: loot.honest.node_key,
+            signature: [0; 64],
+        }))),
+        Command::DropHistory(DropHistory(RemovedRecords {
+            journal: None,
+            runs: vec![RemovedRun::at(1, &[0; 32])],
+        })),
+        Command::SyncKey(SyncKey { key }),
         Command::ReserveUses(ReserveUses { key, version: 1, set_at: 1, left: 1 }),
         Command::RotateAtLimit(RotateAtLimit(RotateKey {
             key,

@@ -232,11 +232,11 @@ async fn what_is_always_there_stays() {
     let long = v1::SetDeletionFloorRequest { request_id: request_id(), floor_s: 400_000_000 };
     note("floor", admin.set_deletion_floor(long).await.unwrap_err());
     insta::assert_snapshot!(table, @r"
-    instance: INVALID_ARGUMENT | the instance `default` cannot be deleted | leave the default in place; it can stay empty
-    ring: INVALID_ARGUMENT | the key ring `default` cannot be deleted | leave the default in place; it can stay empty
+    instance: INVALID_ARGUMENT object=Instance | the instance `default` cannot be deleted | leave the default in place; it can stay empty
+    ring: INVALID_ARGUMENT object=Ring | the key ring `default` cannot be deleted | leave the default in place; it can stay empty
     no ring named: INVALID_ARGUMENT field=ring | ring: a key ring ID (UUID) or name is required | correct the field ring and retry
-    unknown instance: NOT_FOUND name=nowhere | instance not found: nowhere | check the name, the selected instance (`instance`), and that your roles cover it
-    unknown ring: NOT_FOUND name=nowhere | key ring not found: nowhere | check the name, the selected instance (`instance`), and that your roles cover it
+    unknown instance: NOT_FOUND name=nowhere object=Instance | instance not found: nowhere | check the name, the selected instance (`instance`), and that your roles cover it
+    unknown ring: NOT_FOUND name=nowhere object=Ring | key ring not found: nowhere | check the name, the selected instance (`instance`), and that your roles cover it
     floor: POLICY_INVALID | a period in the deletion policy is longer than 3650 days | check the unit: 30s 15m 72h 30d
     ");
 }

@@ -31,7 +31,7 @@ async fn wrong_fields_of_key_requests() {
         ("algorithm", v1::CreateKeyRequest { algorithm: "rot13".to_owned(), ..good() }),
         ("description", v1::CreateKeyRequest { description: "x".repeat(241), ..good() }),
         ("labels", v1::CreateKeyRequest { labels: labels(21), ..good() }),
-        ("ring", v1::CreateKeyRequest { ring: "Payroll".to_owned(), ..good() }),
+        ("ring", v1::CreateKeyRequest { ring: "Pay roll".to_owned(), ..good() }),
         (
             "expiry",
             v1::CreateKeyRequest {
@@ -198,7 +198,7 @@ async fn wrong_fields_of_instance_requests() {
     let index = cluster.index();
     let mut table = String::new();
     let mut note = |label: &str, status: Status| table.push_str(&line(label, &status));
-    for name in ["", "x", "Team", "-team", "00000000-0000-4000-8000-000000000000"] {
+    for name in ["", "x", "te am", "-te.am", "00000000-0000-4000-8000-000000000000"] {
         let (request_id, name) = (request_id(), name.to_owned());
         let request = v1::CreateInstanceRequest {
             request_id,
@@ -367,14 +367,14 @@ async fn wrong_fields_of_access_requests() {
     role | role: unknown role "Root"; valid values: Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator, Administrator
     scope | scope: expected `cluster` (the default), `instance:NAME`, `ring:NAME` or `key:KEY`
     scope of what | scope: expected `cluster` (the default), `instance:NAME`, `ring:NAME` or `key:KEY`
-    instance | scope: instance: expected an ID (UUID) or a name; an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    instance | scope: instance: expected an ID (UUID) or a name; an instance name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
     ring | scope: expected `cluster` (the default), `instance:NAME`, `ring:NAME` or `key:KEY`
-    ring name | scope: ring: expected an ID (UUID) or a name; an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    ring name | scope: ring: expected an ID (UUID) or a name; a key ring name must have 2 to 100 characters from A-Z a-z 0-9 _ -, and not be a UUID
     key | scope: key: expected a key ID (UUID) or an alias; an alias must have 2 to 90 characters from A-Z a-z 0-9 _ -
     subject | subject: a principal or a group is required
     until | until: expected a time from 1970 to 9999 with 0 to 999999999 nanoseconds
     until nanos | until: expected a time from 1970 to 9999 with 0 to 999999999 nanoseconds
-    action | action: unknown action "Fly"; valid values: Encrypt, Decrypt, Random, GetKey, ListKeys, CreateKey, RotateKey, EnableKey, DisableKey, UpdateKey, ManagePrincipals, ListAccess, BindRole, Seal, Status, DeleteKey, CancelDeletion, RestoreKey, PurgeKey, ManageAliases, SetKeyPolicy, RegisterResource, GetHistory, CreateInstance, GetInstance, SetInstancePolicy, DeleteInstance, SetDeletionFloor, ManageRings, SetApprovalPolicy, ManageMembers, Rewrap, ExportKey, ReadAudit
+    action | action: unknown action "Fly"; valid values: Encrypt, Decrypt, Random, GetKey, ListKeys, CreateKey, RotateKey, EnableKey, DisableKey, UpdateKey, ManagePrincipals, ListAccess, BindRole, Seal, Status, DeleteKey, CancelDeletion, RestoreKey, PurgeKey, ManageAliases, SetKeyPolicy, RegisterResource, GetHistory, CreateInstance, GetInstance, SetInstancePolicy, DeleteInstance, SetDeletionFloor, ManageRings, SetApprovalPolicy, ManageMembers, Rewrap, ExportKey, ReadAudit, ReadErasure, SyncKey
     "#);
 }
 
@@ -397,7 +397,7 @@ async fn wrong_fields_of_init() {
         table.push_str(&line(label, &olga.init(request).await.unwrap_err()));
     }
     assert_eq!(cluster.index(), 0);
-    insta::assert_snapshot!(table, @r#"
+    insta::assert_snapshot!(table, @r"
     shares | shares: must be 1 to 255, or 0 for 5; got 256
     threshold | threshold: a threshold of 6 is invalid; the threshold must be between 2 and the number of shares (5)
     threshold 1 | threshold: with a threshold of 1, any single share can unseal the cluster; use a threshold of at least 2, or allow a single share explicitly
@@ -405,5 +405,5 @@ async fn wrong_fields_of_init() {
     recipient | recipients: the age recipient is incomplete or mistyped; copy the whole output of `age-keygen -y KEY`
     ttl | admin_ttl_s: must be 60 to 31536000, or 0 for 86400; got 1
     never | admin_never_expires: a credential that never expires requires a node with development.enabled; set admin_ttl_s instead
-    "#);
+    ");
 }

@@ -202,6 +202,7 @@ mod tests {
                     "Destroyed": 2},
                 "created_at": "2026-11-21T10:00:00Z", "created_by": "admin", "closing": null,
                 "quota": {"keys": 100, "calls_per_second": null},
+                "rules": null,
             })
         );
     }
@@ -229,7 +230,7 @@ mod tests {
             json(&part),
             json!({"id": "5d", "name": "prod", "preset": null, "deletion_policy": null,
                 "keys": null, "versions": null, "created_at": null, "created_by": null,
-                "closing": null, "quota": null})
+                "closing": null, "quota": null, "rules": null})
         );
         assert_eq!(list(&[part]), "NAME  ID  PRESET  KEYS  CREATED  CLOSED\nprod  5d\n");
     }

@@ -37,6 +37,7 @@ fn help_names_what_exists_and_nothing_else() {
             "policy",
             "approval",
             "audit",
+            "erasure",
             "notify",
             "pki",
             "bench",
@@ -101,7 +102,8 @@ fn help_names_what_exists_and_nothing_else() {
             "cancel-deletion",
             "delete-now",
             "restore",
-            "purge"
+            "purge",
+            "erasure"
         ]
     );
     let key = command.find_subcommand("key").unwrap();

@@ -24,6 +24,7 @@ async fn an_instance_lives() {
                 "restore_cooldown_s": 0, "rotate_cooldown_s": 0, "rotation_restarts": false},
             "keys": none, "versions": none, "created_at": null, "created_by": null, "closing": null,
             "quota": null,
+            "rules": null,
         }, "log_index": 20, "replayed": false})
     );
     assert_eq!(world.run("instance show prod -o json").await.json(), created);

@@ -271,11 +271,7 @@ fn of_a_purged_key_only_a_tombstone_is_left() {
     s.admin().send(Command::CreateKey(create_in("shop", "bills"))).unwrap();
     s.wait_ms(5 * HOUR);
     s.by("purger").purge("orders").unwrap();
-    let tombstone = Tombstone {
-        ring: Some(instance_id("shop").default_ring()),
-        created_at_ms: Some(START_MS),
-        ..Tombstone::new(instance_id("shop"), s.machine.index, START_MS + 5 * HOUR)
-    };
+    let tombstone = Tombstone::new(instance_id("shop"), s.machine.index, START_MS + 5 * HOUR);
     assert_eq!(s.machine.state().tombstone(key_id("orders").0), Some(tombstone));
     for table in Table::ALL {
         let left = s.machine.records.range(table, Bound::Unbounded, Bound::Unbounded, usize::MAX);

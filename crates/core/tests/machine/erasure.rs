@@ -9,11 +9,13 @@ use conclave_core::erasure::model::ErasureSubject;
 use conclave_core::erasure::receipt::{ErasureReceipt, KeptFile, SignedErasureReceipt};
 use conclave_core::erasure::status::Erasure;
 use conclave_core::feature_levels;
+use conclave_core::instances::rules::{InstanceRules, KeyAdmission};
 use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset};
 use conclave_core::machine::command::{
-    AttestErasure, Command, DropHistory, RaiseFeatureLevel, Scope,
+    AttestErasure, Command, DropHistory, RaiseFeatureLevel, Scope, SetInstancePolicy, SyncKey,
 };
-use conclave_core::machine::outcome::Refusal;
+use conclave_core::machine::entry::Entry;
+use conclave_core::machine::outcome::{Applied, Refusal};
 use conclave_core::membership::Member;
 
 fn node_key(node: u32) -> Ed25519KeyPair {
@@ -66,6 +68,43 @@ fn purge(s: &mut ScriptedCluster, alias: &str) -> u64 {
 fn open(s: &ScriptedCluster, alias: &str) -> Vec<u32> {
     let state = s.machine.state();
     Erasure::of_key(&state, key_id(alias)).unwrap().status(&state, &[1, 2, 3].map(member)).open
+}
+
+/// A log with the commands and refusals of erasures and instance rules, which need a state that is rare at random.
+pub fn log() -> Vec<(Entry, Applied)> {
+    let (mut s, mut log) = (shop(new_scheduled()), Vec::new());
+    let created = s.audit().into_iter().find(|it| it.key == Some(key_id("orders"))).unwrap();
+    let index = purge(&mut s, "orders");
+    s.tick();
+    s.add("bob", &[]);
+    s.admin().delete("bills").unwrap();
+    let runs = vec![RemovedRun::at(created.seq, &created.prev)];
+    let removal = Command::DropHistory(DropHistory(RemovedRecords { journal: None, runs }));
+    let admission = Some(KeyAdmission { no_generated_keys: true, ..Default::default() });
+    let rules = Some(InstanceRules { admission, ..Default::default() });
+    let rules = SetInstancePolicy {
+        instance: instance_id("shop"),
+        policy: Default::default(),
+        rules,
+        extras: None,
+    };
+    s.admin().send(create_key("cards")).unwrap();
+    let sync = || Command::SyncKey(SyncKey { key: key_id("cards") });
+    for command in [
+        attest(1, index),
+        removal,
+        bind(grant_in(Scope::Key(key_id("bills")), Role::Reader, "bob"), None),
+        sync(),
+        Command::SetInstancePolicy(rules),
+        Command::CreateKey(create_in("shop", "more")),
+        sync(),
+    ] {
+        for proposal in [s.cluster().proposal(command.clone()), s.admin().proposal(command)] {
+            let answer = s.apply(proposal.clone());
+            log.push((Entry { stamp: s.machine.state().machine().time(), proposal }, answer));
+        }
+    }
+    log
 }
 
 #[test]

@@ -85,7 +85,10 @@ impl PreApplyState {
     fn assert_may_touch(&self, after: &State<'_>, applied: &Applied, touched: &TouchedRecordKey) {
         let key = key_id_of(&touched.key);
         let may = match touched.table {
-            Table::Meta => touched.key == MACHINE,
+            // A timer that purges a key records an erasure.
+            Table::Meta => {
+                touched.key == MACHINE || (touched.key == b"erasure" && !self.due.is_empty())
+            }
             _ if applied.replayed => false,
             Table::Audit | Table::Requests | Table::RequestOrder => true,
             Table::Memories | Table::MemoryEnds => true,

@@ -210,6 +210,9 @@ fn the_random_log_reaches_what_can_be_reached() {
         let answer = script.apply(proposal.clone());
         seen.note(&Entry { stamp: script.machine.state().machine().time(), proposal }, &answer);
     }
+    for (entry, answer) in crate::erasure::log() {
+        seen.note(&entry, &answer);
+    }
     println!("{seen:#?}");
     let mut names: BTreeSet<_> = crate::examples::commands().iter().map(Command::name).collect();
     names.extend([

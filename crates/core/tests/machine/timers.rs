@@ -173,8 +173,6 @@ fn the_cluster_itself_does_only_what_is_due() {
             | Command::AnchorAudit(_)
             | Command::CountUses(_)
             | Command::NoteBackup(_)
-            | Command::AttestErasure(_)
-            | Command::DropHistory(_)
             | Command::NoteDeliveries(_)
             | Command::TellAlarms(_) => {
                 assert_eq!(answer, Ok(Effect::Ticked { keys: 0, lapsed: 0 }));
@@ -188,7 +186,11 @@ fn the_cluster_itself_does_only_what_is_due() {
             Command::AdvanceRenewal(_) | Command::ReserveUses(_) => {
                 assert_eq!(answer, Err(Refusal::Superseded));
             }
-            Command::SettleMember(_) | Command::SettleTime(_) | Command::CompleteRecovery(_) => {
+            Command::SettleMember(_)
+            | Command::SettleTime(_)
+            | Command::CompleteRecovery(_)
+            | Command::AttestErasure(_)
+            | Command::DropHistory(_) => {
                 assert_eq!(answer, Err(Refusal::NotDue));
             }
             Command::AdmitMember(_) => {
