@@ -4,8 +4,10 @@ pub(crate) mod overdue;
 pub(crate) mod relay;
 pub mod render;
 
+use crate::backup::BackupManager;
 use crate::limits::READY_TIMEOUT;
-use crate::node::NodeComponents;
+use crate::request::mutation::MutationPipeline;
+use crate::request::node_context::NodeContext;
 use conclave_core::audit::removal::RemovedRecords;
 use conclave_core::erasure::receipt::{ErasureReceipt, KeptFile, SignedErasureReceipt};
 use conclave_core::health::alarms::{AlarmKind, Alarms};
@@ -14,6 +16,7 @@ use conclave_core::mutants::Mutant;
 use conclave_core::ports::BoxFuture;
 use conclave_core::ports::eraser::{ErasureHooks, FileEraser};
 use conclave_core::state::State;
+use conclave_crypto::identity::node_key::NodeKey;
 use std::io;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -76,7 +79,10 @@ struct Pass {
 
 /// Runs this node's erasure passes.
 pub(crate) struct ErasureJob<'a> {
-    pub(crate) node: &'a NodeComponents,
+    pub(crate) ctx: &'a NodeContext,
+    pub(crate) mutations: &'a MutationPipeline,
+    pub(crate) backups: &'a BackupManager,
+    pub(crate) node_key: &'a NodeKey,
     pub(crate) other_files: &'a dyn OtherFiles,
     pub(crate) alarms: &'a Alarms,
 }
@@ -84,7 +90,7 @@ pub(crate) struct ErasureJob<'a> {
 impl ErasureJob<'_> {
     /// Runs a pass whenever one is due. Never returns.
     pub(crate) async fn keep_erasing(&self) {
-        let ctx = &self.node.ctx;
+        let ctx = self.ctx;
         let Some(eraser) = ctx.replica().eraser() else { return std::future::pending().await };
         sleep(self.rest_of_interval()).await;
         loop {
@@ -108,7 +114,7 @@ impl ErasureJob<'_> {
 
     /// Returns how much of the interval since the last receipt remains after a restart.
     fn rest_of_interval(&self) -> Duration {
-        let (ctx, member) = (&self.node.ctx, self.node.ctx.replica().member_id().0);
+        let (ctx, member) = (self.ctx, self.ctx.replica().member_id().0);
         let records = ctx.replica().state();
         let covered = State(&*records).erasure_log().map_or(0, |log| log.covered_by(member));
         let last = State(&*records).erasure_receipt(member, covered);
@@ -119,7 +125,7 @@ impl ErasureJob<'_> {
 
     /// Returns a new pass if this member has erasures to attest.
     fn due(&self) -> Option<Pass> {
-        let replica = self.node.ctx.replica();
+        let replica = self.ctx.replica();
         let log = State(&*replica.state()).erasure_log()?;
         let member = replica.member_id().0;
         let covered = log.covered_by(member);
@@ -154,7 +160,7 @@ impl ErasureJob<'_> {
     }
 
     async fn attest(&self, pass: &Pass) -> io::Result<()> {
-        let (ctx, node_key) = (&self.node.ctx, &self.node.ceremonies.node_key);
+        let (ctx, node_key) = (self.ctx, self.node_key);
         let member = ctx.replica().member_id().0;
         let log = State(&*ctx.replica().state()).erasure_log().unwrap_or_default();
         // An earlier attempt may have been committed without a response.
@@ -174,7 +180,12 @@ impl ErasureJob<'_> {
         let receipt = receipt.shortened();
         let signature = node_key.sign_text(&receipt.text());
         let signed = SignedErasureReceipt { receipt, node_key: node_key.public_key(), signature };
-        relay::commit(self.node, Command::AttestErasure(AttestErasure(Box::new(signed)))).await
+        relay::commit(
+            self.ctx,
+            self.mutations,
+            Command::AttestErasure(AttestErasure(Box::new(signed))),
+        )
+        .await
     }
 
     /// Raises the alarm, unless the pass only waits for the cluster. Other alarms report that.
@@ -188,20 +199,24 @@ impl ErasureJob<'_> {
             _ => "check the node's disk and log; the node retries automatically",
         };
         let text = format!("the node's erasure pass cannot {activity}: {error}");
-        self.alarms.raise(AlarmKind::ErasureFails, text, next, self.node.ctx.clock.wall_ms());
+        self.alarms.raise(AlarmKind::ErasureFails, text, next, self.ctx.clock.wall_ms());
     }
 }
 
 impl ErasureHooks for ErasureJob<'_> {
     fn document(&self, removed: RemovedRecords) -> BoxFuture<'_, io::Result<()>> {
-        Box::pin(relay::commit(self.node, Command::DropHistory(DropHistory(removed))))
+        Box::pin(relay::commit(
+            self.ctx,
+            self.mutations,
+            Command::DropHistory(DropHistory(removed)),
+        ))
     }
 
     fn before_log_purge(&self, index: u64) -> BoxFuture<'_, ()> {
-        Box::pin(self.node.backups.wait_until_backed_up(index))
+        Box::pin(self.backups.wait_until_backed_up(index))
     }
 
     fn release_snapshots(&self) {
-        self.node.backups.release_idle_download();
+        self.backups.release_idle_download();
     }
 }

@@ -2,8 +2,8 @@
 
 use crate::audit::search::read_changes;
 use crate::error::ApiError;
-use crate::node::NodeComponents;
 use crate::peer::messages::{SealPeerReply, SealPeerRequest, unexpected};
+use crate::request::mutation::MutationPipeline;
 use crate::request::mutation::MutationPipeline;
 use crate::request::node_context::NodeContext;
 use conclave_core::audit::AuditRecord;
@@ -22,16 +22,20 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Commits a command and waits until this member has applied it. Fails with `Interrupted` if the cluster is unavailable.
-pub(super) async fn commit(node: &NodeComponents, command: Command) -> io::Result<()> {
-    match node.mutations.propose_own(Caller::Cluster, command.clone(), TIMEOUT).await {
+pub(super) async fn commit(
+    ctx: &NodeContext,
+    mutations: &MutationPipeline,
+    command: Command,
+) -> io::Result<()> {
+    match mutations.propose_own(Caller::Cluster, command.clone(), TIMEOUT).await {
         Ok(applied) => match applied.outcome {
             Outcome::Done(_) => {}
             Outcome::Refused(refusal) => return Err(io::Error::other(refusal.to_string())),
         },
-        Err(ProposeError::Unavailable(Unavailable::Sealed)) => send(&node.ctx, command).await?,
+        Err(ProposeError::Unavailable(Unavailable::Sealed)) => send(ctx, command).await?,
         Err(error) => return Err(interrupted(error)),
     }
-    node.ctx.barrier(TIMEOUT).await.map(drop).map_err(interrupted)
+    ctx.barrier(TIMEOUT).await.map(drop).map_err(interrupted)
 }
 
 async fn send(ctx: &NodeContext, command: Command) -> io::Result<()> {

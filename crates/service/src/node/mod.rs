@@ -167,9 +167,18 @@ impl Services {
         other_files: &'a dyn OtherFiles,
         alarms: &'a Alarms,
     ) -> BoxFuture<'a, ()> {
-        Box::pin(
-            async move { ErasureJob { node: &self.0, other_files, alarms }.keep_erasing().await },
-        )
+        Box::pin(async move {
+            ErasureJob {
+                ctx: &self.0.ctx,
+                mutations: &self.0.mutations,
+                backups: &self.0.backups,
+                node_key: &self.0.ceremonies.node_key,
+                other_files,
+                alarms,
+            }
+            .keep_erasing()
+            .await
+        })
     }
 
     /// Returns the source of the data for this node's scheduled backups.

@@ -1,6 +1,10 @@
 //! The kinds of files in a data directory. This is the one list of those that can hold wrapped key material.
 
-use crate::{AUDIT_DIRECTORY, LOCK_FILE, LOG_DIRECTORY, LOST_AND_FOUND, SNAPSHOT_DIRECTORY};
+use crate::audit::journal::AUDIT_DIRECTORY;
+use crate::disk::file_system::LOST_AND_FOUND;
+use crate::disk::lock::LOCK_FILE;
+use crate::log::LOG_DIRECTORY;
+use crate::snapshot::SNAPSHOT_DIRECTORY;
 use std::path::Path;
 use std::{fs, io};
 

@@ -2,7 +2,7 @@
 //! key material, and how to overwrite one.
 
 mod file_kinds;
-mod overwrite;
+pub(crate) mod overwrite;
 
 pub use file_kinds::{DataFileKind, files_in};
 pub use overwrite::{DoomedFile, overwrite_and_remove};

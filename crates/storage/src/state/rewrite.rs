@@ -8,7 +8,7 @@ use super::overlay::UnsyncedOverlay;
 use super::read::StateVersion;
 use super::{CurrentStateVersion, DATABASE_OPTIONS, STATE_FILE, StateFile, write};
 use crate::disk::{OpenMode, require_space};
-use crate::erasure::DoomedFile;
+use crate::erasure::overwrite::DoomedFile;
 use crate::limits::REWRITE_BATCH_BYTES;
 use crate::redb_open::{self, StagedDatabase};
 use crate::tables;

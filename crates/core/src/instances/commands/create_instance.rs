@@ -32,7 +32,7 @@ impl CommandRules for CreateInstance {
         let count = step.read().instances().len();
         LimitKind::Instances.check(count + 1, limits::INSTANCES as usize)?;
         let annotations =
-            annotations::write(step, None, &self.annotations.clone().unwrap_or_default())?;
+            annotations::update::write(step, None, &self.annotations.clone().unwrap_or_default())?;
         instances::add(step.state, step.now_ms, id, name, policy, step.principal);
         if annotations.is_some() {
             let instance = instances::find(step, id)?;

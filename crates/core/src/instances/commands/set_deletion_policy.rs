@@ -47,8 +47,11 @@ impl CommandRules for SetInstancePolicy {
             let scope = Scope::Instance(instance.id);
             instance.approvals =
                 extras.approval_policy(step, who, scope, instance.approvals.as_ref())?;
-            instance.annotations =
-                annotations::write(step, instance.annotations.as_ref(), &extras.annotations)?;
+            instance.annotations = annotations::update::write(
+                step,
+                instance.annotations.as_ref(),
+                &extras.annotations,
+            )?;
         }
         step.state.put_instance(&instance);
         Ok(Effect::Instance(self.instance))

@@ -63,7 +63,7 @@ impl CommandRules for CreateKey {
         let ring = Scope::Ring(self.instance, self.ring);
         let approvals =
             options.extras.approval_policy(step, who, ring, instance.approvals.as_ref())?;
-        let annotations = annotations::write(step, None, &options.extras.annotations)?;
+        let annotations = annotations::update::write(step, None, &options.extras.annotations)?;
         if self.expires_at_ms.is_some_and(|end| end <= now_ms) {
             return Err(Refusal::ExpiryInThePast);
         }

@@ -76,8 +76,11 @@ impl CommandRules for SetKeyPolicy {
                     Scope::Key(key.id),
                     key.approvals.as_ref(),
                 )?;
-                key.annotations =
-                    annotations::write(step, key.annotations.as_ref(), &extras.annotations)?;
+                key.annotations = annotations::update::write(
+                    step,
+                    key.annotations.as_ref(),
+                    &extras.annotations,
+                )?;
             }
             Ok(next)
         })
