@@ -95,6 +95,11 @@ def main(conclave):
 
 def judge(output):
     """Prints the result of one run of pytest, and returns 1 if a test failed that must pass."""
+    # IBM ships some tests switched off, with this reason. A test that skips itself for any other reason has failed.
+    switched_off = re.compile(r"^SKIPPED .*: Skipping (test_\w+)$", re.MULTILINE)
+    if names := switched_off.findall(output):
+        print(f"{len(names)} switched off by IBM: {', '.join(names)}")
+    output = switched_off.sub("", output)
     results = re.findall(r"^(PASSED|FAILED|ERROR|SKIPPED) (?:\S+::)?(\S+)", output, re.MULTILINE)
     passed = [name for result, name in results if result == "PASSED"]
     failed = [name for result, name in results if result != "PASSED"]

@@ -149,6 +149,8 @@ def test_refusals_have_the_codes_that_clients_know(people):
         ("POST", "keys", {"resources": [{"name": "a"}, {"name": "b"}]}, 400, "BAD_BODY_ERR"),
         ("GET", "keys?state=7", None, 400, "INVALID_QUERY_PARAM_ERR"),
         ("PUT", "instance/policies", policy("allowedIP", attributes={"allowed_ip": ["10.0.0.0/88"]}), 400, "INVALID_FIELD_ERR"),
+        ("PUT", "instance/policies", {"resources": [{"policy_type": "metrics", "policy_data": {}}]}, 400, "INVALID_FIELD_ERR"),
+        ("POST", "import_token", {"maxAllowedRetrievals": 501}, 400, "INVALID_FIELD_ERR"),
         ("GET", "kmip_adapters", None, 501, "NOT_IMPLEMENTED_ERR"),
     ]
     for method, path, body, status, code in cases:

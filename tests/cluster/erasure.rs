@@ -1,11 +1,13 @@
 //! Tests that a purge removes a key's bytes from every node's files, and that the nodes attest it.
 
 use std::fs;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use conclave_harness::secret_scan::files_below;
 use conclave_harness::{CliRunner, Cluster, Failure, Result, ensure, wait_until};
+use conclave_storage::STATE_FILE;
 use conclave_storage::erasure::{DataFileKind, files_in};
 use memchr::memmem;
 use serde_json::{Value, json};
@@ -141,6 +143,7 @@ fn a_node_that_missed_the_purge_attests_when_it_returns() -> Result<()> {
 
     // The others purge their logs in their passes, so the node needs a snapshot.
     cluster.node(away).pause()?;
+    let mut old_state = fs::File::open(data_dir(&cluster, away).join(STATE_FILE))?;
     first.purge(&admin)?;
     let shown = first.wait_open(&auditor, &[away])?;
     ensure(shown["receipts"].as_array().map(Vec::len) == Some(2), || shown.to_string())?;
@@ -150,6 +153,11 @@ fn a_node_that_missed_the_purge_attests_when_it_returns() -> Result<()> {
     cluster.node(away).resume()?;
     first.wait_open(&auditor, &[])?;
     first.is_gone(&cluster, &[away])?;
+    let mut bytes = Vec::new();
+    old_state.read_to_end(&mut bytes)?;
+    ensure(bytes.iter().all(|byte| *byte == 0), || {
+        "the old state file is not overwritten".to_owned()
+    })?;
 
     // Here it returns before their next passes, and catches up from the log.
     cluster.node(away).pause()?;

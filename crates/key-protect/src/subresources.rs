@@ -11,6 +11,7 @@ use http::StatusCode;
 use serde_json::{Value, json};
 
 const IMPORT_LIFE_S: u64 = 600;
+const MAX_RETRIEVALS: u64 = 500;
 const PAGE: usize = 200;
 /// Default page size for key rings: the number of rings that a Key Protect instance can have.
 const RINGS: usize = 51;
@@ -135,6 +136,12 @@ pub(crate) async fn make_import_token(asked: &RestRequest) -> RestResult {
         if value == 0 {
             return Err(RestError::field(name, "must not be 0"));
         }
+    }
+    if most > MAX_RETRIEVALS {
+        return Err(RestError::field(
+            "maxAllowedRetrievals",
+            &format!("must be 1 to {MAX_RETRIEVALS}"),
+        ));
     }
     let request = v1::CreateImportParamsRequest {
         valid_s,

@@ -127,7 +127,9 @@ pub(super) fn verify(bundle: &Path, trust: &Path) -> CliResult {
     let bundle: ApprovalBundle =
         text_file::json(&text_file::read(path)?, "not a valid approval bundle")
             .map_err(|error| text_file::invalid(path, error, CREATE_ONE))?;
-    let known = trust_file::read(trust)?;
+    let next =
+        "write one line per approver: NAME ssh-ed25519 AAAA…, with the key from their .pub file";
+    let known = trust_file::read(trust, next)?;
     let (statement, signatures) = parts(&bundle).ok_or_else(damaged)?;
     let mut approvers = BTreeSet::new();
     for signature in &signatures {

@@ -13,14 +13,14 @@ use crate::io::text_file;
 type Approvers = BTreeMap<[u8; 32], String>;
 
 /// Reads the Ed25519 entries. Other lines are ignored: keys of other types cannot sign approvals.
-pub(crate) fn read(path: &Path) -> Result<Approvers, CliError> {
+///
+/// `next` is the advice for a file that cannot be read.
+pub(crate) fn read(path: &Path, next: &str) -> Result<Approvers, CliError> {
     let text = text_file::read(path)?;
     let approvers = text.parse(entries).and_then(|approvers| match approvers.is_empty() {
         true => Err(text.missing("Ed25519 key")),
         false => Ok(approvers),
     });
-    let next =
-        "write one line per approver: NAME ssh-ed25519 AAAA…, with the key from their .pub file";
     approvers.map_err(|error| text_file::invalid(path, error, next))
 }
 

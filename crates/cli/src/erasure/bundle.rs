@@ -64,8 +64,10 @@ impl SignedLines {
             let is_intact = text.lines().eq(&self.lines) && is_signed_text(&key, &text, &signature);
             (is_intact && self.lines.first()? == format).then_some((self.value("node")?, key))
         };
-        let (node, key) =
-            verified().ok_or_else(|| invalid("a signature does not match its text"))?;
+        let (node, key) = verified().ok_or_else(|| {
+            let node = self.value::<u32>("node").map(|node| format!(" (node {node})"));
+            invalid(&format!("a signature does not match its text{}", node.unwrap_or_default()))
+        })?;
         if trusted.get(&key) != Some(&trusted_name(node)) {
             let text =
                 format!("the trust file does not list the key with which node {node} has signed");
@@ -99,7 +101,7 @@ pub(super) fn verify(path: &Path, trust: &Path) -> CliResult {
     let ErasureBundle { statement, receipts } =
         text_file::json(&text_file::read(path)?, "not an erasure bundle")
             .map_err(|error| text_file::invalid(path, error, CREATE_ONE))?;
-    let trusted = trust_file::read(trust)?;
+    let trusted = trust_file::read(trust, "create it: conclave erasure node-keys >FILE")?;
     statement.signer(STATEMENT_FORMAT, &trusted)?;
     let field = |name: &str| statement.value::<String>(name);
     let index = statement.value::<u64>("log_index").unwrap_or(u64::MAX);
@@ -113,8 +115,9 @@ pub(super) fn verify(path: &Path, trust: &Path) -> CliResult {
                 "the receipt of node {node} does not cover this erasure"
             )));
         }
-        attested.insert(node);
-        kept += receipt.values("kept").chain(receipt.values("kept_until_ms")).count();
+        if attested.insert(node) {
+            kept += receipt.values("kept").chain(receipt.values("kept_until_ms")).count();
+        }
     }
     let required =
         statement.values("nodes").flat_map(|ids| ids.split(' ')).filter_map(|id| id.parse().ok());

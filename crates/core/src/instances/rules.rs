@@ -77,6 +77,13 @@ impl KeyAdmission {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Network(#[n(0)] IpAddr, #[n(1)] u8);
 
+impl Network {
+    fn contains(self, inner: Self) -> bool {
+        let [outer, inner] = [self, inner].map(|it| IpNet::new(it.0, it.1).ok());
+        outer.zip(inner).is_some_and(|(outer, inner)| outer.contains(&inner))
+    }
+}
+
 impl FromStr for Network {
     type Err = ipnet::AddrParseError;
 
@@ -130,7 +137,7 @@ impl InstanceRules {
         })
     }
 
-    /// Adds the restrictions of `later` to these rules, for a restore. A later list of networks replaces the earlier one.
+    /// Adds the restrictions of `later` to these rules, for a restore.
     pub(crate) fn tightened(self, later: Self) -> Self {
         let (a, b) = (self.admission.unwrap_or_default(), later.admission.unwrap_or_default());
         let admission = KeyAdmission {
@@ -140,12 +147,36 @@ impl InstanceRules {
             no_imported_secrets: a.no_imported_secrets || b.no_imported_secrets,
             no_plain_imports: a.no_plain_imports || b.no_plain_imports,
         };
+        let (networks, private_only) = self.narrowed(&later);
         Self {
             rotate_every_ms: later.rotate_every_ms.filter(|ms| *ms > 0).or(self.rotate_every_ms),
             admission: self.admission.or(later.admission).map(|_| admission),
             metrics: self.metrics,
-            networks: later.networks.filter(|all| !all.is_empty()).or(self.networks),
-            private_only: self.private_only.max(later.private_only),
+            networks,
+            private_only,
+        }
+    }
+
+    /// Returns the network rules that admit what both admit. If no address would be left, these rules stay as they are.
+    fn narrowed(&self, later: &Self) -> (Option<Vec<Network>>, Option<bool>) {
+        let [ours, theirs] = [self, later].map(|it| it.networks.as_deref().unwrap_or_default());
+        let private_only = self.private_only.max(later.private_only);
+        if ours.is_empty() && theirs.is_empty() {
+            return (self.networks.clone(), private_only);
+        }
+        let is_in = |it: &Network, all: &[Network]| {
+            all.is_empty() || all.iter().any(|outer| outer.contains(*it))
+        };
+        let mut common: Vec<Network> =
+            theirs.iter().filter(|it| is_in(it, ours)).copied().collect();
+        let rest = ours.iter().filter(|it| is_in(it, theirs) && !common.contains(it));
+        common.extend(rest.copied().collect::<Vec<_>>());
+        common.truncate(limits::NETWORKS_PER_INSTANCE);
+        let both = Self { networks: Some(common.clone()), private_only, ..Self::default() };
+        let is_unchanged_privacy = self.private_only == later.private_only;
+        match common.iter().any(|it| is_unchanged_privacy || both.refusing(Some(it.0)).is_none()) {
+            true => (both.networks, private_only),
+            false => (self.networks.clone(), self.private_only),
         }
     }
 }
@@ -153,6 +184,25 @@ impl InstanceRules {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_restore_neither_widens_the_networks_nor_leaves_none() {
+        let rules = |(networks, private): (&str, bool)| InstanceRules {
+            networks: Some(networks.split_whitespace().map(|it| it.parse().unwrap()).collect()),
+            private_only: Some(private),
+            ..Default::default()
+        };
+        for (backup, later, restored) in [
+            (("10.1.0.0/16", false), ("0.0.0.0/0", false), ("10.1.0.0/16", false)),
+            (("10.1.0.0/16", false), ("10.1.2.0/24 10.2.0.0/16", false), ("10.1.2.0/24", false)),
+            (("10.1.0.0/16", false), ("10.2.0.0/16", false), ("10.1.0.0/16", false)),
+            (("10.1.0.0/16", false), ("", true), ("10.1.0.0/16", true)),
+            (("", false), ("10.2.0.0/16", false), ("10.2.0.0/16", false)),
+            (("", true), ("203.0.113.0/24", false), ("", true)),
+        ] {
+            assert_eq!(rules(backup).tightened(rules(later)), rules(restored), "{later:?}");
+        }
+    }
 
     #[test]
     fn an_address_must_satisfy_both_rules() {

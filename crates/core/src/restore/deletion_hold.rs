@@ -8,7 +8,7 @@ use crate::instances::model::{InstanceClosure, InstanceRecord};
 use crate::keys::model::DeletionTimerHold;
 use crate::machine::context::ApplyContext;
 use crate::state::State;
-use crate::{instances, keys, limits};
+use crate::{feature_levels, instances, keys, limits};
 
 /// Counts of the keys and instances whose deletion is paused until a restore is confirmed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,13 +40,22 @@ fn held_instances(state: &State<'_>) -> Vec<InstanceRecord> {
 
 /// Releases the hold on all instances and on the first batch of keys. Ticks release the remaining keys.
 pub(crate) fn confirm(step: &mut ApplyContext) {
-    let ends_at_ms = instances::reopen_until_ms(step);
     for instance in held_instances(&step.read()) {
-        let closing = instance.closing.map(|it| InstanceClosure { ends_at_ms, held: None, ..it });
+        let closing = instance.closing.map(|it| restarted(step, it));
         instances::set_closing(step, &instance, closing);
     }
     step.machine.releases_holds = Some(true);
     release_keys(step);
+}
+
+/// Restarts a closure with its whole length, which is longer than usual if it waits for the purge of destroyed keys.
+fn restarted(step: &ApplyContext, closure: InstanceClosure) -> InstanceClosure {
+    let length_ms = match step.machine.feature_level() >= feature_levels::INSTANCE_RULES {
+        true => closure.ends_at_ms.saturating_sub(closure.closed_at_ms),
+        false => 0,
+    };
+    let ends_at_ms = instances::reopen_until_ms(step).max(step.now_ms.saturating_add(length_ms));
+    InstanceClosure { ends_at_ms, held: None, ..closure }
 }
 
 /// Releases a bounded number of keys if the restore is confirmed, and returns how many.

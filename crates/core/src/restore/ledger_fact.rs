@@ -13,6 +13,7 @@ use crate::instances::model::{
     ImportParams, InstanceClosure, InstanceRecord, KeyStateCounts, Quota,
 };
 use crate::instances::rules::InstanceRules;
+use crate::keys::history::Tombstone;
 use crate::keys::lifecycle::{DeletionPolicy, KeyState};
 use crate::keys::model::{KeyRecord, RegistrationRecord, VersionRecord};
 use crate::machine::model::MachineRecord;
@@ -119,6 +120,9 @@ pub(super) enum LedgerFact {
     Issuer(#[cbor(n(0), with = "minicbor::bytes")] [u8; 32]),
     #[n(14)]
     Subscription(#[n(0)] RecipientId),
+    /// The tombstone of a key whose history was dropped.
+    #[n(15)]
+    DroppedHistory,
 }
 
 impl Encodable for LedgerFact {}
@@ -216,7 +220,11 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
             (!enabled || reserved.is_some()).then_some(LedgerFact::Version { enabled, reserved })
         },
         Table::Registrations => |_, value| Some(LedgerFact::Registration(decode_record(value))),
-        Table::Tombstones | Table::Rings => |_, _| Some(LedgerFact::Exists),
+        Table::Rings => |_, _| Some(LedgerFact::Exists),
+        Table::Tombstones => |_, value| match decode_record::<Tombstone>(value).drops_history {
+            Some(true) => Some(LedgerFact::DroppedHistory),
+            _ => Some(LedgerFact::Exists),
+        },
         Table::Instances => |_, value| {
             let InstanceRecord { closing, policy, approvals, quota, sweep, rules, .. } =
                 decode_record(value);

@@ -20,7 +20,7 @@ pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, place: &[
         _ => None,
     };
     if is_purged(merge, &before, later.as_ref()) {
-        keys::remove(step, &before, step.now_ms);
+        keys::remove(step, &as_purged(merge, before, later.as_ref()), step.now_ms);
         merge.report.purged += 1;
         return;
     }
@@ -47,6 +47,19 @@ pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, place: &[
     } else if key != before {
         keys::put(step.state, Some(&before), &key);
     }
+}
+
+/// Returns the key with a policy that drops its history only if the backup and the ledger agree on that.
+fn as_purged(
+    merge: &mut RestoreContext,
+    mut key: KeyRecord,
+    later: Option<&KeyLedgerFact>,
+) -> KeyRecord {
+    if merge.fact(Table::Tombstones, key.id.bytes()) != Some(LedgerFact::DroppedHistory) {
+        let policy = later.map(|later| later.windows.lengthen(&key.policy));
+        key.policy.drops_history = policy.and_then(|policy| policy.drops_history);
+    }
+    key
 }
 
 /// Whether the key was later purged or erased. Also deducts it from the count of keys missing from the backup.

@@ -135,7 +135,8 @@ fn change(
     extras: &mut v1::PolicyExtras,
 ) -> Result<&'static str, RestError> {
     data.only(&["enabled", "attributes"])?;
-    let is_on = data.flag("enabled")?.unwrap_or_default();
+    let is_on = data.flag("enabled")?;
+    let is_on = is_on.ok_or_else(|| RestError::field("enabled", "a value is required"))?;
     let attributes = data.object("attributes")?.unwrap_or_default();
     attributes
         .only(&[&["allowed_network", "allowed_ip", MONTHS], &ACCESS_ATTRIBUTES[..]].concat())?;

@@ -362,10 +362,20 @@ impl Applier {
     }
 
     fn install(&mut self, state: StagedStateFile) -> io::Result<()> {
-        {
+        let latest_erasure =
+            |file: &StateFile| State(&file.read()).erasure_log().map(|it| it.latest);
+        let known = latest_erasure(&self.state);
+        let replaced = {
             let mut since = self.changes.lock();
-            self.state.install(state);
+            let replaced = self.state.install(state);
             since.replaced();
+            replaced
+        };
+        // If the snapshot brings a new erasure, the old file holds what was erased, and a pass is due.
+        if let Some(replaced) =
+            replaced.filter(|_| latest_erasure(&self.state) > known.max(Some(0)))
+        {
+            self.state.keep_replaced(replaced);
         }
         self.meta = read_applied(&self.state.read())?;
         self.check_supported(State(&self.state.read()).machine().feature_level());

@@ -14,27 +14,37 @@ pub(super) async fn rewrite_state(local: &Arc<LocalMember>) -> io::Result<Vec<St
     // The copy is made from the synced state, which must include the erasures.
     sync_state(local, local.applied().unwrap_or(0)).await?;
     in_background(local, async move |local| {
+        // These go first, because the copy may need their space.
+        overwrite_replaced(&local).await?;
         let mut rewrite = local.state.begin_rewrite()?;
         while throttled(&local, MAX_STEP_PAUSE, || rewrite.copy_batch()).await? {}
         let wait = Wait::new(&local, "a pause between two syncs of the state");
-        let mut replaced = loop {
+        let replaced = loop {
             match rewrite.try_switch()? {
                 Some(replaced) => break replaced,
                 None => wait.pause().await?,
             }
         };
         local.applier.refresh_view();
-        let wait = Wait::new(&local, "the readers of the old state file");
-        let old = loop {
-            match replaced.try_close() {
-                Ok(old) => break old,
-                Err(in_use) => replaced = in_use,
-            }
-            wait.pause().await?;
-        };
-        overwrite(&local, vec![old]).await
+        local.state.keep_replaced(replaced);
+        overwrite_replaced(&local).await
     })
     .await
+}
+
+/// Overwrites the state files that a rewrite or a snapshot has replaced. One that is still read is kept for a retry.
+async fn overwrite_replaced(local: &LocalMember) -> io::Result<Vec<String>> {
+    let (wait, mut names) = (Wait::new(local, "the readers of the old state file"), Vec::new());
+    while let Some(replaced) = local.state.take_replaced() {
+        match replaced.try_close() {
+            Ok(old) => names = overwrite(local, vec![old]).await?,
+            Err(in_use) => {
+                local.state.keep_replaced(in_use);
+                wait.pause().await?;
+            }
+        }
+    }
+    Ok(names)
 }
 
 /// See [`conclave_core::ports::eraser::FileEraser::erase_log`].

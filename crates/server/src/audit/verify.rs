@@ -67,6 +67,9 @@ struct AuditExportManifest {
     removed: Option<u64>,
 }
 
+/// The actions that start a new cluster from an existing state.
+const FORCED_NEW_CLUSTER: [&str; 2] = ["RestoreBackup", "RecoverQuorum"];
+
 /// The head of one data-plane audit chain (record count and last hash), as recorded in an anchor.
 #[derive(Deserialize)]
 struct ExportedChainHead {
@@ -160,7 +163,7 @@ fn exported(
     let to_ms = u64::try_from(to_ms).unwrap_or_default();
     let (mut checked, mut anchors, mut newest_ms) =
         (AuditVerifySummary::default(), kept.clone(), 0);
-    let mut ends = Vec::new();
+    let (mut ends, mut of_earlier_clusters) = (Vec::new(), 0);
     let mut chains = BTreeMap::new();
     for (name, count) in &about.files {
         let broken = |record, reason: String| AuditVerifyError::Chain {
@@ -210,6 +213,9 @@ fn exported(
                     checked.changes += 1;
                     newest_ms = if record.is_removed() { newest_ms } else { record.at_ms };
                     removals.add_change(&record);
+                    if FORCED_NEW_CLUSTER.contains(&record.action.as_str()) {
+                        of_earlier_clusters = ends.len();
+                    }
                     let journals = record.journals.iter().flatten();
                     ends.extend(journals.map(|end| (record.at_ms, *end)));
                 }
@@ -240,9 +246,10 @@ fn exported(
     if let Some(broken) = contradiction(&ends) {
         return Err(broken);
     }
-    // A data-plane chain that grew between two anchors must have a file in the export.
+    // A data-plane chain that grew between two anchors must have a file in the export, unless a restore or recovery has
+    // replaced its node since.
     let mut first: BTreeMap<_, u64> = BTreeMap::new();
-    for (at_ms, end) in &ends {
+    for (at_ms, end) in &ends[of_earlier_clusters..] {
         let chain = JournalId { node: end.node, worker: end.worker };
         let is_left_out =
             chains.contains_key(&Some(chain)) || about.missing_nodes.contains(&end.node);

@@ -1,6 +1,6 @@
 //! What an erasure pass does with this node's scheduled backups: it lists them, or replaces them with a new one.
 
-use super::{BackupWriter, begun_at_ms, own_files, prefix, remove_unfinished, text};
+use super::{BackupWriter, SUFFIX, begun_at_ms, own_files, prefix, remove_unfinished, text};
 use crate::config::ErasedBackups;
 use conclave_core::erasure::receipt::KeptFile;
 use conclave_core::machine::model::BackupSchedule;
@@ -13,6 +13,22 @@ use std::path::Path;
 impl BackupWriter<'_> {
     /// Lists or replaces the backups in the schedule's folder. A node that cannot write a new backup only lists them.
     pub async fn erase(
+        &self,
+        backups: &BackupManager,
+        mode: ErasedBackups,
+    ) -> Result<OtherFilesReport, String> {
+        let mut report = self.erase_own(backups, mode).await?;
+        if let Some(BackupSchedule { folder, .. }) = backups.schedule() {
+            let (name, own) =
+                (self.identity.current().cluster_name.clone(), prefix(&self.identity));
+            report
+                .kept
+                .extend(self.in_thread(move || of_predecessors(&folder, &name, &own)).await?);
+        }
+        Ok(report)
+    }
+
+    async fn erase_own(
         &self,
         backups: &BackupManager,
         mode: ErasedBackups,
@@ -70,6 +86,21 @@ fn existing(folder: &str, prefix: &str) -> Result<Vec<String>, String> {
     own_files(&disk, prefix)
 }
 
+/// Lists the backups of clusters with this name and another id, as a restore leaves them. No schedule deletes these.
+fn of_predecessors(folder: &str, cluster: &str, own: &str) -> Result<Vec<KeptFile>, String> {
+    if !Path::new(folder).try_exists().map_err(text)? {
+        return Ok(Vec::new());
+    }
+    let id = |name: &str| {
+        let rest = name.strip_prefix(cluster)?.strip_prefix('-')?;
+        rest.split_once("-node-").map(|(id, _)| id.to_owned()).filter(|id| !id.contains('-'))
+    };
+    let names = FsDisk::open(folder).map_err(text)?.list("").map_err(text)?;
+    let others =
+        names.iter().filter(|it| it.ends_with(SUFFIX) && id(it).is_some() && id(it) != id(own));
+    Ok(others.map(|name| KeptFile { name: path(folder, name), expires_ms: None }).collect())
+}
+
 /// Dates each backup, newest first: it is deleted when the schedule has written `keep` newer ones.
 fn kept(prefix: &str, schedule: &BackupSchedule, names: &[String]) -> Vec<KeptFile> {
     let newest_ms = names.last().and_then(|name| begun_at_ms(prefix, name));
@@ -89,6 +120,23 @@ fn path(folder: &str, name: &str) -> String {
 mod tests {
     use super::super::name_of;
     use super::*;
+
+    #[test]
+    fn the_backups_from_before_a_restore_are_listed() {
+        let folder = tempfile::tempdir().unwrap();
+        for name in
+            ["c-11111111-node-1", "c-11111111-node-2", "c-22222222-node-3", "c-d-33333333-node-1"]
+        {
+            std::fs::write(folder.path().join(format!("{name}-19700102T060000Z.backup")), "")
+                .unwrap();
+        }
+        let listed =
+            of_predecessors(folder.path().to_str().unwrap(), "c", "c-11111111-node-1-").unwrap();
+        assert!(
+            matches!(&listed[..], [only] if only.name.contains("c-22222222-node-3")),
+            "{listed:?}"
+        );
+    }
 
     #[test]
     fn a_backup_expires_when_the_schedule_has_written_enough_newer_ones() {

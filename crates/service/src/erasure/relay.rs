@@ -4,7 +4,6 @@ use crate::audit::search::read_changes;
 use crate::error::ApiError;
 use crate::peer::messages::{SealPeerReply, SealPeerRequest, unexpected};
 use crate::request::mutation::MutationPipeline;
-use crate::request::mutation::MutationPipeline;
 use crate::request::node_context::NodeContext;
 use conclave_core::audit::AuditRecord;
 use conclave_core::audit::removal::RemovedRecords;

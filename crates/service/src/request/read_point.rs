@@ -213,8 +213,8 @@ impl ViewAndTime {
         }
     }
 
-    /// Applies the instance's rules and quota to a call. The network rules spare what an Administrator may do, so that a
-    /// wrong rule can always be corrected.
+    /// Applies the instance's rules and quota to a call. The network rules spare an Administrator in what that role
+    /// permits, so that a wrong rule can always be corrected.
     fn admit(
         &self,
         call: &CallContext,
@@ -223,10 +223,8 @@ impl ViewAndTime {
     ) -> Result<(), ApiError> {
         let Some(record) = self.view.instance(instance) else { return Ok(()) };
         if let Some(rules) = &record.rules {
-            let rule = rules
-                .refusing(call.peer.address())
-                .filter(|_| !Role::Administrator.permits(action));
-            if let Some(rule) = rule {
+            let rule = rules.refusing(call.peer.address());
+            if let Some(rule) = rule.filter(|_| !self.administers(call, action)) {
                 let message = "the rules of the instance do not allow requests from this address";
                 let next = "connect from an allowed network; see the rules: `GetInstance`";
                 return Err(
@@ -242,6 +240,12 @@ impl ViewAndTime {
             Some(per_second) => call.count_for_instance(instance, per_second),
             None => Ok(()),
         }
+    }
+
+    /// Whether the caller is an Administrator, and that role permits `action`.
+    fn administers(&self, call: &CallContext, action: Action) -> bool {
+        let holds = |who| self.held(&who).on(Resource::Cluster).any(|it| it == Role::Administrator);
+        Role::Administrator.permits(action) && self.authenticate(call).is_ok_and(holds)
     }
 
     /// Returns the caller's roles, for filtering list results.

@@ -1,7 +1,9 @@
 //! Replacing the whole state by a snapshot.
 
 use super::lock::StateLockGuard;
+use super::rewrite::ReplacedStateFile;
 use super::{CurrentStateVersion, DATABASE_OPTIONS, STATE_FILE, StateFile};
+use crate::erasure::overwrite::DoomedFile;
 use crate::limits::INSTALL_BATCH_BYTES;
 use crate::record_checksum::with_checksum;
 use crate::redb_open::{self, StagedDatabase};
@@ -73,14 +75,19 @@ impl StateFile {
     ///
     /// Existing [`super::ReadTxn`]s keep the old state until they are dropped. Blocks [`Self::begin`] and
     /// [`Self::sync`] meanwhile, and deadlocks if called while holding an [`super::ApplyTxn`].
-    pub fn install(&self, mut new: StagedStateFile) {
-        let Some(file) = new.file.take() else { return };
+    ///
+    /// Returns the old file, so that an erasure pass can overwrite it, unless it cannot be opened.
+    pub fn install(&self, mut new: StagedStateFile) -> Option<ReplacedStateFile> {
+        let file = new.file.take()?;
         let _writing = self.shared.writing.take();
         let _turn = self.turn();
+        let old = DoomedFile::open(&*self.shared.disk, STATE_FILE).ok().flatten();
+        let old = old.map(|file| ReplacedStateFile { database: self.current().database, file });
         let database = file.finish(&*self.shared.disk, STATE_FILE).unwrap_or_else(|error| {
             self.shared.stop("cannot install the new state file", &error.into())
         });
         self.set_current(CurrentStateVersion::of(Arc::new(database), &self.shared.fatal));
+        old
     }
 
     fn discard_unfinished(&self) {

@@ -63,6 +63,8 @@ struct SharedStateFile {
     building: StateLock,
     /// The copy that an erasure pass is making. Lock it after `writing` and before `turns`.
     copy: Mutex<Option<rewrite::StateCopy>>,
+    /// Earlier state files that the next erasure pass overwrites.
+    replaced: Mutex<Vec<ReplacedStateFile>>,
     /// Set after a write has failed; no further commits are allowed.
     stopped: AtomicBool,
     current: RwLock<CurrentStateVersion>,
@@ -102,6 +104,7 @@ impl StateFile {
             writing,
             building,
             copy,
+            replaced: Mutex::default(),
             stopped,
             current,
         };

@@ -95,6 +95,16 @@ pub struct StateRewrite {
 }
 
 impl StateFile {
+    /// Keeps a replaced file open until [`StateFile::take_replaced`] is called. It takes up disk space until then.
+    pub fn keep_replaced(&self, file: ReplacedStateFile) {
+        self.shared.replaced.lock().push(file);
+    }
+
+    /// Returns one of the files that were given to [`StateFile::keep_replaced`].
+    pub fn take_replaced(&self) -> Option<ReplacedStateFile> {
+        self.shared.replaced.lock().pop()
+    }
+
     /// Starts a rewrite from the state as of the last sync. Only one may exist at a time.
     ///
     /// # Errors
@@ -182,8 +192,8 @@ impl Drop for StateRewrite {
 
 /// A state file that has been replaced, but may still have readers.
 pub struct ReplacedStateFile {
-    database: Arc<Database>,
-    file: DoomedFile,
+    pub(super) database: Arc<Database>,
+    pub(super) file: DoomedFile,
 }
 
 impl ReplacedStateFile {

@@ -52,10 +52,12 @@ impl CommandRules for CreateKey {
         let options = self.options.as_deref().cloned().unwrap_or_default();
         let aliases = self.free_aliases(step, &options)?;
         let rules = instance.rules.unwrap_or_default();
-        rules
-            .admission
-            .unwrap_or_default()
-            .check(self.is_imported(), !self.algorithm.is_cipher())?;
+        let admission = rules.admission.unwrap_or_default();
+        admission.check(self.is_imported(), !self.algorithm.is_cipher())?;
+        // An exportable cipher key can be read like a secret, so both rules apply to it.
+        if self.origin.is_some_and(|origin| origin.exportable) {
+            admission.check(self.is_imported(), true)?;
+        }
         if self.is_imported() && self.rotate_every_ms.is_some() {
             return Err(Refusal::KeyKind { problem: KeyKindProblem::Imported });
         }

@@ -160,6 +160,42 @@ fn no_timer_destroys_anything_until_the_restore_is_confirmed() {
     assert_eq!(s.state_of("destroyed"), None);
 }
 
+/// Returns a cluster at the newest feature level, with the key `stock` in the instance `shop`.
+fn shop(policy: DeletionPolicyChange) -> ScriptedCluster {
+    let (mut s, level) = (ScriptedCluster::unsealed(), feature_levels::SUPPORTED);
+    s.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level })).unwrap();
+    s.admin().send(create_instance("shop", policy)).unwrap();
+    s.admin().send(Command::CreateKey(create_in("shop", "stock"))).unwrap();
+    s
+}
+
+#[test]
+fn a_confirmation_does_not_shorten_a_closure_that_waits_for_purges() {
+    let mut backup = shop(preset(DeletionPreset::Layered));
+    destroy(&mut backup, "stock");
+    let close = CloseInstance { instance: instance_id("shop"), only_destroyed: Some(true) };
+    backup.admin().send(Command::CloseInstance(close)).unwrap();
+    let (mut s, _) = restored(&backup, Some(&backup));
+    confirm(&mut s).unwrap();
+    pass_time(&mut s, 89 * DAY);
+    assert!(s.state_of("stock").is_some());
+    pass_time(&mut s, 2 * DAY);
+    assert_eq!(s.state_of("stock"), None);
+}
+
+#[test]
+fn a_restore_drops_a_history_only_if_the_purge_did() {
+    let scheduled = preset(DeletionPreset::Scheduled);
+    let dropping = shop(DeletionPolicyChange { drops_history: Some(true), ..scheduled.clone() });
+    let keeping = shop(DeletionPolicyChange { drops_history: Some(false), ..scheduled });
+    for (mut lost, drops) in [(dropping.clone(), true), (keeping, false)] {
+        destroy(&mut lost, "stock");
+        let (s, report) = restored(&dropping, Some(&lost));
+        assert_eq!(report.purged, 1);
+        assert_eq!(s.machine.state().history_dropped_at(key_id("stock")).is_some(), drops);
+    }
+}
+
 #[test]
 fn a_restore_is_not_confirmed_while_the_clocks_are_far_ahead() {
     let (mut s, _) = restored(&deleting(), None);

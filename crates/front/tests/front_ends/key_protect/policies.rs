@@ -136,6 +136,13 @@ async fn the_access_policy_refuses_each_kind_of_key_in_every_api() {
             api.0.admin.in_instance(INSTANCE).create_key(request).await.is_err(),
             *forbidden == "create_root_key"
         );
+        let request = v1::CreateKeyRequest {
+            request_id: request_id(),
+            exportable: true,
+            ..Default::default()
+        };
+        let created = api.0.admin.in_instance(INSTANCE).create_key(request).await;
+        assert_eq!(created.is_err(), forbidden.starts_with("create_"));
     }
     api.set_instance_policy("keyCreateImportAccess", enabled(json!({"enforce_token": true})))
         .await
@@ -165,6 +172,10 @@ async fn network_policies_keep_clients_out_but_can_be_corrected_from_anywhere() 
         {"policy_type": "allowedIP", "policy_data": {"enabled": false}},
         {"policy_type": "allowedNetwork", "policy_data": enabled(json!({"allowed_network": "private-only"}))},
     ]});
+    let (manager, _) = api.managers().await;
+    api.send_as(&manager.from("10.2.0.1"), "PUT instance/policies", corrected.clone())
+        .await
+        .is(401);
     api.send_as(&outside, "PUT instance/policies", corrected).await.is(204);
     api.send_as(&outside, &wrap, Value::Null).await.is(200);
     fails(api.send_as(&public, &wrap, Value::Null).await, 403, "CONFIG_RULE_CONFLICT_ERR");
