@@ -1,6 +1,6 @@
 //! Validates the request fields that add to a new key or to a change of policy.
 
-use conclave_core::approvals::dual_delete::PolicyExtras;
+use conclave_core::approvals::policy::PolicyExtras;
 use conclave_core::machine::command::KeyOptions;
 use conclave_proto::v1;
 use conclave_service::error::ApiError;

@@ -82,7 +82,7 @@ async fn wrong_fields_of_key_requests() {
     algorithm | algorithm: unknown algorithm "rot13"; valid values: aes-256-gcm-siv, secret
     description | description: a description must have at most 240 characters
     labels | labels: a key can have at most 20 labels; remove one first
-    ring | ring: expected an ID (UUID) or a name; an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    ring | ring: expected an ID (UUID) or a name; a key ring name must have 2 to 100 characters from A-Z a-z 0-9 _ -, and not be a UUID
     expiry | expires_at: expected a time from 1970 to 9999 with 0 to 999999999 nanoseconds
     rotation | rotate_every_s: the number of seconds is out of range
     key | key: expected a key ID (UUID) or an alias; an alias must have 2 to 90 characters from A-Z a-z 0-9 _ -
@@ -90,12 +90,12 @@ async fn wrong_fields_of_key_requests() {
     set | set_labels: a key can have at most 20 labels; remove one first
     remove | remove_labels: a label name must have 1 to 63 characters from A-Z a-z 0-9 . _ / -
     text | description: U+000A is an invisible or text-reordering character; remove it
-    move | ring: expected an ID (UUID) or a name; an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    move | ring: expected an ID (UUID) or a name; a key ring name must have 2 to 100 characters from A-Z a-z 0-9 _ -, and not be a UUID
     limit | limit: must be 1 to 1000, or 0 for 100
     cursor | cursor: pass the previous page's `next_cursor` unchanged
     states | states: expected one of KEY_STATE_ENABLED, KEY_STATE_DISABLED, KEY_STATE_DEACTIVATED, KEY_STATE_PENDING_DELETION, KEY_STATE_DESTROYED
     no state | states: expected one of KEY_STATE_ENABLED, KEY_STATE_DISABLED, KEY_STATE_DEACTIVATED, KEY_STATE_PENDING_DELETION, KEY_STATE_DESTROYED
-    list of ring | ring: expected an ID (UUID) or a name; an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    list of ring | ring: expected an ID (UUID) or a name; a key ring name must have 2 to 100 characters from A-Z a-z 0-9 _ -, and not be a UUID
     "#);
 }
 
@@ -231,21 +231,21 @@ async fn wrong_fields_of_instance_requests() {
     note("floor", admin.set_deletion_floor(request).await.unwrap_err());
     assert_eq!(cluster.index(), index);
     insta::assert_snapshot!(table, @r"
-    create | name: an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
-    ring | name: an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
-    create | name: an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
-    ring | name: an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
-    create | name: an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
-    ring | name: an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
-    create | name: an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
-    ring | name: an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
-    create | name: an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
-    ring | name: an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
-    get | instance: expected an ID (UUID) or a name; an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
-    delete | instance: expected an ID (UUID) or a name; an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
-    policy | instance: expected an ID (UUID) or a name; an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    create | name: an instance name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    ring | name: a key ring name must have 2 to 100 characters from A-Z a-z 0-9 _ -, and not be a UUID
+    create | name: an instance name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    ring | name: a key ring name must have 2 to 100 characters from A-Z a-z 0-9 _ -, and not be a UUID
+    create | name: an instance name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    ring | name: a key ring name must have 2 to 100 characters from A-Z a-z 0-9 _ -, and not be a UUID
+    create | name: an instance name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    ring | name: a key ring name must have 2 to 100 characters from A-Z a-z 0-9 _ -, and not be a UUID
+    create | name: an instance name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    ring | name: a key ring name must have 2 to 100 characters from A-Z a-z 0-9 _ -, and not be a UUID
+    get | instance: expected an ID (UUID) or a name; an instance name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    delete | instance: expected an ID (UUID) or a name; an instance name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    policy | instance: expected an ID (UUID) or a name; an instance name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
     delete ring | ring: a key ring ID (UUID) or name is required
-    delete ring | ring: expected an ID (UUID) or a name; an instance or key ring name must have 2 to 63 characters from a-z 0-9 -, begin with a letter or digit, and not be a UUID
+    delete ring | ring: expected an ID (UUID) or a name; a key ring name must have 2 to 100 characters from A-Z a-z 0-9 _ -, and not be a UUID
     floor | floor_s: the number of seconds is out of range
     ");
 }

@@ -1,26 +1,13 @@
 //! Switches the `dual-delete` policy as part of another command, so that both changes happen or neither does.
 
-use super::policy::{ApprovalPolicy, ApprovalPreset, CoveredActions};
+use super::policy::{ApprovalPolicy, ApprovalPreset, CoveredActions, PolicyExtras};
 use super::roster::check_satisfiable;
 use super::{PolicyInForce, accepted_approvers};
 use crate::access::grant::Scope;
 use crate::access::roles::Action;
 use crate::access::{self, Authenticated, Resource};
-use crate::annotations::AnnotationValues;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::Refusal;
-use minicbor::{Decode, Encode};
-
-/// What a command that creates a key or changes a policy can do in addition.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct PolicyExtras {
-    /// Whether deleting a key is to need two principals. `None` leaves the approval policy as it is.
-    #[n(0)]
-    pub dual_delete: Option<bool>,
-    /// The annotations to write.
-    #[n(1)]
-    pub annotations: AnnotationValues,
-}
 
 impl PolicyExtras {
     /// Whether this changes the approval policy `present`.

@@ -15,8 +15,9 @@ pub mod accepted_approvers;
 pub(crate) mod commands;
 pub mod description;
 mod dry_run;
-pub mod dual_delete;
+mod dual_delete;
 pub mod entitlement;
+pub(crate) mod erased;
 pub(crate) mod justification;
 pub(crate) mod key_policy_sweep;
 pub mod policy;
@@ -242,7 +243,7 @@ pub fn is_visible_to(
     let is_concerned = who.caller().principal() == record.requested_by
         || on(record.scope).next().is_some()
         || record.needs(state).into_iter().any(approves);
-    is_concerned && !crate::erasure::sweep::is_erased(state, record)
+    is_concerned && !erased::is_erased(state, record)
 }
 
 /// Moves a request to the granted state or a final state. A finished request is deleted after a retention period.

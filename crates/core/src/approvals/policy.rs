@@ -1,6 +1,7 @@
 //! Approval policies: which actions need the approval of several principals, and who may approve.
 
 use crate::access::roles::{Action, Role};
+use crate::annotations::AnnotationValues;
 use crate::codec::Encodable;
 use crate::keys::operation::Operation;
 use conclave_formats::values::name::{UnknownName, choose};
@@ -191,6 +192,17 @@ impl ApprovalPolicy {
     pub fn is_approver(&self, role: Role) -> bool {
         role.includes(self.role)
     }
+}
+
+/// What a command that creates a key or changes a policy can do in addition.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct PolicyExtras {
+    /// Whether deleting a key is to need two principals. `None` leaves the approval policy as it is.
+    #[n(0)]
+    pub dual_delete: Option<bool>,
+    /// The annotations to write.
+    #[n(1)]
+    pub annotations: AnnotationValues,
 }
 
 #[cfg(test)]

@@ -146,3 +146,14 @@ impl AuditRecord {
         form.finish()
     }
 }
+
+/// Identifies the data-plane audit log of one worker thread on one node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct JournalId {
+    /// The id of the node that wrote the log.
+    #[n(0)]
+    pub node: u32,
+    /// The number of the worker thread.
+    #[n(1)]
+    pub worker: u32,
+}

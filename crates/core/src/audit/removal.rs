@@ -5,10 +5,7 @@
 //! record therefore lists each run of placeholders in advance, with the hash that precedes the run.
 
 use super::attributes::AuditFacts;
-use super::journal::search::{AuditSearchRecord, JournalId};
-use super::model::AuditRecord;
-use crate::ids::KeyId;
-use crate::state::State;
+use super::model::JournalId;
 use minicbor::{Decode, Encode};
 
 /// The action name of the change record that documents a removal.
@@ -16,10 +13,10 @@ pub const DROP_HISTORY: &str = "DropHistory";
 
 /// The name of the attribute that lists the runs. It is too long to show to people.
 pub const RUNS_FACT: &str = "runs";
-const LOG_FACT: &str = "log";
+pub(super) const LOG_FACT: &str = "log";
 const COUNT_FACT: &str = "records";
 /// The value of [`LOG_FACT`] for the control-plane log. A journal is written as `NODE/THREAD`.
-const CHANGES_LOG: &str = "changes";
+pub(super) const CHANGES_LOG: &str = "changes";
 
 /// Consecutive records of one audit log that are removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -51,7 +48,7 @@ impl RemovedRun {
         format!("{}+{}:{prev:024x}", self.first, self.count)
     }
 
-    fn parse(text: &str) -> Option<Self> {
+    pub(super) fn parse(text: &str) -> Option<Self> {
         let (first, rest) = text.split_once('+')?;
         let (count, prev) = rest.split_once(':')?;
         let prev = *u128::from_str_radix(prev, 16).ok()?.to_be_bytes().last_chunk()?;
@@ -79,46 +76,4 @@ impl RemovedRecords {
             .and(COUNT_FACT, count)
             .and(RUNS_FACT, runs.join(","))
     }
-
-    /// Returns the removal that a change record documents, if it does.
-    pub fn documented_by(record: &AuditSearchRecord) -> Option<Self> {
-        let is_accepted =
-            record.action == DROP_HISTORY && record.chain.is_none() && record.reason.is_none();
-        let facts = &record.about.as_ref().filter(|_| is_accepted)?.0;
-        let journal = match facts.get(LOG_FACT)?.as_str() {
-            CHANGES_LOG => None,
-            journal => {
-                let (node, worker) = journal.split_once('/')?;
-                Some(JournalId { node: node.parse().ok()?, worker: worker.parse().ok()? })
-            }
-        };
-        let runs = facts.get(RUNS_FACT)?.split(',').map(RemovedRun::parse);
-        Some(Self { journal, runs: runs.collect::<Option<_>>()? })
-    }
-}
-
-impl State<'_> {
-    /// Returns the log index at which a key was purged, if its history goes with it.
-    pub fn history_dropped_at(&self, key: KeyId) -> Option<u64> {
-        self.tombstone(key.0).filter(|it| it.drops_history()).map(|it| it.index)
-    }
-
-    /// Whether a change record belongs to a dropped history. The purge and later attempts on the key do not.
-    pub fn drops_change(&self, record: &AuditRecord) -> bool {
-        self.drops(key_of(record.key, record.about.as_ref()), record.index)
-    }
-
-    /// Like [`State::drops_change`], for a record of either audit log.
-    pub fn drops_record(&self, record: &AuditSearchRecord) -> bool {
-        self.drops(key_of(record.key, record.about.as_ref()), record.index)
-    }
-
-    fn drops(&self, key: Option<KeyId>, index: u64) -> bool {
-        key.and_then(|key| self.history_dropped_at(key)).is_some_and(|purge| index < purge)
-    }
-}
-
-/// Returns the key that a record is about. The record of a role binding names it only as the scope.
-fn key_of(key: Option<KeyId>, facts: Option<&AuditFacts>) -> Option<KeyId> {
-    key.or_else(|| facts?.0.get("scope")?.strip_prefix("key:")?.parse().ok().map(KeyId))
 }

@@ -1,8 +1,26 @@
 //! Checks that every placeholder in the audit logs is one that a change record has documented; see [`super::removal`].
 
 use super::journal::search::{AuditSearchRecord, JournalId};
-use super::removal::{RemovedRecords, RemovedRun};
+use super::removal::{CHANGES_LOG, DROP_HISTORY, LOG_FACT, RUNS_FACT, RemovedRecords, RemovedRun};
 use std::collections::BTreeMap;
+
+impl RemovedRecords {
+    /// Returns the removal that a change record documents, if it does.
+    pub fn documented_by(record: &AuditSearchRecord) -> Option<Self> {
+        let is_accepted =
+            record.action == DROP_HISTORY && record.chain.is_none() && record.reason.is_none();
+        let facts = &record.about.as_ref().filter(|_| is_accepted)?.0;
+        let journal = match facts.get(LOG_FACT)?.as_str() {
+            CHANGES_LOG => None,
+            journal => {
+                let (node, worker) = journal.split_once('/')?;
+                Some(JournalId { node: node.parse().ok()?, worker: worker.parse().ok()? })
+            }
+        };
+        let runs = facts.get(RUNS_FACT)?.split(',').map(RemovedRun::parse);
+        Some(Self { journal, runs: runs.collect::<Option<_>>()? })
+    }
+}
 
 /// An audit log: a data-plane journal, or `None` for the control-plane log.
 type Log = Option<JournalId>;

@@ -2,6 +2,7 @@
 //! but their bytes stay in the members' files. Each member therefore runs an erasure pass and proposes a receipt.
 
 pub(crate) mod commands;
+mod dropped_history;
 pub mod model;
 pub mod receipt;
 pub mod statement;

@@ -1,6 +1,7 @@
 //! Helpers shared by the commands on instances and key rings.
 
 pub(crate) mod check_open;
+mod check_rules;
 pub(crate) mod commands;
 pub mod model;
 pub mod rules;

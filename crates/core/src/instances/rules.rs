@@ -1,8 +1,6 @@
 //! The rules of an instance: which keys can be created in it, and from which addresses it can be used.
 
-use crate::keys::rotation;
 use crate::limits;
-use crate::machine::outcome::{LimitKind, Refusal};
 use ipnet::IpNet;
 use minicbor::{Decode, Encode};
 use std::fmt;
@@ -50,16 +48,6 @@ pub struct KeyAdmission {
 }
 
 impl KeyAdmission {
-    pub(crate) fn check(self, is_imported: bool, is_secret: bool) -> Result<(), Refusal> {
-        let is_forbidden = match (is_imported, is_secret) {
-            (false, false) => self.no_generated_keys,
-            (false, true) => self.no_generated_secrets,
-            (true, false) => self.no_imported_keys,
-            (true, true) => self.no_imported_secrets,
-        };
-        if is_forbidden { Err(Refusal::KeyNotAdmitted) } else { Ok(()) }
-    }
-
     /// Describes what is forbidden.
     pub fn forbidden(self) -> Vec<&'static str> {
         let all = [
@@ -120,21 +108,6 @@ impl InstanceRules {
         } else {
             (!networks.is_empty() && !networks.iter().any(contains)).then_some("networks")
         }
-    }
-
-    /// Applies this change to `present`.
-    pub(crate) fn of(&self, present: Option<Self>) -> Result<Self, Refusal> {
-        self.rotate_every_ms.filter(|ms| *ms > 0).map(rotation::check_period).transpose()?;
-        LimitKind::Networks
-            .check(self.networks.as_ref().map_or(0, Vec::len), limits::NETWORKS_PER_INSTANCE)?;
-        let present = present.unwrap_or_default();
-        Ok(Self {
-            rotate_every_ms: self.rotate_every_ms.or(present.rotate_every_ms),
-            admission: self.admission.or(present.admission),
-            metrics: self.metrics.or(present.metrics),
-            networks: self.networks.clone().or(present.networks),
-            private_only: self.private_only.or(present.private_only),
-        })
     }
 
     /// Adds the restrictions of `later` to these rules, for a restore.

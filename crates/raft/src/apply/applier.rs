@@ -362,20 +362,11 @@ impl Applier {
     }
 
     fn install(&mut self, state: StagedStateFile) -> io::Result<()> {
-        let latest_erasure =
-            |file: &StateFile| State(&file.read()).erasure_log().map(|it| it.latest);
-        let known = latest_erasure(&self.state);
-        let replaced = {
-            let mut since = self.changes.lock();
-            let replaced = self.state.install(state);
-            since.replaced();
-            replaced
-        };
-        // If the snapshot brings a new erasure, the old file holds what was erased, and a pass is due.
-        if let Some(replaced) =
-            replaced.filter(|_| latest_erasure(&self.state) > known.max(Some(0)))
         {
-            self.state.keep_replaced(replaced);
+            let mut since = self.changes.lock();
+            // The old file may hold keys that the snapshot has purged.
+            self.state.install(state).into_iter().for_each(|old| self.state.keep_replaced(old));
+            since.replaced();
         }
         self.meta = read_applied(&self.state.read())?;
         self.check_supported(State(&self.state.read()).machine().feature_level());

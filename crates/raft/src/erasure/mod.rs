@@ -6,7 +6,16 @@ mod material;
 
 use crate::local::LocalMember;
 use conclave_core::ports::eraser::{ErasedFiles, ErasureHooks, FileEraser};
+use conclave_core::state::State;
 use std::sync::Arc;
+
+/// Frees the space of state files that snapshots have replaced, unless a pass is due that will overwrite them.
+pub(crate) fn release_replaced(local: &LocalMember) {
+    local.state.release_replaced(|| {
+        let log = State(&local.state.read()).erasure_log().unwrap_or_default();
+        log.latest > log.covered_by(local.id())
+    });
+}
 
 /// Erases from this member's files what its state no longer holds.
 pub(crate) struct MemberFileEraser(pub(crate) Arc<LocalMember>);

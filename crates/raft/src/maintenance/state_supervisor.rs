@@ -58,6 +58,7 @@ pub(crate) async fn supervise_member(tasks: Arc<MaintenanceContext>, raft: Raft)
             }
             _ = sync.tick() => {
                 local.applier.sync_soon();
+                crate::erasure::release_replaced(local);
                 if let Some(last) = local.log.beyond(LOG_SEGMENTS).filter(|_| !local.machine.snapshots.are_sent()) {
                     // This fails only if Raft has stopped.
                     let _ = raft.trigger().purge_log(last).await;

@@ -340,3 +340,40 @@ fn unusable(path: &Path, why: &str) -> Error {
      export`; anchors must be in the format of `conclave audit tail -o json`";
     Error::new(Reason::LocalFile, format!("{}: {why}", path.display()), next)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether an export passes that lacks the uses of a chain that grew between two anchors before `last_action`.
+    fn passes_without_uses(last_action: &str) -> bool {
+        let zeros = "00".repeat(32);
+        let head = |records: u64| json!([{"member": "7", "node": 1, "thread": 0, "records": records, "hash": zeros}]);
+        let records =
+            [("AnchorAudit", head(1)), ("AnchorAudit", head(2)), (last_action, json!(null))];
+        let (mut prev, mut lines) = (zeros.clone(), String::new());
+        for (seq, (action, chains)) in records.into_iter().enumerate() {
+            let mut line = json!({
+                "seq": seq, "index": seq, "prev": prev, "hash": zeros, "at": format!("2026-01-01T0{seq}:00:00Z"),
+                "action": action, "verdict": "ok", "chains": chains,
+            });
+            let hash = read(&line.to_string()).unwrap().recompute_hash().unwrap();
+            prev = data_encoding::HEXLOWER.encode(&hash);
+            line["hash"] = json!(prev);
+            lines.push_str(&format!("{line}\n"));
+        }
+        let manifest = json!({
+            "to": "2026-01-02T00:00:00Z", "missing_nodes": [], "damaged_nodes": [], "files": {"changes.jsonl": 3},
+        });
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("changes.jsonl"), lines).unwrap();
+        fs::write(folder.path().join(EXPORT_MANIFEST_FILE), manifest.to_string()).unwrap();
+        check(folder.path(), None).unwrap().0["ok"] == true
+    }
+
+    #[test]
+    fn an_export_may_lack_only_the_uses_from_before_a_restore() {
+        assert!(passes_without_uses("RestoreBackup"));
+        assert!(!passes_without_uses("CreateKey"));
+    }
+}

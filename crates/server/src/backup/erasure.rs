@@ -8,6 +8,7 @@ use conclave_service::backup::BackupManager;
 use conclave_service::erasure::OtherFilesReport;
 use conclave_storage::erasure::DoomedFile;
 use conclave_storage::{Disk, FsDisk};
+use std::collections::BTreeSet;
 use std::path::Path;
 
 impl BackupWriter<'_> {
@@ -95,7 +96,8 @@ fn of_predecessors(folder: &str, cluster: &str, own: &str) -> Result<Vec<KeptFil
         let rest = name.strip_prefix(cluster)?.strip_prefix('-')?;
         rest.split_once("-node-").map(|(id, _)| id.to_owned()).filter(|id| !id.contains('-'))
     };
-    let names = FsDisk::open(folder).map_err(text)?.list("").map_err(text)?;
+    let files = std::fs::read_dir(folder).map_err(text)?.flatten();
+    let names: BTreeSet<_> = files.filter_map(|file| file.file_name().into_string().ok()).collect();
     let others =
         names.iter().filter(|it| it.ends_with(SUFFIX) && id(it).is_some() && id(it) != id(own));
     Ok(others.map(|name| KeptFile { name: path(folder, name), expires_ms: None }).collect())

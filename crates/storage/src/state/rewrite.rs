@@ -100,6 +100,14 @@ impl StateFile {
         self.shared.replaced.lock().push(file);
     }
 
+    /// Closes the kept files without overwriting them, unless `is_needed` returns true.
+    pub fn release_replaced(&self, is_needed: impl FnOnce() -> bool) {
+        let mut kept = self.shared.replaced.lock();
+        if !kept.is_empty() && !is_needed() {
+            kept.clear();
+        }
+    }
+
     /// Returns one of the files that were given to [`StateFile::keep_replaced`].
     pub fn take_replaced(&self) -> Option<ReplacedStateFile> {
         self.shared.replaced.lock().pop()

@@ -1,7 +1,7 @@
 //! Human-readable formatting of the settings and values inside commands.
 
 use crate::access::issuers::IssuerRecord;
-use crate::approvals::dual_delete::PolicyExtras;
+use crate::approvals::policy::PolicyExtras;
 use crate::approvals::policy::{ApprovalPolicy, CoveredActions};
 use crate::codec::hex;
 use crate::instances::rules::InstanceRules;

@@ -6,6 +6,7 @@ use super::{
 };
 use crate::audit::ANCHOR;
 use crate::audit::attributes::AuditFacts;
+pub use crate::audit::model::JournalId;
 use crate::audit::model::{AuditRecord, REMOVED, WorkerAuditLogHead};
 use crate::codec::Encodable;
 use crate::ids::{KeyId, PrincipalId, RequestId};
@@ -95,17 +96,6 @@ pub struct AuditSearchRecord {
     /// Further attributes of the command or operation.
     #[n(15)]
     pub about: Option<AuditFacts>,
-}
-
-/// Identifies the data-plane audit log of one worker thread on one node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-pub struct JournalId {
-    /// The id of the node that wrote the log.
-    #[n(0)]
-    pub node: u32,
-    /// The number of the worker thread.
-    #[n(1)]
-    pub worker: u32,
 }
 
 /// A reader's position in an audit log.

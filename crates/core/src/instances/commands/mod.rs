@@ -11,7 +11,7 @@ mod set_deletion_policy;
 mod set_quota;
 use super::rules::InstanceRules;
 use crate::annotations::AnnotationValues;
-use crate::approvals::dual_delete::PolicyExtras;
+use crate::approvals::policy::PolicyExtras;
 use crate::ids::{InstanceId, RingId};
 use crate::keys::lifecycle::DeletionPolicyChange;
 use minicbor::{Decode, Encode};

@@ -28,7 +28,7 @@ use super::model::ImportExportFlags;
 use super::operation::{KeyUsePurpose, Operation};
 use super::usage_counts::UsageReportId;
 use super::wrapped::WrappedMaterial;
-use crate::approvals::dual_delete::PolicyExtras;
+use crate::approvals::policy::PolicyExtras;
 use crate::ids::{ImportId, InstanceId, KeyId, MemberId, PrincipalId, RingId};
 use conclave_formats::Algorithm;
 use minicbor::{Decode, Encode};

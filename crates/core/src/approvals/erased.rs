@@ -1,0 +1,29 @@
+//! Decides which approval requests are erased with their key.
+
+use super::{ApprovalRecord, ApprovalState};
+use crate::access::grant::Scope;
+use crate::machine::command::{Command, SetKeyPolicy};
+use crate::state::State;
+
+/// Whether an approval request goes with its key: it holds the key's material or metadata, or is dropped history.
+pub(crate) fn is_erased(state: &State<'_>, request: &ApprovalRecord) -> bool {
+    let command = request.command();
+    let key = match (command.key(), request.scope) {
+        (Some(key), _) | (None, Scope::Key(key)) => key,
+        (None, _) => return false,
+    };
+    let has_material = matches!(command, Command::CreateKey(_) | Command::RotateKey(_));
+    let Some(tombstone) = state.tombstone(key.0) else {
+        return has_material && state.key(key).is_some_and(|key| key.is_erased());
+    };
+    let has_metadata = matches!(
+        command,
+        Command::UpdateKey(_)
+            | Command::SetKeyPolicy(SetKeyPolicy { extras: Some(_), .. })
+            | Command::SetAlias(_)
+            | Command::RegisterResource(_)
+            | Command::UnregisterResource(_)
+    );
+    let is_the_purge = request.state == ApprovalState::Executed { index: tombstone.index };
+    has_material || has_metadata || (tombstone.drops_history() && !is_the_purge)
+}
