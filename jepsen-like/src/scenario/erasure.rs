@@ -1,6 +1,7 @@
 //! Erasure passes on real processes: what they cost, and what kills and a full disk do to them.
 
 use std::fs;
+use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -112,6 +113,12 @@ impl Passes<'_> {
             all.sort_by(f64::total_cmp);
             all[all.len() / 2]
         });
+        // The rest takes ten minutes at full scale.
+        let (seconds, percent) = (few.seconds, first.cpu_percent.max(few.cpu_percent));
+        writeln!(
+            std::io::stderr(),
+            "{keys} keys: {seconds:.0} s, {percent:.1} % CPU, p99 {calm} to {beside} µs"
+        )?;
         create_keys(&wires, 9 * keys, None).await.map_err(failed)?;
         self.run().await?;
         let many = self.run().await?;

@@ -8,8 +8,8 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-/// A pass pauses for this multiple of the time it has worked, so it takes at most a tenth of a core.
-const PAUSE_FACTOR: u32 = 9;
+/// A pass pauses for this multiple of the time it has worked, so it takes at most a twelfth of a core.
+const PAUSE_FACTOR: u32 = 11;
 /// The longest pause after a short step. On a busy machine such a step is slow only because it has the lowest priority.
 pub(super) const MAX_STEP_PAUSE: Duration = Duration::from_millis(100);
 /// How often a pass checks for a condition that it waits for.
