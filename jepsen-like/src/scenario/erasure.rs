@@ -95,10 +95,12 @@ impl Passes<'_> {
         let uses = EncryptWorkload { wires: &wires, place: NodeSelector::Leader };
         let full = measure(&uses, LoadPacing::InFlight(64), span, &[]).await.map_err(failed)?;
         let half = full.calls as f64 / full.seconds / 2.0;
+        // As long as a pass, so that both measurements meet the same periodic work.
+        let calm_span = Duration::from_secs_f64(few.seconds);
         let (mut calm, mut beside) = (Vec::new(), Vec::new());
         for _ in 0..scale.pick(1, 3) {
             calm.push(
-                measure_beside(&uses, LoadPacing::Rate(half), sleep(span))
+                measure_beside(&uses, LoadPacing::Rate(half), sleep(calm_span))
                     .await
                     .map_err(failed)?
                     .0
@@ -109,16 +111,16 @@ impl Passes<'_> {
                 measure_beside(&uses, LoadPacing::Rate(half), pass).await.map_err(failed)?;
             beside.push(ended.map(|_| sample.p99_us)?);
         }
-        let [calm, beside] = [calm, beside].map(|mut all| {
-            all.sort_by(f64::total_cmp);
-            all[all.len() / 2]
-        });
         // The rest takes ten minutes at full scale.
         let (seconds, percent) = (few.seconds, first.cpu_percent.max(few.cpu_percent));
         writeln!(
             std::io::stderr(),
-            "{keys} keys: {seconds:.0} s, {percent:.1} % CPU, p99 {calm} to {beside} µs"
+            "{keys} keys: {seconds:.0} s, {percent:.1} % CPU, p99 of {half:.0}/s {calm:.0?} to {beside:.0?} µs"
         )?;
+        let [calm, beside] = [calm, beside].map(|mut all| {
+            all.sort_by(f64::total_cmp);
+            all[all.len() / 2]
+        });
         create_keys(&wires, 9 * keys, None).await.map_err(failed)?;
         self.run().await?;
         let many = self.run().await?;
