@@ -347,8 +347,8 @@ mod tests {
 
     /// Whether an export passes that lacks the uses of a chain that grew between two anchors before `last_action`.
     fn passes_without_uses(last_action: &str) -> bool {
-        let zeros = "00".repeat(32);
-        let head = |records: u64| json!([{"member": "7", "node": 1, "thread": 0, "records": records, "hash": zeros}]);
+        let (zeros, link) = ("00".repeat(32), "00".repeat(16));
+        let head = |n| json!([{"member": "7", "node": 1, "thread": 0, "records": n, "hash": link}]);
         let records =
             [("AnchorAudit", head(1)), ("AnchorAudit", head(2)), (last_action, json!(null))];
         let (mut prev, mut lines) = (zeros.clone(), String::new());
