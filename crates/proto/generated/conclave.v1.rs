@@ -88,6 +88,7 @@ pub struct Annotation {
     pub updated_by: ::prost::alloc::string::String,
 }
 /// Changes that take effect together with the rest of a request, or not at all.
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PolicyExtras {
     /// Sets or removes the approval policy `dual-delete`, with the role and approvals that `SetApprovalPolicy` requires.
@@ -476,6 +477,7 @@ pub struct AliasRequest {
     #[prost(string, tag = "3")]
     pub alias: ::prost::alloc::string::String,
 }
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SetKeyPolicyRequest {
     /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
@@ -3308,6 +3310,7 @@ pub struct StateCount {
     #[prost(uint64, tag = "3")]
     pub versions: u64,
 }
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CreateInstanceRequest {
     /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
@@ -3360,6 +3363,7 @@ pub struct ListInstancesAnswer {
     #[prost(uint64, optional, tag = "3")]
     pub next_cursor: ::core::option::Option<u64>,
 }
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SetInstancePolicyRequest {
     /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK

@@ -29,6 +29,9 @@ const PROTOS: [&str; 10] = [
     "peer/v1/peer.proto",
 ];
 const GENERATED: &str = "crates/proto/generated";
+/// Messages that must keep the `Eq` and `Hash` of earlier releases. prost omits these once a message contains a map.
+const HASHABLE: [&str; 4] =
+    ["CreateInstanceRequest", "SetInstancePolicyRequest", "SetKeyPolicyRequest", "PolicyExtras"];
 
 /// A generated file: its path from the repository root, and its contents.
 type GeneratedFile = (String, Vec<u8>);
@@ -81,7 +84,12 @@ fn generate(protos: &Path) -> Result<Vec<GeneratedFile>, Box<dyn Error>> {
     ];
 
     let out = tempfile::tempdir()?;
-    tonic_prost_build::configure()
+    let derive = |builder: tonic_prost_build::Builder, name: &str| {
+        builder.type_attribute(format!(".conclave.v1.{name}"), "#[derive(Eq, Hash)]")
+    };
+    HASHABLE
+        .into_iter()
+        .fold(tonic_prost_build::configure(), derive)
         .out_dir(out.path())
         // Use ordered maps, so that equal messages encode to equal bytes.
         .btree_map(".")

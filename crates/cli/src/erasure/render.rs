@@ -37,7 +37,7 @@ pub(super) fn erasure(erasure: &v1::Erasure) -> CommandOutput {
     });
     let kept: Vec<_> = kept.collect();
     if !kept.is_empty() {
-        let files = table::table(["NODE", "FILE", "EXPIRES"], kept.into_iter());
+        let files = table::table(["NODE", "FILE", "EXPIRES"], kept);
         text.push_str(&format!("\nThese files were kept and may still hold the data:\n{files}"));
     }
     CommandOutput::new(json, text)
