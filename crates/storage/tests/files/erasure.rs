@@ -55,6 +55,19 @@ fn rewrite(state: &StateFile, synced: &mut u64) -> std::io::Result<()> {
     Ok(())
 }
 
+#[cfg(debug_assertions)]
+#[test]
+fn a_copy_that_misses_concurrent_changes_is_noticed() {
+    use conclave_core::mutants::{self, Mutant};
+    let is_whole = || {
+        let state = with_deleted_secret(&SimDisk::default());
+        rewrite(&state, &mut 0).unwrap();
+        dump(&state.read()) == dump(&model(applied(&state)))
+    };
+    assert!(is_whole());
+    assert!(!mutants::with(Mutant::RewriteMissesChanges, is_whole));
+}
+
 #[test]
 fn a_crash_at_any_call_of_a_rewrite_loses_nothing() {
     let disk = SimDisk::default();
