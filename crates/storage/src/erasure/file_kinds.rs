@@ -29,7 +29,8 @@ pub enum DataFileKind {
     Bookkeeping,
 }
 
-/// The files of [`DataFileKind::Bookkeeping`] at the top of the data directory.
+/// The files of [`DataFileKind::Bookkeeping`] at the top of the data directory. The last two are the repair and
+/// restore markers, whose names are part of the data format.
 const BOOKKEEPING: [&str; 6] = [LOCK_FILE, "node.json", "node.key", "ledger", "repair", "anew"];
 
 impl DataFileKind {
