@@ -26,6 +26,8 @@ pub enum ClientOperation {
     Encrypt,
     /// Decrypt with a key.
     Decrypt,
+    /// Sign with a key.
+    Sign,
 }
 
 /// The state of a key as reported in a response.

@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use conclave_client::v1::{CreateKeyRequest, KeyAnswer, KeyRequest, KeyState, ListKeysRequest};
+use conclave_client::v1::{
+    CreateKeyRequest, KeyAnswer, KeyRequest, KeyState, ListKeysRequest, SignRequest,
+};
 use conclave_client::{Client, Error, Reason};
 use uuid::Uuid;
 
@@ -97,7 +99,7 @@ impl NodeSession {
             ClientOperation::Rotate => self.client.rotate_key(request).await,
             ClientOperation::Enable => self.client.enable_key(request).await,
             ClientOperation::Disable => self.client.disable_key(request).await,
-            ClientOperation::Encrypt | ClientOperation::Decrypt => {
+            ClientOperation::Encrypt | ClientOperation::Decrypt | ClientOperation::Sign => {
                 return Outcome::Refused(format!("{op:?} changes nothing"));
             }
         };
@@ -114,6 +116,26 @@ impl NodeSession {
             Ok(answer) => (Outcome::Used, Some(answer.ciphertext)),
             Err(error) => (outcome_of(&error), None),
         }
+    }
+
+    /// Creates a signing key.
+    pub async fn create_signing_key(
+        &self,
+        alias: &str,
+        algorithm: &str,
+        request_id: Uuid,
+    ) -> std::result::Result<(), String> {
+        let (request_id, alias, algorithm) =
+            (request_id.to_string(), alias.to_owned(), algorithm.to_owned());
+        let request = CreateKeyRequest { request_id, alias, algorithm, ..Default::default() };
+        self.client.create_key(request).await.map(drop).map_err(|error| error.to_string())
+    }
+
+    /// Signs `message`, and returns the outcome.
+    pub async fn sign(&self, key: &str, message: &[u8]) -> Outcome {
+        let request =
+            SignRequest { key: key.to_owned(), message: message.to_vec(), ..Default::default() };
+        self.client.sign(request).await.map_or_else(|error| outcome_of(&error), |_| Outcome::Used)
     }
 
     /// Decrypts `ciphertext`. Returns the outcome and, on success, the plaintext.

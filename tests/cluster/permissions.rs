@@ -62,6 +62,12 @@ macro_rules! rules {
     )* };
 }
 
+macro_rules! of_orders {
+    ($request:ident) => {
+        v1::$request { key: "orders".into(), ..Default::default() }
+    };
+}
+
 fn of_key() -> v1::KeyRequest {
     v1::KeyRequest { key: "orders".into(), ..Default::default() }
 }
@@ -147,6 +153,21 @@ rules! { |client, world|
         let item = v1::DecryptRequest { ciphertext: encrypted.ciphertext, ..Default::default() };
         client.batch_decrypt(vec![item]).await?.remove(0)
     };
+    // The kind of the key is checked after the permission.
+    Sign => client.sign(of_orders!(SignRequest));
+    Verify => client.verify(of_orders!(VerifyRequest));
+    Mac => client.mac(of_orders!(MacRequest));
+    GetPublicKey => client.get_public_key(of_orders!(GetPublicKeyRequest));
+    DecryptAsymmetric => client.decrypt_asymmetric(of_orders!(DecryptAsymmetricRequest));
+    DeriveSharedSecret => client.derive_shared_secret(of_orders!(DeriveSharedSecretRequest));
+    Encapsulate => client.encapsulate(v1::EncapsulateRequest { key: "orders".into() });
+    Decapsulate => client.decapsulate(of_orders!(DecapsulateRequest));
+    GenerateDataKeyPair => client.generate_data_key_pair(v1::GenerateDataKeyPairRequest {
+        algorithm: "ed25519".into(), ..of_orders!(GenerateDataKeyPairRequest)
+    });
+    BatchSign => async { client.batch_sign(vec![of_orders!(SignRequest)]).await?.remove(0) };
+    BatchVerify => async { client.batch_verify(vec![of_orders!(VerifyRequest)]).await?.remove(0) };
+    BatchMac => async { client.batch_mac(vec![of_orders!(MacRequest)]).await?.remove(0) };
 
     CreateKey => client.create_key(v1::CreateKeyRequest {
         alias: "orders".into(), ring: "till".into(), ..Default::default()

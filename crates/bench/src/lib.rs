@@ -3,7 +3,7 @@
 //! Absolute times depend as much on the machine as on the program. Each round therefore measures every workload next to
 //! its baseline, and the report gives the medians of the values and ratios over several rounds. The baselines are
 //! *echo* (a no-op call to the same server, through the same TLS, runtime and request handling), *fsync* (a durable
-//! append on the same disk), *cipher* (the bare AEAD call) and, if installed, *etcd* (three nodes on loopback) and
+//! append on the same disk), *cipher* and *rsa2048* (the bare library calls) and, if installed, *etcd* (three nodes on loopback) and
 //! *OpenBao* (one or three nodes on loopback).
 //!
 //! Reading order: [`plan`] (the measurements and their baselines), [`rounds`], [`report`], then the workloads.
@@ -20,6 +20,7 @@ pub mod plan;
 pub mod report;
 mod resource_usage;
 mod rounds;
+mod signing;
 pub mod target_cluster;
 pub mod workloads;
 

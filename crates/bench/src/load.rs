@@ -107,12 +107,13 @@ pub(crate) async fn rest(span: Duration, pids: &[i32]) -> MeasurementSample {
     LatencyRecorder::new(begun).sample(meter.end())
 }
 
-/// Measures repeated calls of `work` for `span`, on a thread that may block.
+/// Measures repeated calls of `work` for `span`, on a thread that may block, and the CPU time of this process.
 pub(crate) async fn measure_blocking(
     mut work: impl FnMut() -> Result<(), Error> + Send + 'static,
     span: Duration,
 ) -> Result<MeasurementSample, Error> {
-    let meter = ResourceMeter::begin(&[]);
+    let this = [rustix::process::getpid().as_raw_pid()];
+    let meter = ResourceMeter::begin(&this);
     let timed = tokio::task::spawn_blocking(move || {
         let timed = LatencyRecorder::new(Instant::now());
         while timed.begun.elapsed() < span {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use conclave_client::{Error, Reason};
+use conclave_formats::Algorithm;
 use conclave_proto::v1::EchoDepth;
 
 /// A named workload and the load at which it is measured.
@@ -23,8 +24,16 @@ pub(crate) enum WorkloadKind {
     Encrypt(NodeSelector),
     /// Encrypt of 64 bytes as a JSON request to the leader.
     EncryptJson,
+    /// Encrypt of 64 bytes on the leader, while it generates one RSA-4096 key after another.
+    EncryptBesideKeyGeneration,
     /// Encrypt of 64 bytes by OpenBao.
     BaoEncrypt,
+    /// A signature of 64 bytes on the leader.
+    Sign(Algorithm),
+    /// A signature of 64 bytes by OpenBao, with a key of this type.
+    BaoSign(&'static str),
+    /// 64 bytes signed with RSA-2048 in this process.
+    BareRsa,
     /// A write of 256 bytes to a three-node OpenBao cluster.
     BaoPut,
     /// A key is disabled, then enabled, and so on.
@@ -124,7 +133,7 @@ const ETCD: &str = "etcd_put_64";
 const FSYNC: &str = "fsync";
 
 /// All measurements in the order that a round runs them. Each is placed close to its baseline.
-pub const MEASUREMENTS: [MeasurementSpec; 23] = [
+pub const MEASUREMENTS: [MeasurementSpec; 30] = [
     measure("idle", WorkloadKind::Idle, 0),
     measure("cipher", WorkloadKind::Cipher, 1),
     measure(ECHO, WorkloadKind::Echo(EchoDepth::Bare), 64),
@@ -142,6 +151,13 @@ pub const MEASUREMENTS: [MeasurementSpec; 23] = [
     measure("encrypt_all_64", WorkloadKind::Encrypt(NodeSelector::All), 64),
     half("echo_half", WorkloadKind::Echo(EchoDepth::Bare), ENCRYPT),
     half("encrypt_half", WorkloadKind::Encrypt(NodeSelector::Leader), ENCRYPT),
+    half("encrypt_keygen", WorkloadKind::EncryptBesideKeyGeneration, ENCRYPT),
+    measure("sign_p256", WorkloadKind::Sign(Algorithm::EcdsaP256), 64),
+    measure("bao_sign_p256", WorkloadKind::BaoSign("ecdsa-p256"), 64),
+    measure("sign_ed25519", WorkloadKind::Sign(Algorithm::Ed25519), 64),
+    measure("bao_sign_ed25519", WorkloadKind::BaoSign("ed25519"), 64),
+    measure("sign_rsa2048", WorkloadKind::Sign(Algorithm::Rsa2048), 64),
+    measure("rsa2048", WorkloadKind::BareRsa, 1),
     measure(FSYNC, WorkloadKind::Fsync, 1),
     measure("lifecycle_1", WorkloadKind::Lifecycle, 1),
     measure(ETCD_ONE, WorkloadKind::EtcdPut, 1),
@@ -151,7 +167,7 @@ pub const MEASUREMENTS: [MeasurementSpec; 23] = [
 ];
 
 /// All rows of the report.
-pub const ROWS: [ReportRowSpec; 32] = [
+pub const ROWS: [ReportRowSpec; 36] = [
     row("echo", ECHO, RowMetric::Rate),
     row("echo_authenticated", "echo_authenticated", RowMetric::Rate).beside(ECHO),
     row("echo_barrier", "echo_barrier", RowMetric::Rate).beside(ECHO),
@@ -168,6 +184,12 @@ pub const ROWS: [ReportRowSpec; 32] = [
     row("encrypt_follower_64_cpu", "encrypt_follower_64", RowMetric::Cpu).beside(ECHO).most(2.0),
     row("encrypt_all_64", "encrypt_all_64", RowMetric::PerCpuSecond).beside(ENCRYPT).least(0.85),
     row("encrypt_half_p99", "encrypt_half", RowMetric::P99).beside("echo_half").most(2.0),
+    row("encrypt_keygen_p99", "encrypt_keygen", RowMetric::P99).beside("encrypt_half").most(3.0),
+    row("sign_p256_bao", "sign_p256", RowMetric::PerCpuSecond).beside("bao_sign_p256").least(4.0),
+    row("sign_ed25519_bao", "sign_ed25519", RowMetric::PerCpuSecond)
+        .beside("bao_sign_ed25519")
+        .least(4.0),
+    row("sign_rsa2048", "sign_rsa2048", RowMetric::PerCpuSecond).beside("rsa2048").least(0.85),
     row("cipher", "cipher", RowMetric::Rate),
     row(FSYNC, FSYNC, RowMetric::Median),
     row("lifecycle_1", "lifecycle_1", RowMetric::Median).beside(FSYNC).most(10.0),

@@ -3,12 +3,13 @@
 
 use crate::baseline::cipher::cipher;
 use crate::baseline::etcd::{self, EtcdBaseline};
-use crate::baseline::fsync;
-use crate::baseline::openbao::{self, OpenBaoBaseline};
+use crate::baseline::openbao::{self, OpenBaoBaseline, OpenBaoOperation, OpenBaoWorkload};
+use crate::baseline::{fsync, rsa};
 use crate::load::{self, LoadPacing, MeasurementSample};
 use crate::machine;
-use crate::plan::{LoadLevel, MeasurementSpec, ROUNDS, WorkloadKind};
+use crate::plan::{LoadLevel, MeasurementSpec, NodeSelector, ROUNDS, WorkloadKind};
 use crate::report::{BenchReport, RoundSamples};
+use crate::signing::{self, SignWorkload};
 use crate::target_cluster::TargetCluster;
 use crate::workloads::{
     self, ClusterConnections, EchoWorkload, EncryptJsonWorkload, EncryptWorkload, KeyToggleWorkload,
@@ -83,10 +84,14 @@ impl<'a> BenchRunner<'a> {
             etcd = Some(EtcdBaseline::start(&program, disk).await?);
         }
         let mut bao = None;
-        if in_flight(WorkloadKind::BaoEncrypt).next().is_some()
+        let signing_type = |it: &MeasurementSpec| {
+            if let WorkloadKind::BaoSign(name) = it.work { Some(name) } else { None }
+        };
+        let signing_types: Vec<_> = measured.iter().filter_map(signing_type).collect();
+        if (in_flight(WorkloadKind::BaoEncrypt).next().is_some() || !signing_types.is_empty())
             && let Some(program) = openbao::program()
         {
-            bao = Some(OpenBaoBaseline::in_memory(&program).await?);
+            bao = Some(OpenBaoBaseline::in_memory(&program, &signing_types).await?);
         }
         let mut bao_cluster = None;
         if in_flight(WorkloadKind::BaoPut).next().is_some()
@@ -101,14 +106,16 @@ impl<'a> BenchRunner<'a> {
         match work {
             WorkloadKind::Echo(_) => have_echo,
             WorkloadKind::Encrypt(place) => self.wires.has(place),
-            WorkloadKind::EncryptJson => true,
+            WorkloadKind::EncryptJson
+            | WorkloadKind::EncryptBesideKeyGeneration
+            | WorkloadKind::Sign(_) => true,
             WorkloadKind::Lifecycle => self.lifecycle.is_some(),
             WorkloadKind::EtcdPut => self.etcd.is_some(),
-            WorkloadKind::BaoEncrypt => self.bao.is_some(),
+            WorkloadKind::BaoEncrypt | WorkloadKind::BaoSign(_) => self.bao.is_some(),
             WorkloadKind::BaoPut => self.bao_cluster.is_some(),
             WorkloadKind::Fsync => self.target.disk.is_some(),
             WorkloadKind::Idle => !self.target.pids.is_empty(),
-            WorkloadKind::Cipher => true,
+            WorkloadKind::Cipher | WorkloadKind::BareRsa => true,
         }
     }
 
@@ -141,12 +148,27 @@ impl<'a> BenchRunner<'a> {
                 let etcd = self.etcd.as_ref().expect(POSSIBLE);
                 load::measure(etcd, pace, span, &etcd.pids()).await
             }
-            WorkloadKind::BaoEncrypt | WorkloadKind::BaoPut => {
-                let is_put = measurement.work == WorkloadKind::BaoPut;
-                let bao = if is_put { &self.bao_cluster } else { &self.bao };
-                let bao = bao.as_ref().expect(POSSIBLE);
-                load::measure(bao, pace, span, &bao.pids()).await
+            WorkloadKind::EncryptBesideKeyGeneration => {
+                let encrypt = EncryptWorkload { wires, place: NodeSelector::Leader };
+                let (sample, generated) =
+                    load::measure_beside(&encrypt, pace, signing::generate_keys(wires, span))
+                        .await?;
+                generated.map(|()| sample)
             }
+            WorkloadKind::Sign(algorithm) => {
+                let sign = SignWorkload::prepare(&self.target.client, wires, algorithm).await?;
+                load::measure(&sign, pace, span, pids).await
+            }
+            WorkloadKind::BaoEncrypt | WorkloadKind::BaoSign(_) | WorkloadKind::BaoPut => {
+                let (bao, operation) = match measurement.work {
+                    WorkloadKind::BaoPut => (&self.bao_cluster, OpenBaoOperation::Put),
+                    WorkloadKind::BaoSign(key) => (&self.bao, OpenBaoOperation::Sign(key)),
+                    _ => (&self.bao, OpenBaoOperation::Encrypt),
+                };
+                let bao = bao.as_ref().expect(POSSIBLE);
+                load::measure(&OpenBaoWorkload(bao, operation), pace, span, &bao.pids()).await
+            }
+            WorkloadKind::BareRsa => load::measure_blocking(rsa::signer()?, span).await,
             WorkloadKind::Fsync => {
                 let disk = self.target.disk.as_deref().expect(POSSIBLE);
                 load::measure_blocking(fsync::probe(disk)?, span).await

@@ -1,5 +1,6 @@
 //! The requests sent to the Conclave cluster under test.
 
+use conclave_formats::Algorithm;
 use conclave_formats::text::InputText;
 use conclave_formats::token::find_bearer;
 use data_encoding::BASE64;
@@ -35,7 +36,7 @@ const CONNECTIONS: usize = 4;
 const CONCURRENT_CREATES: usize = 128;
 
 /// Alias of the benchmark key. The key is left in the cluster and reused by later runs.
-const KEY: &str = "conclave-bench";
+pub(crate) const KEY: &str = "conclave-bench";
 
 /// Request deadline, longer than any latency worth reporting.
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -142,8 +143,7 @@ fn read<T, E: ToString>(path: &Path, parse: fn(&InputText) -> Result<T, E>) -> R
     })
 }
 
-/// Converts a time to a protobuf timestamp.
-fn refused(status: tonic::Status) -> Error {
+pub(crate) fn refused(status: tonic::Status) -> Error {
     Error::from_status(&status, "the node")
 }
 
@@ -184,6 +184,7 @@ impl BenchWorkload for EncryptWorkload<'_> {
             key: KEY.to_owned(),
             plaintext: PAYLOAD.to_vec(),
             associated_data: Vec::new(),
+            ..Default::default()
         };
         let mut client = CryptoClient::new(self.wires.channel(self.place, slot));
         let answer = client.encrypt(self.wires.request(message)).await;
@@ -253,7 +254,7 @@ impl<'a> KeyToggleWorkload<'a> {
     ) -> Result<KeyToggleWorkload<'a>, Error> {
         let mut keys = VecDeque::new();
         for number in 0..count {
-            let key = key(client, &format!("{KEY}-{number}")).await?;
+            let key = key(client, &format!("{KEY}-{number}"), Algorithm::Aes256GcmSiv).await?;
             let enabled = key.state() == v1::KeyState::Enabled;
             keys.push_back(ToggledKey { id: key.id, enabled });
         }
@@ -309,15 +310,20 @@ impl BenchWorkload for KeyToggleWorkload<'_> {
 /// # Errors
 /// The key can be neither fetched nor created.
 pub async fn prepare_key(client: &Client) -> Result<(), Error> {
-    key(client, KEY).await.map(drop)
+    key(client, KEY, Algorithm::Aes256GcmSiv).await.map(drop)
 }
 
 /// Returns the key with this alias, creating it if it does not exist.
-async fn key(client: &Client, alias: &str) -> Result<v1::Key, Error> {
+pub(crate) async fn key(
+    client: &Client,
+    alias: &str,
+    algorithm: Algorithm,
+) -> Result<v1::Key, Error> {
     let found = match client.get_key(alias).await {
         Err(error) if error.reason == Reason::NotFound => {
             let request = v1::CreateKeyRequest {
                 alias: alias.to_owned(),
+                algorithm: algorithm.name().to_owned(),
                 description: "made by `conclave-bench`".to_owned(),
                 ..v1::CreateKeyRequest::default()
             };

@@ -10,11 +10,25 @@ use conclave_core::access::roles::Action;
 use conclave_formats::text::redact;
 
 /// The command groups that act within one instance.
-const INSTANCE_GROUPS: [&str; 7] =
-    ["key", "key-ring", "encrypt", "decrypt", "rewrap", "data-key", "instance"];
+const INSTANCE_GROUPS: [&str; 14] = [
+    "key",
+    "key-ring",
+    "encrypt",
+    "decrypt",
+    "rewrap",
+    "data-key",
+    "instance",
+    "sign",
+    "verify",
+    "mac",
+    "decrypt-asymmetric",
+    "shared-secret",
+    "encapsulate",
+    "decapsulate",
+];
 
 /// API names, each with the equivalent command or option.
-const CLI_EQUIVALENTS: [(&str, &str); 50] = [
+const CLI_EQUIVALENTS: [(&str, &str); 52] = [
     ("AcceptApprovers", "conclave policy accept SCOPE PRINCIPAL"),
     ("AcceptTime", "conclave operator accept-time"),
     ("AddCredential", "conclave principal credential add"),
@@ -24,6 +38,7 @@ const CLI_EQUIVALENTS: [(&str, &str); 50] = [
     ("ChangeMember", "conclave operator members promote NODE"),
     ("ConfirmRestore", "conclave operator confirm-restore"),
     ("CreateImportParams", "conclave key import-params --out FILE"),
+    ("CreateKey", "conclave key create NAME"),
     ("DeleteKey", "conclave key delete KEY"),
     ("DeleteNow", "conclave key delete-now KEY"),
     ("Drill", "conclave operator drill"),
@@ -51,6 +66,7 @@ const CLI_EQUIVALENTS: [(&str, &str); 50] = [
     ("StopRecovery", "conclave operator recover stop"),
     ("SubmitShare", "conclave operator unseal"),
     ("addrs", "--addr or CONCLAVE_ADDR"),
+    ("algorithm", "--algorithm"),
     ("approval_reason", "--reason"),
     ("ca_cert", "--ca-cert or CONCLAVE_CA_CERT; after `conclave dev` run: . conclave-dev/env"),
     ("client_cert", "--client-cert"),

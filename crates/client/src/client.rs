@@ -19,6 +19,8 @@ use crate::transport::node::NodeEndpoint;
 pub struct Client {
     pub(crate) inner: Arc<ClientState>,
     pub(crate) approval_reason: Option<HeaderValue>,
+    /// The context from which keys are derived; empty for none.
+    pub(crate) context: Vec<u8>,
 }
 
 pub(crate) struct ClientState {
@@ -41,6 +43,7 @@ impl Client {
         Client {
             inner: Arc::new(ClientState { nodes, caller, timeout, preferred }),
             approval_reason: None,
+            context: Vec::new(),
         }
     }
 
@@ -54,7 +57,7 @@ impl Client {
             Error::new(Reason::InvalidArgument, error.to_string(), "correct `approval_reason`")
         })?;
         let value = HeaderValue::try_from(value).expect("an encoded reason is printable ASCII");
-        Ok(Client { inner: self.inner.clone(), approval_reason: Some(value) })
+        Ok(Client { approval_reason: Some(value), ..self.clone() })
     }
 
     /// Returns the highest log index seen in any response. Later calls by this client require a state at least this

@@ -57,6 +57,7 @@ mod request_id;
 pub use builder::{ClientBuilder, DEFAULT_TIMEOUT};
 pub use client::Client;
 pub use conclave_proto::v1;
+pub use crypto::digest::message_digest;
 pub use error::Error;
 pub use error_reason::Reason;
 pub use request_id::RequestId;

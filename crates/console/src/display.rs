@@ -134,11 +134,13 @@ impl KeyStateLabel {
     pub(crate) fn meaning(self) -> &'static str {
         match self.0 {
             KeyState::Unspecified => "",
-            KeyState::Enabled => "This key can encrypt and decrypt.",
-            KeyState::Disabled => "This key cannot encrypt or decrypt until it is enabled.",
-            KeyState::Deactivated => "This key has expired. It can decrypt but not encrypt.",
+            KeyState::Enabled => "This key can be used.",
+            KeyState::Disabled => "This key cannot be used until it is enabled.",
+            KeyState::Deactivated => {
+                "This key has expired. It can decrypt or verify, but not encrypt or sign."
+            }
             KeyState::PendingDeletion => {
-                "This key cannot encrypt or decrypt. It will be destroyed at the end of its grace \
+                "This key cannot be used. It will be destroyed at the end of its grace \
                  period unless the deletion is cancelled."
             }
             KeyState::Destroyed => {

@@ -92,7 +92,12 @@ impl ConsoleRequest {
 
     /// Returns a trimmed form field, or an empty string if it is absent.
     pub(crate) fn form(&self, name: &str) -> &str {
-        self.form.get(name).map_or("", |value| value.trim())
+        self.exact_form(name).trim()
+    }
+
+    /// Like [`Self::form`], with the spaces around the value.
+    pub(crate) fn exact_form(&self, name: &str) -> &str {
+        self.form.get(name).map_or("", String::as_str)
     }
 
     /// Whether the form's checkbox `name` was ticked.

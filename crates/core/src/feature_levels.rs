@@ -65,3 +65,6 @@ pub const ERASURE: u32 = 12;
 
 /// From this level on, instances have rules, keys and instances have annotations, and a key can be created with options.
 pub const INSTANCE_RULES: u32 = 12;
+
+/// From this level on, keys can sign, authenticate, agree and encapsulate.
+pub const SIGNING: u32 = 12;

@@ -165,7 +165,8 @@ fn unhex(text: &str) -> Vec<u8> {
 }
 
 fn aead_key(material: &crate::KeyMaterial) -> AeadKey {
-    match crate::algorithm::LoadedKey::new(material).expect("an AES key") {
-        crate::algorithm::LoadedKey::Aead(key) => key,
+    match crate::algorithm::LoadedKey::new(material) {
+        Some(crate::algorithm::LoadedKey::Aead(key)) => key,
+        _ => panic!("not an AES key"),
     }
 }

@@ -2,14 +2,16 @@
 //! cipher directly.
 //!
 //! All randomness that is stored or replicated comes from [`conclave_core::ports::platform::Entropy`], so a simulation can
-//! control it. Two libraries generate their own, for the single-message ephemeral keys of a hand-over (HPKE in rustls
-//! on aws-lc) and of an age file. The crate deliberately has no clocks, files, sockets or state.
+//! control it. The exceptions are where a library draws its own: ECDSA, ECDH, RSA and ML-KEM keys, randomized
+//! signatures, and the ephemeral keys of a hand-over and of an age file.
+//! The crate deliberately has no clocks, files, sockets or state.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
 pub mod algorithm;
 mod canonical;
 pub mod identity;
+pub mod key_pair;
 pub mod seal;
 
 pub mod hierarchy;

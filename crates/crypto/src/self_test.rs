@@ -13,6 +13,7 @@ use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use rustls::crypto::aws_lc_rs::hpke::DH_KEM_X25519_HKDF_SHA256_AES_256;
 use rustls::crypto::hpke::{EncapsulatedSecret, Hpke, HpkePrivateKey};
 
+use crate::algorithm::known_answers;
 use crate::hierarchy::kdf;
 use crate::seal::share::Share;
 use crate::seal::{gf256, shamir};
@@ -25,14 +26,15 @@ pub struct SelfTestFailure {
     pub primitive: &'static str,
 }
 
-/// Runs all known-answer tests; takes well under a millisecond in a release build.
+/// Runs all known-answer tests; takes about 20 milliseconds.
 pub fn run() -> Result<(), SelfTestFailure> {
     for (primitive, test) in TESTS {
         if test() != Some(true) {
             return Err(SelfTestFailure { primitive });
         }
     }
-    Ok(())
+    known_answers::first_failure()
+        .map_or(Ok(()), |it| Err(SelfTestFailure { primitive: it.name() }))
 }
 
 /// Returns the seed source of aws-lc's RNG, which TLS and signatures use: `getrandom` or `cpu-jitter`.

@@ -20,6 +20,7 @@ pub mod form;
 pub mod limits;
 pub mod names;
 pub mod share_text;
+pub mod signature;
 pub mod stream;
 pub mod stream_chunks;
 pub mod text;

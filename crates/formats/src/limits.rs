@@ -71,6 +71,15 @@ pub const MIN_ALIAS: usize = 2;
 /// Maximum length of an alias, in characters, as in IBM Key Protect.
 pub const MAX_ALIAS: usize = 90;
 
+/// Maximum size of a message that a node signs, verifies or authenticates. In JSON it must still fit into a request.
+pub const MAX_SIGNED_MESSAGE: usize = 512 * 1024;
+
+/// Maximum size of a signature, a peer's public key or a public-key ciphertext. ML-DSA-87 signatures have 4627 bytes.
+pub const MAX_PUBLIC_VALUE: usize = 8 * 1024;
+
+/// Maximum size of the context from which a key is derived.
+pub const MAX_DERIVATION_CONTEXT: usize = 1024;
+
 /// Maximum length of a key ring's name, as in IBM Key Protect.
 pub const MAX_RING_NAME: usize = 100;
 

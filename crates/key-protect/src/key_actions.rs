@@ -47,12 +47,18 @@ async fn wrap(asked: &RestRequest, key: &str) -> RestResult {
     let (key, associated_data) = (key.to_owned(), associated_data(&body)?);
     let shown = match body.bytes("plaintext")?.filter(|plaintext| !plaintext.is_empty()) {
         Some(plaintext) => {
-            let request = v1::EncryptRequest { key, plaintext, associated_data };
+            let request =
+                v1::EncryptRequest { key, plaintext, associated_data, ..Default::default() };
             let made = asked.caller.call::<rpc::Encrypt>(request).await?;
             wrapped(&made.ciphertext, &made.key_id, made.version)
         }
         None => {
-            let request = v1::GenerateDataKeyRequest { key, bytes: DATA_KEY, associated_data };
+            let request = v1::GenerateDataKeyRequest {
+                key,
+                bytes: DATA_KEY,
+                associated_data,
+                ..Default::default()
+            };
             let made = asked.caller.call::<rpc::GenerateDataKey>(request).await?;
             let mut shown = wrapped(&made.wrapped, &made.key_id, made.version);
             shown["plaintext"] = BASE64.encode(&made.plaintext).into();
@@ -72,6 +78,7 @@ async fn unwrap(asked: &RestRequest, key: &str) -> RestResult {
         ciphertext: ciphertext.clone(),
         associated_data: associated_data.clone(),
         key: key.to_owned(),
+        ..Default::default()
     };
     let opened = asked.caller.call::<rpc::Decrypt>(request).await?;
     let mut shown = json!({
@@ -79,7 +86,12 @@ async fn unwrap(asked: &RestRequest, key: &str) -> RestResult {
         "keyVersion": { "id": version_id(&opened.key_id, opened.version) },
     });
     if opened.version != opened.primary_version {
-        let request = v1::RewrapRequest { ciphertext, associated_data, key: key.to_owned() };
+        let request = v1::RewrapRequest {
+            ciphertext,
+            associated_data,
+            key: key.to_owned(),
+            ..Default::default()
+        };
         match asked.caller.call::<rpc::Rewrap>(request).await {
             Ok(made) => {
                 shown["ciphertext"] = BASE64.encode(&made.ciphertext).into();
@@ -100,7 +112,12 @@ async fn unwrap(asked: &RestRequest, key: &str) -> RestResult {
 
 async fn rewrap(asked: &RestRequest, key: &str) -> RestResult {
     let (ciphertext, associated_data) = given(asked)?;
-    let request = v1::RewrapRequest { ciphertext, associated_data, key: key.to_owned() };
+    let request = v1::RewrapRequest {
+        ciphertext,
+        associated_data,
+        key: key.to_owned(),
+        ..Default::default()
+    };
     let made = asked.caller.call::<rpc::Rewrap>(request).await?;
     let mut shown = wrapped(&made.ciphertext, &made.key_id, made.from_version);
     shown["rewrappedKeyVersion"] = json!({ "id": version_id(&made.key_id, made.version) });

@@ -499,6 +499,114 @@ type Answer = crate::v1::BatchDecryptAnswer;
 const PATH: &'static str = "/conclave.v1.Crypto/BatchDecrypt";
 const EFFECT: Effect = Effect::None;
 }
+/// `conclave.v1.Crypto/Sign`.
+#[derive(Clone, Copy, Debug)]
+pub struct Sign;
+impl Rpc for Sign {
+type Request = crate::v1::SignRequest;
+type Answer = crate::v1::SignAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/Sign";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Crypto/Verify`.
+#[derive(Clone, Copy, Debug)]
+pub struct Verify;
+impl Rpc for Verify {
+type Request = crate::v1::VerifyRequest;
+type Answer = crate::v1::VerifyAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/Verify";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Crypto/Mac`.
+#[derive(Clone, Copy, Debug)]
+pub struct Mac;
+impl Rpc for Mac {
+type Request = crate::v1::MacRequest;
+type Answer = crate::v1::MacAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/Mac";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Crypto/GetPublicKey`.
+#[derive(Clone, Copy, Debug)]
+pub struct GetPublicKey;
+impl Rpc for GetPublicKey {
+type Request = crate::v1::GetPublicKeyRequest;
+type Answer = crate::v1::PublicKeyAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/GetPublicKey";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Crypto/DecryptAsymmetric`.
+#[derive(Clone, Copy, Debug)]
+pub struct DecryptAsymmetric;
+impl Rpc for DecryptAsymmetric {
+type Request = crate::v1::DecryptAsymmetricRequest;
+type Answer = crate::v1::SecretAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/DecryptAsymmetric";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Crypto/DeriveSharedSecret`.
+#[derive(Clone, Copy, Debug)]
+pub struct DeriveSharedSecret;
+impl Rpc for DeriveSharedSecret {
+type Request = crate::v1::DeriveSharedSecretRequest;
+type Answer = crate::v1::SecretAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/DeriveSharedSecret";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Crypto/Encapsulate`.
+#[derive(Clone, Copy, Debug)]
+pub struct Encapsulate;
+impl Rpc for Encapsulate {
+type Request = crate::v1::EncapsulateRequest;
+type Answer = crate::v1::EncapsulateAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/Encapsulate";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Crypto/Decapsulate`.
+#[derive(Clone, Copy, Debug)]
+pub struct Decapsulate;
+impl Rpc for Decapsulate {
+type Request = crate::v1::DecapsulateRequest;
+type Answer = crate::v1::SecretAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/Decapsulate";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Crypto/GenerateDataKeyPair`.
+#[derive(Clone, Copy, Debug)]
+pub struct GenerateDataKeyPair;
+impl Rpc for GenerateDataKeyPair {
+type Request = crate::v1::GenerateDataKeyPairRequest;
+type Answer = crate::v1::GenerateDataKeyPairAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/GenerateDataKeyPair";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Crypto/BatchSign`.
+#[derive(Clone, Copy, Debug)]
+pub struct BatchSign;
+impl Rpc for BatchSign {
+type Request = crate::v1::BatchSignRequest;
+type Answer = crate::v1::BatchSignAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/BatchSign";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Crypto/BatchVerify`.
+#[derive(Clone, Copy, Debug)]
+pub struct BatchVerify;
+impl Rpc for BatchVerify {
+type Request = crate::v1::BatchVerifyRequest;
+type Answer = crate::v1::BatchVerifyAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/BatchVerify";
+const EFFECT: Effect = Effect::None;
+}
+/// `conclave.v1.Crypto/BatchMac`.
+#[derive(Clone, Copy, Debug)]
+pub struct BatchMac;
+impl Rpc for BatchMac {
+type Request = crate::v1::BatchMacRequest;
+type Answer = crate::v1::BatchMacAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/BatchMac";
+const EFFECT: Effect = Effect::None;
+}
 /// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! crypto_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
@@ -510,6 +618,18 @@ export_key(ExportKeyRequest) -> ExportKeyAnswer: ExportKey;
 random(RandomRequest) -> RandomAnswer: Random;
 batch_encrypt(BatchEncryptRequest) -> BatchEncryptAnswer: BatchEncrypt;
 batch_decrypt(BatchDecryptRequest) -> BatchDecryptAnswer: BatchDecrypt;
+sign(SignRequest) -> SignAnswer: Sign;
+verify(VerifyRequest) -> VerifyAnswer: Verify;
+mac(MacRequest) -> MacAnswer: Mac;
+get_public_key(GetPublicKeyRequest) -> PublicKeyAnswer: GetPublicKey;
+decrypt_asymmetric(DecryptAsymmetricRequest) -> SecretAnswer: DecryptAsymmetric;
+derive_shared_secret(DeriveSharedSecretRequest) -> SecretAnswer: DeriveSharedSecret;
+encapsulate(EncapsulateRequest) -> EncapsulateAnswer: Encapsulate;
+decapsulate(DecapsulateRequest) -> SecretAnswer: Decapsulate;
+generate_data_key_pair(GenerateDataKeyPairRequest) -> GenerateDataKeyPairAnswer: GenerateDataKeyPair;
+batch_sign(BatchSignRequest) -> BatchSignAnswer: BatchSign;
+batch_verify(BatchVerifyRequest) -> BatchVerifyAnswer: BatchVerify;
+batch_mac(BatchMacRequest) -> BatchMacAnswer: BatchMac;
 } }; }
 /// `conclave.v1.Operator/Init`.
 #[derive(Clone, Copy, Debug)]
@@ -1417,6 +1537,18 @@ export_key(ExportKeyRequest) -> ExportKeyAnswer: ExportKey;
 random(RandomRequest) -> RandomAnswer: Random;
 batch_encrypt(BatchEncryptRequest) -> BatchEncryptAnswer: BatchEncrypt;
 batch_decrypt(BatchDecryptRequest) -> BatchDecryptAnswer: BatchDecrypt;
+sign(SignRequest) -> SignAnswer: Sign;
+verify(VerifyRequest) -> VerifyAnswer: Verify;
+mac(MacRequest) -> MacAnswer: Mac;
+get_public_key(GetPublicKeyRequest) -> PublicKeyAnswer: GetPublicKey;
+decrypt_asymmetric(DecryptAsymmetricRequest) -> SecretAnswer: DecryptAsymmetric;
+derive_shared_secret(DeriveSharedSecretRequest) -> SecretAnswer: DeriveSharedSecret;
+encapsulate(EncapsulateRequest) -> EncapsulateAnswer: Encapsulate;
+decapsulate(DecapsulateRequest) -> SecretAnswer: Decapsulate;
+generate_data_key_pair(GenerateDataKeyPairRequest) -> GenerateDataKeyPairAnswer: GenerateDataKeyPair;
+batch_sign(BatchSignRequest) -> BatchSignAnswer: BatchSign;
+batch_verify(BatchVerifyRequest) -> BatchVerifyAnswer: BatchVerify;
+batch_mac(BatchMacRequest) -> BatchMacAnswer: BatchMac;
 init(InitRequest) -> InitAnswer: Init;
 submit_share(SubmitShareRequest) -> SubmitShareAnswer: SubmitShare;
 get_challenge(GetChallengeRequest) -> GetChallengeAnswer: GetChallenge;

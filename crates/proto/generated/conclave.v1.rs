@@ -4778,6 +4778,10 @@ pub struct EncryptRequest {
     /// Authenticated, but neither encrypted nor stored. Decryption requires the same bytes. At most 64 KiB.
     #[prost(bytes = "vec", tag = "3")]
     pub associated_data: ::prost::alloc::vec::Vec<u8>,
+    /// Optional, at most 1024 bytes. Encrypts under a key that is derived for this context, such as a tenant's ID.
+    /// Decryption requires the same context. Check `derived` in the response: earlier releases ignore this field.
+    #[prost(bytes = "vec", tag = "4")]
+    pub context: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EncryptAnswer {
@@ -4788,6 +4792,9 @@ pub struct EncryptAnswer {
     pub key_id: ::prost::alloc::string::String,
     #[prost(uint32, tag = "3")]
     pub version: u32,
+    /// True if a key derived from `context` was used.
+    #[prost(bool, tag = "4")]
+    pub derived: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DecryptRequest {
@@ -4800,6 +4807,9 @@ pub struct DecryptRequest {
     /// Optional key ID or alias. If set, a ciphertext of any other key is rejected.
     #[prost(string, tag = "3")]
     pub key: ::prost::alloc::string::String,
+    /// The context that was used for encryption.
+    #[prost(bytes = "vec", tag = "4")]
+    pub context: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DecryptAnswer {
@@ -4825,6 +4835,9 @@ pub struct RewrapRequest {
     /// Optional key ID or alias. If set, a ciphertext of any other key is rejected.
     #[prost(string, tag = "3")]
     pub key: ::prost::alloc::string::String,
+    /// The context that was used for encryption.
+    #[prost(bytes = "vec", tag = "4")]
+    pub context: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RewrapAnswer {
@@ -4850,6 +4863,7 @@ pub struct ExportKeyRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExportKeyAnswer {
+    /// The raw key or, for a key pair, the private key as PKCS #8 in DER.
     #[prost(bytes = "vec", tag = "1")]
     pub material: ::prost::alloc::vec::Vec<u8>,
     #[prost(string, tag = "2")]
@@ -4871,6 +4885,9 @@ pub struct GenerateDataKeyRequest {
     /// Authenticated, but not stored. Decrypting the data key requires the same bytes.
     #[prost(bytes = "vec", tag = "3")]
     pub associated_data: ::prost::alloc::vec::Vec<u8>,
+    /// See `EncryptRequest.context`.
+    #[prost(bytes = "vec", tag = "4")]
+    pub context: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GenerateDataKeyAnswer {
@@ -4884,6 +4901,9 @@ pub struct GenerateDataKeyAnswer {
     pub key_id: ::prost::alloc::string::String,
     #[prost(uint32, tag = "4")]
     pub version: u32,
+    /// True if a key derived from `context` was used.
+    #[prost(bool, tag = "5")]
+    pub derived: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RandomRequest {
@@ -4952,6 +4972,298 @@ pub mod decrypt_result {
         Refused(super::ItemRefusal),
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SignRequest {
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// The message, at most 512 KiB. Hash a larger one yourself, and set `digest` instead.
+    #[prost(bytes = "vec", tag = "2")]
+    pub message: ::prost::alloc::vec::Vec<u8>,
+    /// The digest of the message, for ECDSA and RSA.
+    #[prost(bytes = "vec", optional, tag = "3")]
+    pub digest: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// "sha256", "sha384" or "sha512", for ECDSA and RSA. Default: the curve's own hash, or SHA-256 for RSA.
+    #[prost(string, tag = "4")]
+    pub hash: ::prost::alloc::string::String,
+    /// "pss" (the default) or "pkcs1", for RSA.
+    #[prost(string, tag = "5")]
+    pub padding: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SignAnswer {
+    /// The signature as OpenSSL verifies it; for ECDSA, in DER.
+    #[prost(bytes = "vec", tag = "1")]
+    pub signature: ::prost::alloc::vec::Vec<u8>,
+    #[prost(string, tag = "2")]
+    pub key_id: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub version: u32,
+    /// The hash and the padding that were used; empty if the algorithm has none.
+    #[prost(string, tag = "4")]
+    pub hash: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub padding: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VerifyRequest {
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// The message, at most 512 KiB. Hash a larger one yourself, and set `digest` instead.
+    #[prost(bytes = "vec", tag = "2")]
+    pub message: ::prost::alloc::vec::Vec<u8>,
+    /// The digest of the message, for ECDSA and RSA.
+    #[prost(bytes = "vec", optional, tag = "3")]
+    pub digest: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// "sha256", "sha384" or "sha512", for ECDSA and RSA. Default: the curve's own hash, or SHA-256 for RSA.
+    #[prost(string, tag = "4")]
+    pub hash: ::prost::alloc::string::String,
+    /// "pss" (the default) or "pkcs1", for RSA.
+    #[prost(string, tag = "5")]
+    pub padding: ::prost::alloc::string::String,
+    /// The signature or MAC.
+    #[prost(bytes = "vec", tag = "6")]
+    pub signature: ::prost::alloc::vec::Vec<u8>,
+    /// Default: the primary version.
+    #[prost(uint32, tag = "7")]
+    pub version: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VerifyAnswer {
+    #[prost(bool, tag = "1")]
+    pub valid: bool,
+    #[prost(string, tag = "2")]
+    pub key_id: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub version: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MacRequest {
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// At most 512 KiB.
+    #[prost(bytes = "vec", tag = "2")]
+    pub message: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MacAnswer {
+    #[prost(bytes = "vec", tag = "1")]
+    pub mac: ::prost::alloc::vec::Vec<u8>,
+    #[prost(string, tag = "2")]
+    pub key_id: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub version: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetPublicKeyRequest {
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// Default: the primary version.
+    #[prost(uint32, tag = "2")]
+    pub version: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PublicKeyAnswer {
+    /// The SubjectPublicKeyInfo.
+    #[prost(bytes = "vec", tag = "1")]
+    pub der: ::prost::alloc::vec::Vec<u8>,
+    #[prost(string, tag = "2")]
+    pub key_id: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub version: u32,
+    #[prost(string, tag = "4")]
+    pub algorithm: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub pem: ::prost::alloc::string::String,
+    /// A JSON Web Key whose `kid` is `KEY_ID:VERSION`. Empty for ML-KEM.
+    #[prost(string, tag = "6")]
+    pub jwk: ::prost::alloc::string::String,
+    /// A line for `authorized_keys`. Empty unless OpenSSH signs with the algorithm.
+    #[prost(string, tag = "7")]
+    pub openssh: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DecryptAsymmetricRequest {
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub ciphertext: ::prost::alloc::vec::Vec<u8>,
+    /// Default: the primary version.
+    #[prost(uint32, tag = "3")]
+    pub version: u32,
+    /// The hash of OAEP and MGF1: "sha256" (the default), "sha384", "sha512" or "sha1".
+    #[prost(string, tag = "4")]
+    pub hash: ::prost::alloc::string::String,
+    /// The OAEP label, if one was used.
+    #[prost(bytes = "vec", tag = "5")]
+    pub label: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeriveSharedSecretRequest {
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// A SubjectPublicKeyInfo in DER or PEM, or a bare point.
+    #[prost(bytes = "vec", tag = "2")]
+    pub peer_public_key: ::prost::alloc::vec::Vec<u8>,
+    /// Default: the primary version.
+    #[prost(uint32, tag = "3")]
+    pub version: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DecapsulateRequest {
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub ciphertext: ::prost::alloc::vec::Vec<u8>,
+    /// Default: the primary version.
+    #[prost(uint32, tag = "3")]
+    pub version: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SecretAnswer {
+    /// The plaintext or the shared secret.
+    #[prost(bytes = "vec", tag = "1")]
+    pub plaintext: ::prost::alloc::vec::Vec<u8>,
+    #[prost(string, tag = "2")]
+    pub key_id: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub version: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EncapsulateRequest {
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EncapsulateAnswer {
+    /// The shared secret. Use it, then discard it; store `ciphertext` and `version`.
+    #[prost(bytes = "vec", tag = "1")]
+    pub plaintext: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub ciphertext: ::prost::alloc::vec::Vec<u8>,
+    #[prost(string, tag = "3")]
+    pub key_id: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "4")]
+    pub version: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GenerateDataKeyPairRequest {
+    /// ID (UUID) or alias of the key that encrypts the private key.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// The algorithm of the new pair, for example "ecdsa-p256".
+    #[prost(string, tag = "2")]
+    pub algorithm: ::prost::alloc::string::String,
+    /// Authenticated, but not stored. Decrypting the private key requires the same bytes.
+    #[prost(bytes = "vec", tag = "3")]
+    pub associated_data: ::prost::alloc::vec::Vec<u8>,
+    /// See `EncryptRequest.context`.
+    #[prost(bytes = "vec", tag = "4")]
+    pub context: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GenerateDataKeyPairAnswer {
+    /// The private key, as PKCS #8 in DER. Use it, then discard it.
+    #[prost(bytes = "vec", tag = "1")]
+    pub plaintext: ::prost::alloc::vec::Vec<u8>,
+    /// The encrypted private key, as a ciphertext for `Decrypt`.
+    #[prost(bytes = "vec", tag = "2")]
+    pub wrapped: ::prost::alloc::vec::Vec<u8>,
+    #[prost(string, tag = "3")]
+    pub key_id: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "4")]
+    pub version: u32,
+    /// The SubjectPublicKeyInfo, in DER and in PEM.
+    #[prost(bytes = "vec", tag = "5")]
+    pub public_key: ::prost::alloc::vec::Vec<u8>,
+    #[prost(string, tag = "6")]
+    pub public_key_pem: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BatchSignRequest {
+    #[prost(message, repeated, tag = "1")]
+    pub items: ::prost::alloc::vec::Vec<SignRequest>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BatchSignAnswer {
+    /// One result per item, in request order.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<SignResult>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SignResult {
+    #[prost(oneof = "sign_result::Result", tags = "1, 2")]
+    pub result: ::core::option::Option<sign_result::Result>,
+}
+/// Nested message and enum types in `SignResult`.
+pub mod sign_result {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Result {
+        #[prost(message, tag = "1")]
+        Done(super::SignAnswer),
+        #[prost(message, tag = "2")]
+        Refused(super::ItemRefusal),
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BatchVerifyRequest {
+    #[prost(message, repeated, tag = "1")]
+    pub items: ::prost::alloc::vec::Vec<VerifyRequest>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BatchVerifyAnswer {
+    /// One result per item, in request order.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<VerifyResult>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VerifyResult {
+    #[prost(oneof = "verify_result::Result", tags = "1, 2")]
+    pub result: ::core::option::Option<verify_result::Result>,
+}
+/// Nested message and enum types in `VerifyResult`.
+pub mod verify_result {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Result {
+        #[prost(message, tag = "1")]
+        Done(super::VerifyAnswer),
+        #[prost(message, tag = "2")]
+        Refused(super::ItemRefusal),
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BatchMacRequest {
+    #[prost(message, repeated, tag = "1")]
+    pub items: ::prost::alloc::vec::Vec<MacRequest>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BatchMacAnswer {
+    /// One result per item, in request order.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<MacResult>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MacResult {
+    #[prost(oneof = "mac_result::Result", tags = "1, 2")]
+    pub result: ::core::option::Option<mac_result::Result>,
+}
+/// Nested message and enum types in `MacResult`.
+pub mod mac_result {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Result {
+        #[prost(message, tag = "1")]
+        Done(super::MacAnswer),
+        #[prost(message, tag = "2")]
+        Refused(super::ItemRefusal),
+    }
+}
 /// The error for one batch item, with the same content as the error of a single call.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ItemRefusal {
@@ -4982,7 +5294,7 @@ pub mod crypto_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Encrypts and decrypts data. Every operation waits for a read barrier, so every node rejects a key that was disabled
+    /// Encrypts, decrypts, signs and verifies. Every operation waits for a read barrier, so every node rejects a key that was disabled
     /// before the call.
     ///
     /// The operations may be retried. They are not declared free of side effects, so that no client puts a secret into a URL.
@@ -5253,6 +5565,278 @@ pub mod crypto_client {
                 .insert(GrpcMethod::new("conclave.v1.Crypto", "BatchDecrypt"));
             self.inner.unary(req, path, codec).await
         }
+        /// Signs a message or a digest with the primary version of a signing key.
+        pub async fn sign(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SignRequest>,
+        ) -> std::result::Result<tonic::Response<super::SignAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static("/conclave.v1.Crypto/Sign");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("conclave.v1.Crypto", "Sign"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Verifies a signature or a MAC. One that does not match is no error: `valid` is false.
+        pub async fn verify(
+            &mut self,
+            request: impl tonic::IntoRequest<super::VerifyRequest>,
+        ) -> std::result::Result<tonic::Response<super::VerifyAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/Verify",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("conclave.v1.Crypto", "Verify"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Makes a MAC with the primary version of an HMAC key.
+        pub async fn mac(
+            &mut self,
+            request: impl tonic::IntoRequest<super::MacRequest>,
+        ) -> std::result::Result<tonic::Response<super::MacAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static("/conclave.v1.Crypto/Mac");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("conclave.v1.Crypto", "Mac"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the public key of a key pair.
+        pub async fn get_public_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetPublicKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PublicKeyAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/GetPublicKey",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "GetPublicKey"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Decrypts what was encrypted with RSA-OAEP and a public key. Every failure to decrypt gives the same error.
+        pub async fn decrypt_asymmetric(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DecryptAsymmetricRequest>,
+        ) -> std::result::Result<tonic::Response<super::SecretAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/DecryptAsymmetric",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "DecryptAsymmetric"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the raw ECDH or X25519 secret that a key shares with a peer. Pass it through a key derivation function.
+        pub async fn derive_shared_secret(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeriveSharedSecretRequest>,
+        ) -> std::result::Result<tonic::Response<super::SecretAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/DeriveSharedSecret",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "DeriveSharedSecret"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Generates a secret and encapsulates it for the primary version of an ML-KEM key.
+        pub async fn encapsulate(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EncapsulateRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::EncapsulateAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/Encapsulate",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "Encapsulate"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Recovers an encapsulated secret. By the design of ML-KEM, a modified ciphertext yields an unrelated secret.
+        pub async fn decapsulate(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DecapsulateRequest>,
+        ) -> std::result::Result<tonic::Response<super::SecretAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/Decapsulate",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "Decapsulate"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Generates a key pair, and returns its private key both in plaintext and encrypted under a key.
+        pub async fn generate_data_key_pair(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GenerateDataKeyPairRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GenerateDataKeyPairAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/GenerateDataKeyPair",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "GenerateDataKeyPair"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Runs up to 1000 `Sign` calls, with the same rules as `BatchEncrypt`.
+        pub async fn batch_sign(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BatchSignRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BatchSignAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/BatchSign",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "BatchSign"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Runs up to 1000 `Verify` calls, with the same rules as `BatchEncrypt`.
+        pub async fn batch_verify(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BatchVerifyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BatchVerifyAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/BatchVerify",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "BatchVerify"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Runs up to 1000 `Mac` calls, with the same rules as `BatchEncrypt`.
+        pub async fn batch_mac(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BatchMacRequest>,
+        ) -> std::result::Result<tonic::Response<super::BatchMacAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/BatchMac",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "BatchMac"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -5318,8 +5902,77 @@ pub mod crypto_server {
             tonic::Response<super::BatchDecryptAnswer>,
             tonic::Status,
         >;
+        /// Signs a message or a digest with the primary version of a signing key.
+        async fn sign(
+            &self,
+            request: tonic::Request<super::SignRequest>,
+        ) -> std::result::Result<tonic::Response<super::SignAnswer>, tonic::Status>;
+        /// Verifies a signature or a MAC. One that does not match is no error: `valid` is false.
+        async fn verify(
+            &self,
+            request: tonic::Request<super::VerifyRequest>,
+        ) -> std::result::Result<tonic::Response<super::VerifyAnswer>, tonic::Status>;
+        /// Makes a MAC with the primary version of an HMAC key.
+        async fn mac(
+            &self,
+            request: tonic::Request<super::MacRequest>,
+        ) -> std::result::Result<tonic::Response<super::MacAnswer>, tonic::Status>;
+        /// Returns the public key of a key pair.
+        async fn get_public_key(
+            &self,
+            request: tonic::Request<super::GetPublicKeyRequest>,
+        ) -> std::result::Result<tonic::Response<super::PublicKeyAnswer>, tonic::Status>;
+        /// Decrypts what was encrypted with RSA-OAEP and a public key. Every failure to decrypt gives the same error.
+        async fn decrypt_asymmetric(
+            &self,
+            request: tonic::Request<super::DecryptAsymmetricRequest>,
+        ) -> std::result::Result<tonic::Response<super::SecretAnswer>, tonic::Status>;
+        /// Returns the raw ECDH or X25519 secret that a key shares with a peer. Pass it through a key derivation function.
+        async fn derive_shared_secret(
+            &self,
+            request: tonic::Request<super::DeriveSharedSecretRequest>,
+        ) -> std::result::Result<tonic::Response<super::SecretAnswer>, tonic::Status>;
+        /// Generates a secret and encapsulates it for the primary version of an ML-KEM key.
+        async fn encapsulate(
+            &self,
+            request: tonic::Request<super::EncapsulateRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::EncapsulateAnswer>,
+            tonic::Status,
+        >;
+        /// Recovers an encapsulated secret. By the design of ML-KEM, a modified ciphertext yields an unrelated secret.
+        async fn decapsulate(
+            &self,
+            request: tonic::Request<super::DecapsulateRequest>,
+        ) -> std::result::Result<tonic::Response<super::SecretAnswer>, tonic::Status>;
+        /// Generates a key pair, and returns its private key both in plaintext and encrypted under a key.
+        async fn generate_data_key_pair(
+            &self,
+            request: tonic::Request<super::GenerateDataKeyPairRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GenerateDataKeyPairAnswer>,
+            tonic::Status,
+        >;
+        /// Runs up to 1000 `Sign` calls, with the same rules as `BatchEncrypt`.
+        async fn batch_sign(
+            &self,
+            request: tonic::Request<super::BatchSignRequest>,
+        ) -> std::result::Result<tonic::Response<super::BatchSignAnswer>, tonic::Status>;
+        /// Runs up to 1000 `Verify` calls, with the same rules as `BatchEncrypt`.
+        async fn batch_verify(
+            &self,
+            request: tonic::Request<super::BatchVerifyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BatchVerifyAnswer>,
+            tonic::Status,
+        >;
+        /// Runs up to 1000 `Mac` calls, with the same rules as `BatchEncrypt`.
+        async fn batch_mac(
+            &self,
+            request: tonic::Request<super::BatchMacRequest>,
+        ) -> std::result::Result<tonic::Response<super::BatchMacAnswer>, tonic::Status>;
     }
-    /// Encrypts and decrypts data. Every operation waits for a read barrier, so every node rejects a key that was disabled
+    /// Encrypts, decrypts, signs and verifies. Every operation waits for a read barrier, so every node rejects a key that was disabled
     /// before the call.
     ///
     /// The operations may be retried. They are not declared free of side effects, so that no client puts a secret into a URL.
@@ -5734,6 +6387,536 @@ pub mod crypto_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = BatchDecryptSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/Sign" => {
+                    #[allow(non_camel_case_types)]
+                    struct SignSvc<T: Crypto>(pub Arc<T>);
+                    impl<T: Crypto> tonic::server::UnaryService<super::SignRequest>
+                    for SignSvc<T> {
+                        type Response = super::SignAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SignRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::sign(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SignSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/Verify" => {
+                    #[allow(non_camel_case_types)]
+                    struct VerifySvc<T: Crypto>(pub Arc<T>);
+                    impl<T: Crypto> tonic::server::UnaryService<super::VerifyRequest>
+                    for VerifySvc<T> {
+                        type Response = super::VerifyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::VerifyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::verify(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = VerifySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/Mac" => {
+                    #[allow(non_camel_case_types)]
+                    struct MacSvc<T: Crypto>(pub Arc<T>);
+                    impl<T: Crypto> tonic::server::UnaryService<super::MacRequest>
+                    for MacSvc<T> {
+                        type Response = super::MacAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::MacRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::mac(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = MacSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/GetPublicKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetPublicKeySvc<T: Crypto>(pub Arc<T>);
+                    impl<
+                        T: Crypto,
+                    > tonic::server::UnaryService<super::GetPublicKeyRequest>
+                    for GetPublicKeySvc<T> {
+                        type Response = super::PublicKeyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetPublicKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::get_public_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetPublicKeySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/DecryptAsymmetric" => {
+                    #[allow(non_camel_case_types)]
+                    struct DecryptAsymmetricSvc<T: Crypto>(pub Arc<T>);
+                    impl<
+                        T: Crypto,
+                    > tonic::server::UnaryService<super::DecryptAsymmetricRequest>
+                    for DecryptAsymmetricSvc<T> {
+                        type Response = super::SecretAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DecryptAsymmetricRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::decrypt_asymmetric(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DecryptAsymmetricSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/DeriveSharedSecret" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeriveSharedSecretSvc<T: Crypto>(pub Arc<T>);
+                    impl<
+                        T: Crypto,
+                    > tonic::server::UnaryService<super::DeriveSharedSecretRequest>
+                    for DeriveSharedSecretSvc<T> {
+                        type Response = super::SecretAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeriveSharedSecretRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::derive_shared_secret(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeriveSharedSecretSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/Encapsulate" => {
+                    #[allow(non_camel_case_types)]
+                    struct EncapsulateSvc<T: Crypto>(pub Arc<T>);
+                    impl<
+                        T: Crypto,
+                    > tonic::server::UnaryService<super::EncapsulateRequest>
+                    for EncapsulateSvc<T> {
+                        type Response = super::EncapsulateAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EncapsulateRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::encapsulate(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EncapsulateSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/Decapsulate" => {
+                    #[allow(non_camel_case_types)]
+                    struct DecapsulateSvc<T: Crypto>(pub Arc<T>);
+                    impl<
+                        T: Crypto,
+                    > tonic::server::UnaryService<super::DecapsulateRequest>
+                    for DecapsulateSvc<T> {
+                        type Response = super::SecretAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DecapsulateRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::decapsulate(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DecapsulateSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/GenerateDataKeyPair" => {
+                    #[allow(non_camel_case_types)]
+                    struct GenerateDataKeyPairSvc<T: Crypto>(pub Arc<T>);
+                    impl<
+                        T: Crypto,
+                    > tonic::server::UnaryService<super::GenerateDataKeyPairRequest>
+                    for GenerateDataKeyPairSvc<T> {
+                        type Response = super::GenerateDataKeyPairAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GenerateDataKeyPairRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::generate_data_key_pair(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GenerateDataKeyPairSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/BatchSign" => {
+                    #[allow(non_camel_case_types)]
+                    struct BatchSignSvc<T: Crypto>(pub Arc<T>);
+                    impl<T: Crypto> tonic::server::UnaryService<super::BatchSignRequest>
+                    for BatchSignSvc<T> {
+                        type Response = super::BatchSignAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BatchSignRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::batch_sign(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BatchSignSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/BatchVerify" => {
+                    #[allow(non_camel_case_types)]
+                    struct BatchVerifySvc<T: Crypto>(pub Arc<T>);
+                    impl<
+                        T: Crypto,
+                    > tonic::server::UnaryService<super::BatchVerifyRequest>
+                    for BatchVerifySvc<T> {
+                        type Response = super::BatchVerifyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BatchVerifyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::batch_verify(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BatchVerifySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/BatchMac" => {
+                    #[allow(non_camel_case_types)]
+                    struct BatchMacSvc<T: Crypto>(pub Arc<T>);
+                    impl<T: Crypto> tonic::server::UnaryService<super::BatchMacRequest>
+                    for BatchMacSvc<T> {
+                        type Response = super::BatchMacAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BatchMacRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::batch_mac(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BatchMacSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -57,7 +57,9 @@ pub enum Action {
     Get(KeyNo),
     /// Encrypt with the key's primary version.
     Encrypt(KeyNo),
-    /// Decrypt a ciphertext that this version of the key produced.
+    /// Sign with the key's primary version.
+    Sign(KeyNo),
+    /// Decrypt a ciphertext, or verify a signature, that this version of the key produced.
     Decrypt(KeyNo, u32),
     /// Perform an action on a short-lived key.
     Short(KeyNo, ShortLivedKeyAction),
@@ -116,6 +118,7 @@ impl Action {
             | Action::Switch(key, ..)
             | Action::Get(key)
             | Action::Encrypt(key)
+            | Action::Sign(key)
             | Action::Decrypt(key, _) => Some(key),
             _ => None,
         }
@@ -127,13 +130,13 @@ impl Action {
         !is_read && !self.is_use() && !matches!(self, Action::Short(_, ShortLivedKeyAction::Get))
     }
 
-    /// Whether the action uses key material, that is, encrypts or decrypts.
+    /// Whether the action uses key material, for example to encrypt or sign.
     pub fn is_use(self) -> bool {
         let is_of_short = matches!(
             self,
             Action::Short(_, ShortLivedKeyAction::Encrypt | ShortLivedKeyAction::Decrypt)
         );
-        is_of_short || matches!(self, Action::Encrypt(_) | Action::Decrypt(..))
+        is_of_short || matches!(self, Action::Encrypt(_) | Action::Sign(_) | Action::Decrypt(..))
     }
 }
 

@@ -53,10 +53,10 @@ fn leader_alone(
         lab.isolate(old)?;
         require(!lab.reaches(old, rest[0])?, || "the cut does not cut".to_owned())?;
         cluster.wait_leader_among(&rest, &rest)?;
-        change(by_node(&sessions, rest[0]), ClientOperation::Disable, keys.get(0).0).await?;
+        change(by_node(&sessions, rest[0]), ClientOperation::Disable, &keys.get(0).alias).await?;
         // The isolated node must refuse the disabled key and, lacking a quorum, every other key too.
         must_be_refused(on_old, keys.get(0), &history).await?;
-        let (alone, _) = on_old.encrypt(keys.get(1).0, b"alone").await;
+        let (alone, _) = on_old.encrypt(&keys.get(1).alias, b"alone").await;
         ensure(!matches!(alone, crate::history::Outcome::Used), || {
             format!("node {old} served a key without a quorum")
         })?;

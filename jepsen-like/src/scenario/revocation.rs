@@ -3,11 +3,12 @@
 use super::{ScenarioContext, ScenarioReport};
 use crate::cluster::Cluster;
 use crate::failure::{Failure, Result, ensure};
-use crate::history::{ClientOperation, History};
+use crate::history::{ClientOperation, History, Outcome};
 use crate::sdk::{ClusterConnector, NodeSession};
 use crate::wait::wait_until_async;
 use crate::workload::revocation::{
-    RevocationCheckMode, RevocationStats, RevocationTestKeys, change, must_be_refused, rounds,
+    RevocationCheckMode, RevocationKey, RevocationStats, RevocationTestKeys, change,
+    must_be_refused, rounds,
 };
 use crate::workload::{block_on, paused_follower};
 use std::time::Duration;
@@ -113,14 +114,14 @@ fn leader_paused(cluster: &mut Cluster, number: u64, history: &History) -> Resul
     block_on(async {
         let prefix = format!("pause{number}");
         let keys = RevocationTestKeys::create(&everybody, &prefix).await?;
-        let key = keys.get(0);
+        let key = keys.get(2 * number as usize);
         let sessions = everybody.sessions(Duration::from_secs(20))?;
         let on_old = session(&sessions, old)?;
         // Use the key once before the pause, so that the connection is open and the leader has unwrapped the key.
         let served = wait_until_async(SETTLES_WITHIN, "a use on the leader", || async {
-            match on_old.encrypt(key.0, b"before").await {
-                (_, Some(_)) => Ok(()),
-                (outcome, None) => Err(format!("{outcome:?}")),
+            match key.protect(on_old, b"before").await.1 {
+                Outcome::Used => Ok(()),
+                outcome => Err(format!("{outcome:?}")),
             }
         });
         served.await?;
@@ -149,12 +150,12 @@ async fn disabled_meanwhile<'a>(
     rest: &[u32],
     sessions: &[NodeSession],
     on_old: &'a NodeSession,
-    key: (&'a str, &'a [u8]),
+    key: &'a RevocationKey,
     history: &'a History,
 ) -> Result<CallsToPausedLeader<'a>> {
     cluster.wait_leader_among(rest, rest)?;
     let other = session(sessions, rest[0])?;
-    change(other, ClientOperation::Disable, key.0).await?;
+    change(other, ClientOperation::Disable, &key.alias).await?;
     let mut calls = Box::pin(must_be_refused(on_old, key, history));
     // Poll long enough for the requests to reach the socket. The paused leader cannot respond.
     let answered = tokio::time::timeout(Duration::from_millis(200), &mut calls).await;
@@ -165,7 +166,7 @@ async fn disabled_meanwhile<'a>(
 /// Retries until the old leader gives a definite response, which must be a refusal.
 async fn refused_in_the_end(
     session: &NodeSession,
-    key: (&str, &[u8]),
+    key: &RevocationKey,
     history: &History,
 ) -> Result<()> {
     let decided = wait_until_async(SETTLES_WITHIN, "a decision of the old leader", || {

@@ -100,9 +100,10 @@ fn after(shape: Option<ExpectedKeyState>, op: ClientOperation) -> Option<Expecte
         }
         ClientOperation::Enable => Some(ExpectedKeyState { enabled: true, changes, ..shape }),
         ClientOperation::Disable => Some(ExpectedKeyState { enabled: false, changes, ..shape }),
-        ClientOperation::Create | ClientOperation::Encrypt | ClientOperation::Decrypt => {
-            Some(shape)
-        }
+        ClientOperation::Create
+        | ClientOperation::Encrypt
+        | ClientOperation::Decrypt
+        | ClientOperation::Sign => Some(shape),
     }
 }
 

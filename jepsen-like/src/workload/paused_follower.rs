@@ -8,8 +8,8 @@ use rand::RngExt;
 use rustix::process::Signal;
 
 use super::revocation::{
-    BackgroundEncryptLoad, REVOCATION_CALL_TIMEOUT, RevocationStats, RevocationTestKeys, change,
-    leader_seen, must_be_refused,
+    BackgroundEncryptLoad, REVOCATION_CALL_TIMEOUT, RevocationKey, RevocationStats,
+    RevocationTestKeys, change, leader_seen, must_be_refused,
 };
 use crate::failure::{Failure, Result, require};
 use crate::history::{ClientOperation, History};
@@ -62,14 +62,14 @@ pub async fn rounds(
 async fn one(
     asleep: &[NodeSession],
     awake: &NodeSession,
-    key: (&str, &[u8]),
+    key: &RevocationKey,
     history: &History,
     signal: &mut impl FnMut(u32, Signal) -> Result<()>,
     uses: &mut RevocationStats,
 ) -> Result<()> {
     let node = asleep[0].node;
     signal(node, Signal::STOP)?;
-    let disabled = change(awake, ClientOperation::Disable, key.0).await;
+    let disabled = change(awake, ClientOperation::Disable, &key.alias).await;
     let calls = async {
         tokio::try_join!(
             must_be_refused(&asleep[0], key, history),
@@ -98,13 +98,13 @@ async fn one(
         uses.on_followers += 1;
         uses.inconclusive += u64::from(!refused);
     }
-    change(awake, ClientOperation::Enable, key.0).await.map(|_| ())
+    change(awake, ClientOperation::Enable, &key.alias).await.map(|_| ())
 }
 
 /// Makes one call on each connection, so that no round includes a TLS handshake.
 async fn open_all(connections: &[Vec<NodeSession>], keys: &RevocationTestKeys) -> Result<()> {
     for session in connections.iter().flatten() {
-        let (outcome, ciphertext) = session.encrypt(keys.get(0).0, b"open").await;
+        let (outcome, ciphertext) = session.encrypt(&keys.get(0).alias, b"open").await;
         require(ciphertext.is_some(), || format!("node {}: {outcome:?}", session.node))?;
     }
     Ok(())

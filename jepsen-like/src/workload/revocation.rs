@@ -16,8 +16,10 @@ use crate::scale::generator;
 use crate::sdk::{ClusterConnector, NodeSession};
 use crate::wait::wait_until_async;
 
-/// Number of keys that are disabled in turn.
-const KEYS: usize = 6;
+/// The signing algorithm of each key that is disabled in turn; `None` for a key that encrypts. RSA and ML-DSA signatures
+/// are made on another thread. The number is prime, so that each key meets each node.
+const KEYS: [Option<&str>; 7] =
+    [None, None, Some("ed25519"), None, Some("rsa-2048"), None, Some("ml-dsa-65")];
 /// Number of rounds between two checks of which node is the leader.
 const BLOCK: u32 = 10;
 /// Background encrypt calls in flight per node, so that a read barrier round is always outstanding.
@@ -41,7 +43,7 @@ pub enum RevocationCheckMode {
 pub struct RevocationStats {
     /// Disables that were followed by uses.
     pub rounds: u64,
-    /// Encrypts and decrypts begun after a disable had returned.
+    /// Uses begun after a disable had returned.
     pub after_disable: u64,
     /// Uses after a disable during which the leader was known and did not change.
     pub placed: u64,
@@ -65,19 +67,49 @@ impl RevocationStats {
     }
 }
 
-/// The keys of a revocation run, and a ciphertext of each.
+/// A key of a revocation run.
+pub struct RevocationKey {
+    /// The key's alias.
+    pub alias: String,
+    /// A ciphertext of the key; `None` for a signing key.
+    ciphertext: Option<Vec<u8>>,
+}
+
+impl RevocationKey {
+    /// Encrypts or signs.
+    pub async fn protect(
+        &self,
+        session: &NodeSession,
+        message: &[u8],
+    ) -> (ClientOperation, Outcome) {
+        match self.ciphertext {
+            Some(_) => (ClientOperation::Encrypt, session.encrypt(&self.alias, message).await.0),
+            None => (ClientOperation::Sign, session.sign(&self.alias, message).await),
+        }
+    }
+}
+
+/// The keys of a revocation run.
 pub struct RevocationTestKeys {
-    keys: Vec<(String, Vec<u8>)>,
+    keys: Vec<RevocationKey>,
 }
 
 impl RevocationTestKeys {
-    /// Creates the keys and a ciphertext for each through the first node of `access`.
+    /// Creates the keys, and a ciphertext for each that encrypts, through the first node of `access`.
     pub async fn create(access: &ClusterConnector, prefix: &str) -> Result<RevocationTestKeys> {
         let sessions = access.sessions(REVOCATION_CALL_TIMEOUT)?;
         let session = first(&sessions)?;
         let mut keys = Vec::new();
-        for number in 0..KEYS {
-            let alias = format!("{prefix}-{number}");
+        for (number, algorithm) in KEYS.into_iter().enumerate() {
+            let (alias, request_id) = (format!("{prefix}-{number}"), Uuid::new_v4());
+            if let Some(algorithm) = algorithm {
+                wait_until_async(LEADER_WITHIN, &alias, || {
+                    session.create_signing_key(&alias, algorithm, request_id)
+                })
+                .await?;
+                keys.push(RevocationKey { alias, ciphertext: None });
+                continue;
+            }
             change(session, ClientOperation::Create, &alias).await?;
             let what = format!("a ciphertext of {alias}");
             let ciphertext = wait_until_async(REVOCATION_CALL_TIMEOUT, &what, || async {
@@ -87,15 +119,14 @@ impl RevocationTestKeys {
                 }
             })
             .await?;
-            keys.push((alias, ciphertext));
+            keys.push(RevocationKey { alias, ciphertext: Some(ciphertext) });
         }
         Ok(RevocationTestKeys { keys })
     }
 
-    /// Returns the alias and ciphertext of the key at index `place`, modulo the number of keys.
-    pub fn get(&self, place: usize) -> (&str, &[u8]) {
-        let (alias, ciphertext) = &self.keys[place % self.keys.len()];
-        (alias, ciphertext)
+    /// Returns the key at index `place`, modulo the number of keys. The first two encrypt.
+    pub fn get(&self, place: usize) -> &RevocationKey {
+        &self.keys[place % self.keys.len()]
     }
 }
 
@@ -126,21 +157,23 @@ pub async fn rounds(
     Ok(run.uses)
 }
 
-/// Encrypts and decrypts with a disabled key; success is a violation. For each of the two calls, returns `true` if it
-/// was refused because of the key's state, and `false` if it was inconclusive.
+/// Encrypts and decrypts with a disabled key, or signs twice; success is a violation. For each of the two calls, returns
+/// `true` if it was refused because of the key's state, and `false` if it was inconclusive.
 pub async fn must_be_refused(
     session: &NodeSession,
-    key: (&str, &[u8]),
+    key: &RevocationKey,
     history: &History,
 ) -> Result<[bool; 2]> {
-    let (alias, ciphertext) = key;
-    let invoked = history.now();
-    let ((encrypted, _), (decrypted, _)) =
-        tokio::join!(session.encrypt(alias, b"after the disable"), session.decrypt(ciphertext));
+    let (alias, invoked) = (&key.alias, history.now());
+    let second = async {
+        match &key.ciphertext {
+            Some(ciphertext) => (ClientOperation::Decrypt, session.decrypt(ciphertext).await.0),
+            None => key.protect(session, b"again").await,
+        }
+    };
+    let (first, second) = tokio::join!(key.protect(session, b"after the disable"), second);
     let returned = history.now();
-    for (op, outcome) in
-        [(ClientOperation::Encrypt, &encrypted), (ClientOperation::Decrypt, &decrypted)]
-    {
+    for (op, outcome) in [first.clone(), second.clone()] {
         history.record(RecordedCall {
             client: 0,
             node: session.node,
@@ -149,10 +182,10 @@ pub async fn must_be_refused(
             request_id: None,
             invoked,
             returned,
-            outcome: outcome.clone(),
+            outcome,
         });
     }
-    Ok([refusal(&encrypted, session, alias)?, refusal(&decrypted, session, alias)?])
+    Ok([refusal(&first.1, session, alias)?, refusal(&second.1, session, alias)?])
 }
 
 /// Retries a change with one request id until it succeeds, and returns its log index.
@@ -209,7 +242,7 @@ impl RevocationRunner<'_> {
         let use_at = number as usize % places;
         let disable_at = (use_at + self.rng.random_range(1..places)) % places;
         let key = self.keys.get(number as usize);
-        change(&self.sessions[disable_at], ClientOperation::Disable, key.0).await?;
+        change(&self.sessions[disable_at], ClientOperation::Disable, &key.alias).await?;
         let said = must_be_refused(&self.sessions[use_at], key, self.history).await?;
         self.uses.rounds += 1;
         for refused in said {
@@ -218,15 +251,15 @@ impl RevocationRunner<'_> {
             self.uses.inconclusive += u64::from(!refused);
         }
         let enable_at = self.rng.random_range(0..places);
-        change(&self.sessions[enable_at], ClientOperation::Enable, key.0).await?;
+        change(&self.sessions[enable_at], ClientOperation::Enable, &key.alias).await?;
         let again = (enable_at + 1) % places;
-        self.must_serve(again, key.0).await
+        self.must_serve(again, key).await
     }
 
     /// Checks that a node does not refuse a key after an enable on another node has returned.
-    async fn must_serve(&self, place: usize, alias: &str) -> Result<()> {
-        let session = &self.sessions[place];
-        let (outcome, _) = session.encrypt(alias, b"after the enable").await;
+    async fn must_serve(&self, place: usize, key: &RevocationKey) -> Result<()> {
+        let (session, alias) = (&self.sessions[place], &key.alias);
+        let (_, outcome) = key.protect(session, b"after the enable").await;
         let judged = self.judge == RevocationCheckMode::Both;
         ensure(!judged || !matches!(outcome, Outcome::Refused(_)), || {
             format!(

@@ -88,7 +88,9 @@ fn a_ciphertext_never_decrypts_to_another_plaintext() {
     holds(|rng| {
         let entropy = Repeated(rng.random());
         let material = KeyMaterial::generate(&entropy, Algorithm::Aes256GcmSiv);
-        let LoadedKey::Aead(key) = LoadedKey::new(&material).unwrap();
+        let Some(LoadedKey::Aead(key)) = LoadedKey::new(&material) else {
+            panic!("not an AES key")
+        };
         let plain: Vec<u8> = (0..rng.random_range(0..200)).map(|_| rng.random()).collect();
         let binary = key.encrypt(&entropy, Uuid::from_bytes(rng.random()), 1, &plain, b"").unwrap();
         let text = if rng.random() {

@@ -78,7 +78,14 @@ impl BenchService {
             EchoDepth::Encrypted | EchoDepth::Audited => {
                 let purpose = KeyUsePurpose::Encrypt { bytes: request.payload.len() as u64 };
                 self.0
-                    .encrypt_under(call, &request.key, purpose, &request.payload, &[], draft)
+                    .encrypt_under(
+                        call,
+                        &request.key,
+                        purpose,
+                        &request.payload,
+                        Default::default(),
+                        draft,
+                    )
                     .await?;
             }
         }

@@ -1,57 +1,46 @@
-//! Batch encryption and decryption. Each item is authorized, rate limited and audited as a separate call and fails
+//! Batches of cryptographic calls. Each item is authorized, rate limited and audited as a separate call and fails
 //! independently, but the items share one read barrier and one audit log write.
 
-use super::CryptoService;
+use super::{AuditedByteCount, CryptoService};
 use conclave_core::audit::journal::Operation;
 use conclave_proto::dispatch::MAX_ITEMS;
 use conclave_proto::v1;
-use conclave_proto::v1::decrypt_result::Result as Decrypted;
-use conclave_proto::v1::encrypt_result::Result as Encrypted;
 use conclave_service::audit::journal_writer::{AuditDraft, Unaudited};
 use conclave_service::error::ApiError;
 use conclave_service::request::call_context::CallContext;
 use futures::future::join_all;
 use tonic::{Code, Request, Response, Status};
 
+/// Generates the handler of each batch from that of its single call.
+macro_rules! batches {
+    ($($batch:ident($request:ident) -> $answer:ident: $single:ident as $operation:ident, $result:ident in $module:ident;)*) => {
+        impl CryptoService {
+            $(pub(super) async fn $batch(&self, request: Request<v1::$request>) -> Result<Response<v1::$answer>, Status> {
+                use v1::$module::Result::{Done, Refused};
+                let (items, request) = self.split_batch(concat!("Batch", stringify!($operation)), request, |all| all.items)?;
+                let request = &request;
+                let runs = items.into_iter().map(|item| {
+                    let draft = AuditDraft::new(Operation::$operation, item.size());
+                    self.one_of(request, draft, async move |call, draft| self.$single(call, item, draft).await)
+                });
+                let results = served(join_all(runs).await)?.into_iter().map(|item| v1::$result {
+                    result: Some(item.map_or_else(|error| Refused(refusal(&error)), Done)),
+                });
+                Ok(Response::new(v1::$answer { results: results.collect() }))
+            })*
+        }
+    };
+}
+
+batches! {
+    batch_encrypt(BatchEncryptRequest) -> BatchEncryptAnswer: encrypt as Encrypt, EncryptResult in encrypt_result;
+    batch_decrypt(BatchDecryptRequest) -> BatchDecryptAnswer: decrypt as Decrypt, DecryptResult in decrypt_result;
+    batch_sign(BatchSignRequest) -> BatchSignAnswer: sign as Sign, SignResult in sign_result;
+    batch_verify(BatchVerifyRequest) -> BatchVerifyAnswer: verify as Verify, VerifyResult in verify_result;
+    batch_mac(BatchMacRequest) -> BatchMacAnswer: mac as Mac, MacResult in mac_result;
+}
+
 impl CryptoService {
-    pub(super) async fn batch_encrypt(
-        &self,
-        request: Request<v1::BatchEncryptRequest>,
-    ) -> Result<Response<v1::BatchEncryptAnswer>, Status> {
-        let (items, request) = self.split_batch("BatchEncrypt", request, |all| all.items)?;
-        let run = async |item: v1::EncryptRequest| {
-            let draft = AuditDraft::new(Operation::Encrypt, item.plaintext.len());
-            self.one_of(&request, draft, async |call, draft| self.encrypt(call, item, draft).await)
-                .await
-        };
-        let done = served(join_all(items.into_iter().map(run)).await)?;
-        let result = |item: Result<_, ApiError>| {
-            let refused = |error: ApiError| Encrypted::Refused(refusal(&error));
-            v1::EncryptResult { result: Some(item.map_or_else(refused, Encrypted::Done)) }
-        };
-        let results = done.into_iter().map(result).collect();
-        Ok(Response::new(v1::BatchEncryptAnswer { results }))
-    }
-
-    pub(super) async fn batch_decrypt(
-        &self,
-        request: Request<v1::BatchDecryptRequest>,
-    ) -> Result<Response<v1::BatchDecryptAnswer>, Status> {
-        let (items, request) = self.split_batch("BatchDecrypt", request, |all| all.items)?;
-        let run = async |item: v1::DecryptRequest| {
-            let draft = AuditDraft::new(Operation::Decrypt, item.ciphertext.len());
-            self.one_of(&request, draft, async |call, draft| self.decrypt(call, item, draft).await)
-                .await
-        };
-        let done = served(join_all(items.into_iter().map(run)).await)?;
-        let result = |item: Result<_, ApiError>| {
-            let refused = |error: ApiError| Decrypted::Refused(refusal(&error));
-            v1::DecryptResult { result: Some(item.map_or_else(refused, Decrypted::Done)) }
-        };
-        let results = done.into_iter().map(result).collect();
-        Ok(Response::new(v1::BatchDecryptAnswer { results }))
-    }
-
     /// Runs one batch item as a separate call, with its own rate limit charge and audit record.
     async fn one_of<T>(
         &self,

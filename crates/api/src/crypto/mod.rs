@@ -1,9 +1,12 @@
 //! The service `conclave.v1.Crypto`.
 
 mod batches;
+mod key_pairs;
+mod signatures;
 
 use conclave_core::access::roles::Action;
 use conclave_core::audit::journal::Operation;
+use conclave_core::feature_levels;
 use conclave_core::ids::KeyId;
 use conclave_core::machine::command::KeyUsePurpose;
 use conclave_core::ports::platform::Entropy;
@@ -11,13 +14,16 @@ use conclave_core::state::State;
 use conclave_crypto::algorithm::aead::{AeadKey, DecryptError, EncryptError};
 use conclave_formats::Reason;
 use conclave_formats::ciphertext::{self, Envelope, EnvelopeError};
-use conclave_formats::limits::{MAX_ASSOCIATED_DATA, MAX_ENVELOPE, MAX_PLAINTEXT, MAX_RANDOM};
+use conclave_formats::limits::{
+    MAX_ASSOCIATED_DATA, MAX_DERIVATION_CONTEXT, MAX_ENVELOPE, MAX_PLAINTEXT, MAX_RANDOM,
+};
 use conclave_proto::v1::crypto_server::Crypto;
 use conclave_proto::{dispatch, v1};
 use conclave_service::audit::journal_writer::{AuditDraft, DataPlaneLogWriter, Unaudited};
 use conclave_service::error::ApiError;
+use conclave_service::keyring::purpose::Purpose;
 use conclave_service::keyring::{
-    DecryptPurpose, KeyUseAuthorizer, KeyVersionSelector, RewrapPurpose, not_authentic,
+    KeyUseAuthorization, KeyUseAuthorizer, KeyVersionSelector, not_authentic,
 };
 use conclave_service::limits::{DATA_KEY_BYTES, DATA_KEY_DEFAULT, RANDOM_DEFAULT};
 use conclave_service::request::call_context::CallContext;
@@ -55,11 +61,20 @@ macro_rules! handlers {
 
 /// Expands to a handler body. Batch RPCs write one audit record per item; all other RPCs write a single one.
 macro_rules! answered {
-    ($holder:ident, $request:ident, batch_encrypt: $operation:ident) => {
-        $holder.batch_encrypt($request).await
+    ($holder:ident, $request:ident, $method:ident: BatchEncrypt) => {
+        CryptoService::$method($holder, $request).await
     };
-    ($holder:ident, $request:ident, batch_decrypt: $operation:ident) => {
-        $holder.batch_decrypt($request).await
+    ($holder:ident, $request:ident, $method:ident: BatchDecrypt) => {
+        CryptoService::$method($holder, $request).await
+    };
+    ($holder:ident, $request:ident, $method:ident: BatchSign) => {
+        CryptoService::$method($holder, $request).await
+    };
+    ($holder:ident, $request:ident, $method:ident: BatchVerify) => {
+        CryptoService::$method($holder, $request).await
+    };
+    ($holder:ident, $request:ident, $method:ident: BatchMac) => {
+        CryptoService::$method($holder, $request).await
     };
     ($holder:ident, $request:ident, $method:ident: $operation:ident) => {{
         let mut draft = AuditDraft::new(Operation::$operation, $request.get_ref().size());
@@ -102,6 +117,15 @@ audited_byte_counts! {
     ExportKeyRequest: |_| 0;
     GenerateDataKeyRequest: |request| request.bytes as usize;
     RandomRequest: |request| request.bytes as usize;
+    SignRequest: |request| request.digest.as_ref().unwrap_or(&request.message).len();
+    VerifyRequest: |request| request.digest.as_ref().unwrap_or(&request.message).len();
+    MacRequest: |request| request.message.len();
+    GetPublicKeyRequest: |_| 0;
+    DecryptAsymmetricRequest: |request| request.ciphertext.len();
+    DeriveSharedSecretRequest: |request| request.peer_public_key.len();
+    EncapsulateRequest: |_| 0;
+    DecapsulateRequest: |request| request.ciphertext.len();
+    GenerateDataKeyPairRequest: |_| 0;
 }
 
 impl CryptoService {
@@ -113,14 +137,15 @@ impl CryptoService {
     ) -> Result<Unaudited<v1::EncryptAnswer>, ApiError> {
         let plaintext = Zeroizing::new(request.plaintext);
         within("plaintext", plaintext.len(), MAX_PLAINTEXT)?;
-        within("associated_data", request.associated_data.len(), MAX_ASSOCIATED_DATA)?;
-        let (aad, purpose) =
-            (&request.associated_data, KeyUsePurpose::Encrypt { bytes: plaintext.len() as u64 });
-        let made = self.encrypt_under(call, &request.key, purpose, &plaintext, aad, draft).await?;
+        let bound = BoundData::new(&request.associated_data, &request.context)?;
+        let purpose = KeyUsePurpose::Encrypt { bytes: plaintext.len() as u64 };
+        let made =
+            self.encrypt_under(call, &request.key, purpose, &plaintext, bound, draft).await?;
         Ok(made.map(|(ciphertext, key_id, version)| v1::EncryptAnswer {
             ciphertext,
             key_id: key_id.to_string(),
             version,
+            derived: !bound.context.is_empty(),
         }))
     }
 
@@ -132,17 +157,18 @@ impl CryptoService {
     ) -> Result<Unaudited<v1::GenerateDataKeyAnswer>, ApiError> {
         let len = validate::number("bytes", request.bytes, DATA_KEY_DEFAULT, &DATA_KEY_BYTES)?;
         draft.bytes(len);
-        within("associated_data", request.associated_data.len(), MAX_ASSOCIATED_DATA)?;
+        let bound = BoundData::new(&request.associated_data, &request.context)?;
         let mut plaintext = Zeroizing::new(vec![0; len as usize]);
         self.entropy.fill(&mut plaintext);
-        let (aad, purpose) =
-            (&request.associated_data, KeyUsePurpose::DataKey { bytes: len.into() });
-        let made = self.encrypt_under(call, &request.key, purpose, &plaintext, aad, draft).await?;
+        let purpose = KeyUsePurpose::DataKey { bytes: len.into() };
+        let made =
+            self.encrypt_under(call, &request.key, purpose, &plaintext, bound, draft).await?;
         Ok(made.map(|(wrapped, key_id, version)| v1::GenerateDataKeyAnswer {
             plaintext: std::mem::take(&mut *plaintext),
             wrapped,
             key_id: key_id.to_string(),
             version,
+            derived: !bound.context.is_empty(),
         }))
     }
 
@@ -152,18 +178,34 @@ impl CryptoService {
         key: &str,
         purpose: KeyUsePurpose,
         plaintext: &[u8],
-        associated_data: &[u8],
+        bound: BoundData<'_>,
         draft: &mut AuditDraft,
     ) -> Result<Unaudited<(Vec<u8>, KeyId, u32)>, ApiError> {
         let selector = validate::key(key)?;
         let target = KeyVersionSelector::Primary(&selector);
         let decision = self.key_use.permit_use(call, &purpose, &target, draft).await?;
-        let (key, version) = (decision.key(), decision.version());
-        let encrypted = self.key_use.with_key(&decision, |data_key: &AeadKey| {
-            data_key.encrypt(&*self.entropy, key.0, version, plaintext, associated_data)
-        })?;
-        let ciphertext = encrypted.transpose().map_err(too_large)?;
-        Ok(ciphertext.map(|ciphertext| (ciphertext, key, version)))
+        let ciphertext = self.encrypt_with(&decision, plaintext, bound)?;
+        Ok(ciphertext.map(|ciphertext| (ciphertext, decision.key(), decision.version())))
+    }
+
+    fn encrypt_with(
+        &self,
+        decision: &KeyUseAuthorization,
+        plaintext: &[u8],
+        bound: BoundData<'_>,
+    ) -> Result<Unaudited<Vec<u8>>, ApiError> {
+        if !bound.context.is_empty() {
+            // An older member could not decrypt the result.
+            self.ctx.local().check_level(feature_levels::SIGNING)?;
+        }
+        let (id, version) = (decision.key().0, decision.version());
+        let encrypt = |key: &AeadKey| {
+            key.encrypt(&*self.entropy, id, version, plaintext, bound.associated_data)
+        };
+        let encrypted = self
+            .key_use
+            .with_key(decision, |key: &AeadKey| key.in_context(bound.context, encrypt))?;
+        encrypted.transpose().map_err(too_large)
     }
 
     async fn decrypt(
@@ -172,14 +214,14 @@ impl CryptoService {
         request: v1::DecryptRequest,
         draft: &mut AuditDraft,
     ) -> Result<Unaudited<v1::DecryptAnswer>, ApiError> {
-        let (binary, envelope, only) =
-            read_ciphertext(&request.ciphertext, &request.associated_data, &request.key)?;
+        let bound = BoundData::new(&request.associated_data, &request.context)?;
+        let (binary, envelope, only) = read_ciphertext(&request.ciphertext, &request.key)?;
         let target = wanted(&envelope, only.as_ref());
-        let purpose = DecryptPurpose(&binary);
+        let purpose = Purpose(Operation::Decrypt, |_, _| Ok(KeyUsePurpose::decrypt(&binary)));
         let decision = self.key_use.permit_use(call, &purpose, &target, draft).await?;
-        let decrypted = self.key_use.with_key(&decision, |data_key: &AeadKey| {
-            data_key.decrypt(&envelope, &request.associated_data)
-        })?;
+        let decrypted = self
+            .key_use
+            .with_key(&decision, |data_key: &AeadKey| bound.decrypt(data_key, &envelope))?;
         let decrypted = decrypted.transpose().map_err(|DecryptError| not_authentic())?;
         Ok(decrypted.map(|mut plaintext| v1::DecryptAnswer {
             plaintext: std::mem::take(&mut *plaintext),
@@ -195,25 +237,18 @@ impl CryptoService {
         request: v1::RewrapRequest,
         draft: &mut AuditDraft,
     ) -> Result<Unaudited<v1::RewrapAnswer>, ApiError> {
-        let (binary, envelope, only) =
-            read_ciphertext(&request.ciphertext, &request.associated_data, &request.key)?;
-        let aad = &request.associated_data;
+        let bound = BoundData::new(&request.associated_data, &request.context)?;
+        let (binary, envelope, only) = read_ciphertext(&request.ciphertext, &request.key)?;
         let target = wanted(&envelope, only.as_ref());
-        let purpose = RewrapPurpose(&binary);
+        let purpose = Purpose(Operation::Rewrap, |_, _| Ok(KeyUsePurpose::rewrap(&binary)));
         let old = self.key_use.permit_use(call, &purpose, &target, draft).await?;
         let missing = || ApiError::alarm("no permit was issued for the primary version");
         let new = old.for_newest().ok_or_else(missing)?;
         let (key, version) = (new.key(), new.version());
-        let decrypted = self.key_use.with_key(&old, |key: &AeadKey| key.decrypt(&envelope, aad))?;
+        let decrypted =
+            self.key_use.with_key(&old, |key: &AeadKey| bound.decrypt(key, &envelope))?;
         let decrypted = decrypted.map(|plain| plain.map_err(|DecryptError| not_authentic()));
-        let encrypted = decrypted.then(|plain| {
-            self.key_use
-                .with_key(&new, |data: &AeadKey| {
-                    data.encrypt(&*self.entropy, key.0, version, &plain, aad)
-                })?
-                .transpose()
-                .map_err(too_large)
-        })?;
+        let encrypted = decrypted.then(|plain| self.encrypt_with(&new, &plain, bound))?;
         Ok(encrypted.map(|ciphertext| v1::RewrapAnswer {
             ciphertext,
             key_id: key.to_string(),
@@ -270,16 +305,43 @@ impl CryptoService {
     }
 }
 
+/// What a ciphertext is bound to, besides its key.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct BoundData<'a> {
+    associated_data: &'a [u8],
+    context: &'a [u8],
+}
+
+impl<'a> BoundData<'a> {
+    fn new(associated_data: &'a [u8], context: &'a [u8]) -> Result<Self, ApiError> {
+        within("associated_data", associated_data.len(), MAX_ASSOCIATED_DATA)?;
+        within("context", context.len(), MAX_DERIVATION_CONTEXT)?;
+        Ok(Self { associated_data, context })
+    }
+
+    fn decrypt(
+        self,
+        key: &AeadKey,
+        envelope: &Envelope,
+    ) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
+        key.in_context(self.context, |key| key.decrypt(envelope, self.associated_data))
+    }
+}
+
+/// Selects a version of a key, where 0 stands for the primary one.
+fn version_of(key: &KeySelector, version: u32) -> KeyVersionSelector<'_> {
+    if version == 0 {
+        KeyVersionSelector::Primary(key)
+    } else {
+        KeyVersionSelector::Version(key, version)
+    }
+}
+
 /// A ciphertext's binary form, which identifies it in an approval request; its fields; and the key that it must belong to.
 type ParsedCiphertext<'a> = (Cow<'a, [u8]>, Envelope, Option<KeySelector>);
 
 /// Parses the ciphertext of a decrypt or rewrap request, and the optional key that it must belong to.
-fn read_ciphertext<'a>(
-    given: &'a [u8],
-    associated_data: &[u8],
-    key: &str,
-) -> Result<ParsedCiphertext<'a>, ApiError> {
-    within("associated_data", associated_data.len(), MAX_ASSOCIATED_DATA)?;
+fn read_ciphertext<'a>(given: &'a [u8], key: &str) -> Result<ParsedCiphertext<'a>, ApiError> {
     let only = validate::optional_key(key)?;
     let binary = ciphertext::find(given).map_err(|error| unreadable(error, given.len()))?;
     let envelope = Envelope::decode(&binary).map_err(|error| unreadable(error, binary.len()))?;

@@ -1,6 +1,6 @@
 //! RPCs that create keys and key versions, which need new key material.
 
-use super::import::{self, ImportedMaterial};
+use super::import::ImportedMaterial;
 use super::{KeysService, parse_deletion_policy, parse_options};
 use conclave_core::access::roles::Action;
 use conclave_core::ids::KeyId;
@@ -48,44 +48,38 @@ impl KeysService {
             seconds => Some(parse_deletion_policy::millis("rotate_every_s", seconds)?),
         };
         let (action, on) = (Action::CreateKey, AccessTarget::Ring(&ring));
-        let given = match given {
-            Some(given) => {
-                let is_literal = given.is_literal;
-                Some(import::material(
-                    algorithm,
-                    &self.opened(call, given, action, on).await?,
-                    is_literal,
-                )?)
-            }
-            None => None,
+        let given = self.opened(call, given, action, on).await?;
+        let algorithm = match &given {
+            Some(given) if request.algorithm.is_empty() => given.detected()?.unwrap_or(algorithm),
+            _ => algorithm,
         };
         let (imported, exportable) =
             (given.is_some(), request.exportable || algorithm == Algorithm::Secret);
         let origin = (imported || exportable).then_some(ImportExportFlags { imported, exportable });
         let key = KeyId(time_ordered_uuid(&*self.ctx.clock, &*self.entropy));
         let done = self
-            .mutations
-            .run(Mutation { call, asked, action, on }, &mut |basis| {
-                let (instance, ring) = basis.ring(&ring)?;
-                let material = match &given {
-                    Some(given) => self.key_use.wrap(basis.point, key, 1, given)?,
-                    None => self.key_use.fresh_material(basis.point, key, 1, algorithm)?,
-                };
-                Ok(Command::CreateKey(CreateKey {
-                    key,
-                    instance,
-                    ring,
-                    alias: alias.clone(),
-                    algorithm,
-                    description: request.description.clone(),
-                    labels: labels.clone(),
-                    expires_at_ms,
-                    rotate_every_ms,
-                    material,
-                    origin,
-                    options: options.clone(),
-                }))
-            })
+            .with_material(
+                Mutation { call, asked, action, on },
+                given.as_ref(),
+                &|basis, material| {
+                    let (instance, ring) = basis.ring(&ring)?;
+                    let material = self.key_use.wrap(basis.point, key, 1, &material(algorithm)?)?;
+                    Ok(Command::CreateKey(CreateKey {
+                        key,
+                        instance,
+                        ring,
+                        alias: alias.clone(),
+                        algorithm,
+                        description: request.description.clone(),
+                        labels: labels.clone(),
+                        expires_at_ms,
+                        rotate_every_ms,
+                        material,
+                        origin,
+                        options: options.clone(),
+                    }))
+                },
+            )
             .await
             .map_err(|error| {
                 taken(
@@ -116,26 +110,20 @@ impl KeysService {
         given: Option<ImportedMaterial>,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let (action, on) = (Action::RotateKey, AccessTarget::Key(selector));
-        let is_literal = given.as_ref().is_some_and(|given| given.is_literal);
-        let given = match given {
-            Some(given) => Some(self.opened(call, given, action, on).await?),
-            None => None,
-        };
+        let given = self.opened(call, given, action, on).await?;
         let done = self
-            .mutations
-            .run(Mutation { call, asked, action, on }, &mut |basis| {
-                let key = basis.key(selector)?;
-                let (key, version, algorithm) = (key.id, key.next_version(), key.algorithm);
-                let material = match &given {
-                    Some(given) => {
-                        let given = import::material(algorithm, given, is_literal)?;
-                        self.key_use.wrap(basis.point, key, version, &given)?
-                    }
-                    None => self.key_use.fresh_material(basis.point, key, version, algorithm)?,
-                };
-                let imported = given.is_some().then_some(true);
-                Ok(Command::RotateKey(RotateKey { key, version, material, imported }))
-            })
+            .with_material(
+                Mutation { call, asked, action, on },
+                given.as_ref(),
+                &|basis, material| {
+                    let key = basis.key(selector)?;
+                    let (key, version, algorithm) = (key.id, key.next_version(), key.algorithm);
+                    let material =
+                        self.key_use.wrap(basis.point, key, version, &material(algorithm)?)?;
+                    let imported = given.is_some().then_some(true);
+                    Ok(Command::RotateKey(RotateKey { key, version, material, imported }))
+                },
+            )
             .await?;
         self.key_answer(call, done, None).await
     }

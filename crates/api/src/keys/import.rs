@@ -1,6 +1,7 @@
 //! RPCs that import externally generated key material.
 
 use super::KeysService;
+use super::new_material::GivenMaterial;
 use conclave_core::access::roles::Action;
 use conclave_core::ids::{ImportId, InstanceId, KeyspaceId};
 use conclave_core::instances::model::ImportParams;
@@ -31,8 +32,6 @@ use zeroize::Zeroize;
 /// Allowed lifetime of import parameters, in seconds.
 const VALID_S: RangeInclusive<u64> = 60..=7 * 24 * 3_600;
 const VALID_DEFAULT_S: u64 = 24 * 3_600;
-/// Retry delay suggested to a caller that timed out waiting for the RSA lock.
-const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// Allowed limit on the number of retrievals of import parameters, as in IBM Key Protect.
 const RETRIEVALS: RangeInclusive<u32> = 1..=500;
 
@@ -90,11 +89,25 @@ impl KeysService {
     pub(super) async fn opened(
         &self,
         call: &CallContext,
-        given: ImportedMaterial,
+        given: Option<ImportedMaterial>,
+        action: Action,
+        on: AccessTarget<'_>,
+    ) -> Result<Option<GivenMaterial>, ApiError> {
+        let Some(ImportedMaterial { form, is_literal }) = given else { return Ok(None) };
+        Ok(Some(GivenMaterial {
+            secret: self.unwrapped(call, form, action, on).await?,
+            is_literal,
+        }))
+    }
+
+    async fn unwrapped(
+        &self,
+        call: &CallContext,
+        form: MaterialForm,
         action: Action,
         on: AccessTarget<'_>,
     ) -> Result<SecretBytes, ApiError> {
-        let wrapped = match given.form {
+        let wrapped = match form {
             MaterialForm::Plain(secret) => {
                 return self.admit_plain(call, action, on).await.map(|()| secret);
             }
@@ -120,7 +133,7 @@ impl KeysService {
             (params, private.map_err(broken)?)
         };
         let bytes = wrapped.material;
-        let opened = self.with_rsa(call, move || {
+        let opened = self.key_use.operations.run(call.deadline.remaining(), move || {
             let key = ImportUnwrapper::new(&private).ok()?;
             Some(key.unwrap(scheme, &bytes))
         });
@@ -179,7 +192,7 @@ impl KeysService {
         let (action, on) = (Action::CreateKey, AccessTarget::Here);
         let point = self.ctx.fresh(call).await?;
         point.authorize_to_request(call, action, &State(&*self.ctx.replica().state()), on)?;
-        let pair = self.with_rsa(call, new_pair).await?;
+        let pair = self.key_use.generation.run(call.deadline.remaining(), new_pair).await?;
         let pair = pair.ok_or_else(|| ApiError::alarm("cannot generate an RSA key pair"))?;
         let id = ImportId(time_ordered_uuid(&*self.ctx.clock, &*self.entropy));
         let mut nonce = [0; NONCE_LEN];
@@ -237,25 +250,6 @@ impl KeysService {
         let params = found.ok_or_else(no_params)?;
         Ok(render::import_params(params, done.index))
     }
-
-    /// Runs an RSA operation on a blocking thread, one at a time. It keeps the lock even if the caller cancels.
-    async fn with_rsa<R: Send + 'static>(
-        &self,
-        call: &CallContext,
-        work: impl FnOnce() -> Option<R> + Send + 'static,
-    ) -> Result<Option<R>, ApiError> {
-        let turn = self.key_use.rsa.clone().lock_owned();
-        let turn = tokio::time::timeout(call.deadline.remaining(), turn).await.map_err(|_| {
-            let message = "too many key imports are in progress";
-            ApiError::new(Reason::RateLimited, message, "retry later").with_retry_after(RETRY_AFTER)
-        })?;
-        let done = tokio::task::spawn_blocking(move || {
-            let done = work();
-            drop(turn);
-            done
-        });
-        Ok(done.await.ok().flatten())
-    }
 }
 
 /// Returns the context to which the wrapped private key of a set of import parameters is bound.
@@ -281,7 +275,7 @@ fn new_pair() -> Option<ImportKeyPair> {
 pub(super) struct ImportedMaterial {
     form: MaterialForm,
     /// Whether material that looks like hex or base64 is meant as it is.
-    pub(super) is_literal: bool,
+    is_literal: bool,
 }
 
 enum MaterialForm {
@@ -319,47 +313,5 @@ fn scheme(given: v1::ImportScheme) -> Result<ImportWrapScheme, ApiError> {
         v1::ImportScheme::Unspecified => {
             Err(ApiError::field("wrapped.scheme", "the wrapping scheme is required"))
         }
-    }
-}
-
-/// Converts imported bytes to key material, checking that their length is valid for `algorithm`.
-pub(super) fn material(
-    algorithm: Algorithm,
-    secret: &SecretBytes,
-    is_literal: bool,
-) -> Result<KeyMaterial, ApiError> {
-    if let Some(encoding) =
-        text_encoding(secret.expose()).filter(|_| algorithm.is_cipher() && !is_literal)
-    {
-        let problem =
-            format!("the {} bytes look like {encoding} text, not like raw key bytes", secret.len());
-        let next = format!(
-            "decode the {encoding} first; if the characters themselves are the key, set `literal`"
-        );
-        return Err(ApiError::field("material", problem).with_next(next));
-    }
-    let copy = SecretBytes::copy_from(secret.expose());
-    KeyMaterial::from_secret(algorithm, copy).map_err(|_| match algorithm.spec().imported {
-        ImportedLen::UpTo(_) if secret.is_empty() => {
-            ApiError::field("material", "a secret must not be empty")
-        }
-        ImportedLen::UpTo(max) => ApiError::too_large("material", secret.len(), max),
-        ImportedLen::OneOf(_, rule) => {
-            ApiError::field("material", format!("{rule}, not {}", secret.len()))
-        }
-    })
-}
-
-/// Names the text encoding that `material` seems to have. A random key of 16 bytes passes for one with probability 2^-56.
-fn text_encoding(material: &[u8]) -> Option<&'static str> {
-    let text = material.trim_ascii();
-    let is_base64 = |c: &u8| c.is_ascii_alphanumeric() || b"+/-_".contains(c);
-    let unpadded = text.strip_suffix(b"==").or(text.strip_suffix(b"="));
-    if text.len() < 16 {
-        None
-    } else if text.iter().all(u8::is_ascii_hexdigit) {
-        Some("hex")
-    } else {
-        unpadded.filter(|text| text.iter().all(is_base64)).map(|_| "base64")
     }
 }

@@ -4,6 +4,7 @@ mod create_and_rotate;
 mod erasure;
 mod import;
 mod list;
+mod new_material;
 pub mod parse_deletion_policy;
 pub(crate) mod parse_options;
 mod read;

@@ -232,12 +232,29 @@ impl FakeCluster {
 impl TestCaller {
     /// Creates a key and returns its id.
     pub async fn key(&self, alias: &str) -> String {
-        let request = v1::CreateKeyRequest {
-            request_id: request_id(),
-            alias: alias.to_owned(),
+        self.key_with(v1::CreateKeyRequest { alias: alias.to_owned(), ..Default::default() })
+            .await
+            .unwrap()
+    }
+
+    /// Creates an exportable key whose alias is the name of its algorithm, and returns its id.
+    pub async fn key_of(&self, algorithm: &str) -> Result<String, Status> {
+        let (alias, algorithm) = (algorithm.to_owned(), algorithm.to_owned());
+        self.key_with(v1::CreateKeyRequest {
+            alias,
+            algorithm,
+            exportable: true,
             ..Default::default()
-        };
-        self.create_key(request).await.unwrap().key.unwrap().id
+        })
+        .await
+    }
+
+    /// Sends `request` with a new request id, and returns the id of the key.
+    pub async fn key_with(&self, request: v1::CreateKeyRequest) -> Result<String, Status> {
+        Ok(self
+            .create_key(v1::CreateKeyRequest { request_id: request_id(), ..request })
+            .await?
+            .key_id)
     }
 
     /// Encrypts `plaintext` under a key without associated data.
@@ -246,6 +263,7 @@ impl TestCaller {
             key: key.to_owned(),
             plaintext: plaintext.to_vec(),
             associated_data: Vec::new(),
+            ..Default::default()
         };
         self.encrypt(request).await.map(|answer| answer.ciphertext)
     }

@@ -4,3 +4,4 @@ pub(crate) mod cipher;
 pub mod etcd;
 pub(crate) mod fsync;
 pub(crate) mod openbao;
+pub(crate) mod rsa;

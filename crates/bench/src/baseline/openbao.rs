@@ -1,4 +1,4 @@
-//! OpenBao baseline: runs OpenBao on loopback during the benchmark, to measure encryption with its `transit` engine and
+//! OpenBao baseline: runs OpenBao on loopback during the benchmark, to measure encryption and signing with its `transit` engine and
 //! replicated writes.
 
 use std::net::SocketAddr;
@@ -35,7 +35,6 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) struct OpenBaoBaseline {
     channels: Vec<Channel>,
     token: HeaderValue,
-    does: OpenBaoOperation,
     /// Declared before `_folder`, so that the servers are killed before their directory is removed.
     servers: Vec<Child>,
     _folder: TempDir,
@@ -43,10 +42,15 @@ pub(crate) struct OpenBaoBaseline {
 
 /// The OpenBao operation that is measured.
 #[derive(Clone, Copy)]
-enum OpenBaoOperation {
+pub(crate) enum OpenBaoOperation {
     Encrypt,
+    /// Signs with the key that is named after its type.
+    Sign(&'static str),
     Put,
 }
+
+/// Workload that repeats an operation.
+pub(crate) struct OpenBaoWorkload<'a>(pub(crate) &'a OpenBaoBaseline, pub(crate) OpenBaoOperation);
 
 /// Returns the path of the OpenBao executable, if it is on `PATH`.
 pub(crate) fn program() -> Option<PathBuf> {
@@ -54,8 +58,8 @@ pub(crate) fn program() -> Option<PathBuf> {
 }
 
 impl OpenBaoBaseline {
-    /// Starts a single in-memory OpenBao development server with a `transit` key for encryption.
-    pub(crate) async fn in_memory(program: &Path) -> Result<Self, Error> {
+    /// Starts a single in-memory OpenBao development server with `transit` keys: one for encryption, and one of each of `signing_types`.
+    pub(crate) async fn in_memory(program: &Path, signing_types: &[&str]) -> Result<Self, Error> {
         let folder = tempfile::tempdir().map_err(|error| failed(&error))?;
         let address = free_addresses(1).map_err(|error| failed(&error))?[0];
         let options = [
@@ -73,8 +77,11 @@ impl OpenBaoBaseline {
         let mount = r#"{"type":"transit"}"#;
         until_done(&channels[0], "/v1/sys/mounts/transit", &token, mount).await?;
         until_done(&channels[0], "/v1/transit/keys/bench", &token, "{}").await?;
-        let does = OpenBaoOperation::Encrypt;
-        Ok(Self { channels, token, does, servers, _folder: folder })
+        for name in signing_types {
+            let body = serde_json::json!({ "type": name }).to_string();
+            until_done(&channels[0], &format!("/v1/transit/keys/{name}"), &token, &body).await?;
+        }
+        Ok(Self { channels, token, servers, _folder: folder })
     }
 
     /// Starts a three-node OpenBao cluster with Raft storage under `disk`, the directory of a Conclave development
@@ -122,8 +129,7 @@ impl OpenBaoBaseline {
             until_done(&node[0], "/v1/sys/unseal", &nobody, &share).await?;
         }
         until_done(&channels[0], "/v1/sys/mounts/kv", &token, r#"{"type":"kv"}"#).await?;
-        let does = OpenBaoOperation::Put;
-        Ok(Self { channels, token, does, servers, _folder: folder })
+        Ok(Self { channels, token, servers, _folder: folder })
     }
 
     pub(crate) fn pids(&self) -> Vec<i32> {
@@ -138,20 +144,24 @@ struct OpenBaoInitResponse {
     root_token: String,
 }
 
-impl BenchWorkload for OpenBaoBaseline {
+impl BenchWorkload for OpenBaoWorkload<'_> {
     async fn call(&self, slot: usize) -> Result<(), Error> {
         let encoded = |bytes: &[u8]| data_encoding::BASE64.encode(bytes);
-        let (path, body) = match self.does {
+        let (path, body) = match self.1 {
             OpenBaoOperation::Encrypt => (
                 "/v1/transit/encrypt/bench".to_owned(),
                 format!("{{\"plaintext\":\"{}\"}}", encoded(&PAYLOAD)),
+            ),
+            OpenBaoOperation::Sign(key) => (
+                format!("/v1/transit/sign/{key}"),
+                format!("{{\"input\":\"{}\"}}", encoded(&PAYLOAD)),
             ),
             OpenBaoOperation::Put => {
                 (format!("/v1/kv/{slot}"), format!("{{\"value\":\"{}\"}}", encoded(&VALUE)))
             }
         };
-        let channel = self.channels[slot % self.channels.len()].clone();
-        post(channel, &path, credential(&self.token), body).await.map(drop)
+        let channel = self.0.channels[slot % self.0.channels.len()].clone();
+        post(channel, &path, credential(&self.0.token), body).await.map(drop)
     }
 }
 

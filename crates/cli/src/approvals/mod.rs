@@ -2,6 +2,7 @@
 
 mod bundle;
 pub(crate) mod policy;
+mod subject;
 pub(crate) mod trust_file;
 
 use crate::access::ed25519_key_file;
@@ -11,11 +12,9 @@ use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::{self, CliResult, CommandOutput, change_json};
 use crate::io::value_formats::{text_json, time_json, time_or_empty, time_text};
 use crate::io::{pagination, table};
-use crate::{crypto, exit, instances, keys};
+use crate::{exit, instances, keys};
 use aws_lc_rs::signature::KeyPair;
 use conclave_client::{Client, Error, Reason, v1};
-use conclave_core::codec;
-use conclave_core::machine::command::{Command, KeyUsePurpose};
 use std::path::{Path, PathBuf};
 
 use crate::io::choice;
@@ -44,6 +43,9 @@ pub enum ApprovalSubcommand {
         /// Fail unless the request is for decrypting this file
         #[arg(long, value_name = "FILE")]
         ciphertext: Option<PathBuf>,
+        /// Fail unless the request is for a signature or a MAC of this file
+        #[arg(long, value_name = "FILE")]
+        message: Option<PathBuf>,
     },
     /// Review and approve a request; its command is executed once it has enough approvals
     Approve {
@@ -100,10 +102,13 @@ pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliRe
             let requests: Vec<Value> = found.iter().map(request_json).collect();
             return Ok(CommandOutput::new(json!({ "requests": requests }), list_text(&found)));
         }
-        ApprovalSubcommand::Show { id, bundle, ciphertext } => {
+        ApprovalSubcommand::Show { id, bundle, ciphertext, message } => {
             let answer = client()?.get_approval(&id).await?;
             if let (Some(path), Some(approval)) = (&ciphertext, &answer.approval) {
-                check_ciphertext(approval, path).await?;
+                subject::check_ciphertext(approval, path).await?;
+            }
+            if let (Some(path), Some(approval)) = (&message, &answer.approval) {
+                subject::check_message(approval, path).await?;
             }
             if let (Some(path), Some(approval)) = (&bundle, &answer.approval) {
                 bundle::write(approval, path)?;
@@ -124,20 +129,6 @@ pub(crate) async fn run(verb: ApprovalSubcommand, globals: &GlobalArgs) -> CliRe
     }
     let json = change_json!(answer, "approval_request": request);
     Ok(CommandOutput::new(json, detailed_text(&approval)).with_code(code))
-}
-
-/// Fails unless the approval request is for decrypting the file at `path`.
-async fn check_ciphertext(approval: &v1::Approval, path: &Path) -> Result<(), CliError> {
-    let statement = bundle::statement(approval).ok_or_else(bundle::missing_statement_error)?;
-    let purpose = KeyUsePurpose::decrypt(&crypto::envelope_of(path).await?);
-    match codec::decode(&statement.command) {
-        Ok(Command::UseKey(command)) if command.purpose == purpose => Ok(()),
-        _ => {
-            let text = format!("request {} is not for decrypting {}", approval.id, path.display());
-            let next = "ask the requester what the request is for, or reject it";
-            Err(Error::new(Reason::ApprovalDenied, text, next).into())
-        }
-    }
 }
 
 /// Returns the key or instance `target` as JSON, as the approved command would have. Null if it cannot be read.

@@ -13,7 +13,10 @@ use crate::io::input::is_stdin;
 use crate::io::output_file::is_same_file;
 
 /// The options whose file a command replaces. Token and share files are never overwritten, so they need no check.
-const OUTPUTS: [&str; 5] = ["out", "plain-out", "wrapped-out", "bundle", "json"];
+const OUTPUTS: [&str; 6] = ["out", "plain-out", "wrapped-out", "public-out", "bundle", "json"];
+
+/// The commands whose input file may be replaced, because their complete result takes its place.
+const TRANSFORMING: [&str; 3] = ["encrypt", "decrypt", "rewrap"];
 
 /// The value name of the options that take a directory, for which `-` has no meaning.
 const DIRECTORY: &str = "DIR";
@@ -44,13 +47,15 @@ pub(crate) fn names_stream(command: &Command, matches: &ArgMatches) -> bool {
 /// Returns a message if an output option or stdout is a file that the command also reads, or if two inputs are stdin.
 pub(super) fn check(command: &Command, matches: &ArgMatches) -> Result<(), String> {
     let (command, mut files) = paths(command, matches);
-    check_stdin(command, &files)?;
+    let has_digest =
+        matches.subcommand().is_some_and(|(_, it)| it.try_contains_id("digest").unwrap_or(false));
+    check_stdin(command, &files, has_digest)?;
     files.retain(|(_, path)| !is_stream(path));
     let files = files.into_iter();
     let (outputs, inputs): (Vec<_>, Vec<_>) =
         files.partition(|(arg, _)| arg.get_long().is_some_and(|name| OUTPUTS.contains(&name)));
-    // The file that encrypt, decrypt or rewrap transforms may be replaced: the complete result takes its place.
-    for (input, path) in inputs.iter().filter(|(arg, _)| !arg.is_positional()) {
+    let transforms = TRANSFORMING.contains(&command.get_name());
+    for (input, path) in inputs.iter().filter(|(arg, _)| !(transforms && arg.is_positional())) {
         if let Some((output, _)) = outputs.iter().find(|(_, out)| is_same_file(path, out)) {
             let (output, input, path) = (option(output), option(input), path.display());
             return Err(format!(
@@ -68,7 +73,7 @@ fn option(arg: &Arg) -> String {
 }
 
 /// The second reader of stdin would find it empty.
-fn check_stdin(command: &Command, files: &[(&Arg, &Path)]) -> Result<(), String> {
+fn check_stdin(command: &Command, files: &[(&Arg, &Path)], has_digest: bool) -> Result<(), String> {
     let is_output =
         |arg: &Arg| arg.get_long().is_some_and(|it| OUTPUTS.contains(&it) || it == "token-out");
     let is_directory =
@@ -80,9 +85,11 @@ fn check_stdin(command: &Command, files: &[(&Arg, &Path)]) -> Result<(), String>
         }
         readers.push(option(arg));
     }
-    // An optional file argument defaults to stdin.
+    // An optional file argument defaults to stdin, unless a digest replaces it.
     let is_omitted = |arg: &&Arg| {
-        arg.get_id() == "file" && files.iter().all(|(given, _)| given.get_id() != "file")
+        arg.get_id() == "file"
+            && !has_digest
+            && files.iter().all(|(given, _)| given.get_id() != "file")
     };
     readers.extend(command.get_positionals().filter(is_omitted).map(option));
     match &readers[..] {

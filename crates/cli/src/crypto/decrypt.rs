@@ -38,7 +38,7 @@ pub struct DecryptArgs {
 }
 
 pub(crate) async fn run(args: DecryptArgs, globals: &GlobalArgs) -> CliResult {
-    let client = globals.client()?;
+    let client = args.aad.client(globals)?;
     let aad = args.aad.bytes()?;
     let input = Input::open(args.file.as_deref())?;
     let target = OutputTarget::open(args.out.as_deref())?;

@@ -40,7 +40,7 @@ enum CiphertextEncoding {
 }
 
 pub(crate) async fn run(args: EncryptArgs, globals: &GlobalArgs) -> CliResult {
-    let client = globals.client()?;
+    let client = args.aad.client(globals)?;
     let aad = args.aad.bytes()?;
     let input = Input::open(args.file.as_deref())?;
     let target = OutputTarget::open(args.out.as_deref())?;
@@ -74,18 +74,7 @@ pub(crate) async fn run(args: EncryptArgs, globals: &GlobalArgs) -> CliResult {
 fn put_text(answer: &v1::EncryptAnswer, target: OutputTarget, globals: &GlobalArgs) -> CliResult {
     let text = ciphertext::text_of(&answer.ciphertext);
     let json = shape(Value::from(text.as_str()), &answer.key_id, answer.version, "text");
-    let line = format!("{text}\n");
-    match target {
-        OutputTarget::File(_) => {
-            target.put(line.as_bytes())?;
-            Ok(CommandOutput::new(json, ""))
-        }
-        OutputTarget::Stdout if globals.json() => Ok(CommandOutput::new(json, "")),
-        OutputTarget::Stdout => {
-            target.put(line.as_bytes())?;
-            Ok(CommandOutput::written())
-        }
-    }
+    target.put_or_report(format!("{text}\n").as_bytes(), CommandOutput::new(json, ""), globals)
 }
 
 fn shape(ciphertext: Value, key_id: &str, version: u32, format: &str) -> Value {
@@ -108,10 +97,6 @@ fn too_large() -> CliError {
 
 /// Fails if the target cannot accept binary output, because it is stdout with JSON output, or a terminal.
 fn check_takes_binary(target: &OutputTarget, globals: &GlobalArgs) -> Result<(), CliError> {
-    let is_terminal = match target {
-        OutputTarget::File(file) => file.is_terminal(),
-        OutputTarget::Stdout => output::stdout_is_terminal(),
-    };
     if matches!(target, OutputTarget::Stdout) && globals.json() {
         return Err(Error::new(
             Reason::TooLarge,
@@ -120,11 +105,5 @@ fn check_takes_binary(target: &OutputTarget, globals: &GlobalArgs) -> Result<(),
         )
         .into());
     }
-    if is_terminal {
-        return Err(CliError::usage(
-            "refusing to write a binary ciphertext to a terminal",
-            "write to a file with --out, or redirect stdout",
-        ));
-    }
-    Ok(())
+    target.check_not_terminal(globals)
 }

@@ -1,10 +1,15 @@
-//! `conclave encrypt`, `decrypt`, `rewrap`, `data-key`, `random`.
+//! The commands that use a key, such as `conclave encrypt` and `conclave sign`.
 
 mod data_key;
 mod decrypt;
 mod encrypt;
+mod message;
+pub(crate) mod public_key;
 mod random;
 mod rewrap;
+mod secrets;
+mod sign;
+mod verify;
 
 pub(crate) use decrypt::envelope_of;
 
@@ -12,7 +17,7 @@ use std::io::Write;
 
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::output::{self, CliResult};
+use crate::io::output::{self, CliResult, CommandOutput};
 use crate::io::output_file::{OutputFile, OverwritePolicy};
 use conclave_client::{Error, Reason};
 
@@ -28,8 +33,25 @@ pub enum CryptoSubcommand {
     /// The node re-encrypts without revealing the plaintext. A binary stream (the format of large files) is decrypted
     /// and re-encrypted on this machine instead: the key must allow both operations, and --out is required.
     Rewrap(rewrap::RewrapArgs),
-    /// Generate a data key, both in plaintext and wrapped under a key
+    /// Generate a data key or a key pair, both in plaintext and wrapped under a key
     DataKey(data_key::DataKeyArgs),
+    /// Sign a file or stdin
+    ///
+    /// With an ECDSA or RSA key, input over 512 KiB is hashed on this machine. Ed25519 and ML-DSA need the whole
+    /// message, so sign a checksum file instead of a larger one.
+    Sign(sign::SignArgs),
+    /// Verify a signature or a MAC; the exit code is 0 only if it is valid
+    Verify(verify::VerifyArgs),
+    /// Compute the MAC of a file or stdin, of at most 512 KiB
+    Mac(sign::MacArgs),
+    /// Decrypt what was encrypted with RSA-OAEP and a key's public key
+    DecryptAsymmetric(secrets::DecryptAsymmetricArgs),
+    /// Derive the secret that an ECDH or X25519 key shares with another party's public key
+    SharedSecret(secrets::SecretArgs),
+    /// Generate a secret and encapsulate it for an ML-KEM key
+    Encapsulate(secrets::EncapsulateArgs),
+    /// Recover a secret from its ML-KEM ciphertext
+    Decapsulate(secrets::SecretArgs),
     /// Get random bytes from the cluster, as base64 on stdout or raw in a file
     Random(random::RandomArgs),
 }
@@ -40,6 +62,13 @@ pub(crate) async fn run(verb: CryptoSubcommand, globals: &GlobalArgs) -> CliResu
         CryptoSubcommand::Decrypt(args) => decrypt::run(args, globals).await,
         CryptoSubcommand::Rewrap(args) => rewrap::run(args, globals).await,
         CryptoSubcommand::DataKey(args) => data_key::run(args, globals).await,
+        CryptoSubcommand::Sign(args) => sign::sign(args, globals).await,
+        CryptoSubcommand::Verify(args) => verify::run(args, globals).await,
+        CryptoSubcommand::Mac(args) => sign::mac(args, globals).await,
+        CryptoSubcommand::DecryptAsymmetric(args) => secrets::decrypt(args, globals).await,
+        CryptoSubcommand::SharedSecret(args) => secrets::shared_secret(args, globals).await,
+        CryptoSubcommand::Encapsulate(args) => secrets::encapsulate(args, globals).await,
+        CryptoSubcommand::Decapsulate(args) => secrets::decapsulate(args, globals).await,
         CryptoSubcommand::Random(args) => random::run(args, globals).await,
     }
 }
@@ -65,6 +94,28 @@ impl OutputTarget {
             Self::File(file) => Box::new(file.handle()?),
             Self::Stdout => Box::new(std::io::stdout()),
         })
+    }
+
+    /// Fails if binary output would go to a terminal. JSON output has it as base64 instead.
+    fn check_not_terminal(&self, globals: &GlobalArgs) -> Result<(), CliError> {
+        let is_terminal = match self {
+            Self::File(file) => file.is_terminal(),
+            Self::Stdout => output::stdout_is_terminal() && !globals.json(),
+        };
+        if is_terminal {
+            let next = "write to a file with --out, or redirect stdout";
+            return Err(CliError::usage("refusing to write binary data to a terminal", next));
+        }
+        Ok(())
+    }
+
+    /// Writes `bytes` and returns `report`. Stdout gets only one of them: the report with JSON output, else the bytes.
+    fn put_or_report(self, bytes: &[u8], report: CommandOutput, globals: &GlobalArgs) -> CliResult {
+        match self {
+            Self::Stdout if globals.json() => Ok(report),
+            Self::Stdout => self.put(bytes).map(|()| CommandOutput::written()),
+            Self::File(_) => self.put(bytes).map(|()| report),
+        }
     }
 
     /// Writes all of `bytes` and finishes.

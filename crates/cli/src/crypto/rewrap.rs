@@ -30,7 +30,7 @@ pub struct RewrapArgs {
 }
 
 pub(crate) async fn run(args: RewrapArgs, globals: &GlobalArgs) -> CliResult {
-    let client = globals.client()?;
+    let client = args.aad.client(globals)?;
     let aad = args.aad.bytes()?;
     let input = Input::open(args.file.as_deref())?;
     let target = OutputTarget::open(args.out.as_deref())?;
@@ -75,15 +75,7 @@ pub(crate) async fn run(args: RewrapArgs, globals: &GlobalArgs) -> CliResult {
         Form::Binary | Form::Stream => (answer.ciphertext, Value::Null, "binary"),
     };
     let json = shape(text, &answer.key_id, answer.version, answer.from_version, format);
-    match target {
-        OutputTarget::Stdout if globals.json() => return Ok(CommandOutput::new(json, "")),
-        OutputTarget::Stdout => {
-            target.put(&bytes)?;
-            return Ok(CommandOutput::written());
-        }
-        OutputTarget::File(_) => target.put(&bytes)?,
-    }
-    Ok(CommandOutput::new(json, ""))
+    target.put_or_report(&bytes, CommandOutput::new(json, ""), globals)
 }
 
 fn shape(ciphertext: Value, key_id: &str, version: u32, from: u32, format: &str) -> Value {

@@ -6,13 +6,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use conclave_client::{Error, Reason};
+use conclave_client::{Client, Error, Reason};
 use conclave_formats::limits::MAX_ASSOCIATED_DATA;
-use conclave_formats::text::{is_dash, is_stream};
+use conclave_formats::text::{InputText, is_dash, is_stream};
+use data_encoding::{BASE64_NOPAD, BASE64URL_NOPAD, HEXLOWER_PERMISSIVE};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use zeroize::Zeroizing;
 
 use crate::error::CliError;
+use crate::globals::GlobalArgs;
 
 /// The input of a command: a file or stdin.
 pub(crate) struct Input {
@@ -114,7 +116,7 @@ impl Drop for CancelOnDrop {
     }
 }
 
-/// The options that supply associated data.
+/// The options that bind a ciphertext to more than its key.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct AadArgs {
     /// Associated data: authenticated, not encrypted, needed again to decrypt
@@ -123,9 +125,22 @@ pub(crate) struct AadArgs {
     /// File that holds the associated data
     #[arg(long, value_name = "FILE")]
     aad_file: Option<PathBuf>,
+    /// Use a key that is derived for this context, such as a tenant's ID; needed again to decrypt
+    #[arg(long, value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    context: Option<String>,
 }
 
 impl AadArgs {
+    /// Returns the context; empty if there is none.
+    pub(crate) fn context(&self) -> Vec<u8> {
+        self.context.clone().unwrap_or_default().into_bytes()
+    }
+
+    /// Returns a client that uses the context.
+    pub(crate) fn client(&self, globals: &GlobalArgs) -> Result<Client, CliError> {
+        Ok(globals.client()?.with_context(self.context()))
+    }
+
     /// Returns the associated data from `--aad` or `--aad-file`; empty if neither was given.
     pub(crate) fn bytes(&self) -> Result<Vec<u8>, CliError> {
         let bytes = match (&self.aad, &self.aad_file) {
@@ -157,6 +172,20 @@ pub(crate) fn is_stdin(path: &Path) -> bool {
 pub(crate) fn read_public(path: &Path) -> Result<Vec<u8>, CliError> {
     let bytes = conclave_formats::text::read_bytes(path);
     bytes.map(|bytes| bytes.to_vec()).map_err(|error| CliError::file(path, "read", &error))
+}
+
+/// Decodes a signature, a ciphertext or a public key that was saved as hex or base64. Random bytes never look like either.
+pub(crate) fn decode_if_text(bytes: Vec<u8>) -> Vec<u8> {
+    let decoded = InputText::decode(&bytes).parse_exact(|text| {
+        // `openssl dgst -hex` puts the file's name first.
+        let text: String = text.rsplit(")= ").next().unwrap_or(text).split_whitespace().collect();
+        let text = text.trim_matches('"').trim_end_matches('=').as_bytes();
+        [HEXLOWER_PERMISSIVE, BASE64_NOPAD, BASE64URL_NOPAD]
+            .iter()
+            .find_map(|it| it.decode(text).ok())
+            .ok_or(())
+    });
+    decoded.unwrap_or(bytes)
 }
 
 /// Runs blocking work on its own thread. If the returned future is dropped, the thread is left detached.

@@ -75,7 +75,7 @@ fn consequence(change: &KeyChange, key: &v1::Key) -> String {
         C::Enabled if key.state() == KeyState::Enabled => String::new(),
         C::Enabled | C::Disabled | C::Deleted | C::DeletionCancelled | C::Restored => state(key),
         C::VersionDisabled(version) => format!(
-            "Data encrypted under this version cannot be decrypted until you run: \
+            "Nothing can be decrypted or verified with this version until you run: \
              conclave key version-enable {} {version}",
             argument(key)
         ),
@@ -101,7 +101,7 @@ fn state(key: &v1::Key) -> String {
             format!("The key cannot be used until you run: conclave key enable {argument}")
         }
         KeyState::Deactivated => {
-            "The key has expired: it decrypts but does not encrypt.".to_owned()
+            "The key has expired: it decrypts or verifies, but does not encrypt or sign.".to_owned()
         }
         KeyState::PendingDeletion => {
             let when = time_text(deletion.destroys_at)

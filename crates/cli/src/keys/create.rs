@@ -1,9 +1,11 @@
 //! `conclave key create`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
 use conclave_client::v1;
+use conclave_formats::Algorithm;
 
 use crate::globals::GlobalArgs;
 use crate::io::value_formats::{parse_duration, parse_label, parse_time};
@@ -34,7 +36,7 @@ pub(super) struct KeyAttributeArgs {
     /// Label to set; can be repeated
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = parse_label)]
     pub(super) labels: Vec<(String, String)>,
-    /// Expiry time, after which the key only decrypts: for example 2027-03-01, "2027-03-01 12:00" (UTC) or an RFC 3339
+    /// Expiry time, after which the key only decrypts or verifies: for example 2027-03-01, "2027-03-01 12:00" (UTC) or an RFC 3339
     /// time
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub(super) expires: Option<prost_types::Timestamp>,
@@ -62,6 +64,14 @@ impl CreateArgs {
 }
 
 fn algorithm_help() -> String {
-    let each = conclave_formats::Algorithm::ALL.map(|it| format!("`{it}` {}", it.spec().summary));
-    format!("{} [default: aes-256-gcm-siv]", each.join("; "))
+    let mut kinds: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for algorithm in Algorithm::ALL {
+        kinds.entry(algorithm.spec().summary).or_default().push(algorithm.name());
+    }
+    let lines: Vec<String> =
+        kinds.iter().map(|(summary, names)| format!("- {summary}: {}", names.join(", "))).collect();
+    format!(
+        "Algorithm [default: aes-256-gcm-siv, or that of an imported private key]. For a key that\n{}",
+        lines.join("\n")
+    )
 }

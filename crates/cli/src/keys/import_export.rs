@@ -12,8 +12,8 @@ use crate::io::value_formats::{time_json, time_or_empty};
 use crate::io::{input, table, text_file};
 use conclave_client::v1::import_key_request::Material;
 use conclave_client::{Client, Error, Reason, v1};
-use conclave_formats::text::{InputError, find_marker};
-use std::path::PathBuf;
+use conclave_formats::text::{InputError, find_marker, read_bytes};
+use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use data_encoding::BASE64;
@@ -54,12 +54,15 @@ enum ImportWrapSchemeArg {
 pub struct ImportArgs {
     #[command(flatten)]
     new: KeyAttributeArgs,
+    /// File with a private key (PKCS #8, PKCS #1, SEC 1 or OpenSSH) or raw key bytes, which only TLS protects in transit
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["wrapped_file", "params"], required_unless_present = "wrapped_file")]
+    key_file: Option<PathBuf>,
     /// File with the wrapped key material
-    #[arg(long, value_name = "FILE")]
-    wrapped_file: PathBuf,
+    #[arg(long, value_name = "FILE", requires = "params")]
+    wrapped_file: Option<PathBuf>,
     /// Import parameters file written by `conclave key import-params`
-    #[arg(long, value_name = "FILE")]
-    params: PathBuf,
+    #[arg(long, value_name = "FILE", requires = "wrapped_file")]
+    params: Option<PathBuf>,
     /// Import as the new primary version of this imported key, instead of creating a key
     #[arg(long, value_name = "KEY")]
     pub(super) into: Option<String>,
@@ -73,7 +76,7 @@ pub struct ImportArgs {
 pub struct ExportArgs {
     /// Key ID (UUID) or alias
     key: String,
-    /// Write the key material to this file (raw bytes, mode 0600)
+    /// Write the key material to this file (mode 0600): raw bytes, or a private key as PKCS #8 in DER
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
 }
@@ -120,19 +123,14 @@ pub(super) async fn import(
     globals: &GlobalArgs,
     client: &Client,
 ) -> Result<v1::KeyAnswer, CliError> {
-    let (params, scheme) = read_params(&args.params)?;
-    let material = input::read_public(&args.wrapped_file)?;
-    if material.is_ascii() && material.len() > PEM_LINE {
-        return Err(CliError::usage(
-            format!("{} is text, but a wrapped key is binary", args.wrapped_file.display()),
-            "pass the wrapping tool's raw output; if the file is base64, decode it with `base64 -d`",
-        ));
-    }
-    let wrapped = v1::WrappedMaterial {
-        params,
-        scheme: scheme.into(),
-        material,
-        ..v1::WrappedMaterial::default()
+    let material = match args.wrapped_file.zip(args.params) {
+        Some((file, params)) => Material::Wrapped(read_wrapped(&file, &params)?),
+        None => {
+            let path = args.key_file.unwrap_or_default();
+            Material::Plain(
+                read_bytes(&path).map_err(|error| CliError::file(&path, "read", &error))?.to_vec(),
+            )
+        }
     };
     let new = args.new;
     let request = v1::ImportKeyRequest {
@@ -145,7 +143,7 @@ pub(super) async fn import(
         expires_at: new.expires,
         exportable: new.exportable,
         into: args.into.unwrap_or_default(),
-        material: Some(Material::Wrapped(wrapped)),
+        material: Some(material),
         literal: args.literal,
         ..Default::default()
     };
@@ -174,8 +172,25 @@ pub(super) async fn export(args: ExportArgs, client: &Client) -> CliResult {
     Ok(CommandOutput::new(json, shown))
 }
 
+fn read_wrapped(file: &Path, params: &Path) -> Result<v1::WrappedMaterial, CliError> {
+    let (params, scheme) = read_params(params)?;
+    let material = input::read_public(file)?;
+    if material.is_ascii() && material.len() > PEM_LINE {
+        return Err(CliError::usage(
+            format!("{} is text, but a wrapped key is binary", file.display()),
+            "pass the wrapping tool's raw output; if the file is base64, decode it with `base64 -d`",
+        ));
+    }
+    Ok(v1::WrappedMaterial {
+        params,
+        scheme: scheme.into(),
+        material,
+        ..v1::WrappedMaterial::default()
+    })
+}
+
 /// Reads the parameter id and the wrapping scheme from an import parameters file.
-fn read_params(path: &std::path::Path) -> Result<(String, v1::ImportScheme), CliError> {
+fn read_params(path: &Path) -> Result<(String, v1::ImportScheme), CliError> {
     let known = [
         (ImportWrapSchemeArg::RsaOaepSha256, v1::ImportScheme::RsaOaepSha256),
         (ImportWrapSchemeArg::AesKwp, v1::ImportScheme::AesKwp),

@@ -18,6 +18,7 @@ mod text;
 mod update;
 mod usage;
 
+use crate::crypto::public_key;
 use crate::erasure;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
@@ -42,6 +43,8 @@ pub enum KeySubcommand {
     Import(import_export::ImportArgs),
     /// Write the key material of an exportable key to a file
     Export(import_export::ExportArgs),
+    /// Get the public key of a key pair
+    PublicKey(public_key::PublicKeyArgs),
     /// List keys
     List(list::ListArgs),
     /// Show a key
@@ -54,11 +57,11 @@ pub enum KeySubcommand {
     Usage(KeyArg),
     /// Show who uses a key, what blocks its deletion, and when it would be destroyed and purged
     Impact(KeyArg),
-    /// Create a new primary version of a key; older versions still decrypt
+    /// Create a new primary version of a key; older versions still decrypt and verify
     Rotate(KeyArg),
     /// Enable a disabled key, or all disabled keys
     Enable(enable_all::EnableArgs),
-    /// Disable a key, so that it can no longer encrypt or decrypt
+    /// Disable a key, so that no node uses it
     Disable(disable_and_delete::KeyConfirmationArgs),
     /// Enable a disabled version of a key
     VersionEnable(update::ToggleVersionArgs),
@@ -150,6 +153,7 @@ pub(crate) async fn run(verb: KeySubcommand, globals: &GlobalArgs) -> CliResult 
             (change, import_export::import(args, globals, &client).await?)
         }
         KeySubcommand::Export(args) => return import_export::export(args, &client).await,
+        KeySubcommand::PublicKey(args) => return public_key::run(args, globals, &client).await,
         KeySubcommand::Create(args) => {
             (KeyChange::Created, client.create_key(args.request(globals)).await?)
         }

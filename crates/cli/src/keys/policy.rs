@@ -22,7 +22,7 @@ pub struct PolicyArgs {
     /// Rotate the key automatically at this interval (1d to 730d), such as 30d or "90 days"; `off` removes the schedule
     #[arg(long, value_name = "DURATION|off", value_parser = parse_period)]
     rotate_every: Option<u64>,
-    /// Maximum number of encryptions per key version, or `off` for no limit. Encryptions from before the key had a
+    /// Maximum number of encryptions, signatures or MACs per key version, or `off` for no limit. Uses from before the key had a
     /// limit do not count
     #[arg(long, value_name = "N|off", value_parser = parse_uses)]
     max_uses: Option<u64>,

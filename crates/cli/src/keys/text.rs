@@ -140,11 +140,7 @@ fn deletion(deletion: &v1::Deletion) -> [(&'static str, String); 8] {
 
 fn usage_limit(key: &v1::Key, limit: v1::UsageLimit) -> String {
     let counted = key.versions.last().and_then(|version| version.uses).unwrap_or_default();
-    format!(
-        "{counted} of {} encryptions reserved, then {}",
-        limit.uses,
-        super::json::at_limit(limit)
-    )
+    format!("{counted} of {} uses reserved, then {}", limit.uses, super::json::at_limit(limit))
 }
 
 pub(super) fn rotation(rotation: &v1::Rotation) -> String {

@@ -34,7 +34,7 @@ const KEY_ACTIONS: [KeyActionSpec; 8] = [
         action: "EnableKey",
         allowed: "Enable",
         is_dangerous: false,
-        what: "The key will be able to encrypt and decrypt again.",
+        what: "The key will be usable again.",
         said: "enabled",
     },
     KeyActionSpec {
@@ -43,7 +43,7 @@ const KEY_ACTIONS: [KeyActionSpec; 8] = [
         action: "RotateKey",
         allowed: "Rotate",
         is_dangerous: false,
-        what: "New data will be encrypted with a new key version. Older versions will still decrypt.",
+        what: "A new key version will encrypt or sign new data. Older versions will still decrypt or verify.",
         said: "rotated",
     },
     KeyActionSpec {

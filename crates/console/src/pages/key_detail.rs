@@ -8,7 +8,7 @@ use crate::layout::PageLayout;
 use crate::request::ConsoleRequest;
 use crate::response::ConsoleResponse;
 use askama::Template;
-use conclave_formats::Reason;
+use conclave_formats::{Algorithm, KeyKind, Reason};
 use conclave_proto::{rpc, v1};
 use futures::try_join;
 use std::cmp::Reverse;
@@ -36,6 +36,8 @@ struct KeyPage {
     created: Option<HtmlTime>,
     used: Option<HtmlTime>,
     choices: Vec<(&'static KeyActionSpec, u32)>,
+    signs: bool,
+    is_key_pair: bool,
     usage: UsageChart,
     versions: Vec<KeyVersionRow>,
     coming: Vec<(HtmlTime, &'static str, String)>,
@@ -46,6 +48,7 @@ struct KeyVersionRow {
     number: u32,
     created: Option<HtmlTime>,
     state: &'static str,
+    is_usable: bool,
 }
 
 struct KeyHistoryRow {
@@ -89,6 +92,7 @@ pub(super) async fn show(visit: &ConsoleRequest, key: &str) -> PageResult {
     )?;
     let (key, now_ms) = (found.key.unwrap_or_default(), visit.clock.wall_ms());
     let coming = upcoming_key_events::of(&key, now_ms).into_iter();
+    let kind = key.algorithm.parse().map_or(KeyKind::Secret, |it: Algorithm| it.spec().kind);
     let waits = Reason::ApprovalRequired.as_str();
     let past = history.entries.into_iter().rev().take(HISTORY).map(|entry| KeyHistoryRow {
         at: time(entry.at.as_ref()),
@@ -106,8 +110,16 @@ pub(super) async fn show(visit: &ConsoleRequest, key: &str) -> PageResult {
         created: time(key.created_at.as_ref()),
         used: time(key.last_used_at.as_ref()),
         choices: key_actions::choices(&permitted),
+        signs: matches!(kind, KeyKind::Signing | KeyKind::Mac)
+            && key.versions.iter().any(|it| it.usable),
+        is_key_pair: KeyKind::PAIRS.contains(&kind),
         usage: counted(&usage, now_ms),
-        versions: key.versions.iter().rev().map(|it| version(it, key.primary_version)).collect(),
+        versions: key
+            .versions
+            .iter()
+            .rev()
+            .map(|it| version(it, key.primary_version, kind))
+            .collect(),
         coming: coming.map(|(at, what)| (at, what, at.from(now_ms))).collect(),
         past: past.collect(),
         key,
@@ -142,15 +154,25 @@ fn happened(entry: &v1::HistoryEntry) -> String {
     }
 }
 
-fn version(version: &v1::KeyVersion, primary: u32) -> KeyVersionRow {
+fn version(version: &v1::KeyVersion, primary: u32, kind: KeyKind) -> KeyVersionRow {
+    let (as_primary, as_earlier) = match kind {
+        KeyKind::Aead => ("encrypts and decrypts", "decrypts only"),
+        KeyKind::Signing | KeyKind::Mac => ("signs and verifies", "verifies only"),
+        _ => ("primary", "usable"),
+    };
     let state = match version {
         it if it.erased => "erased",
         it if !it.enabled => "disabled",
         it if !it.usable => "unusable in the key's current state",
-        it if it.version == primary => "encrypts and decrypts",
-        _ => "decrypts only",
+        it if it.version == primary => as_primary,
+        _ => as_earlier,
     };
-    KeyVersionRow { number: version.version, created: time(version.created_at.as_ref()), state }
+    KeyVersionRow {
+        number: version.version,
+        created: time(version.created_at.as_ref()),
+        state,
+        is_usable: version.usable,
+    }
 }
 
 fn facts(key: &v1::Key) -> Vec<(&'static str, String)> {

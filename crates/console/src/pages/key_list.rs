@@ -6,6 +6,7 @@ use crate::layout::{PageLayout, UserPermissions};
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;
+use conclave_formats::Algorithm;
 use conclave_formats::values::duration::{self, DurationError};
 use conclave_proto::{rpc, v1};
 use futures::try_join;
@@ -47,6 +48,7 @@ struct NewKeyPage {
     alias: String,
     description: String,
     rotate_days: String,
+    algorithm: String,
 }
 
 impl InstanceSelection {
@@ -127,7 +129,15 @@ pub(super) async fn new(visit: &ConsoleRequest) -> PageResult {
         try_join!(PageLayout::of(visit, "keys"), InstanceSelection::of(visit, &instance, &ring))?;
     let (alias, description) = (given("alias"), given("description"));
     let rotate_days = given("rotate_days");
-    Ok(ConsoleResponse::page(&NewKeyPage { frame, here, alias, description, rotate_days }))
+    let algorithm = given("algorithm");
+    Ok(ConsoleResponse::page(&NewKeyPage {
+        frame,
+        here,
+        alias,
+        description,
+        rotate_days,
+        algorithm,
+    }))
 }
 
 pub(super) async fn create(visit: &ConsoleRequest) -> PageResult {
@@ -146,6 +156,7 @@ pub(super) async fn create(visit: &ConsoleRequest) -> PageResult {
         request_id: visit.form("request_id").to_owned(),
         alias: visit.form("alias").to_owned(),
         description: visit.form("description").to_owned(),
+        algorithm: visit.form("algorithm").to_owned(),
         ring: visit.form("ring").to_owned(),
         rotate_every_s,
         ..Default::default()

@@ -10,8 +10,10 @@ mod key_actions;
 mod key_detail;
 mod key_list;
 mod overview;
+mod public_key;
 mod recent_uses;
 mod sign_in;
+mod signatures;
 mod upcoming_key_events;
 
 use crate::error::{ConsoleError, PageError, PageResult};
@@ -66,6 +68,8 @@ async fn route(visit: &ConsoleRequest) -> PageResult {
         (false, ["keys", "new"]) => key_list::new(visit).await,
         (true, ["keys", "new"]) => key_list::create(visit).await,
         (false, ["keys", key]) => key_detail::show(visit, key).await,
+        (false, ["keys", key, "public-key"]) => public_key::show(visit, key).await,
+        (_, ["keys", key, "sign"]) => signatures::show(visit, key).await,
         (false, ["keys", key, deed]) => key_actions::ask(visit, key, deed).await,
         (true, ["keys", key, deed]) => key_actions::act(visit, key, deed).await,
         (false, ["approvals"]) => approvals::list(visit).await,

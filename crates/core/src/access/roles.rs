@@ -1,6 +1,6 @@
 //! Roles and the actions they permit: the single permission matrix.
 
-use crate::feature_levels::{AUDIT, ERASURE, IMPORTS, INSTANCE_RULES};
+use crate::feature_levels::{AUDIT, ERASURE, IMPORTS, INSTANCE_RULES, SIGNING};
 use conclave_formats::values::name::{UnknownName, choose};
 use minicbor::{Decode, Encode};
 use std::fmt;
@@ -135,9 +135,9 @@ macro_rules! actions {
 
 // The permission matrix: name, stored number, effect, risk, feature level, and the lowest roles that permit the action.
 actions! {
-    /// Encrypt data or generate a data key.
+    /// Encrypt data, generate a data key or encapsulate a secret.
     Encrypt = 0: Use, Routine, since 1, [Reader];
-    /// Decrypt.
+    /// Decrypt, or recover or derive a shared secret.
     Decrypt = 1: Use, Routine, since 1, [Reader];
     /// Generate random bytes.
     Random = 2: Read, Routine, since 1, [Reader, KeyPurge, Auditor, Operator, Administrator];
@@ -207,6 +207,10 @@ actions! {
     ReadErasure = 34: Read, Routine, since ERASURE, [KeyPurge, Auditor];
     /// Notify a key's subscribers of its state again.
     SyncKey = 35: Change, Routine, since INSTANCE_RULES, [Writer];
+    /// Make a signature or a MAC.
+    Sign = 36: Use, Routine, since SIGNING, [Reader];
+    /// Verify a signature or a MAC, or get a public key.
+    Verify = 37: Use, Routine, since SIGNING, [Reader];
 }
 
 /// A row of the permission matrix.
@@ -302,6 +306,8 @@ impl Action {
             Self::ReadAudit => "reading the audit log",
             Self::ReadErasure => "reading erasure receipts",
             Self::SyncKey => "repeating a key's notification",
+            Self::Sign => "signing or making MACs",
+            Self::Verify => "verifying or reading public keys",
         }
     }
 }

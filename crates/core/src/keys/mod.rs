@@ -12,6 +12,7 @@ mod store;
 pub mod timers;
 pub mod usage_counts;
 pub mod use_permit;
+pub mod use_purpose;
 pub(crate) mod wrapped;
 
 pub(crate) use due_timers::records_of;

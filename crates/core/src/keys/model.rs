@@ -96,7 +96,7 @@ pub struct KeyRecord {
     /// The expiry time for which an advance warning has already been raised.
     #[n(26)]
     pub told_end_ms: Option<u64>,
-    /// The limit on encryptions per key version. With `None`, only the algorithm's own limit applies.
+    /// The limit on encryptions per key version. Always set if the algorithm has a limit.
     #[n(27)]
     pub usage_limit: Option<UsageLimit>,
     /// Ascending inclusive ranges of version numbers that were lost in a restore. They are never used again.
@@ -119,6 +119,18 @@ pub struct UsageLimit {
     /// The log index at which the limit was set. Usage reservations that nodes made earlier are invalid.
     #[n(2)]
     pub set_at: u64,
+}
+
+impl UsageLimit {
+    /// Returns the limit for a request of `uses`, where 0 asks for none. The algorithm's own limit is never exceeded.
+    pub(crate) fn of(algorithm: Algorithm, uses: u64, rotates: bool, set_at: u64) -> Option<Self> {
+        let uses = Some(uses)
+            .filter(|uses| *uses > 0)
+            .into_iter()
+            .chain(algorithm.spec().max_uses)
+            .min()?;
+        Some(Self { uses, rotates, set_at })
+    }
 }
 
 /// Whether a key's material was imported, and whether it can be exported.

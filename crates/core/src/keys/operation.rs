@@ -3,8 +3,7 @@
 
 use super::lifecycle::KeyAction;
 use crate::access::roles::Action;
-use crate::codec::hex;
-use aws_lc_rs::digest::{SHA256, digest};
+use crate::feature_levels;
 use conclave_formats::KeyKind;
 use minicbor::{Decode, Encode};
 
@@ -48,7 +47,7 @@ operations! {
     Encrypt = 1 => OperationSpec::KeyUse(KeyUseSpec {
         action: Action::Encrypt,
         lifecycle: KeyAction::Encrypt,
-        key: RequiredKeyKind::Kind(KeyKind::Aead),
+        key: RequiredKeyKind::Kinds(&[KeyKind::Aead]),
         counts_against_limit: true,
         bypassed_by_export: false,
     }),
@@ -56,7 +55,7 @@ operations! {
     Decrypt = 2 => OperationSpec::KeyUse(KeyUseSpec {
         action: Action::Decrypt,
         lifecycle: KeyAction::Decrypt,
-        key: RequiredKeyKind::Kind(KeyKind::Aead),
+        key: RequiredKeyKind::Kinds(&[KeyKind::Aead]),
         counts_against_limit: false,
         bypassed_by_export: true,
     }),
@@ -68,7 +67,7 @@ operations! {
     Rewrap = 5 => OperationSpec::KeyUse(KeyUseSpec {
         action: Action::Rewrap,
         lifecycle: KeyAction::Rewrap,
-        key: RequiredKeyKind::Kind(KeyKind::Aead),
+        key: RequiredKeyKind::Kinds(&[KeyKind::Aead]),
         counts_against_limit: true,
         bypassed_by_export: false,
     }),
@@ -89,6 +88,72 @@ operations! {
     WriteBackup = 9 => OperationSpec::AuditOnly,
     /// The node sent its state to another member.
     SendSnapshot = 10 => OperationSpec::AuditOnly,
+    /// A signature with the primary version of a key.
+    Sign = 11 => OperationSpec::KeyUse(KeyUseSpec {
+        action: Action::Sign,
+        lifecycle: KeyAction::Sign,
+        key: RequiredKeyKind::Kinds(&[KeyKind::Signing]),
+        counts_against_limit: true,
+        bypassed_by_export: true,
+    }),
+    /// Verification of a signature or a MAC.
+    Verify = 12 => OperationSpec::KeyUse(KeyUseSpec {
+        action: Action::Verify,
+        lifecycle: KeyAction::Verify,
+        key: RequiredKeyKind::Kinds(&[KeyKind::Signing, KeyKind::Mac]),
+        counts_against_limit: false,
+        bypassed_by_export: false,
+    }),
+    /// A MAC with the primary version of a key.
+    Mac = 13 => OperationSpec::KeyUse(KeyUseSpec {
+        action: Action::Sign,
+        lifecycle: KeyAction::Sign,
+        key: RequiredKeyKind::Kinds(&[KeyKind::Mac]),
+        counts_against_limit: true,
+        bypassed_by_export: true,
+    }),
+    /// Retrieval of a public key.
+    GetPublicKey = 14 => OperationSpec::KeyUse(KeyUseSpec {
+        action: Action::Verify,
+        lifecycle: KeyAction::Verify,
+        key: RequiredKeyKind::Kinds(KeyKind::PAIRS),
+        counts_against_limit: false,
+        bypassed_by_export: false,
+    }),
+    /// Decryption of what was encrypted with a public key.
+    DecryptAsymmetric = 15 => OperationSpec::KeyUse(KeyUseSpec {
+        action: Action::Decrypt,
+        lifecycle: KeyAction::Decrypt,
+        key: RequiredKeyKind::Kinds(&[KeyKind::Decryption]),
+        counts_against_limit: false,
+        bypassed_by_export: true,
+    }),
+    /// Key agreement. It also opens existing data, so an expired key supports it.
+    DeriveSharedSecret = 16 => OperationSpec::KeyUse(KeyUseSpec {
+        action: Action::Decrypt,
+        lifecycle: KeyAction::Decrypt,
+        key: RequiredKeyKind::Kinds(&[KeyKind::Agreement]),
+        counts_against_limit: false,
+        bypassed_by_export: true,
+    }),
+    /// Generation of a shared secret and its encapsulation.
+    Encapsulate = 17 => OperationSpec::KeyUse(KeyUseSpec {
+        action: Action::Encrypt,
+        lifecycle: KeyAction::Encrypt,
+        key: RequiredKeyKind::Kinds(&[KeyKind::Encapsulation]),
+        counts_against_limit: false,
+        bypassed_by_export: false,
+    }),
+    /// Recovery of an encapsulated secret.
+    Decapsulate = 18 => OperationSpec::KeyUse(KeyUseSpec {
+        action: Action::Decrypt,
+        lifecycle: KeyAction::Decrypt,
+        key: RequiredKeyKind::Kinds(&[KeyKind::Encapsulation]),
+        counts_against_limit: false,
+        bypassed_by_export: true,
+    }),
+    /// Generation of a key pair, whose private key is returned in plaintext and wrapped form.
+    GenerateDataKeyPair = 19 => Operation::Encrypt.spec(),
 }
 
 /// What kind of operation an [`Operation`] is.
@@ -121,8 +186,8 @@ pub struct KeyUseSpec {
 /// The keys that support an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequiredKeyKind {
-    /// Keys whose algorithm is of this kind.
-    Kind(KeyKind),
+    /// Keys whose algorithm is of one of these kinds.
+    Kinds(&'static [KeyKind]),
     /// Keys of any algorithm that were created as exportable.
     Exportable,
 }
@@ -138,103 +203,15 @@ impl Operation {
         Operation::ALL.into_iter().filter_map(Operation::key_use)
     }
 
+    /// The feature level from which all members can decode this operation in a usage report or an approval request.
+    pub fn since(self) -> u32 {
+        if self >= Self::Sign { feature_levels::SIGNING } else { 1 }
+    }
+
     /// Whether clients call this operation on the data plane.
     pub fn is_data_plane(self) -> bool {
         !matches!(self.spec(), OperationSpec::AuditOnly)
     }
-}
-
-/// A key use as approvers see it. It never contains a hash of plaintext, which would let a reader test guesses.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum KeyUsePurpose {
-    /// Encrypt data.
-    #[n(0)]
-    Encrypt {
-        /// The size of the plaintext in bytes.
-        #[n(0)]
-        bytes: u64,
-    },
-    /// Generate a data key.
-    #[n(1)]
-    DataKey {
-        /// The size of the data key in bytes.
-        #[n(0)]
-        bytes: u64,
-    },
-    /// Decrypt a ciphertext.
-    #[n(2)]
-    Decrypt {
-        /// The SHA-256 hash of the ciphertext.
-        #[cbor(n(0), with = "minicbor::bytes")]
-        ciphertext: [u8; 32],
-    },
-    /// Re-encrypt a ciphertext under the newest key version.
-    #[n(3)]
-    Rewrap {
-        /// The SHA-256 hash of the ciphertext.
-        #[cbor(n(0), with = "minicbor::bytes")]
-        ciphertext: [u8; 32],
-    },
-    /// Export the key material.
-    #[n(4)]
-    Export {
-        /// The key version to export.
-        #[n(0)]
-        version: u32,
-    },
-}
-
-impl KeyUsePurpose {
-    /// Describes the decryption of `ciphertext`.
-    pub fn decrypt(ciphertext: &[u8]) -> Self {
-        Self::Decrypt { ciphertext: sha256(ciphertext) }
-    }
-
-    /// Describes the re-encryption of `ciphertext`.
-    pub fn rewrap(ciphertext: &[u8]) -> Self {
-        Self::Rewrap { ciphertext: sha256(ciphertext) }
-    }
-
-    /// The operation that this use performs.
-    pub fn operation(&self) -> Operation {
-        match self {
-            Self::Encrypt { .. } => Operation::Encrypt,
-            Self::DataKey { .. } => Operation::GenerateDataKey,
-            Self::Decrypt { .. } => Operation::Decrypt,
-            Self::Rewrap { .. } => Operation::Rewrap,
-            Self::Export { .. } => Operation::ExportKey,
-        }
-    }
-
-    /// The action that the caller's roles must permit.
-    pub fn action(&self) -> Action {
-        self.operation().key_use().expect("every purpose is a key use").action
-    }
-
-    /// Describes the use of `key` in words, for approvers.
-    pub(crate) fn describe(&self, key: &str) -> String {
-        match self {
-            Self::Encrypt { bytes } => format!("encrypt one {bytes}-byte plaintext with {key}"),
-            Self::DataKey { bytes } => {
-                format!("generate one {bytes}-byte data key with {key}")
-            }
-            Self::Decrypt { ciphertext } => {
-                format!("decrypt one ciphertext (SHA-256 {}) with {key}", hex(ciphertext))
-            }
-            Self::Rewrap { ciphertext } => {
-                format!("rewrap one ciphertext (SHA-256 {}) with {key}", hex(ciphertext))
-            }
-            Self::Export { version } => {
-                format!("export the material of version {version} of {key} once")
-            }
-        }
-    }
-}
-
-fn sha256(bytes: &[u8]) -> [u8; 32] {
-    let mut sha256 = [0; 32];
-    sha256.copy_from_slice(digest(&SHA256, bytes).as_ref());
-    sha256
 }
 
 #[cfg(test)]

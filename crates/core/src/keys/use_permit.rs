@@ -96,7 +96,7 @@ pub fn permit_use(
 }
 
 /// Checks that the key's state and kind allow `operation`, and that its instance is not closing.
-pub(crate) fn check_key(
+pub fn check_key(
     key: &KeyRecord,
     closing: Option<InstanceClosure>,
     operation: Operation,
@@ -113,7 +113,9 @@ pub(crate) fn check_key(
         RequiredKeyKind::Exportable => {
             (!key.origin().exportable).then_some(KeyKindProblem::NotExportable)
         }
-        RequiredKeyKind::Kind(kind) => (kind != key.algorithm.spec().kind).then(|| wrong_kind(key)),
+        RequiredKeyKind::Kinds(kinds) => {
+            (!kinds.contains(&key.algorithm.spec().kind)).then(|| wrong_kind(key))
+        }
     };
     problem.map_or(Ok(()), |problem| Err(Refusal::KeyKind { problem }))?;
     check_open::is_open(closing)
@@ -121,8 +123,8 @@ pub(crate) fn check_key(
 
 /// Checks that some operation of this key counts against a usage limit.
 pub(crate) fn check_limit_applies(key: &KeyRecord) -> Result<(), Refusal> {
-    let kind = RequiredKeyKind::Kind(key.algorithm.spec().kind);
-    let applies = Operation::key_uses().any(|it| it.counts_against_limit && it.key == kind);
+    let fits = |required| matches!(required, RequiredKeyKind::Kinds(all) if all.contains(&key.algorithm.spec().kind));
+    let applies = Operation::key_uses().any(|it| it.counts_against_limit && fits(it.key));
     if applies { Ok(()) } else { Err(Refusal::KeyKind { problem: wrong_kind(key) }) }
 }
 

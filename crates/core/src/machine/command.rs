@@ -11,7 +11,7 @@ pub use crate::erasure::commands::*;
 pub use crate::events::commands::*;
 pub use crate::instances::commands::*;
 pub use crate::keys::commands::*;
-pub use crate::keys::operation::KeyUsePurpose;
+pub use crate::keys::use_purpose::KeyUsePurpose;
 pub use crate::keys::wrapped::{WrappedMaterial, WrappedWrappingKey};
 pub use crate::machine::commands::*;
 pub use crate::membership::commands::*;

@@ -101,8 +101,14 @@ impl WrappingKey {
 }
 
 impl KeyMaterial {
-    /// Generates random key material for `algorithm`.
+    /// Generates random key material for `algorithm`. An RSA key takes up to several seconds.
     pub fn generate(entropy: &dyn Entropy, algorithm: Algorithm) -> Self {
+        if algorithm.is_key_pair() {
+            return Self {
+                algorithm,
+                bytes: crate::key_pair::generate::private_key(entropy, algorithm),
+            };
+        }
         Self { algorithm, bytes: SecretBytes::generate(entropy, algorithm.key_len()) }
     }
 
@@ -113,6 +119,12 @@ impl KeyMaterial {
             true => Ok(Self { algorithm, bytes }),
             false => Err(KeyLengthError { expected, found }),
         }
+    }
+
+    /// Returns a copy. Not `Clone`, so that each copy of a secret is deliberate.
+    #[must_use]
+    pub fn duplicate(&self) -> Self {
+        Self { algorithm: self.algorithm, bytes: SecretBytes::copy_from(self.expose()) }
     }
 
     /// Returns the raw key bytes. The caller must have authorized the export.

@@ -1,7 +1,10 @@
 //! Authorizes data-plane key use against one consistent state, and provides the key material.
 
+mod material;
+pub mod purpose;
 mod record_cache;
 pub(crate) mod seal_state;
+mod slow_work;
 mod unwrapped_keys;
 mod usage_reservation;
 
@@ -31,10 +34,11 @@ use conclave_crypto::algorithm::{LoadedKey, LoadedKeyVariant};
 use conclave_crypto::hierarchy::wrap::{self, MaterialContext};
 use conclave_crypto::{KeyMaterial, SecretBytes, WrappingKey};
 use conclave_formats::Reason;
+use purpose::LazyKeyUsePurpose;
 use record_cache::RecordCache;
 use seal_state::WrappingKeyStore;
+use slow_work::SlowWork;
 use std::sync::Arc;
-use tokio::sync::Mutex;
 use unwrapped_keys::UnwrappedKeys;
 use usage_reservation::UsageReservations;
 
@@ -66,50 +70,6 @@ pub enum KeyVersionSelector<'a> {
     Named { key: KeyId, version: u32, only: Option<&'a KeySelector> },
 }
 
-/// The purpose of a key use. The full `KeyUsePurpose` is computed only if the use needs approval.
-pub trait LazyKeyUsePurpose: Sync {
-    /// The operation to authorize.
-    fn operation(&self) -> Operation;
-    /// The purpose as approvers see it. It may hash a ciphertext.
-    fn full_purpose(&self) -> KeyUsePurpose;
-}
-
-impl LazyKeyUsePurpose for KeyUsePurpose {
-    fn operation(&self) -> Operation {
-        Self::operation(self)
-    }
-
-    fn full_purpose(&self) -> Self {
-        self.clone()
-    }
-}
-
-/// The purpose of decrypting the given ciphertext.
-pub struct DecryptPurpose<'a>(pub &'a [u8]);
-
-impl LazyKeyUsePurpose for DecryptPurpose<'_> {
-    fn operation(&self) -> Operation {
-        Operation::Decrypt
-    }
-
-    fn full_purpose(&self) -> KeyUsePurpose {
-        KeyUsePurpose::decrypt(self.0)
-    }
-}
-
-/// The purpose of re-encrypting the given ciphertext under the primary key version.
-pub struct RewrapPurpose<'a>(pub &'a [u8]);
-
-impl LazyKeyUsePurpose for RewrapPurpose<'_> {
-    fn operation(&self) -> Operation {
-        Operation::Rewrap
-    }
-
-    fn full_purpose(&self) -> KeyUsePurpose {
-        KeyUsePurpose::rewrap(self.0)
-    }
-}
-
 /// Proof that a caller may use a key version, with the state on which that decision was based.
 #[derive(Clone)]
 pub struct KeyUseAuthorization {
@@ -120,6 +80,7 @@ pub struct KeyUseAuthorization {
     /// The number of the key's primary version.
     primary: u32,
     algorithm: Algorithm,
+    operation: Operation,
     keyspace: KeyspaceId,
     /// The log index of the view on which the decision was based.
     pub as_of: u64,
@@ -158,8 +119,8 @@ impl KeyUseAuthorization {
 pub enum KeyUseBlocker {
     /// The records read do not match the view's log index. Retry with a newer view.
     Behind,
-    /// An approval policy covers this use, so it must be approved first.
-    Guarded(Caller, KeyId),
+    /// An approval policy covers this use, so it must be approved first. Has the key's algorithm and the version.
+    Guarded(Caller, KeyId, Algorithm, u32),
     /// The key has a usage limit, and this node has no reserved uses left.
     Unreserved(KeyId),
     /// The use is refused.
@@ -183,8 +144,10 @@ pub struct KeyUseAuthorizer {
     /// The caches of key records.
     pub tables: KeyRecordCaches,
     blocks: UsageReservations,
-    /// Serializes RSA operations, because generating an RSA key occupies a core for about a second.
-    pub rsa: Arc<Mutex<()>>,
+    /// Where RSA keys are generated.
+    pub generation: SlowWork,
+    /// Where other slow cryptography runs.
+    pub operations: SlowWork,
 }
 
 /// Looks up key records through the record cache, as of a read point.
@@ -235,7 +198,8 @@ impl KeyUseAuthorizer {
             unwrapped,
             tables: KeyRecordCaches::default(),
             blocks: UsageReservations::default(),
-            rsa: Arc::default(),
+            generation: SlowWork::for_generation(),
+            operations: SlowWork::for_operations(),
         }
     }
 
@@ -266,12 +230,21 @@ impl KeyUseAuthorizer {
         mut point: ViewAndTime,
         draft: &mut AuditDraft,
     ) -> Result<KeyUseAuthorization, ApiError> {
-        let mut consent = None;
+        let (mut consent, mut approved) = (None, None);
         loop {
             match self.try_decide(call, purpose.operation(), consent, target, &point, draft) {
+                // The key has rotated since the approval was consumed, and the purpose names a version.
+                Ok(it)
+                    if approved.is_some()
+                        && approved != purpose.full_purpose(it.algorithm, it.version()).ok() =>
+                {
+                    (consent, approved) = (None, None);
+                }
                 Ok(decision) => return Ok(decision),
-                Err(KeyUseBlocker::Guarded(caller, key)) => {
-                    let command = UseKey { key, purpose: purpose.full_purpose() };
+                Err(KeyUseBlocker::Guarded(caller, key, algorithm, version)) => {
+                    let command =
+                        UseKey { key, purpose: purpose.full_purpose(algorithm, version)? };
+                    approved = Some(command.purpose.clone());
                     // Box the future: few calls take this path, and inlining it would enlarge the future of every call.
                     consent = Some(Box::pin(self.consume_approval(call, caller, command)).await?);
                     point = self.ctx.fresh(call).await?;
@@ -325,6 +298,7 @@ impl KeyUseAuthorizer {
         if !self.seal.is_open() {
             return Err(ApiError::sealed().into());
         }
+        point.check_level(operation.since())?;
         let version = match target {
             KeyVersionSelector::Primary(_) => key.primary_version,
             KeyVersionSelector::Named { version, .. } | KeyVersionSelector::Version(_, version) => {
@@ -352,7 +326,14 @@ impl KeyUseAuthorizer {
             None if is_counted && key.state.is_usable() && !self.blocks.has(&key) => {
                 return Err(KeyUseBlocker::Unreserved(key.id));
             }
-            None => return Err(KeyUseBlocker::Guarded(who.caller().clone(), key.id)),
+            None => {
+                return Err(KeyUseBlocker::Guarded(
+                    who.caller().clone(),
+                    key.id,
+                    key.algorithm,
+                    version.version,
+                ));
+            }
         };
         let permit = |version: &VersionRecord| {
             use_permit::permit_use(authorized, consent, &key, version, closing, point.now.at_ms)
@@ -376,6 +357,7 @@ impl KeyUseAuthorizer {
             newest,
             primary: key.primary_version,
             algorithm: key.algorithm,
+            operation,
             keyspace: seal.keyspace,
             as_of: view.index(),
             seal_generation: seal.generation,
@@ -466,109 +448,6 @@ impl KeyUseAuthorizer {
         let record = Arc::new(record);
         table.insert(key, record.clone(), as_of);
         Ok(Some(record))
-    }
-
-    /// Runs `work` with the authorized key version, unwrapping it first if it is not cached. The result can be returned
-    /// to a client only after its audit record is written.
-    pub fn with_key<K: LoadedKeyVariant, R>(
-        &self,
-        decision: &KeyUseAuthorization,
-        work: impl FnOnce(&K) -> R,
-    ) -> Result<Unaudited<R>, ApiError> {
-        let KeyUseAuthorization { permit, as_of, seal_generation, .. } = decision;
-        let wrong_kind = || ApiError::alarm("the permitted operation does not match the key type");
-        let work = |key: &LoadedKey| K::of(key).map(work);
-        let result = match self.unwrapped.with(permit, *seal_generation, work) {
-            Ok(result) => {
-                self.ctx.metrics.keyring_hits.inc();
-                result
-            }
-            Err(work) => {
-                self.ctx.metrics.keyring_misses.inc();
-                let key = LoadedKey::new(&self.unwrap(decision)?).ok_or_else(wrong_kind)?;
-                let result = work(&key);
-                self.unwrapped.insert(permit, *as_of, *seal_generation, key);
-                result
-            }
-        };
-        result.map(Unaudited::new).ok_or_else(wrong_kind)
-    }
-
-    /// Unwraps the material of the authorized key version for export.
-    pub fn export(
-        &self,
-        decision: &KeyUseAuthorization,
-    ) -> Result<Unaudited<SecretBytes>, ApiError> {
-        Ok(Unaudited::new(self.unwrap(decision)?.export()))
-    }
-
-    /// Generates material for a key version and wraps it with the newest wrapping key. Fails if the node is sealed.
-    pub fn fresh_material(
-        &self,
-        point: &ViewAndTime,
-        key: KeyId,
-        version: u32,
-        algorithm: Algorithm,
-    ) -> Result<WrappedMaterial, ApiError> {
-        self.wrap(point, key, version, &KeyMaterial::generate(&*self.entropy, algorithm))
-    }
-
-    /// Wraps the material of a key version with the newest wrapping key. Fails if the node is sealed.
-    pub fn wrap(
-        &self,
-        point: &ViewAndTime,
-        key: KeyId,
-        version: u32,
-        material: &KeyMaterial,
-    ) -> Result<WrappedMaterial, ApiError> {
-        let (generation, wrapped) = self.with_wrapping(point, None, |keyspace, wrapping| {
-            let context = MaterialContext {
-                keyspace_id: keyspace.0,
-                key_id: key.0,
-                version,
-                algorithm: material.algorithm(),
-                generation: wrapping.generation(),
-            };
-            (wrapping.generation(), wrap::wrap_material(wrapping, &context, material))
-        })?;
-        let wrapped = wrapped.map_err(|_| ApiError::alarm("key material could not be wrapped"))?;
-        Ok(WrappedMaterial { generation, wrapped })
-    }
-
-    /// Runs `work` with the wrapping key of `generation`, or the newest one for `None`. Fails if the node is sealed.
-    pub fn with_wrapping<R>(
-        &self,
-        point: &ViewAndTime,
-        generation: Option<u32>,
-        work: impl FnOnce(KeyspaceId, &WrappingKey) -> R,
-    ) -> Result<R, ApiError> {
-        let seal = point.view.seal().ok_or_else(ApiError::not_initialized)?;
-        let generation = generation.unwrap_or_else(|| seal.wrapping_generation());
-        let work = |wrapping: &WrappingKey| work(seal.keyspace, wrapping);
-        let done = self.seal.with(seal.generation, seal.keyspace, generation, work);
-        done.ok_or_else(ApiError::sealed)
-    }
-
-    fn unwrap(&self, decision: &KeyUseAuthorization) -> Result<KeyMaterial, ApiError> {
-        // A usable version always has material, because material is erased only from destroyed keys.
-        let material = decision.version.material.as_ref();
-        let material =
-            material.ok_or_else(|| ApiError::alarm("a usable version has no material"))?;
-        let context = MaterialContext {
-            keyspace_id: decision.keyspace.0,
-            key_id: decision.key().0,
-            version: decision.version(),
-            algorithm: decision.algorithm,
-            generation: material.generation,
-        };
-        let unwrapped = self.seal.with(
-            decision.seal_generation,
-            decision.keyspace,
-            material.generation,
-            |wrapping| wrap::unwrap_material(wrapping, &context, &material.wrapped),
-        );
-        let unwrapped = unwrapped.ok_or_else(ApiError::sealed)?;
-        unwrapped.map_err(|_| ApiError::alarm("stored key material could not be unwrapped"))
     }
 }
 

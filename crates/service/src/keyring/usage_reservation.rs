@@ -84,8 +84,8 @@ impl KeyUseAuthorizer {
             1.. => Command::ReserveUses(ReserveUses { key: id, version, set_at, left }),
             0 if key.rotates_at_limit() => {
                 let version = key.next_version();
-                let material =
-                    self.fresh_material(&self.ctx.local(), id, version, key.algorithm)?;
+                let material = self.generate(key.algorithm, call.deadline.remaining()).await?;
+                let material = self.wrap(&self.ctx.local(), id, version, &material)?;
                 Command::RotateAtLimit(RotateAtLimit(RotateKey {
                     key: id,
                     version,
@@ -128,9 +128,11 @@ fn term(key: &KeyRecord) -> ReservationScope {
 
 fn usage_limit_error(key: &KeyRecord, limit: UsageLimit) -> ApiError {
     let (version, uses) = (key.primary_version, limit.uses);
-    let noun = if uses == 1 { "encryption" } else { "encryptions" };
+    let (noun, verb) =
+        if key.algorithm.is_cipher() { ("encryption", "decrypt") } else { ("signature", "verify") };
+    let plural = if uses == 1 { "" } else { "s" };
     let message = format!(
-        "version {version} of the key has reached its limit of {uses} {noun}; it can still decrypt"
+        "version {version} of the key has reached its limit of {uses} {noun}{plural}; it can still {verb}"
     );
     let next = match key.origin().imported {
         true => "import a new version: `ImportKey` with `into`; or raise the limit: `usage_limit`",

@@ -6,10 +6,12 @@
 
 use crate::error::ApiError;
 use crate::keyring::KeyUseAuthorizer;
+use crate::limits::MAX_DEADLINE;
 use crate::request::mutation::MutationPipeline;
 use crate::request::node_context::NodeContext;
 use crate::request::read_point::ViewAndTime;
 use conclave_core::ids::KeyId;
+use conclave_core::keys::model::KeyRecord;
 use conclave_core::machine::command::{Command, RotateKey, ScheduledRotation};
 use conclave_core::machine::entry::Caller;
 use conclave_core::machine::outcome::{Applied, Outcome};
@@ -83,9 +85,14 @@ impl KeyRotationScheduler {
         key: KeyId,
     ) -> Result<bool, ApiError> {
         let record = State(&*self.ctx.replica().state()).key(key);
-        let Some(record) = record else { return Ok(false) };
+        // Generating an RSA key takes so long that another node may have rotated the remaining keys meanwhile.
+        let is_wanted = |record: &KeyRecord| {
+            record.algorithm.rsa_bits().is_none() || self.due(point).contains(&key)
+        };
+        let Some(record) = record.filter(is_wanted) else { return Ok(false) };
         let version = record.next_version();
-        let material = self.key_use.fresh_material(point, key, version, record.algorithm)?;
+        let material = self.key_use.generate(record.algorithm, MAX_DEADLINE).await?;
+        let material = self.key_use.wrap(&self.ctx.local(), key, version, &material)?;
         let rotation = RotateKey { key, version, material, imported: None };
         let command = Command::ScheduledRotation(ScheduledRotation(rotation));
         let Applied { outcome, .. } =

@@ -115,6 +115,12 @@ impl KeyLookup for State<'_> {
 }
 
 impl ViewAndTime {
+    /// Fails unless all members support feature level `needed`. Commands have their own check.
+    pub fn check_level(&self, needed: u32) -> Result<(), Refusal> {
+        let level = self.view.feature_level();
+        if needed <= level { Ok(()) } else { Err(Refusal::FeatureLevel { needed, level }) }
+    }
+
     /// Identifies the caller and checks that its credential is valid at this read point.
     pub fn authenticate(&self, call: &CallContext) -> Result<Authenticated, ApiError> {
         self.good(call, &self.identify(call)?)

@@ -106,7 +106,7 @@ pub fn algorithm(text: &str) -> Result<Algorithm, ApiError> {
     if text.is_empty() {
         return Ok(Algorithm::Aes256GcmSiv);
     }
-    choose("algorithm", text, Algorithm::ALL).map_err(|error| ApiError::field("algorithm", error))
+    text.parse::<Algorithm>().map_err(|error| ApiError::field("algorithm", error))
 }
 
 /// Validates a required alias.

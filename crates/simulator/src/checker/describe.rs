@@ -22,7 +22,9 @@ fn answer(operation: &Operation) -> String {
         Outcome::Done(answer) => answer,
     };
     match operation.action {
-        Action::Encrypt(_) | Action::Decrypt(..) => format!("version {}", answer.version),
+        Action::Encrypt(_) | Action::Sign(_) | Action::Decrypt(..) => {
+            format!("version {}", answer.version)
+        }
         Action::Get(_) => format!(
             "{} at version {}{}, revision {}, log index {}",
             state(answer.state),

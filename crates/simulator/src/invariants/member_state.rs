@@ -118,6 +118,7 @@ pub(super) fn command_of(action: Action) -> Option<&'static str> {
         Action::Seal => Some("Seal"),
         Action::Get(_)
         | Action::Encrypt(_)
+        | Action::Sign(_)
         | Action::Decrypt(..)
         | Action::Show(_)
         | Action::SubmitShare(_) => None,

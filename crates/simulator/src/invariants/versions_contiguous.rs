@@ -66,8 +66,10 @@ fn never_made(evidence: &RunEvidence) -> Vec<String> {
 
 /// Returns the key version in the response to a successful read, encryption or decryption.
 fn answered(operation: &Operation) -> Option<u32> {
-    let names_version =
-        matches!(operation.action, Action::Get(_) | Action::Encrypt(_) | Action::Decrypt(..));
+    let names_version = matches!(
+        operation.action,
+        Action::Get(_) | Action::Encrypt(_) | Action::Sign(_) | Action::Decrypt(..)
+    );
     operation.done().filter(|_| names_version).map(|answer| answer.version)
 }
 

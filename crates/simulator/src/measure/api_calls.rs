@@ -14,6 +14,7 @@ pub(super) fn encrypt(subject: &BenchmarkFixture, length: usize, meter: &mut imp
         key: KEY.to_owned(),
         plaintext: vec![7; length],
         associated_data: Vec::new(),
+        ..Default::default()
     };
     let prepare = || subject.request(message.clone());
     meter.meter(prepare, |request| {
@@ -28,6 +29,7 @@ pub(super) fn decrypt(subject: &BenchmarkFixture, length: usize, meter: &mut imp
         key: KEY.to_owned(),
         plaintext: vec![7; length],
         associated_data: Vec::new(),
+        ..Default::default()
     };
     let encrypted = subject.runtime.block_on(crypto.encrypt(subject.request(message)));
     let ciphertext = encrypted.expect("the worker may encrypt").into_inner().ciphertext;

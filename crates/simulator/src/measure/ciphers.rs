@@ -72,7 +72,8 @@ fn sealed(key: &AeadKey, length: usize) -> Vec<u8> {
 }
 
 fn aead_key(material: &conclave_crypto::KeyMaterial) -> AeadKey {
-    match conclave_crypto::algorithm::LoadedKey::new(material).expect("an AES key") {
-        conclave_crypto::algorithm::LoadedKey::Aead(key) => key,
+    match conclave_crypto::algorithm::LoadedKey::new(material) {
+        Some(conclave_crypto::algorithm::LoadedKey::Aead(key)) => key,
+        _ => panic!("not an AES key"),
     }
 }

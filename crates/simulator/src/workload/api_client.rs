@@ -66,7 +66,7 @@ calls! {
         unregister_resource(UnregisterResourceRequest) -> KeyAnswer;
     InstancesClient: create_instance(CreateInstanceRequest) -> InstanceAnswer;
     CryptoClient: encrypt(EncryptRequest) -> EncryptAnswer, decrypt(DecryptRequest) -> DecryptAnswer,
-        random(RandomRequest) -> RandomAnswer;
+        sign(SignRequest) -> SignAnswer, verify(VerifyRequest) -> VerifyAnswer, random(RandomRequest) -> RandomAnswer;
     OperatorClient: init(InitRequest) -> InitAnswer,
         submit_share(SubmitShareRequest) -> SubmitShareAnswer, seal(SealRequest) -> SealAnswer,
         rekey(RekeyRequest) -> CeremonyAnswer,

@@ -33,7 +33,7 @@ use ciphertext_archive::CiphertextArchive;
 use conclave_testkit::SeededRng;
 use conclave_testkit::trace::Micros;
 use deletion_windows::INSTANCES;
-use send_attempt::{HistoryReply, alias, told, without_answer};
+use send_attempt::{HistoryReply, alias, is_signing, told, without_answer};
 use short_lived_keys::ShortLivedKey;
 
 /// Timeout of one client request.
@@ -287,7 +287,7 @@ impl WorkloadClient {
     async fn at_node(&mut self, node: u32, action: Action, request: Option<Uuid>) -> Outcome {
         let invoked = self.now();
         let reply = match (action, request) {
-            (Action::Encrypt(key), _) => self.send_encrypt(node, key).await,
+            (Action::Encrypt(key), _) => self.send_protect(node, key).await,
             (action, Some(request)) => self.send(node, action, request).await,
             (action, None) => panic!("{action:?} needs a request id"),
         };
@@ -418,7 +418,7 @@ impl WorkloadClient {
         None
     }
 
-    /// Disables or deletes a key, then immediately tries to encrypt with it on all other nodes.
+    /// Disables or deletes a key, then immediately tries to encrypt or sign with it on all other nodes.
     async fn stop_use(&mut self, action: Action, key: KeyNo) {
         self.home = None;
         self.mutate(action).await;
@@ -432,7 +432,7 @@ impl WorkloadClient {
         join_all(looks).await;
     }
 
-    /// Encrypts with all keys concurrently on a node that was partitioned, to expose stale state at the moment it
+    /// Uses all keys concurrently on a node that was partitioned, to expose stale state at the moment it
     /// resumes serving.
     pub async fn visit(&mut self, node: u32) {
         for _ in 0..PROBE_ROUNDS {
@@ -457,8 +457,9 @@ impl WorkloadClient {
 
     async fn encrypt_at(&mut self, node: u32, key: KeyNo) {
         let invoked = self.now();
-        let reply = self.send_encrypt(node, key).await;
-        self.one_attempt(node, invoked, Action::Encrypt(key), reply);
+        let reply = self.send_protect(node, key).await;
+        let action = if is_signing(key) { Action::Sign(key) } else { Action::Encrypt(key) };
+        self.one_attempt(node, invoked, action, reply);
     }
 
     async fn decrypt(&mut self, key: KeyNo) {
@@ -468,22 +469,9 @@ impl WorkloadClient {
         }
         let ciphertext = kept[self.dice.below(kept.len() as u64) as usize].clone();
         let (node, invoked) = (self.node(), self.now());
-        let request =
-            v1::DecryptRequest { ciphertext: ciphertext.bytes, ..v1::DecryptRequest::default() };
-        let reply = match self.workload.worker.decrypt(node, request).await {
-            Reply::Answer(answer) => {
-                if answer.plaintext != ciphertext.plaintext || answer.version != ciphertext.version
-                {
-                    self.absurd(format!("node {node} decrypted key {key} to something else"));
-                }
-                Reply::Answer(ObservedResponse {
-                    version: answer.version,
-                    ..ObservedResponse::default()
-                })
-            }
-            other => without_answer(other),
-        };
-        self.one_attempt(node, invoked, Action::Decrypt(key, ciphertext.version), reply);
+        let action = Action::Decrypt(key, ciphertext.version);
+        let reply = self.send_check(node, key, ciphertext).await;
+        self.one_attempt(node, invoked, action, reply);
     }
 
     /// Enables or disables a random key version for which a ciphertext is kept.

@@ -12,28 +12,69 @@ use crate::history::{Action, KeyNo, ObservedKeyState, ObservedResponse};
 /// A reply, reduced to the fields that the history records.
 pub(super) type HistoryReply = Reply<ObservedResponse>;
 
+/// Whether a shared key signs instead of encrypting. Only Ed25519 keys and signatures depend on the seed alone.
+pub(super) fn is_signing(key: KeyNo) -> bool {
+    key % 3 == 1
+}
+
 impl WorkloadClient {
-    pub(super) async fn send_encrypt(&mut self, node: u32, key: KeyNo) -> HistoryReply {
-        let plaintext = self.dice.bytes(24);
-        let request = v1::EncryptRequest {
-            key: alias(key),
-            plaintext: plaintext.clone(),
-            associated_data: Vec::new(),
-        };
-        match self.workload.worker.encrypt(node, request).await {
-            Reply::Answer(answer) => {
+    /// Encrypts or signs a random message, and keeps the result.
+    pub(super) async fn send_protect(&mut self, node: u32, key: KeyNo) -> HistoryReply {
+        let (worker, plaintext) = (&self.workload.worker, self.dice.bytes(24));
+        let reply = if is_signing(key) {
+            let request = v1::SignRequest {
+                key: alias(key),
+                message: plaintext.clone(),
+                ..Default::default()
+            };
+            worker.sign(node, request).await.map(|answer| (answer.signature, answer.version))
+        } else {
+            let request = v1::EncryptRequest {
+                key: alias(key),
+                plaintext: plaintext.clone(),
+                ..Default::default()
+            };
+            worker.encrypt(node, request).await.map(|answer| {
                 self.workload.archive.add(&answer, &plaintext);
-                let version = answer.version;
-                let mut ciphertexts = self.workload.ciphertexts.lock().unwrap();
-                let kept = &mut ciphertexts[key as usize];
-                if kept.len() == MAX_KEPT_CIPHERTEXTS {
-                    kept.remove(self.dice.below(MAX_KEPT_CIPHERTEXTS as u64) as usize);
-                }
-                kept.push(Ciphertext { bytes: answer.ciphertext, version, plaintext });
-                Reply::Answer(ObservedResponse { version, ..ObservedResponse::default() })
+                (answer.ciphertext, answer.version)
+            })
+        };
+        reply.map(|(bytes, version)| {
+            let mut ciphertexts = self.workload.ciphertexts.lock().unwrap();
+            let kept = &mut ciphertexts[key as usize];
+            if kept.len() == MAX_KEPT_CIPHERTEXTS {
+                kept.remove(self.dice.below(MAX_KEPT_CIPHERTEXTS as u64) as usize);
             }
-            other => without_answer(other),
-        }
+            kept.push(Ciphertext { bytes, version, plaintext });
+            ObservedResponse { version, ..ObservedResponse::default() }
+        })
+    }
+
+    /// Decrypts or verifies what [`Self::send_protect`] has kept.
+    pub(super) async fn send_check(&self, node: u32, key: KeyNo, kept: Ciphertext) -> HistoryReply {
+        let (worker, Ciphertext { bytes, version, plaintext }) = (&self.workload.worker, kept);
+        let reply = if is_signing(key) {
+            let request = v1::VerifyRequest {
+                key: alias(key),
+                message: plaintext,
+                signature: bytes,
+                version,
+                ..Default::default()
+            };
+            worker.verify(node, request).await.map(|answer| (answer.valid, answer.version))
+        } else {
+            let request = v1::DecryptRequest { ciphertext: bytes, ..Default::default() };
+            worker
+                .decrypt(node, request)
+                .await
+                .map(|answer| (answer.plaintext == plaintext, answer.version))
+        };
+        reply.map(|(is_right, found)| {
+            if !is_right || found != version {
+                self.absurd(format!("node {node} decrypted or verified with key {key} wrongly"));
+            }
+            ObservedResponse { version: found, ..ObservedResponse::default() }
+        })
     }
 
     /// Sends one attempt of a mutation to `node`.
@@ -47,7 +88,9 @@ impl WorkloadClient {
         let key_answer = match action {
             Action::Create(key) => {
                 let alias = alias(key);
-                let create = v1::CreateKeyRequest { request_id, alias, ..Default::default() };
+                let algorithm = if is_signing(key) { "ed25519" } else { "" }.to_owned();
+                let create =
+                    v1::CreateKeyRequest { request_id, alias, algorithm, ..Default::default() };
                 worker.create_key(node, create).await
             }
             Action::Enable(key) => worker.enable_key(node, of_key(key)).await,

@@ -1,5 +1,7 @@
 mod cluster_time;
+mod key_pairs;
 mod key_use;
+mod signatures;
 mod usage_reservation;
 
 use crate::testing::{FakeCluster, TestCaller, fact, reason, request_id};
@@ -12,6 +14,7 @@ fn encrypt(plaintext: &[u8], associated_data: &[u8]) -> v1::EncryptRequest {
         key: "orders".to_owned(),
         plaintext: plaintext.to_vec(),
         associated_data: associated_data.to_vec(),
+        ..Default::default()
     }
 }
 
@@ -20,6 +23,7 @@ fn decrypt(ciphertext: &[u8], associated_data: &[u8], key: &str) -> v1::DecryptR
         ciphertext: ciphertext.to_vec(),
         associated_data: associated_data.to_vec(),
         key: key.to_owned(),
+        ..Default::default()
     }
 }
 
@@ -61,6 +65,7 @@ async fn what_is_encrypted_again_is_under_the_newest_version() {
         ciphertext: old.clone(),
         associated_data: associated_data.to_vec(),
         key: key.to_owned(),
+        ..Default::default()
     };
     let new = admin.rewrap(rewrap(b"aad", "")).await.unwrap();
     assert_eq!((new.from_version, new.version), (1, 2));
@@ -206,6 +211,7 @@ async fn a_data_key_comes_plain_and_wrapped() {
         key: "orders".to_owned(),
         bytes,
         associated_data: b"aad".to_vec(),
+        ..Default::default()
     };
     for (asked, given) in [(0, 32), (16, 16), (64, 64)] {
         let made = admin.generate_data_key(ask(asked)).await.unwrap();

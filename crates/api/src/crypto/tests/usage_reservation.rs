@@ -69,6 +69,27 @@ async fn a_lower_limit_holds_at_once_for_what_nodes_have_reserved() {
 }
 
 #[tokio::test]
+async fn a_cipher_with_random_nonces_keeps_its_own_limit() {
+    for algorithm in ["aes-256-gcm", "aes-128-gcm", "chacha20-poly1305"] {
+        let (cluster, admin, _) = FakeCluster::current(1).await;
+        let request = v1::CreateKeyRequest {
+            alias: "orders".into(),
+            algorithm: algorithm.into(),
+            ..Default::default()
+        };
+        admin.key_with(request).await.unwrap();
+        let own = Some(v1::UsageLimit { uses: 1 << 32, refuses: false });
+        assert_eq!(admin.look("orders").await.unwrap().usage_limit, own);
+        for uses in [0, 1 << 40] {
+            limit(&admin, uses, false).await;
+            assert_eq!(admin.look("orders").await.unwrap().usage_limit, own);
+        }
+        limit(&admin, 2, false).await;
+        assert_eq!(spread(&cluster, &admin, 3).await, [(1, 2), (2, 1)].into());
+    }
+}
+
+#[tokio::test]
 async fn an_imported_key_cannot_rotate_and_refuses() {
     let (cluster, admin, _) = FakeCluster::current(1).await;
     let material = Some(v1::import_key_request::Material::Plain(vec![7; 32]));

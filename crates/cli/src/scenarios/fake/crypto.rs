@@ -33,9 +33,9 @@ impl FakeGrpcNode {
         Ok(Response::new(v1::DecryptAnswer { plaintext, key_id, version: 1, primary_version: 1 }))
     }
     async fn rewrap(&self, r: Request<v1::RewrapRequest>) -> RpcResult<v1::RewrapAnswer> {
-        let v1::RewrapRequest { ciphertext, associated_data, key } = r.into_inner();
+        let v1::RewrapRequest { ciphertext, associated_data, key, .. } = r.into_inner();
         let aad = associated_data.clone();
-        let old = v1::DecryptRequest { ciphertext, associated_data, key };
+        let old = v1::DecryptRequest { ciphertext, associated_data, key, ..Default::default() };
         let old = self.decrypt(Request::new(old)).await?.into_inner();
         let new = self.encrypted(&old.key_id, &aad, old.plaintext)?;
         let (ciphertext, key_id) = (new.ciphertext, new.key_id);
@@ -53,6 +53,7 @@ impl FakeGrpcNode {
             wrapped: wrapped.ciphertext,
             key_id: wrapped.key_id,
             version: 1,
+            derived: false,
         }))
     }
     async fn random(&self, r: Request<v1::RandomRequest>) -> RpcResult<v1::RandomAnswer> {
@@ -85,7 +86,7 @@ impl FakeGrpcNode {
             .seal_in_place_append_tag(nonce, Aad::from(bound), &mut envelope.body_and_tag)
             .unwrap();
         let (ciphertext, key_id) = (envelope.encode(), key.id.clone());
-        Ok(v1::EncryptAnswer { ciphertext, key_id, version: 1 })
+        Ok(v1::EncryptAnswer { ciphertext, key_id, version: 1, derived: false })
     }
 }
 

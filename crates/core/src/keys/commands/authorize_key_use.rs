@@ -10,7 +10,7 @@ impl CommandRules for UseKey {
     }
 
     fn since(&self) -> u32 {
-        self.purpose.action().since()
+        self.purpose.since()
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {

@@ -55,7 +55,7 @@ fn add(step: &mut ApplyContext, id: KeyId, counts: &[&KeyUseCount]) {
         let record = record.or_insert_with(|| step.read().usage_on(id, day, version));
         let KeyUseCount { principal, operation, count, .. } = **count;
         record.add(PrincipalOperationCount { principal, operation, count, last_ms });
-        if operation == Operation::GenerateDataKey {
+        if matches!(operation, Operation::GenerateDataKey | Operation::GenerateDataKeyPair) {
             last.count_data_keys(hour, count);
         }
         last.at_ms = last.at_ms.max(last_ms);

@@ -7,11 +7,12 @@ use crate::approvals::PrivilegeImpact;
 use crate::instances::check_open;
 use crate::instances::rules::InstanceRules;
 use crate::keys::lifecycle::KeyState;
-use crate::keys::model::KeyRecord;
+use crate::keys::model::{KeyRecord, UsageLimit};
 use crate::keys::{self, check_texts, rotation};
 use crate::machine::outcome::KeyKindProblem;
 use crate::machine::prelude::*;
 use crate::{annotations, feature_levels, instances, limits, seal};
+use conclave_formats::Algorithm;
 
 impl CommandRules for CreateKey {
     fn about(&self) -> CommandSpec {
@@ -53,8 +54,8 @@ impl CommandRules for CreateKey {
         let aliases = self.free_aliases(step, &options)?;
         let rules = instance.rules.unwrap_or_default();
         let admission = rules.admission.unwrap_or_default();
-        admission.check(self.is_imported(), !self.algorithm.is_cipher())?;
-        // An exportable cipher key can be read like a secret, so both rules apply to it.
+        admission.check(self.is_imported(), self.algorithm == Algorithm::Secret)?;
+        // An exportable key can be read like a secret, so both rules apply to it.
         if self.origin.is_some_and(|origin| origin.exportable) {
             admission.check(self.is_imported(), true)?;
         }
@@ -99,7 +100,7 @@ impl CommandRules for CreateKey {
             origin: self.origin,
             updated_at_ms: None,
             told_end_ms: None,
-            usage_limit: None,
+            usage_limit: UsageLimit::of(self.algorithm, 0, true, step.index),
             skipped_versions: None,
             annotations,
         };

@@ -67,7 +67,7 @@ impl CommandRules for SetKeyPolicy {
             if let Some(UsageLimitChange { uses, rotates }) = self.usage_limit {
                 crate::keys::use_permit::check_limit_applies(key)?;
                 key.usage_limit =
-                    (uses > 0).then_some(UsageLimit { uses, rotates, set_at: step.index });
+                    UsageLimit::of(key.algorithm, uses, rotates || uses == 0, step.index);
             }
             if let Some(extras) = &self.extras {
                 key.approvals = extras.approval_policy(

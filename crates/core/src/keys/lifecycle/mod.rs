@@ -115,6 +115,10 @@ key_actions! {
     Rewrap = 19,
     /// Export the key material.
     Export = 20,
+    /// Make a signature or a MAC.
+    Sign = 21,
+    /// Verify a signature or a MAC, or get the public key.
+    Verify = 22,
 }
 
 impl fmt::Display for KeyAction {
@@ -211,8 +215,8 @@ fn table(
     let (is_allowed, next) = match action {
         A::Read => (true, stays),
         A::Update | A::Alias | A::SetPolicy | A::Move => (is_live, stays),
-        A::Encrypt | A::Register => (state == Enabled, stays),
-        A::Decrypt | A::Rewrap | A::Export | A::Rotate | A::SwitchVersion => {
+        A::Encrypt | A::Sign | A::Register => (state == Enabled, stays),
+        A::Decrypt | A::Verify | A::Rewrap | A::Export | A::Rotate | A::SwitchVersion => {
             (state.is_usable(), stays)
         }
         A::ScheduledRotation => match state {

@@ -25,7 +25,7 @@ pub enum VersionToggleRefusal {
 #[cbor(index_only)]
 pub enum KeyKindProblem {
     /// The key is a stored secret, which cannot encrypt or decrypt.
-    #[error("is a stored secret and cannot encrypt or decrypt")]
+    #[error("is a stored secret and cannot encrypt, decrypt or sign")]
     #[n(0)]
     Secret,
     /// The key was not marked as exportable at creation.

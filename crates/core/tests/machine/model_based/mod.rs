@@ -111,6 +111,10 @@ fn out_of_reach() -> Vec<conclave_core::keys::lifecycle::mutants::LifecycleTable
         // The model has only decryption, which the same states allow.
         cells.push(LifecycleTableCell::Action(state, KeyAction::Rewrap));
         cells.push(LifecycleTableCell::Action(state, KeyAction::Export));
+        // The model has no signing keys.
+        cells.extend(
+            [KeyAction::Sign, KeyAction::Verify].map(|it| LifecycleTableCell::Action(state, it)),
+        );
     }
     cells
 }

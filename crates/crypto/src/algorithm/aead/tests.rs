@@ -99,8 +99,22 @@ proptest! {
     }
 }
 
-fn aead_key(material: &crate::KeyMaterial) -> AeadKey {
-    match crate::algorithm::LoadedKey::new(material).expect("an AES key") {
-        crate::algorithm::LoadedKey::Aead(key) => key,
+fn aead_key(material: &KeyMaterial) -> AeadKey {
+    AeadKey::load(material.algorithm(), material.expose())
+}
+
+#[test]
+fn each_context_has_its_own_key_and_only_siv_is_deterministic() {
+    let entropy = SeededEntropy::new(1);
+    for algorithm in Algorithm::ALL.into_iter().filter(|it| it.is_cipher()) {
+        let key = aead_key(&KeyMaterial::generate(&entropy, algorithm));
+        let encrypt = || {
+            key.in_context(b"ann", |key| key.encrypt(&entropy, KEY_ID, 1, b"plain", b"").unwrap())
+        };
+        assert_eq!(encrypt() == encrypt(), algorithm == Algorithm::Aes256Siv, "{algorithm}");
+        let envelope = Envelope::decode(&encrypt()).unwrap();
+        let opens =
+            |context: &[u8]| key.in_context(context, |key| key.decrypt(&envelope, b"")).is_ok();
+        assert_eq!([&b"ann"[..], b"bob", b""].map(opens), [true, false, false], "{algorithm}");
     }
 }

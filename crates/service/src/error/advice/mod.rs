@@ -84,7 +84,9 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::KeyState { state, action, allowed } => after_key_state(*state, *action, *allowed),
         Refusal::KeyKind { problem } => match problem {
             KeyKindProblem::Secret => "export the secret: `ExportKey`; or use another key",
-            KeyKindProblem::Algorithm => "use a key whose algorithm supports the operation",
+            KeyKindProblem::Algorithm => {
+                "use a key whose algorithm supports the operation; see this key's algorithm: `GetKey`"
+            }
             KeyKindProblem::NotExportable => {
                 "create or import a key that is exportable: `exportable`"
             }

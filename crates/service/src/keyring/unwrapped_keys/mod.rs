@@ -29,7 +29,7 @@ struct UnwrappedKeyShard {
 struct UnwrappedKeyVersion {
     changed_at: u64,
     seal_generation: u64,
-    key: LoadedKey,
+    key: Arc<LoadedKey>,
 }
 
 impl UnwrappedKeys {
@@ -37,9 +37,9 @@ impl UnwrappedKeys {
         Self { generation, shards: (0..SHARDS).map(|_| RwLock::default()).collect() }
     }
 
-    /// Runs `work` with the permitted key version, or returns `work` as the error on a cache miss. Keys are used only
-    /// under the shard lock, so no thread is still using a key once its eviction returns.
-    pub(crate) fn with<R, W: FnOnce(&LoadedKey) -> R>(
+    /// Runs `work` with the permitted key version, or returns `work` as the error on a cache miss. `work` runs under
+    /// the shard lock, so only a slow operation that has cloned a key still uses it once its eviction returns.
+    pub(crate) fn with<R, W: FnOnce(&Arc<LoadedKey>) -> R>(
         &self,
         permit: &UsePermit,
         seal_generation: u64,
@@ -64,7 +64,7 @@ impl UnwrappedKeys {
         permit: &UsePermit,
         as_of: u64,
         seal_generation: u64,
-        key: LoadedKey,
+        key: Arc<LoadedKey>,
     ) -> bool {
         let mut shard = self.shard(permit.key()).write();
         // Check both under the lock, so that a concurrent eviction or seal is either seen here or removes the key.

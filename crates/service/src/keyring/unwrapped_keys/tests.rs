@@ -8,8 +8,11 @@ const KEY: KeyId = KeyId(Uuid::from_u128(1));
 /// A key id that maps to the same shard as `KEY`.
 const NEIGHBOUR: KeyId = KeyId(Uuid::from_u128(1 << 64 | 1));
 
-fn data_key() -> LoadedKey {
-    LoadedKey::new(&KeyMaterial::generate(&SeededEntropy::new(1), Algorithm::Aes256GcmSiv)).unwrap()
+fn data_key() -> Arc<LoadedKey> {
+    Arc::new(
+        LoadedKey::new(&KeyMaterial::generate(&SeededEntropy::new(1), Algorithm::Aes256GcmSiv))
+            .unwrap(),
+    )
 }
 
 fn keyring(generation: u64) -> (WrappingKeyStore, UnwrappedKeys) {

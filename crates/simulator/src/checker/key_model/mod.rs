@@ -82,7 +82,9 @@ impl SequentialModel for KeyModel {
     fn is_past(floor: &KeyCounterLowerBounds, (action, outcome): &Self::Op) -> bool {
         match (action, outcome) {
             (Action::Create(_), Outcome::Done(_)) => floor.revision > 0,
-            (Action::Encrypt(_), Outcome::Done(answer)) => answer.version < floor.primary,
+            (Action::Encrypt(_) | Action::Sign(_), Outcome::Done(answer)) => {
+                answer.version < floor.primary
+            }
             (Action::Get(_), Outcome::Done(answer)) => {
                 answer.revision < floor.revision || answer.version < floor.primary
             }
@@ -163,6 +165,7 @@ fn allows(state: ObservedKeyState, action: Action) -> bool {
         | Action::Rotate(_)
         | Action::Switch(..)
         | Action::Encrypt(_)
+        | Action::Sign(_)
         | Action::Decrypt(..) => state == ObservedKeyState::Enabled,
         _ => true,
     }
@@ -186,7 +189,7 @@ fn switched(key: &ExistingKeyState, version: u32, on: bool) -> Result<KeyVersion
 fn fits(state: KeyState, action: Action, answer: &ObservedResponse) -> bool {
     let Some(key) = state else { return true };
     match action {
-        Action::Encrypt(_) => answer.version == key.primary,
+        Action::Encrypt(_) | Action::Sign(_) => answer.version == key.primary,
         Action::Decrypt(_, version) => answer.version == version,
         Action::Get(_) => {
             let seen = ExistingKeyState {

@@ -1,12 +1,36 @@
 //! Cryptography with keys that never leave the cluster.
 
+mod batches;
+pub(crate) mod digest;
+mod key_pairs;
+
 use conclave_proto::{rpc, v1};
 
 use crate::client::Client;
 use crate::error::Error;
+use crate::error_reason::Reason;
 
 /// Calls of `conclave.v1.Crypto`. In all of them, `key` is a key id or an alias.
 impl Client {
+    /// Returns a client that encrypts, decrypts, rewraps and wraps data keys under keys derived for `context`, such as a
+    /// tenant's ID. This includes streams, but not batches, whose items have their own contexts.
+    #[must_use]
+    pub fn with_context(&self, context: Vec<u8>) -> Client {
+        Client { context, ..self.clone() }
+    }
+
+    /// Fails if a node of an earlier release has ignored the context.
+    fn check_derived(&self, derived: bool) -> Result<(), Error> {
+        if derived || self.context.is_empty() {
+            return Ok(());
+        }
+        Err(Error::new(
+            Reason::FeatureLevel,
+            "the node cannot derive keys from a context",
+            "upgrade all nodes",
+        ))
+    }
+
     /// Encrypts at most 64 KiB under the key's primary version. `associated_data` (at most 64 KiB) is authenticated but
     /// not stored, so decryption needs the same bytes. For larger data see [`crate::stream`].
     ///
@@ -18,8 +42,14 @@ impl Client {
         plaintext: Vec<u8>,
         associated_data: Vec<u8>,
     ) -> Result<v1::EncryptAnswer, Error> {
-        let request = v1::EncryptRequest { key: key.to_owned(), plaintext, associated_data };
-        self.call::<rpc::Encrypt>(request).await
+        let request = v1::EncryptRequest {
+            key: key.to_owned(),
+            plaintext,
+            associated_data,
+            context: self.context.clone(),
+        };
+        let answer = self.call::<rpc::Encrypt>(request).await?;
+        self.check_derived(answer.derived).map(|()| answer)
     }
 
     /// Decrypts a binary envelope. If `key` is given, a ciphertext of any other key is rejected.
@@ -34,7 +64,8 @@ impl Client {
         key: Option<&str>,
     ) -> Result<v1::DecryptAnswer, Error> {
         let key = key.unwrap_or_default().to_owned();
-        let request = v1::DecryptRequest { ciphertext, associated_data, key };
+        let request =
+            v1::DecryptRequest { ciphertext, associated_data, key, context: self.context.clone() };
         self.call::<rpc::Decrypt>(request).await
     }
 
@@ -49,7 +80,8 @@ impl Client {
         key: Option<&str>,
     ) -> Result<v1::RewrapAnswer, Error> {
         let key = key.unwrap_or_default().to_owned();
-        let request = v1::RewrapRequest { ciphertext, associated_data, key };
+        let request =
+            v1::RewrapRequest { ciphertext, associated_data, key, context: self.context.clone() };
         self.call::<rpc::Rewrap>(request).await
     }
 
@@ -60,47 +92,6 @@ impl Client {
     pub async fn export_key(&self, key: &str) -> Result<v1::ExportKeyAnswer, Error> {
         let request = v1::ExportKeyRequest { key: key.to_owned(), version: 0 };
         self.call::<rpc::ExportKey>(request).await
-    }
-
-    /// Encrypts up to 1000 plaintexts in one request of at most 1 MiB. Results are in input order, and a failed item
-    /// does not affect the others.
-    ///
-    /// # Errors
-    /// Per item, as for [`Client::encrypt`]; for the batch, `INVALID_ARGUMENT` or a
-    /// [common error](crate#common-errors).
-    pub async fn batch_encrypt(
-        &self,
-        items: Vec<v1::EncryptRequest>,
-    ) -> Result<Vec<Result<v1::EncryptAnswer, Error>>, Error> {
-        use v1::encrypt_result::Result::{Done, Refused};
-        let request = v1::BatchEncryptRequest { items };
-        let answer = self.call::<rpc::BatchEncrypt>(request).await?;
-        let result = |it: v1::EncryptResult| match it.result {
-            Some(Done(answer)) => Ok(answer),
-            Some(Refused(refusal)) => Err(Error::of_item(refusal)),
-            None => Err(Error::of_item(v1::ItemRefusal::default())),
-        };
-        Ok(answer.results.into_iter().map(result).collect())
-    }
-
-    /// Decrypts up to 1000 ciphertexts in one request of at most 1 MiB, with results as in [`Client::batch_encrypt`].
-    ///
-    /// # Errors
-    /// Per item, as for [`Client::decrypt`]; for the batch, `INVALID_ARGUMENT` or a
-    /// [common error](crate#common-errors).
-    pub async fn batch_decrypt(
-        &self,
-        items: Vec<v1::DecryptRequest>,
-    ) -> Result<Vec<Result<v1::DecryptAnswer, Error>>, Error> {
-        use v1::decrypt_result::Result::{Done, Refused};
-        let request = v1::BatchDecryptRequest { items };
-        let answer = self.call::<rpc::BatchDecrypt>(request).await?;
-        let result = |it: v1::DecryptResult| match it.result {
-            Some(Done(answer)) => Ok(answer),
-            Some(Refused(refusal)) => Err(Error::of_item(refusal)),
-            None => Err(Error::of_item(v1::ItemRefusal::default())),
-        };
-        Ok(answer.results.into_iter().map(result).collect())
     }
 
     /// Generates a data key of `bytes` bytes (16 to 64) and returns it both in plaintext and wrapped under `key`. The
@@ -114,8 +105,14 @@ impl Client {
         bytes: u32,
         associated_data: Vec<u8>,
     ) -> Result<v1::GenerateDataKeyAnswer, Error> {
-        let request = v1::GenerateDataKeyRequest { key: key.to_owned(), bytes, associated_data };
-        self.call::<rpc::GenerateDataKey>(request).await
+        let request = v1::GenerateDataKeyRequest {
+            key: key.to_owned(),
+            bytes,
+            associated_data,
+            context: self.context.clone(),
+        };
+        let answer = self.call::<rpc::GenerateDataKey>(request).await?;
+        self.check_derived(answer.derived).map(|()| answer)
     }
 
     /// Returns `bytes` random bytes (1 to 1024) from the cluster.

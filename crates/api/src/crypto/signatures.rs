@@ -1,0 +1,158 @@
+//! Signatures and MACs.
+
+use super::{CryptoService, version_of, within};
+use conclave_core::keys::operation::Operation;
+use conclave_core::keys::use_purpose::{KeyUsePurpose, sha256};
+use conclave_crypto::algorithm::LoadedKey;
+use conclave_crypto::algorithm::mac::MacKey;
+use conclave_crypto::algorithm::signing::{
+    SignatureInput, SignatureRequest, SignatureRequestError, SigningKey,
+};
+use conclave_formats::Algorithm;
+use conclave_formats::limits::{MAX_PUBLIC_VALUE, MAX_SIGNED_MESSAGE};
+use conclave_formats::signature::Hash;
+use conclave_formats::values::name::UnknownName;
+use conclave_proto::v1;
+use conclave_service::audit::journal_writer::{AuditDraft, Unaudited};
+use conclave_service::error::ApiError;
+use conclave_service::keyring::purpose::Purpose;
+use conclave_service::request::call_context::CallContext;
+use conclave_service::request::validate;
+use std::str::FromStr;
+
+impl CryptoService {
+    pub(super) async fn sign(
+        &self,
+        call: &CallContext,
+        request: v1::SignRequest,
+        draft: &mut AuditDraft,
+    ) -> Result<Unaudited<v1::SignAnswer>, ApiError> {
+        let key = validate::key(&request.key)?;
+        let wanted = parse(request.message, request.digest, &request.hash, &request.padding)?;
+        let purpose = Purpose(Operation::Sign, |algorithm, version| {
+            Ok(purpose_of(&input(&wanted, algorithm)?, version))
+        });
+        let decision = self.key_use.permit_use(call, &purpose, &version_of(&key, 0), draft).await?;
+        let (algorithm, key_id, version) =
+            (decision.algorithm(), decision.key(), decision.version());
+        let bytes = wanted.data.len();
+        let sign = move |key: &SigningKey| {
+            let input = input(&wanted, algorithm)?;
+            Ok(v1::SignAnswer {
+                signature: key.sign(&input).ok_or_else(|| ApiError::alarm("signing failed"))?,
+                key_id: key_id.to_string(),
+                version,
+                hash: input.hash.map(|it| it.to_string()).unwrap_or_default(),
+                padding: input.padding.map(|it| it.to_string()).unwrap_or_default(),
+            })
+        };
+        self.key_use.with_any_key(call, &decision, bytes, sign).await
+    }
+
+    pub(super) async fn verify(
+        &self,
+        call: &CallContext,
+        request: v1::VerifyRequest,
+        draft: &mut AuditDraft,
+    ) -> Result<Unaudited<v1::VerifyAnswer>, ApiError> {
+        let (key, signature) = (validate::key(&request.key)?, request.signature);
+        within("signature", signature.len(), MAX_PUBLIC_VALUE)?;
+        let wanted = parse(request.message, request.digest, &request.hash, &request.padding)?;
+        let purpose = Purpose(Operation::Verify, |_, _| {
+            Ok(KeyUsePurpose::Verify { signature: sha256(&signature) })
+        });
+        let decision = self
+            .key_use
+            .permit_use(call, &purpose, &version_of(&key, request.version), draft)
+            .await?;
+        let (algorithm, bytes) = (decision.algorithm(), wanted.data.len());
+        let verify = move |key: &LoadedKey| {
+            let input = input(&wanted, algorithm)?;
+            match key {
+                LoadedKey::Signing(key) => Ok(key.verify(&input, &signature)),
+                LoadedKey::Mac(key) => Ok(key.verify(&input.bytes, &signature)),
+                _ => Err(ApiError::alarm("a key that cannot verify was permitted to")),
+            }
+        };
+        let valid = self.key_use.with_any_key(call, &decision, bytes, verify).await?;
+        Ok(valid.map(|valid| v1::VerifyAnswer {
+            valid,
+            key_id: decision.key().to_string(),
+            version: decision.version(),
+        }))
+    }
+
+    pub(super) async fn mac(
+        &self,
+        call: &CallContext,
+        request: v1::MacRequest,
+        draft: &mut AuditDraft,
+    ) -> Result<Unaudited<v1::MacAnswer>, ApiError> {
+        let (key, message) = (validate::key(&request.key)?, request.message);
+        check_size(&message)?;
+        let purpose = Purpose(Operation::Mac, |_, version| {
+            Ok(KeyUsePurpose::Mac { version, message: sha256(&message) })
+        });
+        let decision = self.key_use.permit_use(call, &purpose, &version_of(&key, 0), draft).await?;
+        let mac = self
+            .key_use
+            .with_any_key(call, &decision, message.len(), move |key: &MacKey| Ok(key.mac(&message)))
+            .await?;
+        Ok(mac.map(|mac| v1::MacAnswer {
+            mac,
+            key_id: decision.key().to_string(),
+            version: decision.version(),
+        }))
+    }
+}
+
+fn parse(
+    message: Vec<u8>,
+    digest: Option<Vec<u8>>,
+    hash: &str,
+    padding: &str,
+) -> Result<SignatureRequest, ApiError> {
+    check_size(&message)?;
+    if digest.is_some() && !message.is_empty() {
+        return Err(ApiError::field("digest", "cannot be combined with `message`"));
+    }
+    let (is_digest, hash, padding) =
+        (digest.is_some(), choice("hash", hash)?, choice("padding", padding)?);
+    Ok(SignatureRequest { data: digest.unwrap_or(message), is_digest, hash, padding })
+}
+
+fn check_size(message: &[u8]) -> Result<(), ApiError> {
+    let next = "send a checksum file instead or, for ECDSA and RSA, the message's `digest`";
+    within("message", message.len(), MAX_SIGNED_MESSAGE).map_err(|error| error.with_next(next))
+}
+
+/// Parses the name in an optional field.
+pub(super) fn choice<T: FromStr<Err = UnknownName>>(
+    field: &str,
+    name: &str,
+) -> Result<Option<T>, ApiError> {
+    (!name.is_empty())
+        .then(|| name.parse())
+        .transpose()
+        .map_err(|error| ApiError::field(field, error))
+}
+
+fn input(wanted: &SignatureRequest, algorithm: Algorithm) -> Result<SignatureInput<'_>, ApiError> {
+    wanted.input(algorithm).map_err(|error| match error {
+        SignatureRequestError::Digest(_) | SignatureRequestError::DigestLength { .. } => {
+            ApiError::field("digest", error)
+        }
+        SignatureRequestError::Hash(_) => ApiError::field("hash", error),
+        SignatureRequestError::Padding(_) => ApiError::field("padding", error),
+    })
+}
+
+/// A message and its digest have the same purpose, so an approver can compare it with the output of `sha256sum`.
+fn purpose_of(input: &SignatureInput<'_>, version: u32) -> KeyUsePurpose {
+    let digest =
+        if input.hash.is_some() { input.bytes.to_vec() } else { sha256(&input.bytes).to_vec() };
+    let hash = input.hash.unwrap_or(Hash::Sha256);
+    let scheme =
+        input.padding.map_or_else(|| hash.to_string(), |padding| format!("{hash} with {padding}"));
+    KeyUsePurpose::Sign { version, scheme, digest }
+}

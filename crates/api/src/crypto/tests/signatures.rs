@@ -1,0 +1,238 @@
+use crate::testing::{DAY, FakeCluster, TestCaller, fact, reason, refusal, request_id};
+use aws_lc_rs::digest::{SHA256, digest};
+use conclave_core::feature_levels::SIGNING;
+use conclave_core::machine::command::{Command, RaiseFeatureLevel};
+use conclave_core::ports::platform::Clock;
+use conclave_formats::limits::MAX_SIGNED_MESSAGE;
+use conclave_formats::{Algorithm, KeyKind};
+use conclave_proto::v1;
+use futures::poll;
+use std::pin::pin;
+use std::time::Duration;
+use tonic::Status;
+
+fn message(key: &str, text: &[u8]) -> v1::SignRequest {
+    v1::SignRequest { key: key.into(), message: text.into(), ..Default::default() }
+}
+
+fn digest_of(key: &str, text: &[u8]) -> v1::SignRequest {
+    v1::SignRequest { digest: Some(digest(&SHA256, text).as_ref().to_vec()), ..message(key, b"") }
+}
+
+async fn is_valid(
+    caller: &TestCaller,
+    signed: &v1::SignAnswer,
+    text: &[u8],
+) -> Result<bool, Status> {
+    let v1::SignAnswer { signature, key_id: key, version, hash, padding } = signed.clone();
+    let request = v1::VerifyRequest {
+        key,
+        message: text.into(),
+        digest: None,
+        hash,
+        padding,
+        signature,
+        version,
+    };
+    Ok(caller.verify(request).await?.valid)
+}
+
+#[tokio::test]
+async fn signatures_and_macs_outlive_rotation_and_a_new_wrapping_key() {
+    let (cluster, admin, shares) = FakeCluster::current(2).await;
+    let mut all = Vec::new();
+    for algorithm in Algorithm::ALL.into_iter().filter(|it| it.rsa_bits() <= Some(2_048)) {
+        let (key, kind) = (algorithm.name(), algorithm.spec().kind);
+        admin.key_of(key).await.unwrap();
+        let signed = admin.sign(message(key, b"release")).await;
+        let mac = admin.mac(v1::MacRequest { key: key.into(), message: b"release".into() }).await;
+        let mac = mac.map(|it| v1::SignAnswer {
+            signature: it.mac,
+            key_id: it.key_id,
+            version: it.version,
+            ..Default::default()
+        });
+        for (made, wanted) in [(signed, KeyKind::Signing), (mac, KeyKind::Mac)] {
+            match kind == wanted {
+                true => all.push(made.unwrap()),
+                false => assert_eq!(reason(&made.unwrap_err()), "KEY_KIND", "{key}"),
+            }
+        }
+        admin.rotate_key(TestCaller::of_key(key)).await.unwrap();
+    }
+    cluster.rotate_wrapping_key(&admin, &shares).await;
+    let other = admin.at(&cluster.nodes[1]);
+    assert_eq!(all.len(), 12);
+    for signed in all {
+        assert!(is_valid(&other, &signed, b"release").await.unwrap());
+        assert!(!is_valid(&other, &signed, b"Release").await.unwrap());
+        assert!(
+            !is_valid(&other, &v1::SignAnswer { version: 2, ..signed }, b"release").await.unwrap()
+        );
+    }
+}
+
+#[tokio::test]
+async fn an_expired_key_only_verifies_and_a_disabled_one_does_nothing() {
+    let (cluster, admin, _) = FakeCluster::current(1).await;
+    let expires_at = Some(prost_types::Timestamp {
+        seconds: ((cluster.clock.wall_ms() + DAY) / 1_000) as i64,
+        nanos: 0,
+    });
+    let request =
+        v1::CreateKeyRequest { algorithm: "ed25519".into(), expires_at, ..Default::default() };
+    let key = admin.key_with(request).await.unwrap();
+    let signed = admin.sign(message(&key, b"release")).await.unwrap();
+    admin.disable_key(TestCaller::of_key(&key)).await.unwrap();
+    assert_eq!(reason(&is_valid(&admin, &signed, b"release").await.unwrap_err()), "KEY_STATE");
+    assert_eq!(reason(&admin.sign(message(&key, b"")).await.unwrap_err()), "KEY_STATE");
+    admin.enable_key(TestCaller::of_key(&key)).await.unwrap();
+    cluster.clock.advance_ms(2 * DAY);
+    cluster.tick();
+    assert_eq!(fact(&admin.sign(message(&key, b"")).await.unwrap_err(), "state"), "Deactivated");
+    assert!(is_valid(&admin, &signed, b"release").await.unwrap());
+    admin.get_public_key(v1::GetPublicKeyRequest { key, version: 0 }).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_signature_that_waits_in_the_queue_is_not_made_after_a_disable() {
+    let (cluster, admin, _) = FakeCluster::current(1).await;
+    let key = admin.key_of("ml-dsa-44").await.unwrap();
+    let (key_use, threads) =
+        (cluster.nodes[0].shared().key_use, std::thread::available_parallelism().unwrap().get());
+    let released = std::sync::Arc::new(std::sync::Barrier::new(threads + 1));
+    let block = |released: std::sync::Arc<std::sync::Barrier>| {
+        key_use.operations.run(Duration::from_secs(600), move || released.wait())
+    };
+    let mut blockers =
+        pin!(futures::future::join_all(vec![released.clone(); threads].into_iter().map(block)));
+    let mut queued = pin!(admin.sign(message(&key, b"late")));
+    assert!(poll!(&mut blockers).is_pending() && poll!(&mut queued).is_pending());
+    // Fast calls do not wait for the queue.
+    admin.encrypt_bytes(&admin.key("orders").await, b"").await.unwrap();
+    assert!(poll!(&mut queued).is_pending());
+    admin.disable_key(TestCaller::of_key(&key)).await.unwrap();
+    released.wait();
+    assert_eq!(reason(&queued.await.unwrap_err()), "KEY_STATE");
+}
+
+#[tokio::test]
+async fn an_approval_is_for_one_signature_of_one_digest_and_guards_export() {
+    let (_, admin, _) = FakeCluster::current(1).await;
+    let (key, ann, max) = (
+        "rsa-2048",
+        admin.colleague("ann", "Manager").await,
+        admin.colleague("max", "Manager").await,
+    );
+    admin.key_of(key).await.unwrap();
+    admin.guard("Sign").await;
+    let waits =
+        async |request| reason(&ann.sign(request).await.unwrap_err()) == "APPROVAL_REQUIRED";
+    let approve = async || {
+        let asked = ann.sign(message(key, b"release")).await.unwrap_err();
+        assert_eq!(max.agree(&asked).await.unwrap(), "granted");
+        max.get_approval(v1::GetApprovalRequest { id: fact(&asked, "approval") })
+            .await
+            .unwrap()
+            .approval
+            .unwrap()
+    };
+    let shown = approve().await.description;
+    assert!(
+        shown.contains(&conclave_core::codec::hex(digest(&SHA256, b"release").as_ref())),
+        "{shown}"
+    );
+    assert!(waits(message(key, b"malware")).await);
+    assert!(waits(v1::SignRequest { padding: "pkcs1".into(), ..message(key, b"release") }).await);
+    assert_eq!(reason(&max.sign(message(key, b"release")).await.unwrap_err()), "APPROVAL_REQUIRED");
+    let signed = ann.sign(digest_of(key, b"release")).await.unwrap();
+    assert!(is_valid(&ann, &signed, b"release").await.unwrap());
+    assert!(waits(message(key, b"release")).await);
+
+    approve().await;
+    admin.rotate_key(TestCaller::of_key(key)).await.unwrap();
+    assert!(waits(message(key, b"release")).await, "the approval named version 1");
+    let batch =
+        ann.batch_sign(v1::BatchSignRequest { items: vec![message(key, b"other")] }).await.unwrap();
+    assert!(
+        matches!(&batch.results[0].result, Some(v1::sign_result::Result::Refused(it)) if it.reason == "APPROVAL_REQUIRED")
+    );
+    let export = ann.export_key(v1::ExportKeyRequest { key: key.into(), version: 0 }).await;
+    assert_eq!(reason(&export.unwrap_err()), "APPROVAL_REQUIRED");
+}
+
+#[tokio::test]
+async fn signatures_count_against_a_usage_limit() {
+    let (_, admin, _) = FakeCluster::current(1).await;
+    let key = admin.key_of("ecdsa-p256").await.unwrap();
+    let usage_limit = Some(v1::UsageLimit { uses: 2, refuses: true });
+    admin
+        .set_key_policy(v1::SetKeyPolicyRequest {
+            request_id: request_id(),
+            key: key.clone(),
+            usage_limit,
+            ..Default::default()
+        })
+        .await
+        .unwrap();
+    let signed = admin.sign(message(&key, b"1")).await.unwrap();
+    admin.sign(message(&key, b"2")).await.unwrap();
+    assert_eq!(reason(&admin.sign(message(&key, b"3")).await.unwrap_err()), "USAGE_LIMIT");
+    assert!(is_valid(&admin, &signed, b"1").await.unwrap());
+}
+
+#[tokio::test]
+async fn a_request_that_does_not_fit_the_key_is_refused() {
+    let (_, admin, _) = FakeCluster::current(1).await;
+    for key in ["ed25519", "ecdsa-p384", "aes-256-gcm"] {
+        admin.key_of(key).await.unwrap();
+    }
+    let mut refusals = Vec::new();
+    for request in [
+        message("aes-256-gcm", b""),
+        digest_of("ed25519", b""),
+        digest_of("ecdsa-p384", b""),
+        v1::SignRequest { digest: Some(Vec::new()), ..message("ecdsa-p384", b"") },
+        v1::SignRequest { message: vec![1], ..digest_of("ecdsa-p384", b"") },
+        v1::SignRequest { hash: "md5".into(), ..message("ecdsa-p384", b"") },
+        v1::SignRequest { hash: "sha256".into(), ..message("ed25519", b"") },
+        v1::SignRequest { padding: "pss".into(), ..message("ecdsa-p384", b"") },
+        message("ed25519", &vec![0; MAX_SIGNED_MESSAGE + 1]),
+    ] {
+        refusals.push(refusal(&admin.sign(request).await.unwrap_err()));
+    }
+    insta::assert_snapshot!(refusals.join("\n").replace(&admin.look("aes-256-gcm").await.unwrap().id, "ID"), @"");
+}
+
+#[tokio::test]
+async fn new_algorithms_wait_until_all_members_support_them() {
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
+    cluster.commit_own(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: SIGNING - 1 }));
+    let new = || {
+        Algorithm::ALL
+            .into_iter()
+            .skip(2)
+            .filter(|it| it.rsa_bits() <= Some(2_048))
+            .map(Algorithm::name)
+    };
+    for name in new() {
+        assert_eq!(reason(&admin.key_of(name).await.unwrap_err()), "FEATURE_LEVEL", "{name}");
+    }
+    // Older members could neither decrypt under a derived key, nor count the use of a new operation.
+    let key = admin.key("orders").await;
+    let derived =
+        v1::EncryptRequest { key: key.clone(), context: b"ann".into(), ..Default::default() };
+    let pair =
+        v1::GenerateDataKeyPairRequest { key, algorithm: "ed25519".into(), ..Default::default() };
+    assert_eq!(reason(&admin.encrypt(derived.clone()).await.unwrap_err()), "FEATURE_LEVEL");
+    assert_eq!(
+        reason(&admin.generate_data_key_pair(pair.clone()).await.unwrap_err()),
+        "FEATURE_LEVEL"
+    );
+    cluster.upgrade();
+    for name in new() {
+        admin.key_of(name).await.unwrap();
+    }
+    assert!(admin.encrypt(derived).await.unwrap().derived);
+    admin.generate_data_key_pair(pair).await.unwrap();
+}

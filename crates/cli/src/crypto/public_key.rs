@@ -1,0 +1,79 @@
+//! `conclave key public-key`.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+use conclave_client::{Client, Error, Reason, v1};
+use data_encoding::BASE64;
+use serde_json::{Value, json};
+
+use super::OutputTarget;
+use crate::globals::GlobalArgs;
+use crate::io::choice;
+use crate::io::output::{CliResult, CommandOutput};
+use crate::io::value_formats::text_json;
+
+/// Arguments of `key public-key`.
+#[derive(Debug, Args)]
+pub struct PublicKeyArgs {
+    /// Key ID (UUID) or alias
+    key: String,
+    /// Key version [default: the primary version]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    version: Option<u32>,
+    /// Write the public key to this file
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+    /// Format of the public key
+    #[arg(long, value_parser = choice::variant::<Format>(), default_value = "pem")]
+    format: Format,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Format {
+    /// SubjectPublicKeyInfo as text
+    Pem,
+    /// SubjectPublicKeyInfo in binary
+    Der,
+    /// JSON Web Key
+    Jwk,
+    /// A line for OpenSSH's authorized_keys or allowed_signers
+    Ssh,
+}
+
+pub(crate) async fn run(args: PublicKeyArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+    let target = OutputTarget::open(args.out.as_deref())?;
+    if args.format == Format::Der {
+        target.check_not_terminal(globals)?;
+    }
+    let key = client
+        .get_public_key(v1::GetPublicKeyRequest {
+            key: args.key,
+            version: args.version.unwrap_or_default(),
+        })
+        .await?;
+    let line = |text: &str, name: &str| match text {
+        "" => Err(Error::new(
+            Reason::KeyKind,
+            format!("{name} has no format for {} keys", key.algorithm),
+            "use --format pem",
+        )),
+        text => Ok(format!("{}\n", text.trim_end()).into_bytes()),
+    };
+    let bytes = match args.format {
+        Format::Pem => line(&key.pem, "PEM")?,
+        Format::Der => key.der.clone(),
+        Format::Jwk => line(&key.jwk, "JWK")?,
+        Format::Ssh => line(&key.openssh, "OpenSSH")?,
+    };
+    let json = json!({
+        "key_id": key.key_id,
+        "version": key.version,
+        "algorithm": key.algorithm,
+        "pem": key.pem,
+        "der": BASE64.encode(&key.der),
+        "jwk": serde_json::from_str::<Value>(&key.jwk).ok(),
+        "ssh": text_json(&key.openssh),
+    });
+    target.put_or_report(&bytes, CommandOutput::new(json, ""), globals)
+}

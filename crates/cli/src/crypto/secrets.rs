@@ -1,0 +1,119 @@
+//! `conclave decrypt-asymmetric`, `shared-secret`, `encapsulate` and `decapsulate`: secrets that a key pair yields.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use conclave_client::v1;
+use data_encoding::BASE64;
+use serde_json::json;
+use zeroize::Zeroizing;
+
+use super::OutputTarget;
+use super::data_key::DataKeyFiles;
+use crate::error::CliError;
+use crate::globals::GlobalArgs;
+use crate::io::output::{CliResult, CommandOutput};
+use crate::io::{choice, input, table};
+
+/// Arguments of `decapsulate` and `shared-secret`, and the first ones of `decrypt-asymmetric`.
+#[derive(Debug, Args)]
+pub struct SecretArgs {
+    /// Key ID (UUID) or alias
+    key: String,
+    /// File with what the other party sent, also as base64 or hex; omit it or use `-` for stdin
+    file: Option<PathBuf>,
+    /// Key version whose public key the other party used [default: the primary version]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    version: Option<u32>,
+    /// Write the result to this file (raw bytes, mode 0600)
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+}
+
+/// Arguments of `decrypt-asymmetric`.
+#[derive(Debug, Args)]
+pub struct DecryptAsymmetricArgs {
+    #[command(flatten)]
+    common: SecretArgs,
+    /// Hash function of OAEP and MGF1. Unless told otherwise, OpenSSL uses sha1
+    #[arg(long, value_parser = choice::one_of(["sha256", "sha384", "sha512", "sha1"]), default_value = "sha256")]
+    hash: String,
+    /// OAEP label, if one was used
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    label: String,
+}
+
+/// Arguments of `encapsulate`.
+#[derive(Debug, Args)]
+pub struct EncapsulateArgs {
+    /// Key ID (UUID) or alias
+    key: String,
+    /// Write the shared secret to this file (raw bytes, mode 0600); without this option it is discarded
+    #[arg(long, value_name = "FILE")]
+    plain_out: Option<PathBuf>,
+    /// Write the ciphertext to this file (raw bytes); `conclave decapsulate` recovers the secret from it
+    #[arg(long, value_name = "FILE")]
+    wrapped_out: PathBuf,
+}
+
+pub(crate) async fn decrypt(args: DecryptAsymmetricArgs, globals: &GlobalArgs) -> CliResult {
+    let (client, DecryptAsymmetricArgs { common, hash, label }) = (globals.client()?, args);
+    let (ciphertext, target) = (common.input()?, OutputTarget::open(common.out.as_deref())?);
+    let (key, version) = (common.key, common.version.unwrap_or_default());
+    let request =
+        v1::DecryptAsymmetricRequest { key, ciphertext, version, hash, label: label.into_bytes() };
+    put(client.decrypt_asymmetric(request).await?, target, globals)
+}
+
+pub(crate) async fn shared_secret(args: SecretArgs, globals: &GlobalArgs) -> CliResult {
+    let (client, peer_public_key, target) =
+        (globals.client()?, args.input()?, args.binary_target(globals)?);
+    let request = v1::DeriveSharedSecretRequest {
+        key: args.key,
+        peer_public_key,
+        version: args.version.unwrap_or_default(),
+    };
+    put(client.derive_shared_secret(request).await?, target, globals)
+}
+
+pub(crate) async fn decapsulate(args: SecretArgs, globals: &GlobalArgs) -> CliResult {
+    let (client, ciphertext, target) =
+        (globals.client()?, args.input()?, args.binary_target(globals)?);
+    let request = v1::DecapsulateRequest {
+        key: args.key,
+        ciphertext,
+        version: args.version.unwrap_or_default(),
+    };
+    put(client.decapsulate(request).await?, target, globals)
+}
+
+pub(crate) async fn encapsulate(args: EncapsulateArgs, globals: &GlobalArgs) -> CliResult {
+    let client = globals.client()?;
+    let files = DataKeyFiles::open(args.plain_out.as_deref(), &args.wrapped_out)?;
+    let answer = client.encapsulate(v1::EncapsulateRequest { key: args.key }).await?;
+    files.write(&Zeroizing::new(answer.plaintext), &answer.ciphertext)?;
+    let json = json!({"key_id": answer.key_id, "version": answer.version, "ciphertext": BASE64.encode(&answer.ciphertext)});
+    Ok(CommandOutput::new(
+        json,
+        table::fields(&[("key", answer.key_id), ("version", answer.version.to_string())]),
+    ))
+}
+
+impl SecretArgs {
+    fn input(&self) -> Result<Vec<u8>, CliError> {
+        input::read_public(self.file.as_deref().unwrap_or(Path::new("-")))
+            .map(input::decode_if_text)
+    }
+
+    fn binary_target(&self, globals: &GlobalArgs) -> Result<OutputTarget, CliError> {
+        let target = OutputTarget::open(self.out.as_deref())?;
+        target.check_not_terminal(globals).map(|()| target)
+    }
+}
+
+fn put(answer: v1::SecretAnswer, target: OutputTarget, globals: &GlobalArgs) -> CliResult {
+    let secret = Zeroizing::new(answer.plaintext);
+    let shown = matches!(target, OutputTarget::Stdout).then(|| BASE64.encode(&secret));
+    let json = json!({"plaintext": shown, "key_id": answer.key_id, "version": answer.version});
+    target.put_or_report(&secret, CommandOutput::new(json, ""), globals)
+}

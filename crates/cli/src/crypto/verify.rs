@@ -1,0 +1,119 @@
+//! `conclave verify`.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use conclave_client::{Error, Reason, v1};
+use conclave_formats::Algorithm;
+use conclave_formats::limits::MAX_PUBLIC_VALUE;
+use conclave_formats::signature::{Hash, SignatureText};
+use conclave_formats::text::InputText;
+use serde_json::json;
+
+use super::message::SchemeArgs;
+use crate::error::CliError;
+use crate::exit;
+use crate::globals::GlobalArgs;
+use crate::io::input;
+use crate::io::output::{CliResult, CommandOutput};
+
+/// How many versions, from the newest, are tried for a signature that names none.
+const MAX_TRIED_VERSIONS: usize = 20;
+
+/// Arguments of `verify`.
+#[derive(Debug, Args)]
+pub struct VerifyArgs {
+    /// Key ID (UUID) or alias
+    key: String,
+    /// File with the signature or MAC: text from `sign` or `mac`, raw bytes, base64 or hex
+    signature_file: PathBuf,
+    /// File with the message; omit it or use `-` for stdin
+    file: Option<PathBuf>,
+    /// Accept only this key version [default: the one that the text names, or else any of the newest 20]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    version: Option<u32>,
+    #[command(flatten)]
+    scheme: SchemeArgs,
+}
+
+pub(crate) async fn run(mut args: VerifyArgs, globals: &GlobalArgs) -> CliResult {
+    let client = globals.client()?;
+    let (signature, text) = read_signature(&args.signature_file)?;
+    let key = client.get_key(&args.key).await?.key.unwrap_or_default();
+    let scheme = &mut args.scheme;
+    let algorithm = key.algorithm.parse::<Algorithm>().ok();
+    let is_rsa = algorithm.is_some_and(|it| it.rsa_bits().is_some());
+    // The parameters in another key's signature must not turn "not valid" into an error.
+    if let Some(text) =
+        text.as_ref().filter(|_| algorithm.is_some_and(|it| Hash::default_for(it).is_some()))
+    {
+        scheme.hash = scheme.hash.take().or(text.hash.map(|it| it.to_string()));
+        scheme.padding =
+            scheme.padding.take().or(text.padding.filter(|_| is_rsa).map(|it| it.to_string()));
+    }
+    let paddings = match scheme.padding.as_deref() {
+        None if is_rsa => vec!["pss", "pkcs1"],
+        padding => vec![padding.unwrap_or_default()],
+    };
+    // Another key may have the same material, imported elsewhere, so its signature counts as a raw one.
+    let (own, other) = match text {
+        Some(text) if text.key_id.to_string() == key.id => (Some(text.version), None),
+        text => (None, text.map(|it| it.key_id)),
+    };
+    let message = scheme.message(args.file, &key.id, &client).await?;
+    for version in versions(&key, args.version.or(own)) {
+        for padding in &paddings {
+            let request = v1::VerifyRequest {
+                key: key.id.clone(),
+                message: message.whole.clone(),
+                digest: message.digest.clone(),
+                hash: scheme.hash.clone().unwrap_or_default(),
+                padding: (*padding).to_owned(),
+                signature: signature.clone(),
+                version,
+            };
+            if client.verify(request).await?.valid {
+                let json = json!({"valid": true, "key_id": key.id, "version": version});
+                return Ok(CommandOutput::new(
+                    json,
+                    format!("Valid for version {version} of key {}.", args.key),
+                ));
+            }
+        }
+    }
+    let why = match other {
+        Some(other) => format!("it names another key, {other}"),
+        None => "the message has changed, or another key, version or hash was used".to_owned(),
+    };
+    let json = json!({"valid": false, "key_id": key.id, "version": null});
+    Ok(CommandOutput::new(json, format!("NOT valid for key {}: {why}.", args.key))
+        .with_code(exit::REFUSED))
+}
+
+/// Returns the versions to try. If none is usable, it is the primary one, so that the node explains why.
+fn versions(key: &v1::Key, wanted: Option<u32>) -> Vec<u32> {
+    let usable = key.versions.iter().rev().filter(|it| it.usable).map(|it| it.version);
+    let usable: Vec<u32> = usable.take(MAX_TRIED_VERSIONS).collect();
+    if wanted.is_some() || usable.is_empty() {
+        vec![wanted.unwrap_or(key.primary_version)]
+    } else {
+        usable
+    }
+}
+
+/// Returns the bytes of a signature, and its text form if it had one.
+fn read_signature(path: &Path) -> Result<(Vec<u8>, Option<SignatureText>), CliError> {
+    let invalid = |problem: &dyn std::fmt::Display| {
+        let next = "pass the signature before the message: conclave verify KEY SIGNATURE_FILE FILE";
+        Error::new(Reason::LocalFile, format!("{}: {problem}", path.display()), next)
+    };
+    let bytes = input::read_public(path)?;
+    let text = SignatureText::find(&InputText::decode(&bytes)).map_err(|error| invalid(&error))?;
+    let signature =
+        text.as_ref().map_or_else(|| input::decode_if_text(bytes), |text| text.signature.clone());
+    match signature.len() {
+        0 => Err(invalid(&"the file is empty").into()),
+        1..=MAX_PUBLIC_VALUE => Ok((signature, text)),
+        _ => Err(invalid(&"too large for a signature").into()),
+    }
+}

@@ -1,0 +1,123 @@
+//! The form that makes and verifies signatures and MACs.
+
+use crate::display::name_of;
+use crate::error::{ConsoleError, PageError, PageResult};
+use crate::layout::{PageLayout, UserPermissions};
+use crate::request::ConsoleRequest;
+use crate::response::ConsoleResponse;
+use askama::Template;
+use conclave_formats::signature::{self, Hash, SignatureText};
+use conclave_formats::text::InputText;
+use conclave_formats::{Algorithm, KeyKind};
+use conclave_proto::{rpc, v1};
+use futures::try_join;
+
+#[derive(Template)]
+#[template(path = "sign.html")]
+struct SignPage {
+    frame: PageLayout,
+    id: String,
+    name: String,
+    /// The hash of the digest field; `None` if the algorithm needs the whole message.
+    hash: Option<Hash>,
+    may: UserPermissions,
+    message: String,
+    digest: String,
+    signature: String,
+    /// The result of a verification.
+    valid: Option<bool>,
+}
+
+/// Shows the form, with the result if it was submitted.
+pub(super) async fn show(visit: &ConsoleRequest, key: &str) -> PageResult {
+    let (frame, found, permitted) = try_join!(
+        PageLayout::of(visit, "keys"),
+        visit.call::<rpc::GetKey>(v1::GetKeyRequest { key: key.to_owned() }),
+        visit.call::<rpc::ListPermissions>(v1::ListPermissionsRequest {
+            scope: format!("key:{key}")
+        }),
+    )?;
+    let key = found.key.unwrap_or_default();
+    let algorithm: Algorithm = key.algorithm.parse().map_err(|_| PageError::nothing_here())?;
+    let mut page = SignPage {
+        frame,
+        name: name_of(&key).to_owned(),
+        id: key.id,
+        hash: Hash::default_for(algorithm),
+        may: UserPermissions::of(&permitted),
+        message: visit.exact_form("message").to_owned(),
+        digest: visit.form("digest").to_owned(),
+        signature: visit.form("signature").to_owned(),
+        valid: None,
+    };
+    if visit.is_change() {
+        let digest = (!page.digest.is_empty()).then(|| signature::parse_digest(&page.digest));
+        let digest = digest
+            .map(|it| it.ok_or_else(|| PageError::field("The digest is not in hex.")))
+            .transpose()?;
+        let request = v1::SignRequest {
+            key: page.id.clone(),
+            message: page.message.clone().into_bytes(),
+            digest,
+            ..Default::default()
+        };
+        match visit.form("action") {
+            "verify" => page.valid = Some(verify(visit, request, &page.signature).await?),
+            _ => page.signature = sign(visit, request, algorithm).await?,
+        }
+    }
+    Ok(ConsoleResponse::page(&page))
+}
+
+async fn sign(
+    visit: &ConsoleRequest,
+    request: v1::SignRequest,
+    algorithm: Algorithm,
+) -> Result<String, ConsoleError> {
+    let caller = visit.with_reason(visit.caller.clone())?;
+    let answer = if algorithm.spec().kind == KeyKind::Mac {
+        let made = caller
+            .call::<rpc::Mac>(v1::MacRequest { key: request.key, message: request.message })
+            .await?;
+        v1::SignAnswer {
+            signature: made.mac,
+            key_id: made.key_id,
+            version: made.version,
+            ..Default::default()
+        }
+    } else {
+        caller.call::<rpc::Sign>(request).await?
+    };
+    Ok(SignatureText::of_response(
+        &answer.key_id,
+        answer.version,
+        &answer.hash,
+        &answer.padding,
+        answer.signature,
+    )
+    .to_string())
+}
+
+async fn verify(
+    visit: &ConsoleRequest,
+    signed: v1::SignRequest,
+    text: &str,
+) -> Result<bool, ConsoleError> {
+    let text = SignatureText::find(&InputText::decode(text.as_bytes())).ok().flatten();
+    let text = text.ok_or_else(|| {
+        PageError::field("Paste one whole signature, which starts with conclave:sig:v1:")
+    })?;
+    if text.key_id.to_string() != signed.key {
+        return Ok(false);
+    }
+    let request = v1::VerifyRequest {
+        key: signed.key,
+        message: signed.message,
+        digest: signed.digest,
+        hash: text.hash.map(|it| it.to_string()).unwrap_or_default(),
+        padding: text.padding.map(|it| it.to_string()).unwrap_or_default(),
+        signature: text.signature,
+        version: text.version,
+    };
+    Ok(visit.call::<rpc::Verify>(request).await?.valid)
+}

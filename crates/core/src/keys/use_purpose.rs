@@ -1,0 +1,227 @@
+//! What the approvers of a key use agree to. An approval is valid only for a use with an equal purpose.
+
+use super::operation::Operation;
+use crate::access::roles::Action;
+use crate::codec::hex;
+use aws_lc_rs::digest::{SHA256, digest};
+use minicbor::{Decode, Encode};
+
+/// A key use as approvers see it. It has no hash of data to encrypt, which would let a reader test guesses.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum KeyUsePurpose {
+    /// Encrypt data.
+    #[n(0)]
+    Encrypt {
+        /// The size of the plaintext in bytes.
+        #[n(0)]
+        bytes: u64,
+    },
+    /// Generate a data key.
+    #[n(1)]
+    DataKey {
+        /// The size of the data key in bytes.
+        #[n(0)]
+        bytes: u64,
+    },
+    /// Decrypt a ciphertext.
+    #[n(2)]
+    Decrypt {
+        /// The SHA-256 hash of the ciphertext.
+        #[cbor(n(0), with = "minicbor::bytes")]
+        ciphertext: [u8; 32],
+    },
+    /// Re-encrypt a ciphertext under the newest key version.
+    #[n(3)]
+    Rewrap {
+        /// The SHA-256 hash of the ciphertext.
+        #[cbor(n(0), with = "minicbor::bytes")]
+        ciphertext: [u8; 32],
+    },
+    /// Export the key material.
+    #[n(4)]
+    Export {
+        /// The key version to export.
+        #[n(0)]
+        version: u32,
+    },
+    /// Sign a message or a digest.
+    #[n(5)]
+    Sign {
+        /// The key version.
+        #[n(0)]
+        version: u32,
+        /// The hash function of `digest`, followed by the padding if there is one.
+        #[n(1)]
+        scheme: String,
+        /// The digest that is signed or, if the algorithm signs whole messages, their SHA-256 hash.
+        #[cbor(n(2), with = "minicbor::bytes")]
+        digest: Vec<u8>,
+    },
+    /// Verify a signature or a MAC.
+    #[n(6)]
+    Verify {
+        /// The SHA-256 hash of the signature.
+        #[cbor(n(0), with = "minicbor::bytes")]
+        signature: [u8; 32],
+    },
+    /// Make a MAC.
+    #[n(7)]
+    Mac {
+        /// The key version.
+        #[n(0)]
+        version: u32,
+        /// The SHA-256 hash of the message.
+        #[cbor(n(1), with = "minicbor::bytes")]
+        message: [u8; 32],
+    },
+    /// Get a public key.
+    #[n(8)]
+    PublicKey {
+        /// The key version.
+        #[n(0)]
+        version: u32,
+    },
+    /// Decrypt what was encrypted with a public key.
+    #[n(9)]
+    DecryptAsymmetric {
+        /// The key version.
+        #[n(0)]
+        version: u32,
+        /// The SHA-256 hash of the ciphertext.
+        #[cbor(n(1), with = "minicbor::bytes")]
+        ciphertext: [u8; 32],
+    },
+    /// Derive a shared secret.
+    #[n(10)]
+    SharedSecret {
+        /// The key version.
+        #[n(0)]
+        version: u32,
+        /// The SHA-256 hash of the peer's public key, as it was sent.
+        #[cbor(n(1), with = "minicbor::bytes")]
+        peer: [u8; 32],
+    },
+    /// Generate and encapsulate a secret.
+    #[n(11)]
+    Encapsulate,
+    /// Recover an encapsulated secret.
+    #[n(12)]
+    Decapsulate {
+        /// The key version.
+        #[n(0)]
+        version: u32,
+        /// The SHA-256 hash of the ciphertext.
+        #[cbor(n(1), with = "minicbor::bytes")]
+        ciphertext: [u8; 32],
+    },
+    /// Generate a data key pair.
+    #[n(13)]
+    DataKeyPair {
+        /// The name of its algorithm.
+        #[n(0)]
+        algorithm: String,
+    },
+}
+
+impl KeyUsePurpose {
+    /// Describes the decryption of `ciphertext`.
+    pub fn decrypt(ciphertext: &[u8]) -> Self {
+        Self::Decrypt { ciphertext: sha256(ciphertext) }
+    }
+
+    /// Describes the re-encryption of `ciphertext`.
+    pub fn rewrap(ciphertext: &[u8]) -> Self {
+        Self::Rewrap { ciphertext: sha256(ciphertext) }
+    }
+
+    /// The operation that this use performs.
+    pub fn operation(&self) -> Operation {
+        match self {
+            Self::Encrypt { .. } => Operation::Encrypt,
+            Self::DataKey { .. } => Operation::GenerateDataKey,
+            Self::Decrypt { .. } => Operation::Decrypt,
+            Self::Rewrap { .. } => Operation::Rewrap,
+            Self::Export { .. } => Operation::ExportKey,
+            Self::Sign { .. } => Operation::Sign,
+            Self::Verify { .. } => Operation::Verify,
+            Self::Mac { .. } => Operation::Mac,
+            Self::PublicKey { .. } => Operation::GetPublicKey,
+            Self::DecryptAsymmetric { .. } => Operation::DecryptAsymmetric,
+            Self::SharedSecret { .. } => Operation::DeriveSharedSecret,
+            Self::Encapsulate => Operation::Encapsulate,
+            Self::Decapsulate { .. } => Operation::Decapsulate,
+            Self::DataKeyPair { .. } => Operation::GenerateDataKeyPair,
+        }
+    }
+
+    /// The feature level from which all members can decode this purpose.
+    pub(crate) fn since(&self) -> u32 {
+        self.operation().since().max(self.action().since())
+    }
+
+    /// The action that the caller's roles must permit.
+    pub fn action(&self) -> Action {
+        self.operation().key_use().expect("every purpose is a key use").action
+    }
+
+    /// Describes the use of `key` in words, for approvers.
+    pub(crate) fn describe(&self, key: &str) -> String {
+        match self {
+            Self::Encrypt { bytes } => format!("encrypt one {bytes}-byte plaintext with {key}"),
+            Self::DataKey { bytes } => {
+                format!("generate one {bytes}-byte data key with {key}")
+            }
+            Self::Decrypt { ciphertext } => {
+                format!("decrypt one ciphertext (SHA-256 {}) with {key}", hex(ciphertext))
+            }
+            Self::Rewrap { ciphertext } => {
+                format!("rewrap one ciphertext (SHA-256 {}) with {key}", hex(ciphertext))
+            }
+            Self::Export { version } => {
+                format!("export the material of version {version} of {key} once")
+            }
+            Self::Sign { version, scheme, digest } => {
+                format!(
+                    "sign one message ({scheme}, digest {}) with version {version} of {key}",
+                    hex(digest)
+                )
+            }
+            Self::Verify { signature } => {
+                format!("verify one signature (SHA-256 {}) with {key}", hex(signature))
+            }
+            Self::Mac { version, message } => {
+                format!(
+                    "make a MAC of one message (SHA-256 {}) with version {version} of {key}",
+                    hex(message)
+                )
+            }
+            Self::PublicKey { version } => {
+                format!("get the public key of version {version} of {key}")
+            }
+            Self::DecryptAsymmetric { version, ciphertext }
+            | Self::Decapsulate { version, ciphertext } => {
+                format!(
+                    "decrypt one ciphertext (SHA-256 {}) with version {version} of {key}",
+                    hex(ciphertext)
+                )
+            }
+            Self::SharedSecret { version, peer } => {
+                format!(
+                    "derive one secret from a public key (SHA-256 {}) with version {version} of {key}",
+                    hex(peer)
+                )
+            }
+            Self::Encapsulate => format!("encapsulate one secret with {key}"),
+            Self::DataKeyPair { algorithm } => {
+                format!("generate one {algorithm} data key pair with {key}")
+            }
+        }
+    }
+}
+
+/// Returns the hash by which a purpose identifies data.
+pub fn sha256(bytes: &[u8]) -> [u8; 32] {
+    let mut sha256 = [0; 32];
+    sha256.copy_from_slice(digest(&SHA256, bytes).as_ref());
+    sha256
+}

@@ -1,0 +1,54 @@
+//! RSA-OAEP decryption (RFC 8017). MGF1 uses the same hash as OAEP.
+
+use super::aead::DecryptError;
+use crate::secret::SecretBytes;
+use aws_lc_rs::encoding::AsDer;
+use aws_lc_rs::rsa::{self, OaepPrivateDecryptingKey, PrivateDecryptingKey};
+use conclave_formats::signature::Hash;
+use conclave_formats::wiping_stack;
+
+/// The hash of OAEP: SHA-1, which many programs use by default, or one of SHA-2.
+#[derive(Clone, Copy, Debug)]
+pub enum OaepHash {
+    /// SHA-1. OAEP does not depend on its resistance to collisions.
+    Sha1,
+    /// A SHA-2 function.
+    Sha2(Hash),
+}
+
+/// An RSA key that decrypts.
+pub struct OaepKey {
+    private: OaepPrivateDecryptingKey,
+    pub(super) public: Vec<u8>,
+}
+
+impl OaepKey {
+    pub(super) fn load(pkcs8: &[u8]) -> Option<Self> {
+        let private = PrivateDecryptingKey::from_pkcs8(pkcs8).ok()?;
+        let public = private.public_key().as_der().ok()?.as_ref().to_vec();
+        Some(Self { private: OaepPrivateDecryptingKey::new(private).ok()?, public })
+    }
+
+    /// Decrypts. Every failure gives the same error, since a difference would be a padding oracle.
+    pub fn decrypt(
+        &self,
+        hash: OaepHash,
+        label: &[u8],
+        ciphertext: &[u8],
+    ) -> Result<SecretBytes, DecryptError> {
+        let scheme = match hash {
+            OaepHash::Sha1 => &rsa::OAEP_SHA1_MGF1SHA1,
+            OaepHash::Sha2(Hash::Sha384) => &rsa::OAEP_SHA384_MGF1SHA384,
+            OaepHash::Sha2(Hash::Sha512) => &rsa::OAEP_SHA512_MGF1SHA512,
+            OaepHash::Sha2(_) => &rsa::OAEP_SHA256_MGF1SHA256,
+        };
+        let (mut buffer, label) = (
+            SecretBytes::zeroed(self.private.min_output_size()),
+            Some(label).filter(|it| !it.is_empty()),
+        );
+        wiping_stack(|| {
+            let plain = self.private.decrypt(scheme, ciphertext, buffer.expose_mut(), label);
+            plain.map(|plain| SecretBytes::copy_from(plain)).map_err(|_| DecryptError)
+        })
+    }
+}

@@ -1,0 +1,221 @@
+//! The parameters of a signature, and its text form: `conclave:sig:v1:KEY_ID:VERSION:HASH:PADDING:SIGNATURE`. Hash and
+//! padding are empty where the algorithm has none, and the signature is in base64url without padding.
+
+use crate::Algorithm;
+use crate::text::{InputError, InputText, find_marker};
+use crate::values::name::{UnknownName, choose};
+use data_encoding::{BASE64URL_NOPAD, HEXLOWER_PERMISSIVE};
+use std::fmt;
+use std::str::FromStr;
+use uuid::Uuid;
+
+/// First characters of the text form.
+pub const TEXT_PREFIX: &str = "conclave:sig:v1:";
+
+/// A hash function for signatures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Hash {
+    /// SHA-256.
+    Sha256,
+    /// SHA-384.
+    Sha384,
+    /// SHA-512.
+    Sha512,
+}
+
+impl Hash {
+    /// The length of a digest in bytes.
+    pub const fn output_len(self) -> usize {
+        match self {
+            Self::Sha256 => 32,
+            Self::Sha384 => 48,
+            Self::Sha512 => 64,
+        }
+    }
+
+    /// The hash that `algorithm` signs by default; `None` if it needs the whole message.
+    pub const fn default_for(algorithm: Algorithm) -> Option<Self> {
+        match algorithm {
+            Algorithm::EcdsaP256 | Algorithm::EcdsaSecp256k1 => Some(Self::Sha256),
+            Algorithm::Rsa2048 | Algorithm::Rsa3072 | Algorithm::Rsa4096 => Some(Self::Sha256),
+            Algorithm::EcdsaP384 => Some(Self::Sha384),
+            Algorithm::EcdsaP521 => Some(Self::Sha512),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for Hash {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "sha{}", self.output_len() * 8)
+    }
+}
+
+impl FromStr for Hash {
+    type Err = UnknownName;
+
+    fn from_str(name: &str) -> Result<Self, UnknownName> {
+        choose("hash", name, [Self::Sha256, Self::Sha384, Self::Sha512])
+    }
+}
+
+/// The padding of an RSA signature.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Padding {
+    /// PSS. Signing uses a salt as long as the digest; verifying also accepts the longest possible salt.
+    Pss,
+    /// PKCS #1 v1.5.
+    Pkcs1,
+}
+
+impl fmt::Display for Padding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(if *self == Self::Pss { "pss" } else { "pkcs1" })
+    }
+}
+
+impl FromStr for Padding {
+    type Err = UnknownName;
+
+    fn from_str(name: &str) -> Result<Self, UnknownName> {
+        choose("padding", name, [Self::Pss, Self::Pkcs1])
+    }
+}
+
+/// A signature or a MAC, with the key version and the parameters that made it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SignatureText {
+    /// The key.
+    pub key_id: Uuid,
+    /// The key version.
+    pub version: u32,
+    /// The hash, if the algorithm signs a digest.
+    pub hash: Option<Hash>,
+    /// The padding, for RSA.
+    pub padding: Option<Padding>,
+    /// The signature as other programs verify it.
+    pub signature: Vec<u8>,
+}
+
+impl fmt::Display for SignatureText {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { key_id, version, hash, padding, signature } = self;
+        let hash = hash.map(|it| it.to_string()).unwrap_or_default();
+        let padding = padding.map(|it| it.to_string()).unwrap_or_default();
+        write!(
+            f,
+            "{TEXT_PREFIX}{key_id}:{version}:{hash}:{padding}:{}",
+            BASE64URL_NOPAD.encode(signature)
+        )
+    }
+}
+
+impl SignatureText {
+    /// Collects the fields of a node's response, in which an empty name stands for none.
+    pub fn of_response(
+        key_id: &str,
+        version: u32,
+        hash: &str,
+        padding: &str,
+        signature: Vec<u8>,
+    ) -> Self {
+        Self {
+            key_id: key_id.parse().unwrap_or_default(),
+            version,
+            hash: hash.parse().ok(),
+            padding: padding.parse().ok(),
+            signature,
+        }
+    }
+
+    /// Finds the text form in a file. Returns `None` if there is none, as in a raw signature.
+    pub fn find(text: &InputText) -> Result<Option<Self>, InputError> {
+        const WHAT: &str = "signature";
+        let found = text.parse(|text| {
+            let marker =
+                find_marker(text, TEXT_PREFIX).ok_or(InputError::Missing { what: WHAT })?;
+            let rest = &text[marker.end..];
+            if find_marker(rest, TEXT_PREFIX).is_some() {
+                return Err(InputError::Several { what: WHAT });
+            }
+            Self::parse(&unwrapped(rest)).ok_or(InputError::Damaged { what: WHAT })
+        });
+        match found {
+            Err(error @ (InputError::Several { .. } | InputError::Damaged { .. })) => Err(error),
+            found => Ok(found.ok()),
+        }
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let [key_id, version, hash, padding, signature] = text.split(':').collect::<Vec<_>>()[..]
+        else {
+            return None;
+        };
+        Some(Self {
+            key_id: key_id.parse().ok()?,
+            version: version.parse().ok().filter(|version| *version > 0)?,
+            hash: (!hash.is_empty()).then(|| hash.parse()).transpose().ok()?,
+            padding: (!padding.is_empty()).then(|| padding.parse()).transpose().ok()?,
+            signature: BASE64URL_NOPAD.decode(signature.as_bytes()).ok()?,
+        })
+    }
+}
+
+/// Parses a digest in hex. `sha256sum` prints a file name after it, and container tools print `sha256:` before it.
+pub fn parse_digest(text: &str) -> Option<Vec<u8>> {
+    HEXLOWER_PERMISSIVE.decode(text.split_whitespace().next()?.rsplit(':').next()?.as_bytes()).ok()
+}
+
+/// Joins the start of `text` with the following lines that continue it, as after a mail program has wrapped it.
+fn unwrapped(text: &str) -> String {
+    let is_part = |c: char| c.is_ascii_alphanumeric() || "-_:".contains(c);
+    let mut joined = String::new();
+    for (number, line) in text.lines().map(str::trim).enumerate() {
+        let end = line.find(|c| !is_part(c)).unwrap_or(line.len());
+        let is_whole = end == line.len();
+        if number > 0 && (line.is_empty() || !is_whole) {
+            break;
+        }
+        joined.push_str(&line[..end]);
+        if !is_whole {
+            break;
+        }
+    }
+    joined
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_text_form_is_found_as_people_save_it() {
+        let (hash, padding) = (Some(Hash::Sha384), Some(Padding::Pkcs1));
+        let signed = SignatureText {
+            key_id: Uuid::from_u128(7),
+            version: 2,
+            hash,
+            padding,
+            signature: vec![0xfb; 64],
+        };
+        let line = signed.to_string();
+        assert!(line.starts_with(
+            "conclave:sig:v1:00000000-0000-0000-0000-000000000007:2:sha384:pkcs1:-_v7"
+        ));
+        let find = |text: &[u8]| SignatureText::find(&InputText::decode(text));
+        let utf16: Vec<u8> =
+            format!("\u{feff}{line}\r\n").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let wrapped = format!("Here it is:\n{}\n{}\n\nRegards", &line[..76], &line[76..]);
+        for saved in [line.as_bytes(), &utf16, wrapped.as_bytes(), format!("\"{line}\"").as_bytes()]
+        {
+            assert_eq!(find(saved), Ok(Some(signed.clone())));
+        }
+        assert_eq!(find(&[0xfb; 64]), Ok(None));
+        assert!(
+            find(&line.as_bytes()[..40]).is_err()
+                && find(format!("{line}\n{line}").as_bytes()).is_err()
+        );
+    }
+}

@@ -1,0 +1,38 @@
+//! The purpose of a key use, computed only if the use needs approval, because it may hash much data.
+
+use crate::error::ApiError;
+use conclave_core::keys::operation::Operation;
+use conclave_core::machine::command::{Algorithm, KeyUsePurpose};
+
+/// A purpose that may depend on the key.
+pub trait LazyKeyUsePurpose: Sync {
+    /// The operation to authorize.
+    fn operation(&self) -> Operation;
+    /// The purpose as approvers see it, for a key with this algorithm and version. An error opens no approval request.
+    fn full_purpose(&self, algorithm: Algorithm, version: u32) -> Result<KeyUsePurpose, ApiError>;
+}
+
+impl LazyKeyUsePurpose for KeyUsePurpose {
+    fn operation(&self) -> Operation {
+        Self::operation(self)
+    }
+
+    fn full_purpose(&self, _: Algorithm, _: u32) -> Result<Self, ApiError> {
+        Ok(self.clone())
+    }
+}
+
+/// An operation, and the function that computes its purpose.
+pub struct Purpose<F: Fn(Algorithm, u32) -> Result<KeyUsePurpose, ApiError>>(pub Operation, pub F);
+
+impl<F: Fn(Algorithm, u32) -> Result<KeyUsePurpose, ApiError> + Sync> LazyKeyUsePurpose
+    for Purpose<F>
+{
+    fn operation(&self) -> Operation {
+        self.0
+    }
+
+    fn full_purpose(&self, algorithm: Algorithm, version: u32) -> Result<KeyUsePurpose, ApiError> {
+        self.1(algorithm, version)
+    }
+}
