@@ -21,7 +21,7 @@ use age::x25519::Identity;
 use conclave_harness::sdk::ClusterConnector;
 use conclave_harness::secret_scan::SecretScanner;
 use conclave_harness::wait::sleep_for;
-use conclave_harness::{BinaryUnderTest, Cluster, Result, ensure, require, wait_until};
+use conclave_harness::{BinaryUnderTest, CliRunner, Cluster, Result, ensure, require, wait_until};
 
 /// Shares and root keys must be erased within five seconds. This wait leaves one second for reading the memory.
 const GONE_AFTER: Duration = Duration::from_secs(4);
@@ -80,6 +80,45 @@ fn secrets_leave_the_memory_of_every_node() -> Result<()> {
     ] {
         found.extend(gone.iter().flat_map(|it| image.find(it)).map(|hit| format!("{when}: {hit}")));
     }
+    ensure(found.is_empty(), || found.join("\n"))
+}
+
+#[test]
+fn private_keys_leave_the_memory_of_every_node() -> Result<()> {
+    let mut cluster = Cluster::unsealed(&BinaryUnderTest::from_env()?)?;
+    let (mut needles, cli) = (SecretScanner::default(), cluster.cli().stdin(b"data"));
+    let run = |cli: &CliRunner, line: &str| cli.ok(&line.split(' ').collect::<Vec<_>>());
+    // For each algorithm: where 32 secret bytes start in an export, and a use.
+    for (key, at, using) in [
+        ("aes-256-gcm", 0, "encrypt KEY"),
+        ("aes-256-siv", 32, "encrypt KEY"),
+        ("hmac-sha256", 0, "mac KEY"),
+        ("ed25519", 16, "sign KEY"),
+        ("ecdsa-p256", 36, "sign KEY"),
+        ("rsa-2048", 600, "sign KEY"),
+        ("ml-dsa-65", 22, "sign KEY"),
+        ("x25519", 16, "shared-secret KEY public.pem"),
+        ("ml-kem-768", 100, "encapsulate KEY --wrapped-out kem"),
+    ] {
+        run(&cli, &format!("key create {key} --algorithm {key} --exportable"))?;
+        run(&cli, &format!("key export {key} --out exported"))?;
+        run(&cli, &format!("key import {key}-copy --algorithm {key} --key-file exported"))?;
+        let mut secret = fs::read(cluster.dir().join("exported"))?[at..at + 32].to_vec();
+        needles.add(key, &secret)?;
+        // The library stores numbers with the least significant byte first.
+        secret.reverse();
+        needles.add(&format!("{key} reversed"), &secret)?;
+        cli.run(&["key", "public-key", key, "--out", "public.pem"])?;
+        for id in cluster.ids() {
+            run(&cluster.cli_at(id).stdin(b"data"), &using.replace("KEY", key))?;
+        }
+    }
+    let serving = MemoryDump::of(&mut cluster)?;
+    serving.has(&needles, "ed25519 (raw)", 3)?;
+    serving.has(&needles, "rsa-2048 reversed (raw)", 3)?;
+    cli.ok(&["operator", "seal", "--yes"])?;
+    sleep_for(GONE_AFTER);
+    let found = MemoryDump::of(&mut cluster)?.find(&needles);
     ensure(found.is_empty(), || found.join("\n"))
 }
 

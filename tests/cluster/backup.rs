@@ -68,6 +68,8 @@ fn a_backup_brings_all_keys_back_but_those_that_were_purged() -> Result<()> {
         naver.ok(&["key", "create", name])?;
     }
     let cipher = naver.clone().stdin(b"data").ok(&["encrypt", "kept"])?.stdout;
+    naver.ok(&["key", "create", "signer", "--algorithm", "ml-dsa-65"])?;
+    naver.clone().stdin(b"data").ok(&["sign", "signer", "--out", "signature"])?;
 
     let backup = cluster.dir().join("backup");
     admin.refused(
@@ -77,7 +79,7 @@ fn a_backup_brings_all_keys_back_but_those_that_were_purged() -> Result<()> {
     )?;
     let saved = olga.json(&["operator", "snapshot", "save", "--out", &path(&backup)])?;
     let verified = admin.json(&["operator", "snapshot", "verify", &path(&backup)])?;
-    let is_it = verified["backup"]["keys"] == 3
+    let is_it = verified["backup"]["keys"] == 4
         && verified["backup"]["log_index"] == saved["backup"]["log_index"];
     ensure(is_it, || format!("{saved} {verified}"))?;
 
@@ -112,6 +114,7 @@ fn a_backup_brings_all_keys_back_but_those_that_were_purged() -> Result<()> {
     ensure(states == ["Enabled", "Disabled", "NOT_FOUND"], || format!("{states:?}"))?;
     let plain = naver.clone().stdin(&cipher).ok(&["decrypt"])?;
     ensure(plain.stdout == b"data", || plain.describe())?;
+    naver.clone().stdin(b"data").ok(&["verify", "signer", "signature"])?;
 
     // A node of the old cluster must not become a member of the restored one, although it still has its data.
     cluster.node(3).start()?;

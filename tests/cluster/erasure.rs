@@ -16,8 +16,9 @@ use super::backup_schedule::backup_with;
 use crate::common::{binary, contains_all};
 
 const ATTESTED_WITHIN: Duration = Duration::from_secs(90);
-/// How CBOR starts 48 bytes of material that is wrapped under the first wrapping key.
-const MATERIAL_HEAD: [u8; 4] = [0x82, 0x01, 0x58, 0x30];
+/// Algorithms, each with how CBOR starts its material when that is wrapped under the first wrapping key.
+const CIPHER: (&str, &[u8]) = ("aes-256-gcm-siv", &[0x82, 0x01, 0x58, 0x30]);
+const LARGE_KEY_PAIR: (&str, &[u8]) = ("ml-kem-1024", &[0x82, 0x01, 0x59, 0x0c]);
 
 /// Runs a command whose arguments contain no spaces, and returns its JSON output.
 pub fn run(cli: &CliRunner, line: &str) -> Result<Value> {
@@ -70,20 +71,22 @@ struct MarkedKey {
 }
 
 impl MarkedKey {
-    /// Creates the key, and waits until it is in the state file and the log of every node.
+    /// Creates the key, as a key pair if its alias says so, and waits until it is in the state file and the log of every node.
     fn create(cluster: &Cluster, alias: &str) -> Result<Self> {
+        let (algorithm, head) = if alias.ends_with("pair") { LARGE_KEY_PAIR } else { CIPHER };
         let label = format!("label-of-{alias}");
         let created = run(
             &cluster.cli(),
-            &format!("--instance brief key create {alias} --label mark={label}"),
+            &format!(
+                "--instance brief key create {alias} --algorithm {algorithm} --label mark={label}"
+            ),
         )?;
         let material = wait_until(ATTESTED_WITHIN, "the key in the log", || {
             let files = files_with(&data_dir(cluster, 1).join("log"), label.as_bytes());
             let log =
                 files.ok().and_then(|files| fs::read(files.first()?).ok()).unwrap_or_default();
             let after = &log[memmem::find(&log, label.as_bytes()).ok_or("no label")?..];
-            let at =
-                memmem::find(after, &MATERIAL_HEAD).ok_or("no material")? + MATERIAL_HEAD.len();
+            let at = memmem::find(after, head).ok_or("no material")? + head.len();
             Ok(after[at..at + 48].to_vec())
         })?;
         let key = Self {
@@ -132,7 +135,7 @@ impl MarkedKey {
 fn a_node_that_missed_the_purge_attests_when_it_returns() -> Result<()> {
     let (mut cluster, auditor) = start(3, "every_s = 5", "--history keep")?;
     let [first, second, third, lasting] =
-        ["first", "second", "third", "lasting"].map(|it| MarkedKey::create(&cluster, it));
+        ["first", "second-pair", "third", "lasting"].map(|it| MarkedKey::create(&cluster, it));
     let (first, second, third, lasting) = (first?, second?, third?, lasting?);
     let sealed = cluster.cli().stdin(b"data").ok(&["encrypt", &lasting.id])?.stdout;
     let leader = cluster.wait_leader(&cluster.ids())?;

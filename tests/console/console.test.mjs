@@ -1,5 +1,6 @@
 // People at the console, in a real browser. `.ci/run console` runs it.
 import assert from "node:assert/strict";
+import { verify } from "node:crypto";
 import { readFileSync } from "node:fs";
 import http from "node:http";
 import https from "node:https";
@@ -106,6 +107,31 @@ for (const javaScriptEnabled of [true, false]) {
     });
 }
 
+test("a signing key is created, signs, verifies and shows its public key", async () => {
+    const page = await visitor({ javaScriptEnabled: false });
+    await signIn(page, mary);
+    await page.goto(`${here}/console/keys/new`);
+    await page.getByLabel("Name").fill("releases");
+    await page.getByLabel("Algorithm").selectOption("ecdsa-p256");
+    await press(page, "Create key");
+    await press(page, "public key");
+    await page.getByText(cli("key", "public-key", "releases").ssh).waitFor();
+    const [download] = await Promise.all([page.waitForEvent("download"), page.getByRole("link", { name: "PEM" }).click()]);
+    const pem = readFileSync(await download.path());
+    await open(page, "releases");
+    await press(page, "Sign or verify…");
+    const message = ` ${scripts[1]} `;
+    await page.getByLabel("Message").fill(message);
+    await press(page, "Sign");
+    const signature = (await page.getByLabel("Signature").inputValue()).split(":").pop();
+    assert.ok(verify("sha256", Buffer.from(message), pem, Buffer.from(signature, "base64url")));
+    await press(page, "Verify");
+    await said(page, "The signature is valid.");
+    await page.getByLabel("Message").fill("another message");
+    await press(page, "Verify");
+    await page.getByRole("alert").filter({ hasText: "not valid" }).waitFor();
+});
+
 test("whoever goes back and sends a form again is told that nothing has changed", async () => {
     for (const javaScriptEnabled of [true, false]) {
         cli("key", "create", `again-${javaScriptEnabled}`);
@@ -131,7 +157,9 @@ test("every page can be read by everybody, in light, in the dark and on a phone"
     const { id } = cli("key", "show", "hostile").key;
     cli("--instance", "vault", "key", "create", "waiting");
     const asked = asks("--instance", "vault", "key", "delete", "waiting", "--yes");
+    cli("key", "create", "signer", "--algorithm", "ecdsa-p256");
     const pages = {
+        sign: "/keys/signer/sign", "public-key": "/keys/signer/public-key",
         overview: "", keys: "/keys", "no-keys": "/keys?search=nothing", "new-key": "/keys/new", key: `/keys/${id}`,
         disable: `/keys/${id}/disable`, delete: `/keys/${id}/delete`, approvals: "/approvals",
         approval: `/approvals/${asked}`, instances: "/instances", instance: "/instances/vault", access: "/access",

@@ -1,15 +1,21 @@
 """OpenSSL, OpenSSH and `cryptography` accept our signatures and public keys, and we accept their keys and signatures."""
 
+import base64
 import hashlib
 import hmac
 import json
 import os
+import ssl
+import urllib.request
 
 import jwt
 import pytest
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, mldsa, mlkem, padding, rsa, utils, x25519
+from support import wait
 
+# Version 3.5 or later, for ML-DSA and ML-KEM.
+OPENSSL = os.environ.get("OPENSSL", "openssl")
 MESSAGE = b"release 1.0\r\n"
 PEM, DER, PLAIN = serialization.Encoding.PEM, serialization.Encoding.DER, serialization.NoEncryption()
 FORMATS = serialization.PrivateFormat
@@ -21,10 +27,19 @@ CURVES = {"p256": ec.SECP256R1(), "p384": ec.SECP384R1(), "p521": ec.SECP521R1()
 SIGNING = {
     "ed25519": (ed25519.Ed25519PrivateKey.generate, [], ""),
     **{
-        f"ecdsa-{name}": (lambda curve=curve: ec.generate_private_key(curve), [ec.ECDSA(digest)], f"-digest {digest.name}")
-        for (name, curve), digest in zip(CURVES.items(), [hashes.SHA256(), hashes.SHA384(), hashes.SHA512(), hashes.SHA256()], strict=True)
+        f"ecdsa-{name}": (
+            lambda curve=curve: ec.generate_private_key(curve),
+            [ec.ECDSA(digest)],
+            f"-digest {digest.name}",
+        )
+        for (name, curve), digest in zip(
+            CURVES.items(), [hashes.SHA256(), hashes.SHA384(), hashes.SHA512(), hashes.SHA256()], strict=True
+        )
     },
-    **{f"rsa-{bits}": (lambda bits=bits: rsa.generate_private_key(65537, bits), [PSS, hashes.SHA256()], PSS_OPTIONS) for bits in (2048, 3072, 4096)},
+    **{
+        f"rsa-{bits}": (lambda bits=bits: rsa.generate_private_key(65537, bits), [PSS, hashes.SHA256()], PSS_OPTIONS)
+        for bits in (2048, 3072, 4096)
+    },
     **{f"ml-dsa-{size}": (getattr(mldsa, f"MLDSA{size}PrivateKey").generate, [], "") for size in (44, 65, 87)},
 }
 
@@ -46,7 +61,7 @@ def read(site, name):
 
 
 def openssl(site, arguments):
-    return site.execute("openssl", *arguments.split())
+    return site.execute(OPENSSL, *arguments.split())
 
 
 def create(site, algorithm):
@@ -125,7 +140,12 @@ def test_secp256k1_signatures_have_a_low_s(kms):
 
 
 def test_every_format_of_a_private_key_gives_the_same_key(kms):
-    for algorithm, name in [("ed25519", "EdDSA"), ("ecdsa-p256", "ES256"), ("ecdsa-p521", "ES512"), ("rsa-2048", "PS256")]:
+    for algorithm, name in [
+        ("ed25519", "EdDSA"),
+        ("ecdsa-p256", "ES256"),
+        ("ecdsa-p521", "ES512"),
+        ("rsa-2048", "PS256"),
+    ]:
         private = SIGNING[algorithm][0]()
         forms = [(PEM, FORMATS.OpenSSH), (DER, FORMATS.PKCS8)]
         forms += [(it, FORMATS.TraditionalOpenSSL) for it in (PEM, DER) if algorithm != "ed25519"]
@@ -172,7 +192,9 @@ def test_macs(kms):
         kms.run("mac", key, "message", "--format", "raw", "--out", "mac")
         assert read(kms, "mac") == hmac.digest(secret, MESSAGE, digest)
         theirs = openssl(kms, f"dgst -{digest} -mac hmac -macopt hexkey:{secret.hex()} message").stdout
-        assert verifies(kms, key, theirs.encode()) and verifies(kms, key, kms.run("mac", key, "message").stdout.encode())
+        assert verifies(kms, key, theirs.encode()) and verifies(
+            kms, key, kms.run("mac", key, "message").stdout.encode()
+        )
         assert not verifies(kms, key, read(kms, "mac")[:16])
 
 
@@ -219,3 +241,29 @@ def test_a_data_key_pair_is_usable_and_needs_its_context(kms):
     kms.run("decrypt", "wrapped", "--context", "ann", "--out", "private")
     openssl(kms, "dgst -sha256 -sign private -keyform DER -out sig message")
     openssl(kms, "dgst -sha256 -verify public.pem -signature sig message")
+
+
+def test_uses_through_json_are_counted_and_audited(kms):
+    def call(name, **request):
+        url = f"https://{kms.ip(1)}:7400/conclave.v1.Crypto/{name}"
+        headers = {
+            "content-type": "application/json",
+            "authorization": f"Bearer {read(kms, 'admin.token').decode().strip()}",
+        }
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=tls))
+        return json.load(opener.open(urllib.request.Request(url, json.dumps(request).encode(), headers)))
+
+    tls = ssl.create_default_context(cafile=kms.directory / "pki/ca.pem")
+    public, item = create(kms, "ed25519"), {"key": "ed25519", "message": base64.b64encode(MESSAGE).decode()}
+    good, bad = call("BatchSign", items=[item, item | {"key": "orders"}])["results"]
+    public.verify(base64.b64decode(good["done"]["signature"]), MESSAGE)
+    assert bad["refused"]["reason"] == "KEY_KIND"
+    assert call("Verify", **item, signature=call("Sign", **item)["signature"])["valid"] is True
+    assert call("Verify", **item, signature="AAAA")["valid"] is False
+    expected = {"GetPublicKey": 1, "Sign": 2, "Verify": 2}
+    wait(
+        "the counts",
+        lambda: {it["operation"]: it["count"] for it in kms.json("key", "usage", "ed25519")["days"]} == expected,
+    )
+    actions = [record["action"] for record in kms.records()]
+    assert {name: actions.count(name) for name in expected} == expected | {"Sign": 3}

@@ -293,7 +293,7 @@ pub struct KeyVersion {
     /// Whether the key material has been permanently erased.
     #[prost(bool, tag = "5")]
     pub erased: bool,
-    /// Encryptions counted against the usage limit, including those that nodes have reserved but not used.
+    /// Uses counted against the usage limit, including those that nodes have reserved but not used.
     #[prost(uint64, optional, tag = "6")]
     pub uses: ::core::option::Option<u64>,
 }
@@ -307,7 +307,8 @@ pub struct CreateKeyRequest {
     #[prost(string, tag = "2")]
     pub alias: ::prost::alloc::string::String,
     /// Optional. Default: "aes-256-gcm-siv". "secret" creates 32 random bytes that Conclave stores but does not encrypt
-    /// with; a secret is always exportable.
+    /// with; a secret is always exportable. Others include "ed25519", "ecdsa-p256", "rsa-2048", "ml-dsa-65" and
+    /// "hmac-sha256"; the error for an unknown name lists all.
     #[prost(string, tag = "3")]
     pub algorithm: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]
@@ -342,7 +343,8 @@ pub struct ImportKeyRequest {
     #[prost(string, tag = "2")]
     pub alias: ::prost::alloc::string::String,
     /// Optional. Default: "aes-256-gcm-siv", which requires 16, 24 or 32 bytes. "secret" accepts 1 to 7500 bytes that
-    /// Conclave stores but does not encrypt with.
+    /// Conclave stores but does not encrypt with. A private key in PKCS #8, PKCS #1, SEC 1 or OpenSSH format, as PEM or DER,
+    /// gets its own algorithm by default; if that can sign, it does.
     #[prost(string, tag = "3")]
     pub algorithm: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]

@@ -27,6 +27,7 @@ const PROGRESS_WITHIN: Duration = Duration::from_secs(60);
 const PREFIX: &str = "upgrade";
 /// The key for encrypt/decrypt round trips. It is rotated at each step, so both releases create versions of it.
 const KEY: &str = "data";
+const CREATE_SIGNING_KEY: [&str; 5] = ["key", "create", "signer", "--algorithm", "ed25519"];
 
 /// Runs the scenario.
 pub fn run(context: &ScenarioContext) -> Result<ScenarioReport> {
@@ -106,11 +107,46 @@ impl RollingUpgrade<'_> {
         let leader = self.cluster.wait_leader(&self.cluster.ids())?;
         let followers = self.cluster.others(&[leader]);
         self.replace(followers[0])?;
+        self.new_algorithms_are_refused(followers[0])?;
         self.lead(followers[0])?;
+        self.new_algorithms_are_refused(followers[0])?;
         self.lead(leader)?;
         self.replace(leader)?;
         self.lead(leader)?;
-        self.replace(followers[1])
+        self.new_algorithms_are_refused(leader)?;
+        self.replace(followers[1])?;
+        let cli = self.new_cli(leader);
+        wait_until(PROGRESS_WITHIN, "a signing key", || {
+            cli.ok(&CREATE_SIGNING_KEY).map_err(|it| it.to_string())
+        })?;
+        self.cluster
+            .ids()
+            .into_iter()
+            .try_for_each(|id| self.new_cli(id).ok(&["sign", "signer"]).map(drop))
+    }
+
+    fn new_cli(&self, id: u32) -> CliRunner {
+        let cli =
+            CliRunner::new(self.new.clone(), self.cluster.dir()).addr(&self.cluster.address(id));
+        cli.ca(&self.cluster.pki().cert("ca")).token(&self.cluster.token_file()).stdin(b"data")
+    }
+
+    /// Checks that upgraded node `id` does nothing that an older member could not follow.
+    fn new_algorithms_are_refused(&self, id: u32) -> Result<()> {
+        let pair = [
+            "data-key",
+            KEY,
+            "--algorithm",
+            "ed25519",
+            "--wrapped-out",
+            "pair",
+            "--public-out",
+            "public",
+        ];
+        for args in [&CREATE_SIGNING_KEY[..], &["encrypt", KEY, "--context", "ann"], &pair] {
+            self.new_cli(id).refused(args, 1, "FEATURE_LEVEL")?;
+        }
+        Ok(())
     }
 
     /// Restarts one node with the new program, and has custodians unseal it.

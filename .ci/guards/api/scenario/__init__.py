@@ -29,6 +29,7 @@ def observe(programs: dict[str, Path], commands: Facts, work: Path) -> Session:
             keys.instances(session)
             keys.lifecycle(session)
             keys.cryptography(session)
+            keys.key_pairs(session)
             keys.imports(session)
             access.principals(session)
             access.credentials(session)

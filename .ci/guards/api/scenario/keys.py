@@ -120,6 +120,23 @@ def cryptography(s: Session) -> None:
     s.ok("key list")
 
 
+def key_pairs(s: Session) -> None:
+    """Signs, verifies and derives secrets."""
+    if not s.offers("sign"):
+        return
+    for algorithm in ("rsa-2048", "ecdsa-p256", "hmac-sha256", "rsa-oaep-2048", "ecdh-p256", "ml-kem-768"):
+        s.ok(f"key create {algorithm} --algorithm {algorithm}")
+    s.ok("sign rsa-2048 plain --out plain.sig")
+    s.ok("verify rsa-2048 plain.sig plain")
+    s.ok("mac hmac-sha256 plain")
+    s.ok("key public-key ecdsa-p256 --out peer.pem")
+    s.ok("shared-secret ecdh-p256 peer.pem")
+    s.ok("encapsulate ml-kem-768 --wrapped-out secret.kem")
+    s.ok("decapsulate ml-kem-768 secret.kem")
+    s.ok("data-key orders --algorithm ed25519 --wrapped-out pair.enc --public-out pair.pem")
+    s.fails("CIPHERTEXT_INVALID", "decrypt-asymmetric rsa-oaep-2048 secret.kem")
+
+
 def imports(s: Session) -> None:
     """Imports and exports keys."""
     if not s.offers("key import"):

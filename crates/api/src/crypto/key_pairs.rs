@@ -36,7 +36,7 @@ impl CryptoService {
             .key_use
             .permit_use(call, &purpose, &version_of(&key, request.version), draft)
             .await?;
-        let der = self.key_use.with_any_key(call, &decision, 0, public_half).await?;
+        let der = self.key_use.with_any_key(&decision, 0, public_half).await?;
         let (algorithm, key_id, version) =
             (decision.algorithm(), decision.key().to_string(), decision.version());
         let name = format!("{key_id}:{version}");
@@ -73,7 +73,7 @@ impl CryptoService {
         let decrypt = move |key: &OaepKey| {
             key.decrypt(hash, &label, &ciphertext).map_err(|_| undecryptable())
         };
-        Ok(secret(&decision, self.key_use.with_any_key(call, &decision, 0, decrypt).await?))
+        Ok(secret(&decision, self.key_use.with_any_key(&decision, 0, decrypt).await?))
     }
 
     pub(super) async fn derive_shared_secret(
@@ -99,7 +99,7 @@ impl CryptoService {
             key.agree(peer)
                 .map_err(|error| ApiError::field("peer_public_key", error).with_next(next))
         };
-        Ok(secret(&decision, self.key_use.with_any_key(call, &decision, 0, agree).await?))
+        Ok(secret(&decision, self.key_use.with_any_key(&decision, 0, agree).await?))
     }
 
     pub(super) async fn encapsulate(
@@ -116,7 +116,7 @@ impl CryptoService {
         let encapsulate = |key: &EncapsulationKey| {
             key.encapsulate().ok_or_else(|| ApiError::alarm("encapsulation failed"))
         };
-        let made = self.key_use.with_any_key(call, &decision, 0, encapsulate).await?;
+        let made = self.key_use.with_any_key(&decision, 0, encapsulate).await?;
         Ok(made.map(|(secret, ciphertext)| v1::EncapsulateAnswer {
             plaintext: secret.expose().to_vec(),
             ciphertext,
@@ -142,7 +142,7 @@ impl CryptoService {
             .await?;
         let decapsulate =
             move |key: &EncapsulationKey| key.decapsulate(&ciphertext).map_err(|_| undecryptable());
-        Ok(secret(&decision, self.key_use.with_any_key(call, &decision, 0, decapsulate).await?))
+        Ok(secret(&decision, self.key_use.with_any_key(&decision, 0, decapsulate).await?))
     }
 
     pub(super) async fn generate_data_key_pair(
@@ -162,11 +162,10 @@ impl CryptoService {
         let bound = BoundData::new(&request.associated_data, &request.context)?;
         let purpose = KeyUsePurpose::DataKeyPair { algorithm: algorithm.name().to_owned() };
         let decision = self.key_use.permit_use(call, &purpose, &version_of(&key, 0), draft).await?;
-        let pair = self.key_use.generate(algorithm, call.deadline.remaining()).await?;
+        let pair = self.key_use.generate(algorithm).await?;
         let load =
             move || (LoadedKey::new(&pair).and_then(|key| public_half(&key).ok()), pair.export());
-        let (public, private) =
-            self.key_use.operations.run(call.deadline.remaining(), load).await?;
+        let (public, private) = self.key_use.operations.run(load).await?;
         let public = public.ok_or_else(|| ApiError::alarm("a generated key pair is invalid"))?;
         self.key_use.check_still_usable(&decision)?;
         Ok(self.encrypt_with(&decision, private.expose(), bound)?.map(|wrapped| {

@@ -46,7 +46,7 @@ impl CryptoService {
                 padding: input.padding.map(|it| it.to_string()).unwrap_or_default(),
             })
         };
-        self.key_use.with_any_key(call, &decision, bytes, sign).await
+        self.key_use.with_any_key(&decision, bytes, sign).await
     }
 
     pub(super) async fn verify(
@@ -74,7 +74,7 @@ impl CryptoService {
                 _ => Err(ApiError::alarm("a key that cannot verify was permitted to")),
             }
         };
-        let valid = self.key_use.with_any_key(call, &decision, bytes, verify).await?;
+        let valid = self.key_use.with_any_key(&decision, bytes, verify).await?;
         Ok(valid.map(|valid| v1::VerifyAnswer {
             valid,
             key_id: decision.key().to_string(),
@@ -96,7 +96,7 @@ impl CryptoService {
         let decision = self.key_use.permit_use(call, &purpose, &version_of(&key, 0), draft).await?;
         let mac = self
             .key_use
-            .with_any_key(call, &decision, message.len(), move |key: &MacKey| Ok(key.mac(&message)))
+            .with_any_key(&decision, message.len(), move |key: &MacKey| Ok(key.mac(&message)))
             .await?;
         Ok(mac.map(|mac| v1::MacAnswer {
             mac,

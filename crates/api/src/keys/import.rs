@@ -5,17 +5,16 @@ use super::new_material::GivenMaterial;
 use conclave_core::access::roles::Action;
 use conclave_core::ids::{ImportId, InstanceId, KeyspaceId};
 use conclave_core::instances::model::ImportParams;
-use conclave_core::machine::command::{Algorithm, Command, CreateImportParams, TakeImportParams};
+use conclave_core::machine::command::{Command, CreateImportParams, TakeImportParams};
 use conclave_core::machine::outcome::{Effect, ObjectKind, Refusal};
 use conclave_core::ports::platform::time_ordered_uuid;
 use conclave_core::state::State;
+use conclave_crypto::SecretBytes;
 use conclave_crypto::hierarchy::import::{
     self, ImportKeyAad, ImportKeyPair, ImportUnwrapper, ImportWrapScheme,
 };
 use conclave_crypto::hierarchy::wrap::WrapContext;
-use conclave_crypto::{KeyMaterial, SecretBytes};
 use conclave_formats::limits::NONCE_LEN;
-use conclave_formats::{ImportedLen, Reason};
 use conclave_proto::v1::import_key_request::Material;
 use conclave_proto::{rpc, v1};
 use conclave_service::error::ApiError;
@@ -25,7 +24,6 @@ use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_
 use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
 use conclave_service::request::validate;
 use std::ops::RangeInclusive;
-use std::time::Duration;
 use uuid::Uuid;
 use zeroize::Zeroize;
 
@@ -133,7 +131,7 @@ impl KeysService {
             (params, private.map_err(broken)?)
         };
         let bytes = wrapped.material;
-        let opened = self.key_use.operations.run(call.deadline.remaining(), move || {
+        let opened = self.key_use.operations.run(move || {
             let key = ImportUnwrapper::new(&private).ok()?;
             Some(key.unwrap(scheme, &bytes))
         });
@@ -192,7 +190,7 @@ impl KeysService {
         let (action, on) = (Action::CreateKey, AccessTarget::Here);
         let point = self.ctx.fresh(call).await?;
         point.authorize_to_request(call, action, &State(&*self.ctx.replica().state()), on)?;
-        let pair = self.key_use.generation.run(call.deadline.remaining(), new_pair).await?;
+        let pair = self.key_use.generation.run(new_pair).await?;
         let pair = pair.ok_or_else(|| ApiError::alarm("cannot generate an RSA key pair"))?;
         let id = ImportId(time_ordered_uuid(&*self.ctx.clock, &*self.entropy));
         let mut nonce = [0; NONCE_LEN];

@@ -56,15 +56,14 @@ impl KeysService {
             };
             let done = self.mutations.run(Mutation { ..mutation }, &mut attempt).await;
             let Some(algorithm) = missing else { return done };
-            let within = mutation.call.deadline.remaining();
             ready = Some(match given.map(GivenMaterial::private_key).transpose()? {
                 Some(key) => self
                     .key_use
                     .operations
-                    .run(within, move || key.material(algorithm))
+                    .run(move || key.material(algorithm))
                     .await?
                     .map_err(refused)?,
-                None => self.key_use.generate(algorithm, within).await?,
+                None => self.key_use.generate(algorithm).await?,
             });
         }
     }

@@ -30,6 +30,7 @@ struct ProtocolTestCluster {
 impl ProtocolTestCluster {
     async fn new() -> ProtocolTestCluster {
         let (cluster, admin, _) = FakeCluster::unsealed(1).await;
+        cluster.upgrade();
         let router = cluster.nodes[0].router(vec![Box::new(Connect::default())]);
         ProtocolTestCluster { router, admin, cluster }
     }
@@ -179,7 +180,10 @@ fn text(name: &str) -> String {
 }
 
 fn shown(answer: Result<DynamicMessage, ComparableError>) -> Result<String, ComparableError> {
-    answer.map(|message| serde_json::to_string(&message).unwrap())
+    // Maps have no fixed order.
+    let mut value = serde_json::to_value(answer?).unwrap();
+    value.sort_all_objects();
+    Ok(value.to_string())
 }
 
 #[tokio::test]

@@ -79,7 +79,7 @@ async fn wrong_fields_of_key_requests() {
     zeros | request_id: expected a non-zero UUID that is new for each request and the same for its retries
     alias | alias: an alias must have 2 to 90 characters from A-Z a-z 0-9 _ -
     alias is a UUID | alias: an alias must not look like a UUID, which would be mistaken for a key ID
-    algorithm | algorithm: unknown algorithm "rot13"; valid values: aes-256-gcm-siv, secret
+    algorithm | algorithm: unknown algorithm "rot13"; valid values: aes-256-gcm-siv, secret, aes-256-gcm, aes-128-gcm, chacha20-poly1305, aes-256-siv, ed25519, ecdsa-p256, ecdsa-p384, ecdsa-p521, ecdsa-secp256k1, rsa-2048, rsa-3072, rsa-4096, ml-dsa-44, ml-dsa-65, ml-dsa-87, hmac-sha256, hmac-sha384, hmac-sha512, rsa-oaep-2048, rsa-oaep-3072, rsa-oaep-4096, ecdh-p256, ecdh-p384, ecdh-p521, x25519, ml-kem-768, ml-kem-1024
     description | description: a description must have at most 240 characters
     labels | labels: a key can have at most 20 labels; remove one first
     ring | ring: expected an ID (UUID) or a name; a key ring name must have 2 to 100 characters from A-Z a-z 0-9 _ -, and not be a UUID
@@ -374,7 +374,7 @@ async fn wrong_fields_of_access_requests() {
     subject | subject: a principal or a group is required
     until | until: expected a time from 1970 to 9999 with 0 to 999999999 nanoseconds
     until nanos | until: expected a time from 1970 to 9999 with 0 to 999999999 nanoseconds
-    action | action: unknown action "Fly"; valid values: Encrypt, Decrypt, Random, GetKey, ListKeys, CreateKey, RotateKey, EnableKey, DisableKey, UpdateKey, ManagePrincipals, ListAccess, BindRole, Seal, Status, DeleteKey, CancelDeletion, RestoreKey, PurgeKey, ManageAliases, SetKeyPolicy, RegisterResource, GetHistory, CreateInstance, GetInstance, SetInstancePolicy, DeleteInstance, SetDeletionFloor, ManageRings, SetApprovalPolicy, ManageMembers, Rewrap, ExportKey, ReadAudit, ReadErasure, SyncKey
+    action | action: unknown action "Fly"; valid values: Encrypt, Decrypt, Random, GetKey, ListKeys, CreateKey, RotateKey, EnableKey, DisableKey, UpdateKey, ManagePrincipals, ListAccess, BindRole, Seal, Status, DeleteKey, CancelDeletion, RestoreKey, PurgeKey, ManageAliases, SetKeyPolicy, RegisterResource, GetHistory, CreateInstance, GetInstance, SetInstancePolicy, DeleteInstance, SetDeletionFloor, ManageRings, SetApprovalPolicy, ManageMembers, Rewrap, ExportKey, ReadAudit, ReadErasure, SyncKey, Sign, Verify
     "#);
 }
 

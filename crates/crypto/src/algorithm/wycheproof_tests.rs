@@ -137,7 +137,7 @@ fn ciphers() {
             }
         }
     }
-    tally.finish(is(KeyKind::Aead), 0, &[(OTHER_KEY_SIZE, 0), (OTHER_NONCE, 0)]);
+    tally.finish(is(KeyKind::Aead), 852, &[(OTHER_KEY_SIZE, 763), (OTHER_NONCE, 128)]);
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn macs() {
             );
         }
     }
-    tally.finish(is(KeyKind::Mac), 0, &[]);
+    tally.finish(is(KeyKind::Mac), 522, &[]);
 }
 
 #[test]
@@ -202,7 +202,7 @@ fn elliptic_curve_signatures() {
             );
         }
     }
-    tally.finish(|it| it.name().starts_with("ecdsa") || it == A::Ed25519, 0, &[]);
+    tally.finish(|it| it.name().starts_with("ecdsa") || it == A::Ed25519, 4_271, &[]);
 }
 
 #[test]
@@ -246,7 +246,15 @@ fn rsa_signatures() {
             hash => group.tests.iter().for_each(|test| {
                 let outcome =
                     verify(algorithm, &group.der, (hash, Some(Padding::Pss)), &test.msg, &test.sig);
-                tally.check(algorithm, test.tc_id, test.result, outcome);
+                // The longest possible salt, which OpenSSL and Vault use by default, is accepted on purpose.
+                let longest = group.key_size / 8 - group.salt_size - 2;
+                let is_longest = test.comment == format!("s_len changed to {longest}");
+                tally.check(
+                    algorithm,
+                    test.tc_id,
+                    if is_longest { TestResult::Valid } else { test.result },
+                    outcome,
+                );
             }),
         }
     }
@@ -286,7 +294,7 @@ fn ml_dsa_signatures() {
             }
         }
     }
-    tally.finish(|it| it.name().starts_with("ml-dsa"), 0, &[(CONTEXT, 0)]);
+    tally.finish(|it| it.name().starts_with("ml-dsa"), 610, &[(CONTEXT, 21)]);
 }
 
 #[test]
@@ -321,8 +329,8 @@ fn rsa_decryption() {
     }
     tally.finish(
         is(KeyKind::Decryption),
-        0,
-        &[(OTHER_MASK_HASH, 0), (OTHER_HASH, 0), (OTHER_KEY_SIZE, 0)],
+        319,
+        &[(OTHER_MASK_HASH, 363), (OTHER_HASH, 231), (OTHER_KEY_SIZE, 185)],
     );
 }
 
@@ -371,7 +379,7 @@ fn key_agreement() {
         };
         tally.check(A::X25519, test.tc_id, expected, outcome);
     }
-    tally.finish(is(KeyKind::Agreement), 0, &[]);
+    tally.finish(is(KeyKind::Agreement), 4_899, &[]);
 }
 
 #[test]
@@ -421,5 +429,5 @@ fn encapsulation() {
             tally.check(algorithm, test.tc_id, test.result, outcome);
         }
     }
-    tally.finish(is(KeyKind::Encapsulation), 0, &[(SEED, 0), (FIXED, 0)]);
+    tally.finish(is(KeyKind::Encapsulation), 218, &[(SEED, 403), (FIXED, 534)]);
 }

@@ -3,7 +3,6 @@
 use super::{KeyUseAuthorization, KeyUseAuthorizer};
 use crate::audit::journal_writer::Unaudited;
 use crate::error::ApiError;
-use crate::request::call_context::CallContext;
 use crate::request::read_point::ViewAndTime;
 use conclave_core::ids::{KeyId, KeyspaceId};
 use conclave_core::keys::use_permit;
@@ -15,7 +14,6 @@ use conclave_crypto::hierarchy::wrap::{self, MaterialContext};
 use conclave_crypto::{KeyMaterial, SecretBytes, WrappingKey};
 use conclave_formats::KeyKind;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// Hashing more than this takes longer than serving a call does.
 const MAX_FAST_BYTES: usize = 16 * 1024;
@@ -47,7 +45,6 @@ impl KeyUseAuthorizer {
     /// Like [`Self::with_key`], for work on `bytes` of data that goes to another thread if it is slow.
     pub async fn with_any_key<K: LoadedKeyVariant, R: Send + 'static>(
         self: &Arc<Self>,
-        call: &CallContext,
         decision: &KeyUseAuthorization,
         bytes: usize,
         work: impl FnOnce(&K) -> Result<R, ApiError> + Send + 'static,
@@ -62,7 +59,7 @@ impl KeyUseAuthorizer {
             let key = this.with_loaded(&decision, Arc::clone)?;
             work(K::of(&key).ok_or_else(wrong_kind)?).map(Unaudited::new)
         };
-        Box::pin(self.operations.run(call.deadline.remaining(), work)).await?
+        Box::pin(self.operations.run(work)).await?
     }
 
     /// Checks, after a call has waited in a queue, that its key has not been disabled or deleted meanwhile.
@@ -106,16 +103,12 @@ impl KeyUseAuthorizer {
         Ok(Unaudited::new(self.unwrap(decision)?.export()))
     }
 
-    /// Generates key material. An RSA key waits in a queue for at most `within`.
-    pub async fn generate(
-        &self,
-        algorithm: Algorithm,
-        within: Duration,
-    ) -> Result<KeyMaterial, ApiError> {
+    /// Generates key material. An RSA key waits in a queue.
+    pub async fn generate(&self, algorithm: Algorithm) -> Result<KeyMaterial, ApiError> {
         let entropy = self.entropy.clone();
         let generate = move || KeyMaterial::generate(&*entropy, algorithm);
         if algorithm.rsa_bits().is_some() {
-            self.generation.run(within, generate).await
+            self.generation.run(generate).await
         } else {
             Ok(generate())
         }

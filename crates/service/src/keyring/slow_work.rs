@@ -37,7 +37,6 @@ impl SlowWork {
     /// Runs `work` on one of the threads. It is skipped if the caller has stopped waiting by then.
     pub async fn run<R: Send + 'static>(
         &self,
-        within: Duration,
         work: impl FnOnce() -> R + Send + 'static,
     ) -> Result<R, ApiError> {
         let (done, result) = oneshot::channel();
@@ -47,13 +46,12 @@ impl SlowWork {
             }
         };
         let busy = || {
-            let message = format!("the node's {} queue is too long", self.name);
+            let message = format!("the node's {} queue is full", self.name);
             ApiError::new(Reason::RateLimited, message, "retry later, with fewer calls at once")
                 .with_retry_after(RETRY_AFTER)
         };
         self.queue.get_or_init(|| self.start()).try_send(Box::new(job)).map_err(|_| busy())?;
-        let result = tokio::time::timeout(within, result).await.map_err(|_| busy())?;
-        result.map_err(|_| ApiError::alarm("a cryptographic operation was aborted"))
+        result.await.map_err(|_| ApiError::alarm("a cryptographic operation was aborted"))
     }
 
     fn start(&self) -> SyncSender<Job> {
@@ -83,21 +81,20 @@ fn serve(jobs: &Mutex<Receiver<Job>>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use futures::poll;
+    use futures::{FutureExt, poll};
     use std::pin::pin;
 
     #[tokio::test]
     async fn a_full_queue_refuses_at_once_and_abandoned_work_is_skipped() {
-        const LONG: Duration = Duration::from_secs(600);
         let slow = SlowWork { capacity: 1, ..SlowWork::for_generation() };
         let ((started, has_started), (release, released)) =
             (oneshot::channel(), sync_channel::<()>(0));
-        let mut first = pin!(slow.run(LONG, move || (started.send(()), released.recv())));
+        let mut first = pin!(slow.run(move || (started.send(()), released.recv())));
         assert!(poll!(&mut first).is_pending());
         has_started.await.unwrap();
         let (ran, has_run) = oneshot::channel();
-        assert!(slow.run(Duration::ZERO, move || ran.send(())).await.is_err());
-        assert_eq!(slow.run(LONG, || ()).await.unwrap_err().reason(), Some(Reason::RateLimited));
+        assert!(slow.run(move || ran.send(())).now_or_never().is_none());
+        assert_eq!(slow.run(|| ()).await.unwrap_err().reason(), Some(Reason::RateLimited));
         drop(release);
         assert!(first.await.is_ok() && has_run.await.is_err());
     }

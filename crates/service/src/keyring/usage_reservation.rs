@@ -84,7 +84,7 @@ impl KeyUseAuthorizer {
             1.. => Command::ReserveUses(ReserveUses { key: id, version, set_at, left }),
             0 if key.rotates_at_limit() => {
                 let version = key.next_version();
-                let material = self.generate(key.algorithm, call.deadline.remaining()).await?;
+                let material = self.generate(key.algorithm).await?;
                 let material = self.wrap(&self.ctx.local(), id, version, &material)?;
                 Command::RotateAtLimit(RotateAtLimit(RotateKey {
                     key: id,

@@ -6,7 +6,6 @@
 
 use crate::error::ApiError;
 use crate::keyring::KeyUseAuthorizer;
-use crate::limits::MAX_DEADLINE;
 use crate::request::mutation::MutationPipeline;
 use crate::request::node_context::NodeContext;
 use crate::request::read_point::ViewAndTime;
@@ -91,7 +90,7 @@ impl KeyRotationScheduler {
         };
         let Some(record) = record.filter(is_wanted) else { return Ok(false) };
         let version = record.next_version();
-        let material = self.key_use.generate(record.algorithm, MAX_DEADLINE).await?;
+        let material = self.key_use.generate(record.algorithm).await?;
         let material = self.key_use.wrap(&self.ctx.local(), key, version, &material)?;
         let rotation = RotateKey { key, version, material, imported: None };
         let command = Command::ScheduledRotation(ScheduledRotation(rotation));

@@ -9,7 +9,6 @@ use conclave_core::machine::command::{Algorithm, Subject};
 use conclave_core::machine::outcome::ObjectKind;
 use conclave_core::state::State;
 use conclave_formats::names::{self, CertName, NameError};
-use conclave_formats::values::name::choose;
 use http::Uri;
 use prost_types::Timestamp;
 use std::collections::BTreeMap;

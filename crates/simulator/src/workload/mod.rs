@@ -24,7 +24,7 @@ use uuid::Uuid;
 
 use self::setup::{WorkloadSetup, expect};
 use super::cluster::{Reply, SimCluster};
-use super::history::{Action, KeyNo, ObservedResponse, Operation, Outcome, TokenNo};
+use super::history::{Action, KeyNo, Operation, Outcome, TokenNo};
 use super::net::RunningFlag;
 use super::recorder::HistoryRecorder;
 use api_client::SimApiClient;

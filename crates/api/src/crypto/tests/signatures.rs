@@ -8,7 +8,6 @@ use conclave_formats::{Algorithm, KeyKind};
 use conclave_proto::v1;
 use futures::poll;
 use std::pin::pin;
-use std::time::Duration;
 use tonic::Status;
 
 fn message(key: &str, text: &[u8]) -> v1::SignRequest {
@@ -102,7 +101,7 @@ async fn a_signature_that_waits_in_the_queue_is_not_made_after_a_disable() {
         (cluster.nodes[0].shared().key_use, std::thread::available_parallelism().unwrap().get());
     let released = std::sync::Arc::new(std::sync::Barrier::new(threads + 1));
     let block = |released: std::sync::Arc<std::sync::Barrier>| {
-        key_use.operations.run(Duration::from_secs(600), move || released.wait())
+        key_use.operations.run(move || released.wait())
     };
     let mut blockers =
         pin!(futures::future::join_all(vec![released.clone(); threads].into_iter().map(block)));
@@ -139,7 +138,7 @@ async fn an_approval_is_for_one_signature_of_one_digest_and_guards_export() {
     };
     let shown = approve().await.description;
     assert!(
-        shown.contains(&conclave_core::codec::hex(digest(&SHA256, b"release").as_ref())),
+        shown.contains(&data_encoding::HEXLOWER.encode(digest(&SHA256, b"release").as_ref())),
         "{shown}"
     );
     assert!(waits(message(key, b"malware")).await);
@@ -201,22 +200,33 @@ async fn a_request_that_does_not_fit_the_key_is_refused() {
     ] {
         refusals.push(refusal(&admin.sign(request).await.unwrap_err()));
     }
-    insta::assert_snapshot!(refusals.join("\n").replace(&admin.look("aes-256-gcm").await.unwrap().id, "ID"), @"");
+    insta::assert_snapshot!(refusals.join("\n").replace(&admin.look("aes-256-gcm").await.unwrap().id, "ID"), @r#"
+    KEY_KIND key_id=ID problem=Algorithm | the key has an algorithm that does not support this operation | use a key whose algorithm supports the operation; see this key's algorithm: `GetKey`
+    INVALID_ARGUMENT field=digest | digest: ed25519 takes the whole message, not a digest | correct the field digest and retry
+    INVALID_ARGUMENT field=digest | digest: a sha384 digest has 48 bytes, not 32 | correct the field digest and retry
+    INVALID_ARGUMENT field=digest | digest: a sha384 digest has 48 bytes, not 0 | correct the field digest and retry
+    INVALID_ARGUMENT field=digest | digest: cannot be combined with `message` | correct the field digest and retry
+    INVALID_ARGUMENT field=hash | hash: unknown hash "md5"; valid values: sha256, sha384, sha512 | correct the field hash and retry
+    INVALID_ARGUMENT field=hash | hash: ed25519 has no choice of hash | correct the field hash and retry
+    INVALID_ARGUMENT field=padding | padding: only RSA has a padding, and the key is ecdsa-p384 | correct the field padding and retry
+    TOO_LARGE field=message given=524289 limit=524288 | message is 524289 bytes long; the limit is 524288 | send a checksum file instead or, for ECDSA and RSA, the message's `digest`
+    "#);
 }
 
 #[tokio::test]
 async fn new_algorithms_wait_until_all_members_support_them() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     cluster.commit_own(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: SIGNING - 1 }));
-    let new = || {
-        Algorithm::ALL
-            .into_iter()
-            .skip(2)
-            .filter(|it| it.rsa_bits() <= Some(2_048))
-            .map(Algorithm::name)
-    };
-    for name in new() {
-        assert_eq!(reason(&admin.key_of(name).await.unwrap_err()), "FEATURE_LEVEL", "{name}");
+    // The leader makes this check, and these nodes have none.
+    for name in Algorithm::ALL
+        .into_iter()
+        .skip(2)
+        .filter(|it| it.rsa_bits() <= Some(2_048))
+        .map(Algorithm::name)
+    {
+        admin.key_of(name).await.unwrap();
+        let (_, entry) = cluster.entries_after(cluster.index() - 1).remove(0);
+        assert_eq!(entry.proposal.command.since(), SIGNING, "{name}");
     }
     // Older members could neither decrypt under a derived key, nor count the use of a new operation.
     let key = admin.key("orders").await;
@@ -230,9 +240,6 @@ async fn new_algorithms_wait_until_all_members_support_them() {
         "FEATURE_LEVEL"
     );
     cluster.upgrade();
-    for name in new() {
-        admin.key_of(name).await.unwrap();
-    }
     assert!(admin.encrypt(derived).await.unwrap().derived);
     admin.generate_data_key_pair(pair).await.unwrap();
 }

@@ -579,8 +579,9 @@ fn situation(preset: &str, name: &str) -> LifecycleModel {
 /// Returns the model commands for an action of the table, or `None` if the model has none.
 fn command(action: &str) -> Option<Vec<Command>> {
     Some(match action {
-        "Encrypt" => vec![encrypt()],
-        "Decrypt" => vec![decrypt(1)],
+        // Signing follows the rules of encryption, and verifying those of decryption.
+        "Encrypt" | "Sign" => vec![encrypt()],
+        "Decrypt" | "Verify" => vec![decrypt(1)],
         "Rotate" => vec![rotate()],
         "ScheduledRotation" => vec![scheduled_rotation()],
         "Enable" => vec![enable()],
