@@ -182,6 +182,19 @@ def test_weak_and_wrong_keys_are_refused(kms):
     content = p256.private_bytes(PEM, FORMATS.PKCS8, PLAIN)
     assert "for ecdsa-p256, not for ed25519" in import_key(kms, content, "--algorithm", "ed25519", check=False)
     assert "weak" in import_key(kms, os.urandom(8), "--algorithm", "hmac-sha256", check=False)
+    assert (
+        "line break"
+        in kms.run(
+            "key",
+            "import",
+            "--key-file",
+            "-",
+            "--algorithm",
+            "hmac-sha256",
+            input="whsec_8fKq2LmZp0XvB7nRt4Yc\n",
+            check=False,
+        ).stderr
+    )
     assert len(kms.json("key", "list")["keys"]) == 1
 
 
@@ -227,9 +240,14 @@ def test_they_encrypt_to_our_public_keys(kms):
         assert opened("decapsulate", key, "second") == read(kms, "secret")
         openssl(kms, f"genpkey -algorithm ML-KEM-{size} -out theirs")
         key = import_key(kms, read(kms, "theirs"))["id"]
-        kms.run("encapsulate", key, "--wrapped-out", "third", "--plain-out", "ours")
-        openssl(kms, "pkeyutl -decap -inkey theirs -in third -secret secret")
+        kms.run("encapsulate", key, "--wrapped-out", key, "--plain-out", "ours")
+        openssl(kms, f"pkeyutl -decap -inkey theirs -in {key} -secret secret")
         assert read(kms, "ours") == read(kms, "secret")
+        assert "exists" in kms.run("encapsulate", key, "--wrapped-out", key, check=False).stderr
+        assert "private key" in kms.run("key", "public-key", key, "--out", "theirs", check=False).stderr
+    kms.run("key", "rotate", "ml-kem-1024")
+    assert "--version" in kms.run("decapsulate", "ml-kem-1024", "first", check=False).stderr
+    assert opened("decapsulate", "ml-kem-1024", "first", "--version", 1) == secret
     seed_only = mlkem.MLKEM768PrivateKey.generate().private_bytes(PEM, FORMATS.PKCS8, PLAIN)
     assert "only its seed" in import_key(kms, seed_only, check=False)
 

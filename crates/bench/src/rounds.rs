@@ -168,7 +168,7 @@ impl<'a> BenchRunner<'a> {
                 let bao = bao.as_ref().expect(POSSIBLE);
                 load::measure(&OpenBaoWorkload(bao, operation), pace, span, &bao.pids()).await
             }
-            WorkloadKind::BareRsa => load::measure_blocking(rsa::signer()?, span).await,
+            WorkloadKind::BareRsa => rsa::measure(span).await,
             WorkloadKind::Fsync => {
                 let disk = self.target.disk.as_deref().expect(POSSIBLE);
                 load::measure_blocking(fsync::probe(disk)?, span).await

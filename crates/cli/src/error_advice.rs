@@ -28,7 +28,7 @@ const INSTANCE_GROUPS: [&str; 14] = [
 ];
 
 /// API names, each with the equivalent command or option.
-const CLI_EQUIVALENTS: [(&str, &str); 52] = [
+const CLI_EQUIVALENTS: [(&str, &str); 56] = [
     ("AcceptApprovers", "conclave policy accept SCOPE PRINCIPAL"),
     ("AcceptTime", "conclave operator accept-time"),
     ("AddCredential", "conclave principal credential add"),
@@ -73,6 +73,10 @@ const CLI_EQUIVALENTS: [(&str, &str); 52] = [
     ("client_key", "--client-key"),
     ("exportable", "--exportable"),
     ("force", "--force"),
+    ("digest", "--digest"),
+    ("hash", "--hash"),
+    ("label", "--label"),
+    ("version", "--version"),
     ("instance", "--instance or CONCLAVE_INSTANCE"),
     ("into", "--into KEY"),
     ("literal", "--literal"),

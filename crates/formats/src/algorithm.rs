@@ -249,6 +249,11 @@ impl Algorithm {
         }
     }
 
+    /// Whether generating a key takes so long that it would delay other work.
+    pub const fn is_slow_to_generate(self) -> bool {
+        self.rsa_bits().is_some()
+    }
+
     /// Whether keys of this algorithm can encrypt and decrypt.
     pub const fn is_cipher(self) -> bool {
         matches!(self.spec().kind, KeyKind::Aead)

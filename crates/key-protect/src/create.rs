@@ -37,7 +37,7 @@ pub(crate) async fn key(asked: &RestRequest, overrides: bool) -> RestResult {
         extras: Some(policies.extras),
     });
     let description = new.text("description")?.unwrap_or_default().to_owned();
-    let algorithm = if is_secret { "secret" } else { "" }.to_owned();
+    let algorithm = if is_secret { "secret" } else { "aes-256-gcm-siv" }.to_owned();
     let ring = asked.ring().unwrap_or_default().to_owned();
     let made = match imported(&new)? {
         Some(_) if rotate_every_s > 0 => {

@@ -113,7 +113,7 @@ pub struct KeyOptions {
     #[prost(message, optional, tag = "3")]
     pub extras: ::core::option::Option<PolicyExtras>,
 }
-/// Limits the number of encryptions per key version. Data key generation and rewraps count; decryptions do not.
+/// Limits the number of encryptions, signatures or MACs per key version. Data key generation and rewraps count; decryptions do not.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UsageLimit {
     /// 0 means no limit.
@@ -364,7 +364,7 @@ pub struct ImportKeyRequest {
     /// describe a new key.
     #[prost(string, tag = "9")]
     pub into: ::prost::alloc::string::String,
-    /// Material for a cipher that looks like hex or base64 text is ambiguous, and is rejected. Set this field to use its
+    /// Material for a cipher or a MAC that looks like text is ambiguous, and is rejected. Set this field to use its
     /// characters as the bytes of the key.
     #[prost(bool, tag = "12")]
     pub literal: bool,
@@ -588,7 +588,7 @@ pub struct DayUsage {
     /// In UTC, such as "2026-12-24".
     #[prost(string, tag = "1")]
     pub date: ::prost::alloc::string::String,
-    /// "Encrypt", "Decrypt", "GenerateDataKey", "Rewrap" or "ExportKey".
+    /// The name of a call of `Crypto`, such as "Encrypt" or "Sign".
     #[prost(string, tag = "2")]
     pub operation: ::prost::alloc::string::String,
     #[prost(uint32, tag = "3")]
@@ -3241,7 +3241,7 @@ pub struct Instance {
 /// The rules of an instance. In a request, unset fields keep their values.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InstanceRules {
-    /// The rotation period of generated keys that are created without one. 0 means none.
+    /// The rotation period of generated ciphers, except AES-SIV, that are created without one. 0 means none.
     #[prost(uint64, optional, tag = "1")]
     pub rotate_every_s: ::core::option::Option<u64>,
     #[prost(message, optional, tag = "2")]
@@ -4982,7 +4982,7 @@ pub struct SignRequest {
     /// The message, at most 512 KiB. Hash a larger one yourself, and set `digest` instead.
     #[prost(bytes = "vec", tag = "2")]
     pub message: ::prost::alloc::vec::Vec<u8>,
-    /// The digest of the message, for ECDSA and RSA.
+    /// The digest of the message, for ECDSA and RSA. In JSON it is in base64, like all bytes, and not in hex.
     #[prost(bytes = "vec", optional, tag = "3")]
     pub digest: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
     /// "sha256", "sha384" or "sha512", for ECDSA and RSA. Default: the curve's own hash, or SHA-256 for RSA.
@@ -5015,7 +5015,7 @@ pub struct VerifyRequest {
     /// The message, at most 512 KiB. Hash a larger one yourself, and set `digest` instead.
     #[prost(bytes = "vec", tag = "2")]
     pub message: ::prost::alloc::vec::Vec<u8>,
-    /// The digest of the message, for ECDSA and RSA.
+    /// The digest of the message, for ECDSA and RSA. In JSON it is in base64, like all bytes, and not in hex.
     #[prost(bytes = "vec", optional, tag = "3")]
     pub digest: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
     /// "sha256", "sha384" or "sha512", for ECDSA and RSA. Default: the curve's own hash, or SHA-256 for RSA.

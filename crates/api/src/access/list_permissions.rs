@@ -4,10 +4,12 @@ use super::AccessService;
 use conclave_core::access::Resource;
 use conclave_core::access::roles::Action;
 use conclave_core::approvals;
+use conclave_core::keys::lifecycle::KeyAction;
 use conclave_core::keys::timers;
 use conclave_core::machine::command::Scope;
 use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
+use conclave_formats::KeyKind;
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
 use conclave_service::keys::render;
@@ -52,7 +54,14 @@ impl AccessService {
         let key = key.and_then(|key| timers::as_of(&key, point.now.at_ms));
         let allowed = key.into_iter().flat_map(|key| {
             let allowed = key.allowed(point.now.at_ms);
-            allowed.actions().map(|action| action.to_string()).collect::<Vec<_>>()
+            // Signing follows the same rules, and has no entries of its own in this set.
+            let signs = matches!(key.algorithm.spec().kind, KeyKind::Signing | KeyKind::Mac);
+            let named = |action| match action {
+                KeyAction::Encrypt if signs => KeyAction::Sign,
+                KeyAction::Decrypt if signs => KeyAction::Verify,
+                other => other,
+            };
+            allowed.actions().map(|action| named(action).to_string()).collect::<Vec<_>>()
         });
         let permission = |action: Action| v1::Permission {
             action: format!("{action:?}"),

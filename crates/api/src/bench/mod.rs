@@ -72,11 +72,17 @@ impl BenchService {
                 let target = KeyVersionSelector::Primary(&selector);
                 self.0
                     .key_use
-                    .permit_use(call, &KeyUsePurpose::Encrypt { bytes: 0 }, &target, draft)
+                    .permit_use(
+                        call,
+                        &KeyUsePurpose::Encrypt { bytes: 0, context: None },
+                        &target,
+                        draft,
+                    )
                     .await?;
             }
             EchoDepth::Encrypted | EchoDepth::Audited => {
-                let purpose = KeyUsePurpose::Encrypt { bytes: request.payload.len() as u64 };
+                let purpose =
+                    KeyUsePurpose::Encrypt { bytes: request.payload.len() as u64, context: None };
                 self.0
                     .encrypt_under(
                         call,

@@ -160,9 +160,12 @@ impl CryptoService {
             ));
         }
         let bound = BoundData::new(&request.associated_data, &request.context)?;
-        let purpose = KeyUsePurpose::DataKeyPair { algorithm: algorithm.name().to_owned() };
+        let purpose = KeyUsePurpose::DataKeyPair {
+            algorithm: algorithm.name().to_owned(),
+            context: self.context_hash(bound)?,
+        };
         let decision = self.key_use.permit_use(call, &purpose, &version_of(&key, 0), draft).await?;
-        let pair = self.key_use.generate(algorithm).await?;
+        let pair = self.key_use.generate(algorithm, &self.key_use.data_key_generation).await?;
         let load =
             move || (LoadedKey::new(&pair).and_then(|key| public_half(&key).ok()), pair.export());
         let (public, private) = self.key_use.operations.run(load).await?;
@@ -198,7 +201,7 @@ fn secret(
 
 /// The one error for every ciphertext that a private key cannot decrypt.
 fn undecryptable() -> ApiError {
-    let next = "pass the unmodified binary ciphertext, the version of its public key and, for RSA, its hash and label";
+    let next = "pass the unmodified ciphertext and the `version` of its public key; RSA needs OAEP padding and the same `hash` and `label`";
     ApiError::new(
         Reason::CiphertextInvalid,
         "the ciphertext cannot be decrypted with this key version",

@@ -8,6 +8,7 @@ use conclave_core::access::roles::Action;
 use conclave_core::audit::journal::Operation;
 use conclave_core::feature_levels;
 use conclave_core::ids::KeyId;
+use conclave_core::keys::use_purpose::sha256;
 use conclave_core::machine::command::KeyUsePurpose;
 use conclave_core::ports::platform::Entropy;
 use conclave_core::state::State;
@@ -138,7 +139,10 @@ impl CryptoService {
         let plaintext = Zeroizing::new(request.plaintext);
         within("plaintext", plaintext.len(), MAX_PLAINTEXT)?;
         let bound = BoundData::new(&request.associated_data, &request.context)?;
-        let purpose = KeyUsePurpose::Encrypt { bytes: plaintext.len() as u64 };
+        let purpose = KeyUsePurpose::Encrypt {
+            bytes: plaintext.len() as u64,
+            context: self.context_hash(bound)?,
+        };
         let made =
             self.encrypt_under(call, &request.key, purpose, &plaintext, bound, draft).await?;
         Ok(made.map(|(ciphertext, key_id, version)| v1::EncryptAnswer {
@@ -160,7 +164,8 @@ impl CryptoService {
         let bound = BoundData::new(&request.associated_data, &request.context)?;
         let mut plaintext = Zeroizing::new(vec![0; len as usize]);
         self.entropy.fill(&mut plaintext);
-        let purpose = KeyUsePurpose::DataKey { bytes: len.into() };
+        let purpose =
+            KeyUsePurpose::DataKey { bytes: len.into(), context: self.context_hash(bound)? };
         let made =
             self.encrypt_under(call, &request.key, purpose, &plaintext, bound, draft).await?;
         Ok(made.map(|(wrapped, key_id, version)| v1::GenerateDataKeyAnswer {
@@ -188,16 +193,21 @@ impl CryptoService {
         Ok(ciphertext.map(|ciphertext| (ciphertext, decision.key(), decision.version())))
     }
 
+    /// Returns the context of an encryption as approvers see it. Fails if an older member could not decrypt the result.
+    fn context_hash(&self, bound: BoundData<'_>) -> Result<Option<[u8; 32]>, ApiError> {
+        if bound.context.is_empty() {
+            return Ok(None);
+        }
+        self.ctx.local().check_level(feature_levels::SIGNING)?;
+        Ok(Some(sha256(bound.context)))
+    }
+
     fn encrypt_with(
         &self,
         decision: &KeyUseAuthorization,
         plaintext: &[u8],
         bound: BoundData<'_>,
     ) -> Result<Unaudited<Vec<u8>>, ApiError> {
-        if !bound.context.is_empty() {
-            // An older member could not decrypt the result.
-            self.ctx.local().check_level(feature_levels::SIGNING)?;
-        }
         let (id, version) = (decision.key().0, decision.version());
         let encrypt = |key: &AeadKey| {
             key.encrypt(&*self.entropy, id, version, plaintext, bound.associated_data)

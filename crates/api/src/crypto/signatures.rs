@@ -1,6 +1,7 @@
 //! Signatures and MACs.
 
 use super::{CryptoService, version_of, within};
+use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::operation::Operation;
 use conclave_core::keys::use_purpose::{KeyUsePurpose, sha256};
 use conclave_crypto::algorithm::LoadedKey;
@@ -15,9 +16,10 @@ use conclave_formats::values::name::UnknownName;
 use conclave_proto::v1;
 use conclave_service::audit::journal_writer::{AuditDraft, Unaudited};
 use conclave_service::error::ApiError;
-use conclave_service::keyring::purpose::Purpose;
+use conclave_service::keyring::purpose::{LazyKeyUsePurpose, Purpose};
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::validate;
+use data_encoding::BASE64;
 use std::str::FromStr;
 
 impl CryptoService {
@@ -29,9 +31,7 @@ impl CryptoService {
     ) -> Result<Unaudited<v1::SignAnswer>, ApiError> {
         let key = validate::key(&request.key)?;
         let wanted = parse(request.message, request.digest, &request.hash, &request.padding)?;
-        let purpose = Purpose(Operation::Sign, |algorithm, version| {
-            Ok(purpose_of(&input(&wanted, algorithm)?, version))
-        });
+        let purpose = SignPurpose(&wanted);
         let decision = self.key_use.permit_use(call, &purpose, &version_of(&key, 0), draft).await?;
         let (algorithm, key_id, version) =
             (decision.algorithm(), decision.key(), decision.version());
@@ -58,8 +58,12 @@ impl CryptoService {
         let (key, signature) = (validate::key(&request.key)?, request.signature);
         within("signature", signature.len(), MAX_PUBLIC_VALUE)?;
         let wanted = parse(request.message, request.digest, &request.hash, &request.padding)?;
-        let purpose = Purpose(Operation::Verify, |_, _| {
-            Ok(KeyUsePurpose::Verify { signature: sha256(&signature) })
+        let purpose = Purpose(Operation::Verify, |_, version| {
+            Ok(KeyUsePurpose::Verify {
+                signature: sha256(&signature),
+                version,
+                message: sha256(&wanted.data),
+            })
         });
         let decision = self
             .key_use
@@ -116,6 +120,11 @@ fn parse(
     if digest.is_some() && !message.is_empty() {
         return Err(ApiError::field("digest", "cannot be combined with `message`"));
     }
+    if digest.as_ref().is_some_and(|it| {
+        it.len() >= 32 && BASE64.encode(it).bytes().all(|it| it.is_ascii_hexdigit())
+    }) {
+        return Err(ApiError::field("digest", "was written in hex, but JSON has bytes in base64"));
+    }
     let (is_digest, hash, padding) =
         (digest.is_some(), choice("hash", hash)?, choice("padding", padding)?);
     Ok(SignatureRequest { data: digest.unwrap_or(message), is_digest, hash, padding })
@@ -138,21 +147,40 @@ pub(super) fn choice<T: FromStr<Err = UnknownName>>(
 }
 
 fn input(wanted: &SignatureRequest, algorithm: Algorithm) -> Result<SignatureInput<'_>, ApiError> {
-    wanted.input(algorithm).map_err(|error| match error {
-        SignatureRequestError::Digest(_) | SignatureRequestError::DigestLength { .. } => {
-            ApiError::field("digest", error)
+    wanted.input(algorithm).map_err(unfit)
+}
+
+fn unfit(error: SignatureRequestError) -> ApiError {
+    match error {
+        SignatureRequestError::Digest(_) => ApiError::field("digest", error),
+        SignatureRequestError::DigestLength { .. } => {
+            ApiError::field("digest", error).with_next("correct `digest`, or name its `hash`")
         }
         SignatureRequestError::Hash(_) => ApiError::field("hash", error),
         SignatureRequestError::Padding(_) => ApiError::field("padding", error),
-    })
+    }
 }
 
-/// A message and its digest have the same purpose, so an approver can compare it with the output of `sha256sum`.
-fn purpose_of(input: &SignatureInput<'_>, version: u32) -> KeyUsePurpose {
-    let digest =
-        if input.hash.is_some() { input.bytes.to_vec() } else { sha256(&input.bytes).to_vec() };
-    let hash = input.hash.unwrap_or(Hash::Sha256);
-    let scheme =
-        input.padding.map_or_else(|| hash.to_string(), |padding| format!("{hash} with {padding}"));
-    KeyUsePurpose::Sign { version, scheme, digest }
+struct SignPurpose<'a>(&'a SignatureRequest);
+
+impl LazyKeyUsePurpose for SignPurpose<'_> {
+    fn operation(&self) -> Operation {
+        Operation::Sign
+    }
+
+    fn check(&self, key: &KeyRecord) -> Result<(), ApiError> {
+        self.0.scheme(key.algorithm).map(drop).map_err(unfit)
+    }
+
+    /// A message and its digest have the same purpose, so an approver can compare it with the output of `sha256sum`.
+    fn full_purpose(&self, algorithm: Algorithm, version: u32) -> Result<KeyUsePurpose, ApiError> {
+        let input = input(self.0, algorithm)?;
+        let digest =
+            if input.hash.is_some() { input.bytes.to_vec() } else { sha256(&input.bytes).to_vec() };
+        let hash = input.hash.unwrap_or(Hash::Sha256);
+        let scheme = input
+            .padding
+            .map_or_else(|| hash.to_string(), |padding| format!("{hash} with {padding}"));
+        Ok(KeyUsePurpose::Sign { version, scheme, digest })
+    }
 }

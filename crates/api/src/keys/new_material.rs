@@ -45,10 +45,11 @@ impl KeysService {
                 ) {
                     (Some(ready), _) => Ok(ready.duplicate()),
                     (None, Some(given)) if !algorithm.is_key_pair() => given.symmetric(algorithm),
-                    (None, None) if algorithm.rsa_bits().is_none() => {
+                    (None, None) if !algorithm.is_slow_to_generate() => {
                         Ok(KeyMaterial::generate(&*self.entropy, algorithm))
                     }
                     (None, _) => {
+                        basis.point.check_level(algorithm.spec().since)?;
                         missing = Some(algorithm);
                         Err(ApiError::no_quorum("the key material is not ready"))
                     }
@@ -63,7 +64,7 @@ impl KeysService {
                     .run(move || key.material(algorithm))
                     .await?
                     .map_err(refused)?,
-                None => self.key_use.generate(algorithm).await?,
+                None => self.key_use.generate(algorithm, &self.key_use.generation).await?,
             });
         }
     }
@@ -102,6 +103,19 @@ impl GivenMaterial {
             );
             return Err(ApiError::field("material", problem).with_next(next));
         }
+        // The default algorithm takes any other bytes, as Key Protect does.
+        let is_strict = is_key && algorithm != Algorithm::Aes256GcmSiv;
+        let is_printable = |byte: &u8| byte.is_ascii_graphic() || byte.is_ascii_whitespace();
+        if is_strict
+            && !self.is_literal
+            && secret.len() >= 20
+            && secret.expose().iter().all(is_printable)
+        {
+            let next = "decode it; if the characters themselves are the key, remove a final line break and set `literal`";
+            return Err(
+                ApiError::field("material", "this is text, not raw key bytes").with_next(next)
+            );
+        }
         let copy = SecretBytes::copy_from(secret.expose());
         let material = KeyMaterial::from_secret(algorithm, copy).map_err(|_| {
             match algorithm.spec().imported {
@@ -109,14 +123,19 @@ impl GivenMaterial {
                     ApiError::field("material", "a secret must not be empty")
                 }
                 ImportedLen::UpTo(max) => ApiError::too_large("material", secret.len(), max),
+                ImportedLen::OneOf(_, rule) if secret.len() > 64 => {
+                    let next = "a private key must be in PEM or DER; convert PKCS #12 with: openssl pkcs12 -nodes -nocerts";
+                    ApiError::field("material", format!("{rule}, not {}", secret.len())).with_next(next)
+                }
                 ImportedLen::OneOf(_, rule) => {
                     ApiError::field("material", format!("{rule}, not {}", secret.len()))
                 }
             }
         })?;
-        // The default algorithm takes any bytes, as Key Protect does.
-        if is_key && algorithm != Algorithm::Aes256GcmSiv {
-            import::check_random(secret.expose()).map_err(refused)?;
+        if is_strict {
+            // AES-SIV has two keys.
+            let part = if algorithm == Algorithm::Aes256Siv { 32 } else { secret.len() };
+            secret.expose().chunks(part).try_for_each(import::check_random).map_err(refused)?;
         }
         Ok(material)
     }

@@ -52,7 +52,10 @@ pub(crate) async fn run(args: DataKeyArgs, globals: &GlobalArgs) -> CliResult {
     outputs.into_iter().try_for_each(|other| {
         check_different(other, ("--public-out", args.public_out.as_deref()))
     })?;
-    let files = DataKeyFiles::open(args.plain_out.as_deref(), &args.wrapped_out)?;
+    // Data may already be encrypted for the public key of an earlier pair.
+    let existing =
+        if args.algorithm.is_some() { OverwritePolicy::Keep } else { OverwritePolicy::Replace };
+    let files = DataKeyFiles::open(args.plain_out.as_deref(), &args.wrapped_out, existing)?;
     let public_file = args
         .public_out
         .as_deref()
@@ -111,15 +114,21 @@ pub(crate) async fn run(args: DataKeyArgs, globals: &GlobalArgs) -> CliResult {
 pub(super) struct DataKeyFiles {
     plain: Option<OutputFile>,
     wrapped: OutputFile,
+    /// What happens to an existing wrapped key.
+    existing: OverwritePolicy,
 }
 
 impl DataKeyFiles {
-    pub(super) fn open(plain: Option<&Path>, wrapped: &Path) -> Result<Self, CliError> {
+    pub(super) fn open(
+        plain: Option<&Path>,
+        wrapped: &Path,
+        existing: OverwritePolicy,
+    ) -> Result<Self, CliError> {
         check_different(("--plain-out", plain), ("--wrapped-out", Some(wrapped)))?;
-        let wrapped = OutputFile::create_to_keep(wrapped, OverwritePolicy::Replace)?;
+        let wrapped = OutputFile::create_to_keep(wrapped, existing)?;
         let plain =
             plain.map(|path| OutputFile::create(path, OverwritePolicy::Replace)).transpose()?;
-        Ok(Self { plain, wrapped })
+        Ok(Self { plain, wrapped, existing })
     }
 
     /// Writes both files, or neither.
@@ -131,7 +140,7 @@ impl DataKeyFiles {
             file.finish(OverwritePolicy::Replace)?;
         }
         // Finish the wrapped key last. If that fails, remove the plaintext key, which is useless without it.
-        let finished = self.wrapped.finish(OverwritePolicy::Replace);
+        let finished = self.wrapped.finish(self.existing);
         if let (Err(_), Some(path)) = (&finished, plain_path) {
             std::fs::remove_file(path).ok();
         }

@@ -1,6 +1,6 @@
 //! `conclave key public-key`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use conclave_client::{Client, Error, Reason, v1};
@@ -8,10 +8,11 @@ use data_encoding::BASE64;
 use serde_json::{Value, json};
 
 use super::OutputTarget;
+use crate::error::CliError;
 use crate::globals::GlobalArgs;
-use crate::io::choice;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::io::value_formats::text_json;
+use crate::io::{choice, text_file};
 
 /// Arguments of `key public-key`.
 #[derive(Debug, Args)]
@@ -42,6 +43,19 @@ enum Format {
 }
 
 pub(crate) async fn run(args: PublicKeyArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+    let has_private_key = |path: &&Path| {
+        path.is_file()
+            && text_file::read(path).is_ok_and(|text| {
+                text.parse_exact(|text| text.contains("PRIVATE KEY").then_some(()).ok_or(()))
+                    .is_ok()
+            })
+    };
+    if let Some(path) = args.out.as_deref().filter(has_private_key) {
+        return Err(CliError::usage(
+            format!("{} holds a private key", path.display()),
+            "choose another output file",
+        ));
+    }
     let target = OutputTarget::open(args.out.as_deref())?;
     if args.format == Format::Der {
         target.check_not_terminal(globals)?;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use conclave_client::v1;
+use conclave_client::{Client, v1};
 use data_encoding::BASE64;
 use serde_json::json;
 use zeroize::Zeroizing;
@@ -13,6 +13,7 @@ use super::data_key::DataKeyFiles;
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput};
+use crate::io::output_file::OverwritePolicy;
 use crate::io::{choice, input, table};
 
 /// Arguments of `decapsulate` and `shared-secret`, and the first ones of `decrypt-asymmetric`.
@@ -22,7 +23,7 @@ pub struct SecretArgs {
     key: String,
     /// File with what the other party sent, also as base64 or hex; omit it or use `-` for stdin
     file: Option<PathBuf>,
-    /// Key version whose public key the other party used [default: the primary version]
+    /// Key version whose public key the other party used; required once the key has been rotated
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     version: Option<u32>,
     /// Write the result to this file (raw bytes, mode 0600)
@@ -51,7 +52,7 @@ pub struct EncapsulateArgs {
     /// Write the shared secret to this file (raw bytes, mode 0600); without this option it is discarded
     #[arg(long, value_name = "FILE")]
     plain_out: Option<PathBuf>,
-    /// Write the ciphertext to this file (raw bytes); `conclave decapsulate` recovers the secret from it
+    /// Write the ciphertext to this new file (raw bytes); `conclave decapsulate` recovers the secret from it
     #[arg(long, value_name = "FILE")]
     wrapped_out: PathBuf,
 }
@@ -59,7 +60,7 @@ pub struct EncapsulateArgs {
 pub(crate) async fn decrypt(args: DecryptAsymmetricArgs, globals: &GlobalArgs) -> CliResult {
     let (client, DecryptAsymmetricArgs { common, hash, label }) = (globals.client()?, args);
     let (ciphertext, target) = (common.input()?, OutputTarget::open(common.out.as_deref())?);
-    let (key, version) = (common.key, common.version.unwrap_or_default());
+    let (key, version) = (common.key.clone(), common.version(&client).await?);
     let request =
         v1::DecryptAsymmetricRequest { key, ciphertext, version, hash, label: label.into_bytes() };
     put(client.decrypt_asymmetric(request).await?, target, globals)
@@ -69,9 +70,9 @@ pub(crate) async fn shared_secret(args: SecretArgs, globals: &GlobalArgs) -> Cli
     let (client, peer_public_key, target) =
         (globals.client()?, args.input()?, args.binary_target(globals)?);
     let request = v1::DeriveSharedSecretRequest {
-        key: args.key,
+        key: args.key.clone(),
         peer_public_key,
-        version: args.version.unwrap_or_default(),
+        version: args.version(&client).await?,
     };
     put(client.derive_shared_secret(request).await?, target, globals)
 }
@@ -80,16 +81,17 @@ pub(crate) async fn decapsulate(args: SecretArgs, globals: &GlobalArgs) -> CliRe
     let (client, ciphertext, target) =
         (globals.client()?, args.input()?, args.binary_target(globals)?);
     let request = v1::DecapsulateRequest {
-        key: args.key,
+        key: args.key.clone(),
         ciphertext,
-        version: args.version.unwrap_or_default(),
+        version: args.version(&client).await?,
     };
     put(client.decapsulate(request).await?, target, globals)
 }
 
 pub(crate) async fn encapsulate(args: EncapsulateArgs, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
-    let files = DataKeyFiles::open(args.plain_out.as_deref(), &args.wrapped_out)?;
+    let files =
+        DataKeyFiles::open(args.plain_out.as_deref(), &args.wrapped_out, OverwritePolicy::Keep)?;
     let answer = client.encapsulate(v1::EncapsulateRequest { key: args.key }).await?;
     files.write(&Zeroizing::new(answer.plaintext), &answer.ciphertext)?;
     let json = json!({"key_id": answer.key_id, "version": answer.version, "ciphertext": BASE64.encode(&answer.ciphertext)});
@@ -103,6 +105,20 @@ impl SecretArgs {
     fn input(&self) -> Result<Vec<u8>, CliError> {
         input::read_public(self.file.as_deref().unwrap_or(Path::new("-")))
             .map(input::decode_if_text)
+    }
+
+    /// A wrong version would give a wrong secret, or an error that cannot name its cause, so none is guessed.
+    async fn version(&self, client: &Client) -> Result<u32, CliError> {
+        if let Some(version) = self.version {
+            return Ok(version);
+        }
+        match client.get_key(&self.key).await?.key.unwrap_or_default().primary_version {
+            1 => Ok(1),
+            newest => Err(CliError::usage(
+                format!("the key has versions up to {newest}, and the input does not name one"),
+                "pass the version whose public key the other party used: --version N",
+            )),
+        }
     }
 
     fn binary_target(&self, globals: &GlobalArgs) -> Result<OutputTarget, CliError> {

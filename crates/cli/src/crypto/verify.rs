@@ -8,14 +8,14 @@ use conclave_formats::Algorithm;
 use conclave_formats::limits::MAX_PUBLIC_VALUE;
 use conclave_formats::signature::{Hash, SignatureText};
 use conclave_formats::text::InputText;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::message::SchemeArgs;
 use crate::error::CliError;
 use crate::exit;
 use crate::globals::GlobalArgs;
-use crate::io::input;
 use crate::io::output::{CliResult, CommandOutput};
+use crate::io::{input, text_file};
 
 /// How many versions, from the newest, are tried for a signature that names none.
 const MAX_TRIED_VERSIONS: usize = 20;
@@ -83,7 +83,7 @@ pub(crate) async fn run(mut args: VerifyArgs, globals: &GlobalArgs) -> CliResult
     }
     let why = match other {
         Some(other) => format!("it names another key, {other}"),
-        None => "the message has changed, or another key, version or hash was used".to_owned(),
+        None => "the message has changed, or the signature is of another key or hash, or of another or a disabled version".to_owned(),
     };
     let json = json!({"valid": false, "key_id": key.id, "version": null});
     Ok(CommandOutput::new(json, format!("NOT valid for key {}: {why}.", args.key))
@@ -103,17 +103,30 @@ fn versions(key: &v1::Key, wanted: Option<u32>) -> Vec<u32> {
 
 /// Returns the bytes of a signature, and its text form if it had one.
 fn read_signature(path: &Path) -> Result<(Vec<u8>, Option<SignatureText>), CliError> {
-    let invalid = |problem: &dyn std::fmt::Display| {
-        let next = "pass the signature before the message: conclave verify KEY SIGNATURE_FILE FILE";
+    let invalid = |problem: &dyn std::fmt::Display, next: &str| {
         Error::new(Reason::LocalFile, format!("{}: {problem}", path.display()), next)
     };
     let bytes = input::read_public(path)?;
-    let text = SignatureText::find(&InputText::decode(&bytes)).map_err(|error| invalid(&error))?;
-    let signature =
-        text.as_ref().map_or_else(|| input::decode_if_text(bytes), |text| text.signature.clone());
-    match signature.len() {
-        0 => Err(invalid(&"the file is empty").into()),
-        1..=MAX_PUBLIC_VALUE => Ok((signature, text)),
-        _ => Err(invalid(&"too large for a signature").into()),
+    let content = InputText::decode(&bytes);
+    if let Some(text) = SignatureText::find(&content)
+        .map_err(|error| invalid(&error, "copy the whole signature again"))?
+    {
+        return Ok((text.signature.clone(), Some(text)));
     }
+    // A saved response of the JSON API.
+    let saved = text_file::json::<Value>(&content, "not JSON").ok();
+    let saved = saved
+        .and_then(|it| Some(it.get("signature").or(it.get("mac"))?.as_str()?.as_bytes().to_vec()));
+    let signature = input::decode_if_text(saved.unwrap_or(bytes));
+    if signature.is_ascii() && signature.iter().all(|it| *it >= b' ' || it.is_ascii_whitespace())
+        || signature.len() > MAX_PUBLIC_VALUE
+    {
+        let next = "pass the signature before the message: conclave verify KEY SIGNATURE_FILE FILE";
+        return Err(invalid(
+            &"not a signature from `conclave sign`, nor one in binary, base64 or hex",
+            next,
+        )
+        .into());
+    }
+    Ok((signature, None))
 }

@@ -177,7 +177,11 @@ pub(crate) fn read_public(path: &Path) -> Result<Vec<u8>, CliError> {
 /// Decodes a signature, a ciphertext or a public key that was saved as hex or base64. Random bytes never look like either.
 pub(crate) fn decode_if_text(bytes: Vec<u8>) -> Vec<u8> {
     let decoded = InputText::decode(&bytes).parse_exact(|text| {
-        // `openssl dgst -hex` puts the file's name first.
+        // `openssl dgst -hex` puts the file's name first, and webhooks the name of the hash.
+        let text = ["sha256=", "sha384=", "sha512="]
+            .iter()
+            .find_map(|it| text.trim().strip_prefix(it))
+            .unwrap_or(text);
         let text: String = text.rsplit(")= ").next().unwrap_or(text).split_whitespace().collect();
         let text = text.trim_matches('"').trim_end_matches('=').as_bytes();
         [HEXLOWER_PERMISSIVE, BASE64_NOPAD, BASE64URL_NOPAD]

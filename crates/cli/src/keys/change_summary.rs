@@ -68,6 +68,11 @@ fn consequence(change: &KeyChange, key: &v1::Key) -> String {
     use KeyChange as C;
     match change {
         C::Created | C::Imported => settings(key),
+        C::Rotated | C::VersionImported if is_key_pair(key) => format!(
+            "Version {} is now the primary version. It has a new public key: conclave key public-key {}",
+            key.primary_version,
+            argument(key)
+        ),
         C::Rotated | C::VersionImported => format!(
             "Version {} is now the primary version. Earlier versions are kept for existing data.",
             key.primary_version
@@ -89,6 +94,10 @@ fn consequence(change: &KeyChange, key: &v1::Key) -> String {
         C::Registered { .. } => "Deleting the key now requires --force.".to_owned(),
         C::VersionEnabled(_) | C::Updated | C::Unregistered { .. } => String::new(),
     }
+}
+
+pub(super) fn is_key_pair(key: &v1::Key) -> bool {
+    key.algorithm.parse().is_ok_and(conclave_formats::Algorithm::is_key_pair)
 }
 
 /// Explains the key's state and names the command that reverses it.

@@ -14,10 +14,15 @@ const SHOWN_REGISTRATIONS: usize = 10;
 pub(super) fn disable(key: &v1::Key, impact: &v1::ImpactAnswer) -> String {
     format!(
         "{}.\n{}{}The key will stop working immediately, until it is enabled again. Disabling it \
-         does not affect plaintext data keys already issued.",
+         does not affect {}.",
         present(key),
         recent_text(impact),
         registrations(impact),
+        if super::change_summary::is_key_pair(key) {
+            "copies of its public key"
+        } else {
+            "plaintext data keys already issued"
+        },
     )
 }
 

@@ -93,6 +93,8 @@ pub(super) async fn show(visit: &ConsoleRequest, key: &str) -> PageResult {
     let (key, now_ms) = (found.key.unwrap_or_default(), visit.clock.wall_ms());
     let coming = upcoming_key_events::of(&key, now_ms).into_iter();
     let kind = key.algorithm.parse().map_or(KeyKind::Secret, |it: Algorithm| it.spec().kind);
+    // An expired key protects no new data.
+    let protecting = if key.state() == v1::KeyState::Enabled { key.primary_version } else { 0 };
     let waits = Reason::ApprovalRequired.as_str();
     let past = history.entries.into_iter().rev().take(HISTORY).map(|entry| KeyHistoryRow {
         at: time(entry.at.as_ref()),
@@ -114,12 +116,7 @@ pub(super) async fn show(visit: &ConsoleRequest, key: &str) -> PageResult {
             && key.versions.iter().any(|it| it.usable),
         is_key_pair: KeyKind::PAIRS.contains(&kind),
         usage: counted(&usage, now_ms),
-        versions: key
-            .versions
-            .iter()
-            .rev()
-            .map(|it| version(it, key.primary_version, kind))
-            .collect(),
+        versions: key.versions.iter().rev().map(|it| version(it, protecting, kind)).collect(),
         coming: coming.map(|(at, what)| (at, what, at.from(now_ms))).collect(),
         past: past.collect(),
         key,

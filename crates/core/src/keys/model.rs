@@ -96,7 +96,7 @@ pub struct KeyRecord {
     /// The expiry time for which an advance warning has already been raised.
     #[n(26)]
     pub told_end_ms: Option<u64>,
-    /// The limit on encryptions per key version. Always set if the algorithm has a limit.
+    /// The limit on encryptions or signatures per key version. Always set if the algorithm has a limit.
     #[n(27)]
     pub usage_limit: Option<UsageLimit>,
     /// Ascending inclusive ranges of version numbers that were lost in a restore. They are never used again.
@@ -107,7 +107,7 @@ pub struct KeyRecord {
     pub annotations: Option<Annotations>,
 }
 
-/// A limit on the number of encryptions with each version of a key.
+/// A limit on the number of encryptions or signatures with each version of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct UsageLimit {
     /// The maximum number of encryptions per version.
@@ -191,9 +191,11 @@ impl KeyRecord {
     }
 
     /// Whether the key rotates automatically when its primary version reaches the usage limit. The last version numbers
-    /// are reserved, so that a caller who may only encrypt cannot exhaust them.
+    /// are reserved, so that a caller who may only encrypt cannot exhaust them. A key pair never does, because others
+    /// need its new public key first.
     pub fn rotates_at_limit(&self) -> bool {
         let can = !self.origin().imported
+            && !self.algorithm.is_key_pair()
             && self.state != KeyState::Deactivated
             && self.version_count() < limits::VERSIONS_WARNED;
         can && self.usage_limit.is_some_and(|limit| limit.rotates)

@@ -205,7 +205,12 @@ impl Operation {
 
     /// The feature level from which all members can decode this operation in a usage report or an approval request.
     pub fn since(self) -> u32 {
-        if self >= Self::Sign { feature_levels::SIGNING } else { 1 }
+        const _: () =
+            assert!(Operation::ALL.len() == 19, "give the new operation its feature level");
+        match self as u8 {
+            ..=10 => 1,
+            _ => feature_levels::SIGNING,
+        }
     }
 
     /// Whether clients call this operation on the data plane.

@@ -3,6 +3,7 @@
 use super::operation::Operation;
 use crate::access::roles::Action;
 use crate::codec::hex;
+use crate::feature_levels;
 use aws_lc_rs::digest::{SHA256, digest};
 use minicbor::{Decode, Encode};
 
@@ -15,6 +16,9 @@ pub enum KeyUsePurpose {
         /// The size of the plaintext in bytes.
         #[n(0)]
         bytes: u64,
+        /// The SHA-256 hash of the context from which the key is derived.
+        #[cbor(n(1), with = "minicbor::bytes")]
+        context: Option<[u8; 32]>,
     },
     /// Generate a data key.
     #[n(1)]
@@ -22,6 +26,9 @@ pub enum KeyUsePurpose {
         /// The size of the data key in bytes.
         #[n(0)]
         bytes: u64,
+        /// The SHA-256 hash of the context from which the key is derived.
+        #[cbor(n(1), with = "minicbor::bytes")]
+        context: Option<[u8; 32]>,
     },
     /// Decrypt a ciphertext.
     #[n(2)]
@@ -63,6 +70,12 @@ pub enum KeyUsePurpose {
         /// The SHA-256 hash of the signature.
         #[cbor(n(0), with = "minicbor::bytes")]
         signature: [u8; 32],
+        /// The key version.
+        #[n(1)]
+        version: u32,
+        /// The SHA-256 hash of the message or digest, as it was sent.
+        #[cbor(n(2), with = "minicbor::bytes")]
+        message: [u8; 32],
     },
     /// Make a MAC.
     #[n(7)]
@@ -120,6 +133,9 @@ pub enum KeyUsePurpose {
         /// The name of its algorithm.
         #[n(0)]
         algorithm: String,
+        /// The SHA-256 hash of the context from which the key is derived.
+        #[cbor(n(1), with = "minicbor::bytes")]
+        context: Option<[u8; 32]>,
     },
 }
 
@@ -156,7 +172,12 @@ impl KeyUsePurpose {
 
     /// The feature level from which all members can decode this purpose.
     pub(crate) fn since(&self) -> u32 {
-        self.operation().since().max(self.action().since())
+        match self {
+            Self::Encrypt { context: Some(_), .. } | Self::DataKey { context: Some(_), .. } => {
+                feature_levels::SIGNING
+            }
+            _ => self.operation().since().max(self.action().since()),
+        }
     }
 
     /// The action that the caller's roles must permit.
@@ -166,10 +187,16 @@ impl KeyUsePurpose {
 
     /// Describes the use of `key` in words, for approvers.
     pub(crate) fn describe(&self, key: &str) -> String {
+        let derived = |context: &Option<[u8; 32]>| match context {
+            Some(context) => format!("{key}, for one context (SHA-256 {})", hex(context)),
+            None => key.to_owned(),
+        };
         match self {
-            Self::Encrypt { bytes } => format!("encrypt one {bytes}-byte plaintext with {key}"),
-            Self::DataKey { bytes } => {
-                format!("generate one {bytes}-byte data key with {key}")
+            Self::Encrypt { bytes, context } => {
+                format!("encrypt one {bytes}-byte plaintext with {}", derived(context))
+            }
+            Self::DataKey { bytes, context } => {
+                format!("generate one {bytes}-byte data key with {}", derived(context))
             }
             Self::Decrypt { ciphertext } => {
                 format!("decrypt one ciphertext (SHA-256 {}) with {key}", hex(ciphertext))
@@ -186,8 +213,12 @@ impl KeyUsePurpose {
                     hex(digest)
                 )
             }
-            Self::Verify { signature } => {
-                format!("verify one signature (SHA-256 {}) with {key}", hex(signature))
+            Self::Verify { signature, version, message } => {
+                format!(
+                    "verify one signature (SHA-256 {}) of one message (SHA-256 {}) with version {version} of {key}",
+                    hex(signature),
+                    hex(message)
+                )
             }
             Self::Mac { version, message } => {
                 format!(
@@ -212,8 +243,8 @@ impl KeyUsePurpose {
                 )
             }
             Self::Encapsulate => format!("encapsulate one secret with {key}"),
-            Self::DataKeyPair { algorithm } => {
-                format!("generate one {algorithm} data key pair with {key}")
+            Self::DataKeyPair { algorithm, context } => {
+                format!("generate one {algorithm} data key pair with {}", derived(context))
             }
         }
     }

@@ -505,7 +505,7 @@ impl RandomLogGenerator {
             5 => Command::WithdrawApproval(WithdrawApproval { approval }),
             6 => Command::UseKey(UseKey {
                 key: key_id(&self.key()),
-                purpose: KeyUsePurpose::Encrypt { bytes: self.dice.below(2) },
+                purpose: KeyUsePurpose::Encrypt { bytes: self.dice.below(2), context: None },
             }),
             _ => {
                 let bad = ApproverSignature { key: [1; 32], signature: [2; 64] };

@@ -13,7 +13,7 @@ pub struct AgreementKey {
 
 /// The peer's public key is malformed, of another curve, not on the curve or of small order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not a valid point on the key's curve")]
+#[error("not a public key, or not a valid point on the key's curve")]
 pub struct InvalidPeerKey;
 
 pub(crate) fn curve(algorithm: Algorithm) -> &'static agreement::Algorithm {
@@ -48,9 +48,15 @@ impl AgreementKey {
             {
                 point
             }
-            _ if peer.len() == 32 || peer.first() != Some(&der::SEQUENCE) => peer.to_vec(),
-            _ => return Err(InvalidPeerKey),
+            _ => peer.to_vec(),
         };
+        let is_point = match self.private.algorithm() == &agreement::X25519 {
+            true => point.len() == 32,
+            false => matches!(point.first(), Some(2..=4)),
+        };
+        if !is_point {
+            return Err(InvalidPeerKey);
+        }
         let peer = UnparsedPublicKey::new(self.private.algorithm(), point);
         wiping_stack(|| {
             agreement::agree(&self.private, peer, InvalidPeerKey, |secret| {

@@ -3,7 +3,10 @@
 use super::aead::DecryptError;
 use crate::secret::SecretBytes;
 use aws_lc_rs::encoding::AsDer;
-use aws_lc_rs::rsa::{self, OaepPrivateDecryptingKey, PrivateDecryptingKey};
+use aws_lc_rs::rsa::{
+    self, OaepPrivateDecryptingKey, OaepPublicEncryptingKey, PrivateDecryptingKey,
+    PublicEncryptingKey,
+};
 use conclave_formats::signature::Hash;
 use conclave_formats::wiping_stack;
 
@@ -27,6 +30,19 @@ impl OaepKey {
         let private = PrivateDecryptingKey::from_pkcs8(pkcs8).ok()?;
         let public = private.public_key().as_der().ok()?.as_ref().to_vec();
         Some(Self { private: OaepPrivateDecryptingKey::new(private).ok()?, public })
+    }
+
+    /// Encrypts for this key, with SHA-256 and no label. Returns `None` if the plaintext is too long.
+    pub fn encrypt(&self, plaintext: &[u8]) -> Option<Vec<u8>> {
+        let public =
+            OaepPublicEncryptingKey::new(PublicEncryptingKey::from_der(&self.public).ok()?).ok()?;
+        let mut buffer = vec![0; public.ciphertext_size()];
+        Some(
+            public
+                .encrypt(&rsa::OAEP_SHA256_MGF1SHA256, plaintext, &mut buffer, None)
+                .ok()?
+                .to_vec(),
+        )
     }
 
     /// Decrypts. Every failure gives the same error, since a difference would be a padding oracle.

@@ -1,126 +1,139 @@
 //! The DER structures around keys: PKCS #8 (RFC 5958), SubjectPublicKeyInfo (RFC 5280) and SEC 1 (RFC 5915).
 
 use conclave_formats::Algorithm;
+use der::asn1::{AnyRef, BitStringRef, ObjectIdentifier, UintRef};
+use der::{Decode, Encode, Tag, TagNumber, Tagged};
 use num_bigint::BigUint;
-use yasna::models::ObjectIdentifier;
-use yasna::{Tag, construct_der, parse_der};
 use zeroize::Zeroizing;
 
 /// The first byte of a SEQUENCE.
-pub(crate) const SEQUENCE: u8 = 0x30;
+pub(super) const SEQUENCE: u8 = 0x30;
 
 /// Bytes that may be secret.
 pub(crate) type Der = Zeroizing<Vec<u8>>;
 
-const EC: &[u64] = &[1, 2, 840, 10_045, 2, 1];
+const SEED: Tag = Tag::ContextSpecific { constructed: false, number: TagNumber(0) };
+const PUBLIC_KEY: Tag = Tag::ContextSpecific { constructed: false, number: TagNumber(1) };
+const IS_SHORT: &str = "DER has room for far longer values than any key";
+
+fn encode(tag: Tag, content: &[u8]) -> Vec<u8> {
+    AnyRef::new(tag, content).and_then(|it| it.to_der()).expect(IS_SHORT)
+}
+
+fn content(tag: Tag, der: &[u8]) -> Option<Der> {
+    AnyRef::from_der(der).ok().filter(|it| it.tag() == tag).map(|it| Der::new(it.value().to_vec()))
+}
+
+fn oid(dotted: &str) -> Vec<u8> {
+    encode(Tag::ObjectIdentifier, ObjectIdentifier::new_unwrap(dotted).as_bytes())
+}
 
 /// Returns the object identifier of an ECDSA or ECDH algorithm's curve.
 pub(super) fn curve(algorithm: Algorithm) -> Option<Vec<u8>> {
-    let oid: &[u64] = match algorithm {
-        Algorithm::EcdsaP256 | Algorithm::EcdhP256 => &[1, 2, 840, 10_045, 3, 1, 7],
-        Algorithm::EcdsaP384 | Algorithm::EcdhP384 => &[1, 3, 132, 0, 34],
-        Algorithm::EcdsaP521 | Algorithm::EcdhP521 => &[1, 3, 132, 0, 35],
-        Algorithm::EcdsaSecp256k1 => &[1, 3, 132, 0, 10],
+    Some(oid(match algorithm {
+        Algorithm::EcdsaP256 | Algorithm::EcdhP256 => "1.2.840.10045.3.1.7",
+        Algorithm::EcdsaP384 | Algorithm::EcdhP384 => "1.3.132.0.34",
+        Algorithm::EcdsaP521 | Algorithm::EcdhP521 => "1.3.132.0.35",
+        Algorithm::EcdsaSecp256k1 => "1.3.132.0.10",
         _ => return None,
-    };
-    Some(construct_der(|to| to.write_oid(&ObjectIdentifier::from_slice(oid))))
+    }))
 }
 
 /// Returns the AlgorithmIdentifier of a key pair.
 pub(super) fn identifier(algorithm: Algorithm) -> Vec<u8> {
-    let (oid, parameters): (&[u64], _) = match algorithm {
-        Algorithm::Ed25519 => (&[1, 3, 101, 112], None),
-        Algorithm::X25519 => (&[1, 3, 101, 110], None),
-        Algorithm::MlDsa44 => (&[2, 16, 840, 1, 101, 3, 4, 3, 17], None),
-        Algorithm::MlDsa65 => (&[2, 16, 840, 1, 101, 3, 4, 3, 18], None),
-        Algorithm::MlDsa87 => (&[2, 16, 840, 1, 101, 3, 4, 3, 19], None),
-        Algorithm::MlKem768 => (&[2, 16, 840, 1, 101, 3, 4, 4, 2], None),
-        Algorithm::MlKem1024 => (&[2, 16, 840, 1, 101, 3, 4, 4, 3], None),
+    let (name, parameters) = match algorithm {
+        Algorithm::Ed25519 => ("1.3.101.112", None),
+        Algorithm::X25519 => ("1.3.101.110", None),
+        Algorithm::MlDsa44 => ("2.16.840.1.101.3.4.3.17", None),
+        Algorithm::MlDsa65 => ("2.16.840.1.101.3.4.3.18", None),
+        Algorithm::MlDsa87 => ("2.16.840.1.101.3.4.3.19", None),
+        Algorithm::MlKem768 => ("2.16.840.1.101.3.4.4.2", None),
+        Algorithm::MlKem1024 => ("2.16.840.1.101.3.4.4.3", None),
         _ if algorithm.rsa_bits().is_some() => {
-            (&[1, 2, 840, 113_549, 1, 1, 1], Some(construct_der(|to| to.write_null())))
+            ("1.2.840.113549.1.1.1", Some(encode(Tag::Null, &[])))
         }
-        _ => (EC, curve(algorithm)),
+        _ => ("1.2.840.10045.2.1", curve(algorithm)),
     };
-    let oid = construct_der(|to| to.write_oid(&ObjectIdentifier::from_slice(oid)));
-    sequence(&[&oid, &parameters.unwrap_or_default()])
+    sequence(&[&oid(name), &parameters.unwrap_or_default()])
 }
 
 /// Encodes a SEQUENCE of encoded fields.
-pub(super) fn sequence(fields: &[&[u8]]) -> Vec<u8> {
-    construct_der(|to| {
-        to.write_sequence(|to| fields.iter().for_each(|field| to.next().write_der(field)))
-    })
+fn sequence(fields: &[&[u8]]) -> Vec<u8> {
+    encode(Tag::Sequence, &Der::new(fields.concat()))
 }
 
 /// Returns the encoded fields of a SEQUENCE.
 pub(super) fn fields(der: &[u8]) -> Option<Vec<Der>> {
-    parse_der(der, |from| from.collect_sequence_of(|field| field.read_der().map(Der::new))).ok()
+    Vec::<AnyRef<'_>>::from_der(der).ok()?.iter().map(|it| it.to_der().ok().map(Der::new)).collect()
 }
 
 pub(crate) fn octet_string(bytes: &[u8]) -> Der {
-    Der::new(construct_der(|to| to.write_bytes(bytes)))
+    Der::new(encode(Tag::OctetString, bytes))
 }
 
 /// Returns the content of an OCTET STRING.
 pub(crate) fn octets(der: &[u8]) -> Option<Der> {
-    parse_der(der, |from| from.read_bytes()).ok().map(Der::new)
+    content(Tag::OctetString, der)
 }
 
 /// Encodes the seed of an ML-DSA key.
 pub(crate) fn seed(bytes: &[u8]) -> Der {
-    Der::new(construct_der(|to| {
-        to.write_tagged_implicit(Tag::context(0), |to| to.write_bytes(bytes))
-    }))
+    Der::new(encode(SEED, bytes))
+}
+
+/// Returns the seed of an ML-DSA or ML-KEM key that has nothing else.
+pub(super) fn read_seed(der: &[u8]) -> Option<Der> {
+    content(SEED, der)
 }
 
 /// Encodes a SEQUENCE of non-negative INTEGERs.
 pub(crate) fn integers(numbers: &[BigUint]) -> Vec<u8> {
-    construct_der(|to| {
-        to.write_sequence(|to| {
-            numbers.iter().for_each(|it| to.next().write_bigint_bytes(&it.to_bytes_be(), true))
-        })
-    })
+    let bytes: Vec<Der> = numbers.iter().map(|it| Der::new(it.to_bytes_be())).collect();
+    let numbers: Result<Vec<_>, _> = bytes.iter().map(|it| UintRef::new(it)).collect();
+    numbers.and_then(|it| it.to_der()).expect(IS_SHORT)
 }
 
-/// Decodes a SEQUENCE of INTEGERs, such as an ECDSA signature or an RSA key in PKCS #1.
+/// Decodes a SEQUENCE of non-negative INTEGERs, such as an ECDSA signature or an RSA key in PKCS #1.
 pub(crate) fn read_integers(der: &[u8]) -> Option<Vec<BigUint>> {
-    let read = |from: yasna::BERReader<'_, '_>| {
-        Ok(BigUint::from_bytes_be(&Der::new(from.read_bigint_bytes()?.0)))
-    };
-    parse_der(der, |from| from.collect_sequence_of(read)).ok()
+    Some(
+        Vec::<UintRef<'_>>::from_der(der)
+            .ok()?
+            .iter()
+            .map(|it| BigUint::from_bytes_be(it.as_bytes()))
+            .collect(),
+    )
 }
 
 /// Encodes an elliptic-curve private key in SEC 1, without its optional fields.
 pub(crate) fn ec_private_key(scalar: &[u8]) -> Der {
-    Der::new(sequence(&[&construct_der(|to| to.write_u8(1)), &octet_string(scalar)]))
+    Der::new(sequence(&[&encode(Tag::Integer, &[1]), &octet_string(scalar)]))
 }
 
 /// Encodes a private key in PKCS #8. `inner` is in the algorithm's own format.
 pub(crate) fn private_key(algorithm: Algorithm, inner: &[u8]) -> Der {
-    Der::new(sequence(&[
-        &construct_der(|to| to.write_u8(0)),
-        &identifier(algorithm),
-        &octet_string(inner),
-    ]))
+    Der::new(sequence(&[&encode(Tag::Integer, &[0]), &identifier(algorithm), &octet_string(inner)]))
 }
 
 /// Returns the AlgorithmIdentifier and the inner key of a private key in PKCS #8.
 pub(crate) fn read_private_key(der: &[u8]) -> Option<(Vec<u8>, Der)> {
-    let [_, identifier, inner, ..] = &fields(der)?[..] else { return None };
-    (identifier.first() == Some(&SEQUENCE)).then_some((identifier.to_vec(), octets(inner)?))
+    let [version, identifier, inner, ..] = &fields(der)?[..] else { return None };
+    let is_pkcs8 =
+        u8::from_der(version).is_ok_and(|it| it <= 1) && identifier.first() == Some(&SEQUENCE);
+    is_pkcs8.then_some((identifier.to_vec(), octets(inner)?))
+}
+
+/// Returns the public key that a private key in PKCS #8 may carry.
+pub(super) fn attached_public_key(der: &[u8]) -> Option<Vec<u8>> {
+    Some(content(PUBLIC_KEY, fields(der)?.last()?)?.get(1..)?.to_vec())
 }
 
 /// Encodes a SubjectPublicKeyInfo.
 pub(crate) fn public_key(algorithm: Algorithm, key: &[u8]) -> Vec<u8> {
-    sequence(&[
-        &identifier(algorithm),
-        &construct_der(|to| to.write_bitvec_bytes(key, key.len() * 8)),
-    ])
+    sequence(&[&identifier(algorithm), &encode(Tag::BitString, &[&[0], key].concat())])
 }
 
 /// Returns the AlgorithmIdentifier and the key of a SubjectPublicKeyInfo.
 pub(crate) fn read_public_key(der: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
     let [identifier, key] = &fields(der)?[..] else { return None };
-    let (key, bits) = parse_der(key, |from| from.read_bitvec_bytes()).ok()?;
-    (bits == key.len() * 8).then(|| (identifier.to_vec(), key))
+    Some((identifier.to_vec(), BitStringRef::from_der(key).ok()?.as_bytes()?.to_vec()))
 }

@@ -3,9 +3,11 @@
 use super::der::{self, Der};
 use super::openssh;
 use crate::algorithm::LoadedKey;
-use crate::algorithm::signing::SignatureRequest;
+use crate::algorithm::rsa_oaep::OaepHash;
+use crate::algorithm::signing::{self, SignatureRequest};
 use crate::hierarchy::KeyMaterial;
 use crate::secret::SecretBytes;
+use conclave_formats::signature::Hash;
 use conclave_formats::text::{InputError, InputText};
 use conclave_formats::{Algorithm, KeyKind, wiping_deep_stack};
 use num_bigint::BigUint;
@@ -18,6 +20,10 @@ const WHAT: &str = "private key";
 const MIN_DER_LEN: usize = 33;
 /// A random key of 16 or more bytes has fewer different bytes with a probability below 2^-40.
 const MIN_DIFFERENT_BYTES: usize = 8;
+/// A random number starts with this many zero bytes with a probability of 2^-64.
+const SMALL_NUMBER: [u8; 8] = [0; 8];
+/// The length of an ML-DSA seed, and of the value that ends both forms of an ML-KEM key.
+const SEED_LEN: usize = 32;
 /// The limits of FIPS 186-5, appendix A.1: on the public exponent, and on how many leading bits the primes may share.
 const MIN_RSA_EXPONENT: u32 = 65_537;
 const MAX_SHARED_PRIME_BITS: u64 = 100;
@@ -43,7 +49,9 @@ pub enum ImportError {
     #[error("the private key is damaged")]
     Damaged,
     /// No algorithm has such keys.
-    #[error("the key's algorithm, curve or size is not supported")]
+    #[error(
+        "the key's algorithm, curve or size is not supported; a curve must be named, and an RSA key not restricted to PSS"
+    )]
     Unsupported,
     /// The key is of another algorithm than the one requested.
     #[error("this is a key for {found}, not for {wanted}")]
@@ -67,6 +75,8 @@ pub enum ImportError {
 pub struct ParsedPrivateKey {
     identifier: Vec<u8>,
     inner: Der,
+    /// The public key, if the file has it outside `inner`.
+    public: Option<Vec<u8>>,
 }
 
 impl ParsedPrivateKey {
@@ -103,10 +113,14 @@ impl ParsedPrivateKey {
             return Self::of_binary(&openssh::to_pkcs8(bytes)?);
         }
         if let Some((identifier, inner)) = der::read_private_key(bytes) {
-            return Ok(Self { identifier, inner });
+            return Ok(Self { identifier, inner, public: der::attached_public_key(bytes) });
         }
         let bare = |algorithm| {
-            Ok(Self { identifier: der::identifier(algorithm), inner: Der::new(bytes.to_vec()) })
+            Ok(Self {
+                identifier: der::identifier(algorithm),
+                inner: Der::new(bytes.to_vec()),
+                public: None,
+            })
         };
         match &der::fields(bytes).ok_or(ImportError::Damaged)?[..] {
             [_, _, _, _, _, _, _, _, _, ..] => bare(Algorithm::Rsa2048),
@@ -157,9 +171,26 @@ impl ParsedPrivateKey {
     pub fn material(&self, algorithm: Algorithm) -> Result<KeyMaterial, ImportError> {
         wiping_deep_stack(|| {
             self.algorithm(Some(algorithm))?;
-            let pkcs8 = der::private_key(algorithm, &self.checked_inner(algorithm)?);
-            let material = KeyMaterial::from_secret(algorithm, SecretBytes::copy_from(&pkcs8));
-            material.ok().filter(works).ok_or(ImportError::Damaged)
+            let load = |inner: &[u8]| {
+                let pkcs8 = SecretBytes::copy_from(&der::private_key(algorithm, inner));
+                let material = KeyMaterial::from_secret(algorithm, pkcs8).ok();
+                material
+                    .and_then(|it| Some((tested_public_key(&it)?, it)))
+                    .ok_or(ImportError::Damaged)
+            };
+            let (public, material) = load(&self.checked_inner(algorithm)?)?;
+            // An ML-DSA key that has both forms is stored as its seed.
+            let other = match der::fields(&self.inner).as_deref() {
+                Some([_, expanded]) if signing::ml_dsa(algorithm).is_some() => {
+                    Some(load(expanded)?.0)
+                }
+                _ => self.public.clone(),
+            };
+            if other.is_none_or(|other| other == public) {
+                Ok(material)
+            } else {
+                Err(ImportError::Damaged)
+            }
         })
     }
 
@@ -188,11 +219,18 @@ impl ParsedPrivateKey {
                 (octets(scalar)?, self.inner.clone())
             }
             // ML-DSA and ML-KEM keys have a seed, an expanded key, or both.
-            ([seed, expanded], _) if is_kem => (octets(seed)?, expanded.clone()),
+            ([seed, expanded], _) if is_kem => match octets(seed)? {
+                seed if seed.last_chunk::<SEED_LEN>() == expanded.last_chunk() => {
+                    (seed, expanded.clone())
+                }
+                _ => return Err(ImportError::Damaged),
+            },
             ([seed, _], _) => (octets(seed)?, der::seed(&octets(seed)?)),
             (_, Some(secret)) => (secret, self.inner.clone()),
-            _ if is_kem => return Err(ImportError::SeedOnly),
-            _ => (self.inner.clone(), self.inner.clone()),
+            _ => match der::read_seed(&self.inner).ok_or(ImportError::Damaged)? {
+                _ if is_kem => return Err(ImportError::SeedOnly),
+                seed => (seed, self.inner.clone()),
+            },
         };
         check_random(&secret).map(|()| inner)
     }
@@ -203,25 +241,86 @@ pub fn check_random(secret: &[u8]) -> Result<(), ImportError> {
     let different = (0..=u8::MAX).filter(|byte| secret.contains(byte)).count();
     match (secret.len(), different) {
         (..16, _) => Err(ImportError::Weak("it has fewer than 16 bytes")),
+        _ if secret.starts_with(&SMALL_NUMBER) => Err(ImportError::Weak("it is a small number")),
         (_, ..MIN_DIFFERENT_BYTES) => Err(ImportError::Weak("it consists of a few repeated bytes")),
         _ => Ok(()),
     }
 }
 
-/// Whether the key loads, and its two halves belong together.
-fn works(material: &KeyMaterial) -> bool {
-    match LoadedKey::new(material) {
-        Some(LoadedKey::Signing(key)) => {
+/// Returns the bare public key, if the key loads and its two halves work together.
+fn tested_public_key(material: &KeyMaterial) -> Option<Vec<u8>> {
+    let key = LoadedKey::new(material)?;
+    let works = match &key {
+        LoadedKey::Signing(key) => {
             let request = SignatureRequest::default();
-            request
-                .input(material.algorithm())
-                .is_ok_and(|input| key.sign(&input).is_some_and(|it| key.verify(&input, &it)))
+            let input = request.input(material.algorithm()).ok()?;
+            key.verify(&input, &key.sign(&input)?)
         }
-        Some(LoadedKey::Encapsulation(key)) => {
-            key.encapsulate().is_some_and(|(secret, ciphertext)| {
-                key.decapsulate(&ciphertext).is_ok_and(|it| it.expose() == secret.expose())
-            })
+        LoadedKey::Decryption(key) => {
+            key.decrypt(OaepHash::Sha2(Hash::Sha256), b"", &key.encrypt(b"test")?).ok()?.expose()
+                == b"test"
         }
-        loaded => loaded.is_some(),
+        LoadedKey::Encapsulation(key) => {
+            let (secret, ciphertext) = key.encapsulate()?;
+            key.decapsulate(&ciphertext).ok()?.expose() == secret.expose()
+        }
+        _ => true,
+    };
+    works.then_some(der::read_public_key(key.public_key()?)?.1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::SeededEntropy;
+    use rand::rngs::StdRng;
+    use rand::{RngExt, SeedableRng};
+
+    fn import(bytes: &[u8]) -> Result<KeyMaterial, ImportError> {
+        let key = ParsedPrivateKey::parse(bytes)?;
+        key.material(key.algorithm(None)?)
+    }
+
+    /// A length near 2^64 overflows the position of a careless parser.
+    const HUGE_FIELD: &[u8] = b"\x04\x88\xff\xff\xff\xff\xff\xff\xff\xf6";
+
+    #[test]
+    fn damaged_keys_are_refused_or_work() {
+        let (entropy, mut random) = (SeededEntropy::new(1), StdRng::seed_from_u64(1));
+        let Some(LoadedKey::Agreement(own)) =
+            LoadedKey::new(&KeyMaterial::generate(&entropy, Algorithm::X25519))
+        else {
+            panic!()
+        };
+        assert!(own.agree(&[b"\x30\x0a", HUGE_FIELD].concat()).is_err());
+        assert!(import(&[b"\x30\x28", HUGE_FIELD, &[0; 30]].concat()).is_err());
+        for algorithm in
+            Algorithm::ALL.into_iter().filter(|it| it.is_key_pair() && it.rsa_bits() <= Some(2_048))
+        {
+            let good = KeyMaterial::generate(&entropy, algorithm);
+            for _ in 0..200 {
+                let (mut bytes, at) = (good.expose().to_vec(), random.random_range(0..38));
+                match random.random_range(0..3) {
+                    0 => bytes[at] = random.random(),
+                    1 => bytes[at..at + HUGE_FIELD.len()].copy_from_slice(HUGE_FIELD),
+                    _ => bytes[at] ^= 1 << random.random_range(0..8),
+                }
+                assert!(own.agree(&bytes).is_err());
+                assert!(import(&bytes).ok().is_none_or(|key| tested_public_key(&key).is_some()));
+            }
+        }
+    }
+
+    #[test]
+    fn a_seed_with_trailing_bytes_and_a_small_scalar_are_refused() {
+        let seed = der::seed(&Vec::from_iter(1..=32));
+        assert!(import(&der::private_key(Algorithm::MlDsa44, &seed)).is_ok());
+        let longer = der::private_key(Algorithm::MlDsa44, &[&seed[..], &[0, 0]].concat());
+        assert_eq!(import(&longer).err(), Some(ImportError::Damaged));
+        let small = der::ec_private_key(&[vec![0; 16], Vec::from_iter(1..=16)].concat());
+        assert!(matches!(
+            import(&der::private_key(Algorithm::EcdsaP256, &small)),
+            Err(ImportError::Weak(_))
+        ));
     }
 }

@@ -226,7 +226,7 @@ fn of_key(
         }
         EventKind::VersionDisabled { version } => {
             said(format!("version {version} of {full} was disabled{by}"))
-                .meaning("Data encrypted with this version cannot be decrypted until the version is enabled again.")
+                .meaning("Nothing can be decrypted or verified with this version until it is enabled again.")
                 .command(format!("conclave key version-enable {short} {version}"))
                 .fact("version", *version)
         }
@@ -245,17 +245,17 @@ fn of_key(
             .meaning("The key has reached the maximum number of versions. Create a new key for new data.")
             .command("conclave key create"),
         EventKind::ExpiresSoon { at_ms } => said(format!("{full} will expire on {}", day(*at_ms)))
-            .meaning("After that, the key will decrypt but not encrypt. Create a new key before then.")
+            .meaning("After that, the key will only decrypt or verify. Create a new key before then.")
             .command("conclave key create")
             .fact("expires_at", time(*at_ms)),
         EventKind::UsageLimit { version, limit, left, rotates } => {
             let part = if *left == 0 { "" } else { "90 % of " };
-            let said = said(format!("version {version} of {full} has reached {part}its limit of {limit} encryptions"));
+            let said = said(format!("version {version} of {full} has reached {part}its limit of {limit} uses"));
             let said = said.fact("version", *version).fact("limit", *limit).fact("left", *left);
             match rotates {
                 true => said.meaning("The key is rotated automatically at the limit."),
                 false => said
-                    .meaning("At the limit, the key can only decrypt until it is rotated or the limit is raised.")
+                    .meaning("At the limit, the key can only decrypt or verify until it is rotated or the limit is raised.")
                     .command(format!("conclave key show {short}")),
             }
         }
@@ -290,19 +290,20 @@ fn changed(
         (Some(Destroyed), Some(to @ (Enabled | Disabled | Deactivated))) => {
             said(format!("{full} was restored{by}")).meaning(format!("The key is now {to}."))
         }
-        (_, Some(Enabled)) => said(format!("{full} was enabled{by}"))
-            .meaning("The key can encrypt and decrypt again."),
+        (_, Some(Enabled)) => {
+            said(format!("{full} was enabled{by}")).meaning("The key can be used again.")
+        }
         (_, Some(Disabled)) => said(format!("{full} was disabled{by}"))
-            .meaning("The key cannot encrypt or decrypt until it is enabled again.")
+            .meaning("The key cannot be used until it is enabled again.")
             .command(format!("conclave key enable {short}"))
             .command(format!("conclave key impact {short}")),
         (_, Some(Deactivated)) => said(format!("{full} has expired"))
-            .meaning("The key can still decrypt but can no longer encrypt."),
+            .meaning("The key can still decrypt or verify, but can no longer encrypt or sign."),
         (_, Some(PendingDeletion)) => {
             let until = times.destroys_at_ms.map(|at| format!(" on {}", minute(at)));
             let until = until.unwrap_or_default();
             said(format!("the deletion of {full} was requested{by}"))
-                .meaning(format!("The key cannot encrypt or decrypt, and will be destroyed{until} unless the deletion is cancelled."))
+                .meaning(format!("The key cannot be used, and will be destroyed{until} unless the deletion is cancelled."))
                 .command(format!("conclave key cancel-deletion {short}"))
                 .command(format!("conclave key impact {short}"))
         }

@@ -1,5 +1,6 @@
 //! Access to key material: using an authorized key version, and generating and wrapping new ones.
 
+use super::slow_work::GenerationQueue;
 use super::{KeyUseAuthorization, KeyUseAuthorizer};
 use crate::audit::journal_writer::Unaudited;
 use crate::error::ApiError;
@@ -7,7 +8,7 @@ use crate::request::read_point::ViewAndTime;
 use conclave_core::ids::{KeyId, KeyspaceId};
 use conclave_core::keys::use_permit;
 use conclave_core::machine::command::{Algorithm, WrappedMaterial};
-use conclave_core::machine::outcome::ObjectKind;
+use conclave_core::machine::outcome::{ObjectKind, Refusal};
 use conclave_core::state::State;
 use conclave_crypto::algorithm::{LoadedKey, LoadedKeyVariant};
 use conclave_crypto::hierarchy::wrap::{self, MaterialContext};
@@ -62,14 +63,17 @@ impl KeyUseAuthorizer {
         Box::pin(self.operations.run(work)).await?
     }
 
-    /// Checks, after a call has waited in a queue, that its key has not been disabled or deleted meanwhile.
+    /// Checks, after a call has waited in a queue, that its key and version have not been disabled meanwhile.
     pub fn check_still_usable(&self, decision: &KeyUseAuthorization) -> Result<(), ApiError> {
         let point = self.ctx.local();
         if point.view.index() == decision.as_of {
             return Ok(());
         }
-        let key = State(&*self.ctx.replica().state()).key(decision.key());
-        let key = key.ok_or_else(|| ApiError::not_found(ObjectKind::Key, decision.key()))?;
+        let (state, id, version) = (self.ctx.replica().state(), decision.key(), decision.version());
+        let key = State(&*state).key(id).ok_or_else(|| ApiError::not_found(ObjectKind::Key, id))?;
+        if !State(&*state).version(id, version).is_some_and(|it| it.enabled) {
+            return Err(Refusal::VersionDisabled { version }.into());
+        }
         let closing = point.view.instance(key.instance).and_then(|instance| instance.closing);
         Ok(use_permit::check_key(&key, closing, decision.operation, point.now.at_ms)?)
     }
@@ -103,15 +107,15 @@ impl KeyUseAuthorizer {
         Ok(Unaudited::new(self.unwrap(decision)?.export()))
     }
 
-    /// Generates key material. An RSA key waits in a queue.
-    pub async fn generate(&self, algorithm: Algorithm) -> Result<KeyMaterial, ApiError> {
+    /// Generates key material, in `queue` if that is slow.
+    pub async fn generate(
+        &self,
+        algorithm: Algorithm,
+        queue: &GenerationQueue,
+    ) -> Result<KeyMaterial, ApiError> {
         let entropy = self.entropy.clone();
         let generate = move || KeyMaterial::generate(&*entropy, algorithm);
-        if algorithm.rsa_bits().is_some() {
-            self.generation.run(generate).await
-        } else {
-            Ok(generate())
-        }
+        if algorithm.is_slow_to_generate() { queue.run(generate).await } else { Ok(generate()) }
     }
 
     /// Wraps the material of a key version with the newest wrapping key. Fails if the node is sealed.

@@ -34,7 +34,7 @@ use conclave_formats::Reason;
 use purpose::LazyKeyUsePurpose;
 use record_cache::RecordCache;
 use seal_state::WrappingKeyStore;
-use slow_work::SlowWork;
+use slow_work::{GenerationQueue, SlowWork};
 use std::sync::Arc;
 use unwrapped_keys::UnwrappedKeys;
 use usage_reservation::UsageReservations;
@@ -142,7 +142,9 @@ pub struct KeyUseAuthorizer {
     pub tables: KeyRecordCaches,
     blocks: UsageReservations,
     /// Where RSA keys are generated.
-    pub generation: SlowWork,
+    pub generation: GenerationQueue,
+    /// Where RSA data keys are generated. Readers can ask for them, and must not hold up the creation of keys.
+    pub data_key_generation: GenerationQueue,
     /// Where other slow cryptography runs.
     pub operations: SlowWork,
 }
@@ -195,7 +197,8 @@ impl KeyUseAuthorizer {
             unwrapped,
             tables: KeyRecordCaches::default(),
             blocks: UsageReservations::default(),
-            generation: SlowWork::for_generation(),
+            generation: GenerationQueue::new(),
+            data_key_generation: GenerationQueue::new(),
             operations: SlowWork::for_operations(),
         }
     }
@@ -229,7 +232,7 @@ impl KeyUseAuthorizer {
     ) -> Result<KeyUseAuthorization, ApiError> {
         let (mut consent, mut approved) = (None, None);
         loop {
-            match self.try_decide(call, purpose.operation(), consent, target, &point, draft) {
+            match self.try_decide(call, purpose, consent, target, &point, draft) {
                 // The key has rotated since the approval was consumed, and the purpose names a version.
                 Ok(it)
                     if approved.is_some()
@@ -268,12 +271,13 @@ impl KeyUseAuthorizer {
     pub fn try_decide(
         &self,
         call: &CallContext,
-        operation: Operation,
+        purpose: &dyn LazyKeyUsePurpose,
         consent: Option<ApprovalClearance>,
         target: &KeyVersionSelector<'_>,
         point: &ViewAndTime,
         draft: &mut AuditDraft,
     ) -> Result<KeyUseAuthorization, KeyUseBlocker> {
+        let operation = purpose.operation();
         let spec =
             operation.key_use().ok_or_else(|| ApiError::alarm("the operation uses no key"))?;
         let (view, action) = (&point.view, spec.action);
@@ -344,6 +348,7 @@ impl KeyUseAuthorizer {
             _ => None,
         };
         let permit = permit(&version)?;
+        purpose.check(&key)?;
         // Take the reserved use last, so that a refused call does not consume one.
         if is_counted && !self.blocks.take(&key) {
             return Err(KeyUseBlocker::Unreserved(key.id));
@@ -478,6 +483,6 @@ pub fn not_authentic() -> ApiError {
     ApiError::new(
         Reason::CiphertextInvalid,
         DecryptError.to_string(),
-        "pass the unmodified ciphertext and the same associated data that was used to encrypt",
+        "pass the unmodified ciphertext and the associated data and context that were used to encrypt",
     )
 }

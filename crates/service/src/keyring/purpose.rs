@@ -1,6 +1,7 @@
 //! The purpose of a key use, computed only if the use needs approval, because it may hash much data.
 
 use crate::error::ApiError;
+use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::operation::Operation;
 use conclave_core::machine::command::{Algorithm, KeyUsePurpose};
 
@@ -8,6 +9,10 @@ use conclave_core::machine::command::{Algorithm, KeyUsePurpose};
 pub trait LazyKeyUsePurpose: Sync {
     /// The operation to authorize.
     fn operation(&self) -> Operation;
+    /// Checks that the request fits `key`, before the use counts against a limit.
+    fn check(&self, _key: &KeyRecord) -> Result<(), ApiError> {
+        Ok(())
+    }
     /// The purpose as approvers see it, for a key with this algorithm and version. An error opens no approval request.
     fn full_purpose(&self, algorithm: Algorithm, version: u32) -> Result<KeyUsePurpose, ApiError>;
 }

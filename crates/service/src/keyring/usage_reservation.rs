@@ -84,7 +84,7 @@ impl KeyUseAuthorizer {
             1.. => Command::ReserveUses(ReserveUses { key: id, version, set_at, left }),
             0 if key.rotates_at_limit() => {
                 let version = key.next_version();
-                let material = self.generate(key.algorithm).await?;
+                let material = self.generate(key.algorithm, &self.generation).await?;
                 let material = self.wrap(&self.ctx.local(), id, version, &material)?;
                 Command::RotateAtLimit(RotateAtLimit(RotateKey {
                     key: id,
@@ -129,15 +129,18 @@ fn term(key: &KeyRecord) -> ReservationScope {
 fn usage_limit_error(key: &KeyRecord, limit: UsageLimit) -> ApiError {
     let (version, uses) = (key.primary_version, limit.uses);
     let (noun, verb) =
-        if key.algorithm.is_cipher() { ("encryption", "decrypt") } else { ("signature", "verify") };
+        if key.algorithm.is_cipher() { ("encryption", "decrypt") } else { ("use", "verify") };
     let plural = if uses == 1 { "" } else { "s" };
     let message = format!(
         "version {version} of the key has reached its limit of {uses} {noun}{plural}; it can still {verb}"
     );
-    let next = match key.origin().imported {
-        true => "import a new version: `ImportKey` with `into`; or raise the limit: `usage_limit`",
-        false => "rotate the key: `RotateKey`; or raise the limit: `usage_limit`",
+    let mut next = match key.origin().imported {
+        true => "import a new version: `ImportKey` with `into`".to_owned(),
+        false => "rotate the key: `RotateKey`".to_owned(),
     };
+    if key.algorithm.spec().max_uses != Some(uses) {
+        next.push_str("; or raise the limit: `usage_limit`");
+    }
     ApiError::new(Reason::UsageLimit, message, next)
         .with("version", version.to_string())
         .with("limit", uses.to_string())

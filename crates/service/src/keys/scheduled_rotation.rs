@@ -15,6 +15,7 @@ use conclave_core::machine::command::{Command, RotateKey, ScheduledRotation};
 use conclave_core::machine::entry::Caller;
 use conclave_core::machine::outcome::{Applied, Outcome};
 use conclave_core::state::State;
+use conclave_formats::Reason;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -68,6 +69,8 @@ impl KeyRotationScheduler {
             match self.rotate_by_schedule(point, *key).await {
                 // A refusal is harmless: another node was faster, or the rotation is no longer due.
                 Ok(_) => {}
+                // Only RSA keys wait for the queue that is full.
+                Err(error) if error.reason() == Some(Reason::RateLimited) => {}
                 Err(error) => {
                     self.ctx.metrics.rotations_failed.inc();
                     tracing::debug!(%key, %error, "scheduled rotation failed and will be retried");
@@ -86,11 +89,11 @@ impl KeyRotationScheduler {
         let record = State(&*self.ctx.replica().state()).key(key);
         // Generating an RSA key takes so long that another node may have rotated the remaining keys meanwhile.
         let is_wanted = |record: &KeyRecord| {
-            record.algorithm.rsa_bits().is_none() || self.due(point).contains(&key)
+            !record.algorithm.is_slow_to_generate() || self.due(point).contains(&key)
         };
         let Some(record) = record.filter(is_wanted) else { return Ok(false) };
         let version = record.next_version();
-        let material = self.key_use.generate(record.algorithm).await?;
+        let material = self.key_use.generate(record.algorithm, &self.key_use.generation).await?;
         let material = self.key_use.wrap(&self.ctx.local(), key, version, &material)?;
         let rotation = RotateKey { key, version, material, imported: None };
         let command = Command::ScheduledRotation(ScheduledRotation(rotation));

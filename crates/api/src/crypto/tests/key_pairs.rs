@@ -188,3 +188,20 @@ async fn a_data_key_pair_is_wrapped_under_its_context() {
         assert_eq!(reason(&open(other).await.unwrap_err()), "CIPHERTEXT_INVALID");
     }
 }
+
+#[tokio::test]
+async fn an_approval_is_for_one_context() {
+    let (_, admin, _) = FakeCluster::current(1).await;
+    let (key, max) = (admin.key("orders").await, admin.colleague("max", "Manager").await);
+    admin.guard("Encrypt").await;
+    let encrypt = |context: &str| {
+        admin.encrypt(v1::EncryptRequest {
+            key: key.clone(),
+            context: context.into(),
+            ..Default::default()
+        })
+    };
+    max.agree(&encrypt("ann").await.unwrap_err()).await.unwrap();
+    assert_eq!(reason(&encrypt("bob").await.unwrap_err()), "APPROVAL_REQUIRED");
+    encrypt("ann").await.unwrap();
+}

@@ -14,7 +14,7 @@ use conclave_service::request::validate::KeySelector;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-const ENCRYPT: KeyUsePurpose = KeyUsePurpose::Encrypt { bytes: 0 };
+const ENCRYPT: KeyUsePurpose = KeyUsePurpose::Encrypt { bytes: 0, context: None };
 
 /// A cluster whose follower, node 3, has warm caches after serving an administrator and a reader.
 struct NodeApplyObserver {
@@ -178,14 +178,8 @@ async fn view_and_key_are_one_state() {
     let old = shared.ctx.local();
     admin.rotate_key(TestCaller::of_key(&key)).await.unwrap();
 
-    let newer_record = shared.key_use.try_decide(
-        &call,
-        conclave_core::keys::operation::Operation::Encrypt,
-        None,
-        &target,
-        &old,
-        &mut draft(),
-    );
+    let newer_record =
+        shared.key_use.try_decide(&call, &ENCRYPT, None, &target, &old, &mut draft());
     assert!(matches!(newer_record, Err(KeyUseBlocker::Behind)));
 
     let decided = shared.key_use.decide(&call, &ENCRYPT, &target, old, &mut draft()).await.unwrap();

@@ -96,7 +96,9 @@ async fn an_expired_key_only_verifies_and_a_disabled_one_does_nothing() {
 #[tokio::test]
 async fn a_signature_that_waits_in_the_queue_is_not_made_after_a_disable() {
     let (cluster, admin, _) = FakeCluster::current(1).await;
-    let key = admin.key_of("ml-dsa-44").await.unwrap();
+    let (key, other) =
+        (admin.key_of("ml-dsa-44").await.unwrap(), admin.key_of("ml-kem-768").await.unwrap());
+    admin.rotate_key(TestCaller::of_key(&other)).await.unwrap();
     let (key_use, threads) =
         (cluster.nodes[0].shared().key_use, std::thread::available_parallelism().unwrap().get());
     let released = std::sync::Arc::new(std::sync::Barrier::new(threads + 1));
@@ -110,8 +112,20 @@ async fn a_signature_that_waits_in_the_queue_is_not_made_after_a_disable() {
     // Fast calls do not wait for the queue.
     admin.encrypt_bytes(&admin.key("orders").await, b"").await.unwrap();
     assert!(poll!(&mut queued).is_pending());
+    let mut of_version =
+        pin!(admin.get_public_key(v1::GetPublicKeyRequest { key: other.clone(), version: 1 }));
+    assert!(poll!(&mut of_version).is_pending());
     admin.disable_key(TestCaller::of_key(&key)).await.unwrap();
+    admin
+        .set_version_enabled(v1::SetVersionEnabledRequest {
+            key: other,
+            version: 1,
+            ..Default::default()
+        })
+        .await
+        .unwrap();
     released.wait();
+    assert_eq!(reason(&of_version.await.unwrap_err()), "VERSION_STATE");
     assert_eq!(reason(&queued.await.unwrap_err()), "KEY_STATE");
 }
 
@@ -164,7 +178,7 @@ async fn an_approval_is_for_one_signature_of_one_digest_and_guards_export() {
 async fn signatures_count_against_a_usage_limit() {
     let (_, admin, _) = FakeCluster::current(1).await;
     let key = admin.key_of("ecdsa-p256").await.unwrap();
-    let usage_limit = Some(v1::UsageLimit { uses: 2, refuses: true });
+    let usage_limit = Some(v1::UsageLimit { uses: 2, refuses: false });
     admin
         .set_key_policy(v1::SetKeyPolicyRequest {
             request_id: request_id(),
@@ -174,6 +188,8 @@ async fn signatures_count_against_a_usage_limit() {
         })
         .await
         .unwrap();
+    let unfit = v1::SignRequest { digest: Some(vec![1]), ..message(&key, b"") };
+    assert_eq!(reason(&admin.sign(unfit).await.unwrap_err()), "INVALID_ARGUMENT");
     let signed = admin.sign(message(&key, b"1")).await.unwrap();
     admin.sign(message(&key, b"2")).await.unwrap();
     assert_eq!(reason(&admin.sign(message(&key, b"3")).await.unwrap_err()), "USAGE_LIMIT");
@@ -190,6 +206,10 @@ async fn a_request_that_does_not_fit_the_key_is_refused() {
     for request in [
         message("aes-256-gcm", b""),
         digest_of("ed25519", b""),
+        v1::SignRequest {
+            digest: Some(data_encoding::BASE64.decode(&[b'a'; 64]).unwrap()),
+            ..message("ecdsa-p384", b"")
+        },
         digest_of("ecdsa-p384", b""),
         v1::SignRequest { digest: Some(Vec::new()), ..message("ecdsa-p384", b"") },
         v1::SignRequest { message: vec![1], ..digest_of("ecdsa-p384", b"") },

@@ -86,6 +86,11 @@ async fn a_cipher_with_random_nonces_keeps_its_own_limit() {
         }
         limit(&admin, 2, false).await;
         assert_eq!(spread(&cluster, &admin, 3).await, [(1, 2), (2, 1)].into());
+        // A little use under the cipher's own limit leaves room for an ordinary one.
+        for uses in [0, 100_000] {
+            limit(&admin, uses, false).await;
+            assert_eq!(spread(&cluster, &admin, 1).await, [(2, 1)].into());
+        }
     }
 }
 

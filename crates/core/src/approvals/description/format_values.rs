@@ -111,9 +111,9 @@ pub(super) fn rotation(change: RotationChange) -> String {
 
 pub(super) fn usage_limit(UsageLimitChange { uses, rotates }: UsageLimitChange) -> String {
     match (uses, rotates) {
-        (0, _) => "no usage limit".to_owned(),
-        (_, true) => format!("rotate after {}", counted(uses, "encryption")),
-        (_, false) => format!("refuse to encrypt after {}", counted(uses, "encryption")),
+        (0, _) => "no usage limit but the algorithm's own".to_owned(),
+        (_, true) => format!("rotate after {}", counted(uses, "use")),
+        (_, false) => format!("refuse after {}", counted(uses, "use")),
     }
 }
 

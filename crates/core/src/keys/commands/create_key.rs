@@ -141,7 +141,10 @@ impl CreateKey {
         rules: &InstanceRules,
         options: &KeyOptions,
     ) -> Result<Option<u64>, Refusal> {
-        let can_rotate = !self.is_imported() && self.algorithm.is_cipher();
+        // Others depend on a public key, or on equal ciphertexts, so these keys rotate only if they are told to.
+        let can_rotate = !self.is_imported()
+            && self.algorithm.is_cipher()
+            && self.algorithm != Algorithm::Aes256Siv;
         let default = rules.rotate_every_ms.filter(|ms| *ms > 0 && can_rotate);
         let every_ms = self.rotate_every_ms.or(default.filter(|_| !options.no_default_rotation));
         if default.is_some() && every_ms != default {

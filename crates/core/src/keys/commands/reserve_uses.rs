@@ -9,6 +9,8 @@ use crate::mutants::Mutant;
 const BLOCK: u64 = 1_000;
 /// A block is at most the remaining uses divided by this, so a crashed or idle node strands few of them.
 const REMAINDER_DIVISOR: u64 = 16;
+/// A growing block is at most this fraction of the uses that are reserved already.
+const GROWTH_DIVISOR: u64 = 8;
 
 impl CommandRules for ReserveUses {
     fn about(&self) -> CommandSpec {
@@ -32,7 +34,12 @@ impl CommandRules for ReserveUses {
             .filter(|(limit, version)| self.left > 0 && version.uses_left(*limit) == self.left);
         let (limit, mut version) = found.ok_or(Refusal::Superseded)?;
         let before = self.left;
-        let uses = (limit.uses / BLOCK).max(BLOCK).min(before.div_ceil(REMAINDER_DIVISOR));
+        let mut uses = limit.uses / BLOCK;
+        // Under an algorithm's own limit, blocks grow with the use, so that they leave room for a lower limit later.
+        if key.algorithm.spec().max_uses.is_some() {
+            uses = uses.min((limit.uses - before) / GROWTH_DIVISOR);
+        }
+        let uses = uses.max(BLOCK).min(before.div_ceil(REMAINDER_DIVISOR));
         let left = before - if Mutant::BlocksCountOnce.active() { 1 } else { uses };
         (version.reserved, version.changed_at) = (Some(limit.uses - left), step.index);
         step.state.put_version(key.id, &version);

@@ -52,26 +52,35 @@ pub enum SignatureRequestError {
 }
 
 impl SignatureRequest {
-    /// Checks the request against `algorithm`.
-    pub fn input(&self, algorithm: Algorithm) -> Result<SignatureInput<'_>, SignatureRequestError> {
+    /// Checks the request against `algorithm`, and returns the hash and the padding to use.
+    pub fn scheme(
+        &self,
+        algorithm: Algorithm,
+    ) -> Result<(Option<Hash>, Option<Padding>), SignatureRequestError> {
         let padding = match (algorithm.rsa_bits(), self.padding) {
             (Some(_), padding) => Some(padding.unwrap_or(Padding::Pss)),
             (None, Some(_)) => return Err(SignatureRequestError::Padding(algorithm)),
             (None, None) => None,
         };
-        let hash = Hash::default_for(algorithm).map(|default| self.hash.unwrap_or(default));
-        let bytes = match (hash, self.is_digest) {
-            (None, true) => return Err(SignatureRequestError::Digest(algorithm)),
-            (None, false) if self.hash.is_some() => {
-                return Err(SignatureRequestError::Hash(algorithm));
-            }
+        match (
+            Hash::default_for(algorithm).map(|default| self.hash.unwrap_or(default)),
+            self.is_digest,
+        ) {
+            (None, true) => Err(SignatureRequestError::Digest(algorithm)),
+            (None, false) if self.hash.is_some() => Err(SignatureRequestError::Hash(algorithm)),
             (Some(hash), true) if self.data.len() != hash.output_len() => {
-                return Err(SignatureRequestError::DigestLength { hash, found: self.data.len() });
+                Err(SignatureRequestError::DigestLength { hash, found: self.data.len() })
             }
-            (Some(hash), false) => {
-                digest::digest(function(hash), &self.data).as_ref().to_vec().into()
-            }
-            _ => self.data[..].into(),
+            (hash, _) => Ok((hash, padding)),
+        }
+    }
+
+    /// Checks the request against `algorithm`, and hashes the message if the algorithm signs a digest.
+    pub fn input(&self, algorithm: Algorithm) -> Result<SignatureInput<'_>, SignatureRequestError> {
+        let (hash, padding) = self.scheme(algorithm)?;
+        let bytes = match hash.filter(|_| !self.is_digest) {
+            Some(hash) => digest::digest(function(hash), &self.data).as_ref().to_vec().into(),
+            None => self.data[..].into(),
         };
         Ok(SignatureInput { bytes, hash, padding })
     }

@@ -46,7 +46,7 @@ pub(crate) fn ecdsa(algorithm: Algorithm) -> Option<&'static EcdsaSigningAlgorit
     }
 }
 
-fn ml_dsa(algorithm: Algorithm) -> Option<&'static PqdsaSigningAlgorithm> {
+pub(crate) fn ml_dsa(algorithm: Algorithm) -> Option<&'static PqdsaSigningAlgorithm> {
     match algorithm {
         Algorithm::MlDsa44 => Some(&lc::ML_DSA_44_SIGNING),
         Algorithm::MlDsa65 => Some(&lc::ML_DSA_65_SIGNING),
