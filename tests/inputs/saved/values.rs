@@ -56,7 +56,7 @@ fn a_value_that_can_match_nothing_is_refused_with_the_nearest_one() -> Result<()
         ("audit list --action Decrpyt", 1, "did you mean Decrypt?"),
         ("audit list --action ListKyes", 1, "did you mean ListKeys?"),
         ("role bind Raeder --principal admin", 2, "did you mean Reader?"),
-        ("key create --algorithm aes-256-gcm", 1, "aes-256-gcm-siv"),
+        ("key create --algorithm aes-256-gcm-sv", 1, "aes-256-gcm-siv"),
         ("key create --expires 01/03/2127", 2, "2127-03-01 or 2127-01-03"),
         ("key create --rotate-every 1y", 2, "365d"),
         ("status --addr localhost", 2, "localhost:7400"),

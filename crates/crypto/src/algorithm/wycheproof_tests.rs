@@ -259,13 +259,13 @@ fn rsa_signatures() {
         }
     }
     let skipped = [
-        (OTHER_MASK_HASH, 0),
-        (OTHER_SALT, 0),
-        (OTHER_HASH, 0),
-        (OTHER_KEY_SIZE, 0),
-        (RESTRICTED, 0),
+        (OTHER_MASK_HASH, 180),
+        (OTHER_SALT, 295),
+        (OTHER_HASH, 4387),
+        (OTHER_KEY_SIZE, 776),
+        (RESTRICTED, 943),
     ];
-    tally.finish(|it| it.rsa_bits().is_some() && is(KeyKind::Signing)(it), 0, &skipped);
+    tally.finish(|it| it.rsa_bits().is_some() && is(KeyKind::Signing)(it), 3118, &skipped);
 }
 
 #[test]

@@ -223,8 +223,9 @@ async fn a_request_that_does_not_fit_the_key_is_refused() {
     insta::assert_snapshot!(refusals.join("\n").replace(&admin.look("aes-256-gcm").await.unwrap().id, "ID"), @r#"
     KEY_KIND key_id=ID problem=Algorithm | the key has an algorithm that does not support this operation | use a key whose algorithm supports the operation; see this key's algorithm: `GetKey`
     INVALID_ARGUMENT field=digest | digest: ed25519 takes the whole message, not a digest | correct the field digest and retry
-    INVALID_ARGUMENT field=digest | digest: a sha384 digest has 48 bytes, not 32 | correct the field digest and retry
-    INVALID_ARGUMENT field=digest | digest: a sha384 digest has 48 bytes, not 0 | correct the field digest and retry
+    INVALID_ARGUMENT field=digest | digest: was written in hex, but JSON has bytes in base64 | correct the field digest and retry
+    INVALID_ARGUMENT field=digest | digest: a sha384 digest has 48 bytes, not 32 | correct `digest`, or name its `hash`
+    INVALID_ARGUMENT field=digest | digest: a sha384 digest has 48 bytes, not 0 | correct `digest`, or name its `hash`
     INVALID_ARGUMENT field=digest | digest: cannot be combined with `message` | correct the field digest and retry
     INVALID_ARGUMENT field=hash | hash: unknown hash "md5"; valid values: sha256, sha384, sha512 | correct the field hash and retry
     INVALID_ARGUMENT field=hash | hash: ed25519 has no choice of hash | correct the field hash and retry
@@ -237,16 +238,19 @@ async fn a_request_that_does_not_fit_the_key_is_refused() {
 async fn new_algorithms_wait_until_all_members_support_them() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     cluster.commit_own(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: SIGNING - 1 }));
-    // The leader makes this check, and these nodes have none.
-    for name in Algorithm::ALL
-        .into_iter()
-        .skip(2)
-        .filter(|it| it.rsa_bits() <= Some(2_048))
-        .map(Algorithm::name)
-    {
-        admin.key_of(name).await.unwrap();
-        let (_, entry) = cluster.entries_after(cluster.index() - 1).remove(0);
-        assert_eq!(entry.proposal.command.since(), SIGNING, "{name}");
+    for algorithm in Algorithm::ALL.into_iter().skip(2) {
+        let created = admin.key_of(algorithm.name()).await;
+        if algorithm.is_slow_to_generate() {
+            assert_eq!(reason(&created.unwrap_err()), "FEATURE_LEVEL");
+        } else {
+            // The leader makes this check, and these nodes have none.
+            let (_, entry) = cluster.entries_after(cluster.index() - 1).remove(0);
+            assert_eq!(
+                (created.is_ok(), entry.proposal.command.since()),
+                (true, SIGNING),
+                "{algorithm}"
+            );
+        }
     }
     // Older members could neither decrypt under a derived key, nor count the use of a new operation.
     let key = admin.key("orders").await;
