@@ -8,10 +8,11 @@ use crate::common::binary;
 use crate::https;
 
 /// A setting, a path of its front end, and part of that front end's response to an empty `POST` without a credential.
-const FRONT_ENDS: [(&str, &str, &str); 4] = [
+const FRONT_ENDS: [(&str, &str, &str); 5] = [
     ("console", "/console/sign-in", "was submitted from another site"),
     ("key_protect", "/identity/token", "BXNIM0415E"),
     ("key_protect", "/api/v2/keys", "INVALID_HEADER_ERR"),
+    ("transit", "/v1/transit/encrypt/orders", "permission denied"),
     ("json", "/conclave.v1.Keys/ListKeys", "unauthenticated"),
 ];
 
@@ -20,6 +21,7 @@ fn each_front_end_can_be_switched_off() -> Result<()> {
     for (off, settings) in [
         ("console", ""),
         ("key_protect", "[console]\nenabled = true\n[key_protect]\nenabled = false\n"),
+        ("transit", "[console]\nenabled = true\n[transit]\nenabled = false\n"),
         ("json", "[console]\nenabled = true\n[json]\nenabled = false\n"),
     ] {
         let cluster = Cluster::builder(&binary()?).members(1).extra(settings).start()?;

@@ -107,6 +107,7 @@ impl<'a> BenchRunner<'a> {
             WorkloadKind::Echo(_) => have_echo,
             WorkloadKind::Encrypt(place) => self.wires.has(place),
             WorkloadKind::EncryptJson
+            | WorkloadKind::EncryptTransit
             | WorkloadKind::EncryptBesideKeyGeneration
             | WorkloadKind::Sign(_) => true,
             WorkloadKind::Lifecycle => self.lifecycle.is_some(),
@@ -140,6 +141,7 @@ impl<'a> BenchRunner<'a> {
             WorkloadKind::EncryptJson => {
                 load::measure(&EncryptJsonWorkload { wires }, pace, span, pids).await
             }
+            WorkloadKind::EncryptTransit => load::measure(&workloads::EncryptTransitWorkload(wires), pace, span, pids).await,
             WorkloadKind::Lifecycle => {
                 let keys = self.lifecycle.as_ref().expect(POSSIBLE);
                 load::measure(keys, pace, span, pids).await

@@ -209,6 +209,27 @@ impl BenchWorkload for EncryptJsonWorkload<'_> {
     }
 }
 
+/// The name of the transit key, in Conclave and in OpenBao. The first encryption creates it.
+pub(crate) const TRANSIT_KEY: &str = "bench-transit";
+
+/// Returns the path and the body of an encryption in Vault's protocol.
+pub(crate) fn transit_encryption() -> (String, String) {
+    let plaintext = data_encoding::BASE64.encode(&PAYLOAD);
+    (format!("/v1/transit/encrypt/{TRANSIT_KEY}"), format!("{{\"plaintext\":\"{plaintext}\"}}"))
+}
+
+/// Workload that sends the leader the same requests as OpenBao gets.
+pub(crate) struct EncryptTransitWorkload<'a>(pub(crate) &'a ClusterConnections);
+
+impl BenchWorkload for EncryptTransitWorkload<'_> {
+    async fn call(&self, slot: usize) -> Result<(), Error> {
+        let token = self.0.bearer.as_encoded_bytes().strip_prefix(b"Bearer ").unwrap_or_default();
+        let credential = ("x-vault-token", HeaderValue::from_bytes(token).expect("it was one before"));
+        let (path, body) = transit_encryption();
+        post(self.0.channel(NodeSelector::Leader, slot), &path, credential, body).await.map(drop)
+    }
+}
+
 /// Creates `count` keys and returns their ids.
 ///
 /// # Errors

@@ -58,7 +58,7 @@ pub enum CliCommand {
     Pki(pki::PkiSubcommand),
     /// Measure the performance of the cluster and compare it with baselines
     Bench(conclave_bench::BenchArgs),
-    /// Migrate data from an earlier release
+    /// Migrate data from an earlier release, or keys from Vault
     #[command(subcommand)]
     Migrate(migrate::MigrateSubcommand),
     /// Print the completion script for a shell

@@ -5,8 +5,13 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use conclave_client::{Error, Reason};
 
+use conclave_formats::names::instance_of_mount;
+
+use crate::exit;
+use crate::globals::GlobalArgs;
+use crate::error::CliError;
 use crate::io::output::{CliResult, CommandOutput};
-use crate::offline::{OfflineRunner, OfflineTask};
+use crate::offline::{OfflineRunner, OfflineTask, VaultSource};
 
 /// Verbs of `migrate`.
 #[derive(Debug, Subcommand)]
@@ -30,21 +35,58 @@ pub enum MigrateSubcommand {
         #[arg(long)]
         discard_incomplete_write: bool,
     },
+    /// Copy the transit keys of a Vault or OpenBao server into this cluster
+    ///
+    /// Copies each exportable key with its versions and settings, and checks it against the source, which is not modified.
+    /// Run it again after an interruption, or to add versions that the source got since. The exit code is 1 if a key
+    /// could not be copied.
+    Vault {
+        /// The source's address, such as `https://vault.example.org:8200`
+        #[arg(long, value_name = "URL")]
+        from: String,
+        /// File with a token for the source; it needs to list, read and export keys, and to decrypt and verify
+        #[arg(long, value_name = "FILE")]
+        vault_token_file: PathBuf,
+        /// CA certificate for verifying the source [default: the system's CAs]
+        #[arg(long, value_name = "FILE")]
+        vault_ca_cert: Option<PathBuf>,
+        /// The path of the transit engine, after its namespace if it has one. The keys go to the mount with the same
+        /// path, unless --instance is given
+        #[arg(long, value_name = "PATH", default_value = "transit")]
+        mount: String,
+        /// Show what would be copied, without exporting or changing anything
+        #[arg(long)]
+        dry_run: bool,
+    },
 }
 
-pub(crate) async fn run(verb: MigrateSubcommand, offline: OfflineRunner) -> CliResult {
-    let MigrateSubcommand::Data { from, data_dir, dry_run, discard_incomplete_write } = verb;
-    let data_dir = data_dir.filter(|_| !dry_run);
-    let (json, text) =
-        offline(OfflineTask::MigrateData { from, data_dir, discard_incomplete_write }).await?;
-    Ok(CommandOutput::new(json, text))
+pub(crate) async fn run(verb: MigrateSubcommand, globals: &GlobalArgs, offline: OfflineRunner) -> CliResult {
+    let task = match verb {
+        MigrateSubcommand::Data { from, data_dir, dry_run, discard_incomplete_write } => {
+            OfflineTask::MigrateData { from, data_dir: data_dir.filter(|_| !dry_run), discard_incomplete_write }
+        }
+        MigrateSubcommand::Vault { from, vault_token_file, vault_ca_cert, mount, dry_run } => {
+            let instance = match globals.instance.clone().filter(|it| !it.is_empty()) {
+                Some(instance) => instance,
+                None => instance_of_mount(&mount).map_err(|problem| CliError::usage(format!("--mount: {problem}"), "select the target with --instance"))?,
+            };
+            let source = VaultSource { url: from, token_file: vault_token_file, ca_cert: vault_ca_cert, mount };
+            OfflineTask::MigrateVault { source, client: globals.client_in(&instance)?, instance, dry_run }
+        }
+    };
+    let (json, text) = offline(task).await?;
+    let has_failed = json["failed"].as_array().is_some_and(|keys| !keys.is_empty());
+    Ok(CommandOutput::new(json, text).with_code(if has_failed { exit::REFUSED } else { exit::DONE }))
 }
 
 /// Returns the error reported when a migration is interrupted by Ctrl-C or SIGTERM.
-pub(crate) fn interruption() -> Error {
-    Error::new(
-        Reason::Interrupted,
-        "interrupted; the old directory is unchanged",
-        "run the same command again; it will clean up the files left by this run",
-    )
+pub(crate) fn interruption(verb: &MigrateSubcommand) -> Error {
+    let (message, next) = match verb {
+        MigrateSubcommand::Data { .. } => (
+            "interrupted; the old directory is unchanged",
+            "run the same command again; it will clean up the files left by this run",
+        ),
+        MigrateSubcommand::Vault { .. } => ("interrupted; the source is unchanged", "run the same command again; it will continue"),
+    };
+    Error::new(Reason::Interrupted, message, next)
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::pin::Pin;
 use std::rc::Rc;
 
-use conclave_client::Error;
+use conclave_client::{Client, Error};
 use conclave_formats::share_text::ShareText;
 use serde_json::Value;
 use uuid::Uuid;
@@ -74,6 +74,30 @@ pub enum OfflineTask {
         /// Whether to continue if the last write to the old log is incomplete.
         discard_incomplete_write: bool,
     },
+    /// Copy the keys of a transit engine. This task does contact the cluster.
+    MigrateVault {
+        /// Where the keys are.
+        source: VaultSource,
+        /// A client for the target instance.
+        client: Client,
+        /// The name of that instance.
+        instance: String,
+        /// Whether only to report what would be copied.
+        dry_run: bool,
+    },
+}
+
+/// A transit engine of Vault or OpenBao.
+#[derive(Debug)]
+pub struct VaultSource {
+    /// The server's address.
+    pub url: String,
+    /// The file with the token.
+    pub token_file: PathBuf,
+    /// The CA that has issued the server's certificate, unless the system trusts it.
+    pub ca_cert: Option<PathBuf>,
+    /// The engine's path.
+    pub mount: String,
 }
 
 /// The result of an offline task, as JSON and as human-readable text.

@@ -51,7 +51,7 @@ async fn run_verb(
     let id = *globals.request_id.get_or_insert_with(RequestId::fresh);
     let of_verb = match &verb {
         CliCommand::Operator(verb) => operator::interruption(verb),
-        CliCommand::Migrate(_) => Some(migrate::interruption()),
+        CliCommand::Migrate(verb) => Some(migrate::interruption(verb)),
         _ => None,
     };
     let goes_on = matches!(&verb, CliCommand::Audit(verb) if verb.runs_until_interrupted());
@@ -117,7 +117,7 @@ pub(crate) async fn dispatch(
         CliCommand::Approval(verb) => approvals::run(verb, globals).await,
         CliCommand::Pki(verb) => pki::run(verb),
         CliCommand::Bench(args) => bench::run(args, globals).await,
-        CliCommand::Migrate(verb) => migrate::run(verb, offline).await,
+        CliCommand::Migrate(verb) => migrate::run(verb, globals, offline).await,
         CliCommand::Completions(args) => Ok(completions::run(&args, command.clone())),
     }
 }

@@ -162,6 +162,14 @@ impl Client {
         self.call::<rpc::ListPermissions>(request).await
     }
 
+    /// Returns who the caller is, and when its credential expires.
+    ///
+    /// # Errors
+    /// A [common error](crate#common-errors).
+    pub async fn get_caller(&self) -> Result<v1::CallerAnswer, Error> {
+        self.call::<rpc::GetCaller>(v1::GetCallerRequest {}).await
+    }
+
     /// Lists the tokens of `principal`, or all tokens if it is `None`.
     ///
     /// # Errors

@@ -68,3 +68,6 @@ pub const INSTANCE_RULES: u32 = 12;
 
 /// From this level on, keys can sign, authenticate, agree and encapsulate.
 pub const SIGNING: u32 = 12;
+
+/// From this level on, keys can have the settings of Vault's transit engine, and callers can extend or revoke their own token.
+pub const TRANSIT: u32 = 12;

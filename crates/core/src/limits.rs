@@ -10,6 +10,8 @@ const BYTES_PER_CHARACTER: usize = 4;
 
 /// Maximum versions per key, as in NAVER Cloud KMS and IBM Key Protect.
 pub const VERSIONS_PER_KEY: u32 = 100;
+/// The highest number that a key's oldest version can have, which keeps all version numbers far from overflowing.
+pub const MAX_FIRST_VERSION: u32 = 1 << 30;
 /// The version count from which each rotation raises a warning that the limit is near.
 pub const VERSIONS_WARNED: u32 = 90;
 /// Maximum aliases per key.

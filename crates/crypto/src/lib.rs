@@ -17,6 +17,7 @@ pub mod seal;
 pub mod hierarchy;
 pub mod secret;
 pub mod self_test;
+pub mod transit;
 
 #[cfg(test)]
 mod golden_tests;

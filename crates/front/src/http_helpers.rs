@@ -1,5 +1,8 @@
 //! Helpers to read HTTP requests and build HTTP responses.
 
+use conclave_formats::limits::MAX_REPAIRED_BODY;
+use conclave_formats::text::{InputError, InputText, Syntax};
+use serde_json::{Map, Value};
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Response, StatusCode};
 use http_body_util::Full;
@@ -20,6 +23,43 @@ pub fn path_segments(path: &str) -> Vec<String> {
 /// Decodes a query string or a form. A field with an empty value counts as absent.
 pub fn fields(encoded: &[u8]) -> BTreeMap<String, String> {
     form_urlencoded::parse(encoded).into_owned().filter(|(_, value)| !value.is_empty()).collect()
+}
+
+/// Why a body is not accepted as a JSON object. The parser's own error could echo parts of the body.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JsonBodyError {
+    /// The body has more values than allowed.
+    TooManyValues,
+    /// The body is no JSON, or another kind of value.
+    NoObject,
+}
+
+/// Estimates the number of values in JSON from above, without parsing it.
+pub fn json_values(json: &[u8]) -> usize {
+    json.iter().filter(|byte| matches!(byte, b'{' | b'[' | b',')).count()
+}
+
+/// Parses a body as a JSON object, also if an editor has changed its encoding or quotes. An empty body and `null` count as
+/// an empty object.
+pub fn json_object(body: &[u8], max_values: usize) -> Result<Map<String, Value>, JsonBodyError> {
+    const TOO_MANY: InputError = InputError::Several { what: "value" };
+    let parse = |json: &[u8]| match json_values(json) > max_values {
+        true => Err(TOO_MANY),
+        false => serde_json::from_slice(json).map_err(|_| InputError::Missing { what: "JSON" }),
+    };
+    let parsed = match parse(body) {
+        Err(_) if body.is_empty() => Ok(Value::Null),
+        Err(error) if error != TOO_MANY && body.len() <= MAX_REPAIRED_BODY => {
+            InputText::decode(body).parse_structured(Syntax::Json, |it| parse(it.as_bytes()))
+        }
+        parsed => parsed,
+    };
+    match parsed {
+        Err(TOO_MANY) => Err(JsonBodyError::TooManyValues),
+        Ok(Value::Null) => Ok(Map::new()),
+        Ok(Value::Object(object)) => Ok(object),
+        _ => Err(JsonBodyError::NoObject),
+    }
 }
 
 /// Builds a response with this status, content type and body.

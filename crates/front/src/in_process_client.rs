@@ -36,7 +36,19 @@ impl InProcessClient {
     /// Returns this client with the header `name` set to `value`.
     #[must_use]
     pub fn with(mut self, name: &'static str, value: HeaderValue) -> Self {
+        self.set(name, value);
+        self
+    }
+
+    /// Sets the header `name` for further calls.
+    pub fn set(&mut self, name: &'static str, value: HeaderValue) {
         self.headers.insert(name, value);
+    }
+
+    /// Returns this client without a token.
+    #[must_use]
+    pub fn without_token(mut self) -> Self {
+        self.headers.remove(AUTHORIZATION);
         self
     }
 
@@ -71,6 +83,11 @@ impl InProcessClient {
 
     /// Calls the RPC `R`.
     pub async fn call<R: Rpc>(&self, request: R::Request) -> Result<R::Answer, CallError> {
+        self.call_with::<R>(&request).await
+    }
+
+    /// Like [`Self::call`], for a request that the caller may send again.
+    pub async fn call_with<R: Rpc>(&self, request: &R::Request) -> Result<R::Answer, CallError> {
         Ok(codec::decode(self.call_encoded(R::PATH, request.encode_to_vec()).await?)?)
     }
 

@@ -4,9 +4,7 @@ use crate::error::RestError;
 use conclave_core::ports::platform::Clock;
 use conclave_formats::approval_reason;
 use conclave_formats::limits::MAX_MESSAGE;
-use conclave_formats::limits::MAX_REPAIRED_BODY;
-use conclave_formats::text::{InputError, InputText, Syntax};
-use conclave_front::http_helpers::{fields, path_segments};
+use conclave_front::http_helpers::{JsonBodyError, fields, json_object, path_segments};
 use conclave_front::{CallError, InProcessClient};
 use conclave_proto::{rpc, v1};
 use http::header::HOST;
@@ -171,37 +169,10 @@ impl RestRequest {
 
     /// Parses the body as a JSON object. An empty body or `null` counts as an empty object.
     pub(crate) fn object(&self) -> Result<JsonObject, RestError> {
-        if self.body.is_empty() {
-            return Ok(JsonObject::default());
-        }
-        const TOO_MANY: InputError = InputError::Several { what: "value" };
-        let parse = |json: &[u8]| {
-            if json.iter().filter(|byte| matches!(byte, b'{' | b'[' | b',')).count()
-                > MAX_JSON_VALUES
-            {
-                return Err(TOO_MANY);
-            }
-            serde_json::from_slice(json).map_err(|_| InputError::Missing { what: "JSON" })
-        };
-        let saved = || {
-            InputText::decode(&self.body).parse_structured(Syntax::Json, |it| parse(it.as_bytes()))
-        };
-        match parse(&self.body).or_else(|error| {
-            if error == TOO_MANY || self.body.len() > MAX_REPAIRED_BODY {
-                Err(error)
-            } else {
-                saved()
-            }
-        }) {
-            Err(TOO_MANY) => {
-                let message = format!("the body must have at most {MAX_JSON_VALUES} values");
-                Err(RestError::bad("BAD_BODY_ERR", &message))
-            }
-            Ok(Value::Null) => Ok(JsonObject::default()),
-            Ok(Value::Object(object)) => Ok(JsonObject(object)),
-            // Do not pass on the parser's error: it could echo parts of the body.
-            _ => Err(RestError::bad("BAD_BODY_ERR", "the body must be a JSON object")),
-        }
+        json_object(&self.body, MAX_JSON_VALUES).map(JsonObject).map_err(|error| match error {
+            JsonBodyError::TooManyValues => RestError::bad("BAD_BODY_ERR", &format!("the body must have at most {MAX_JSON_VALUES} values")),
+            JsonBodyError::NoObject => RestError::bad("BAD_BODY_ERR", "the body must be a JSON object"),
+        })
     }
 
     /// Parses the body of a request that must have one.

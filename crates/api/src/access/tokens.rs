@@ -2,6 +2,8 @@
 
 use super::AccessService;
 use crate::pagination::PageRequest;
+use conclave_core::access::caller::{Caller, CredentialRef};
+use conclave_service::time::timestamp;
 use conclave_core::access::model::TokenRecord;
 use conclave_core::access::roles::Action;
 use conclave_core::ids::{PrincipalId, TokenId};
@@ -61,16 +63,22 @@ impl AccessService {
         request: &v1::RenewTokenRequest,
     ) -> Result<v1::CreateTokenAnswer, ApiError> {
         let asked = call.asked::<rpc::RenewToken>(request)?;
-        let ttl_s = validate::number("ttl_s", request.ttl_s, TOKEN_TTL_DEFAULT_S, &TOKEN_TTL_S)?;
+        let mut ttl_s = validate::number("ttl_s", request.ttl_s, TOKEN_TTL_DEFAULT_S, &TOKEN_TTL_S)?;
         let PresentedCredential::Token(shown) = call.credential()? else {
             let message =
                 "only tokens can be renewed, but the request was not authenticated with a token";
             let next = "authenticate with the token to renew (`token_file`)";
             return Err(ApiError::new(Reason::Unauthenticated, message, next));
         };
+        if request.keep_secret && request.ttl_s == 0 {
+            self.ctx.fresh(call).await?;
+            let record = State(&*self.ctx.replica().state()).token(TokenId(shown.token_id));
+            ttl_s = record.and_then(|it| first_lifetime_ms(&it)).map_or(ttl_s, |ms| ms / 1_000);
+        }
+        let keeps_secret = request.keep_secret.then_some(true);
         let issued = token::renew(shown.token_id, &*self.entropy);
         let (shown, hash) = (shown.hash, token::hash(&issued));
-        let command = Command::RenewToken(RenewToken { shown, hash, ttl_ms: ttl_s * 1_000 });
+        let command = Command::RenewToken(RenewToken { shown, hash, ttl_ms: ttl_s * 1_000, keeps_secret });
         let done = self.mutations.decide(call, asked, command).await?;
         self.issued(call, done, &issued).await
     }
@@ -81,6 +89,8 @@ impl AccessService {
         request: &v1::SignInRequest,
     ) -> Result<v1::CreateTokenAnswer, ApiError> {
         let asked = call.asked::<rpc::SignIn>(request)?;
+        let longest_s = SESSION_MS / 1_000;
+        let ttl_s = validate::number("ttl_s", request.ttl_s, longest_s, &(1..=longest_s))?;
         let shown = match call.credential()? {
             PresentedCredential::Token(shown) => Some(shown.hash),
             _ => None,
@@ -90,7 +100,7 @@ impl AccessService {
         let command = Command::SignIn(SignIn {
             token: TokenId(issued.token_id()),
             hash: token::hash(&issued),
-            ttl_ms: SESSION_MS,
+            ttl_ms: ttl_s * 1_000,
             bound_certificate: certificate.map(|certificate| certificate.sha256),
             network: network(&call.peer).filter(|_| certificate.is_none()),
             shown,
@@ -108,8 +118,33 @@ impl AccessService {
         call.leaves();
         let asked = call.asked::<rpc::SignOut>(request)?;
         let token = validate::token_id(&request.token_id)?;
-        let done = self.mutations.decide(call, asked, Command::SignOut(SignOut { token })).await?;
+        let command = SignOut { token, revokes_own_token: request.revoke_own_token.then_some(true) };
+        let done = self.mutations.decide(call, asked, Command::SignOut(command)).await?;
         Ok(v1::TokenAnswer { token: None, log_index: done.index, replayed: done.replayed })
+    }
+
+    pub(super) async fn get_caller(&self, call: &CallContext, _: &v1::GetCallerRequest) -> Result<v1::CallerAnswer, ApiError> {
+        let point = self.ctx.fresh(call).await?;
+        let who = point.authenticate(call)?;
+        let Caller::Principal { principal, credential } = who.caller() else {
+            let message = "the certificate identifies an operator, not a principal";
+            return Err(ApiError::new(Reason::Unauthenticated, message, "authenticate with a token (`token_file`)"));
+        };
+        let snapshot = self.ctx.replica().state();
+        let state = State(&*snapshot);
+        let token_of = |credential: &CredentialRef| if let CredentialRef::Token(id) = credential { state.token(*id) } else { None };
+        let expiry = |credential: &CredentialRef| match credential {
+            CredentialRef::Subject { expires_at_ms, .. } => Some(*expires_at_ms),
+            _ => token_of(credential)?.expires_at_ms,
+        };
+        let token = token_of(credential);
+        let origin = token.as_ref().and_then(|it| expiry(&it.session.as_ref()?.begun_with));
+        Ok(v1::CallerAnswer {
+            principal: conclave_service::keys::render::name_of(&point.view, *principal),
+            principal_id: principal.to_string(),
+            token: token.map(|it| render::token(&state, &it)),
+            expires_at: expiry(credential).into_iter().chain(origin).min().map(timestamp),
+        })
     }
 
     /// Builds the response for a newly issued token. The secret is not stored, so only this call can return it.
@@ -196,4 +231,10 @@ impl AccessService {
         };
         Ok((answer, record))
     }
+}
+
+/// Returns how long a token's secret was valid when it was issued.
+fn first_lifetime_ms(token: &TokenRecord) -> Option<u64> {
+    let issued_ms = token.former.map_or(token.created_at_ms, |former| former.replaced_ms);
+    token.extended_from_ms.or(token.expires_at_ms)?.checked_sub(issued_ms)
 }

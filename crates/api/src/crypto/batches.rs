@@ -42,7 +42,7 @@ batches! {
 
 impl CryptoService {
     /// Runs one batch item as a separate call, with its own rate limit charge and audit record.
-    async fn one_of<T>(
+    pub(super) async fn one_of<T>(
         &self,
         request: &Request<()>,
         mut draft: AuditDraft,
@@ -59,7 +59,7 @@ impl CryptoService {
     }
 
     /// Splits a batch request into its items and its metadata, and checks the number of items.
-    fn split_batch<R, I>(
+    pub(super) fn split_batch<R, I>(
         &self,
         name: &str,
         request: Request<R>,
@@ -78,7 +78,7 @@ impl CryptoService {
 }
 
 /// Fails the whole call if every item failed with `UNAVAILABLE`, so that the client retries on another node.
-fn served<T>(mut results: Vec<Result<T, ApiError>>) -> Result<Vec<Result<T, ApiError>>, ApiError> {
+pub(super) fn served<T>(mut results: Vec<Result<T, ApiError>>) -> Result<Vec<Result<T, ApiError>>, ApiError> {
     let is_unserved = |result: &Result<T, ApiError>| {
         result.as_ref().is_err_and(|error| error.code() == Code::Unavailable)
     };
@@ -88,7 +88,7 @@ fn served<T>(mut results: Vec<Result<T, ApiError>>) -> Result<Vec<Result<T, ApiE
     }
 }
 
-fn refusal(error: &ApiError) -> v1::ItemRefusal {
+pub(super) fn refusal(error: &ApiError) -> v1::ItemRefusal {
     v1::ItemRefusal {
         reason: error.reason_text().to_owned(),
         message: error.message().to_owned(),

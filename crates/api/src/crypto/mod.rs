@@ -3,6 +3,7 @@
 mod batches;
 mod key_pairs;
 mod signatures;
+mod transit;
 
 use conclave_core::access::roles::Action;
 use conclave_core::audit::journal::Operation;
@@ -75,6 +76,9 @@ macro_rules! answered {
         CryptoService::$method($holder, $request).await
     };
     ($holder:ident, $request:ident, $method:ident: BatchMac) => {
+        CryptoService::$method($holder, $request).await
+    };
+    ($holder:ident, $request:ident, $method:ident: UseTransitKey) => {
         CryptoService::$method($holder, $request).await
     };
     ($holder:ident, $request:ident, $method:ident: $operation:ident) => {{

@@ -17,6 +17,7 @@ use conclave_proto::v1;
 use conclave_service::audit::journal_writer::{AuditDraft, Unaudited};
 use conclave_service::error::ApiError;
 use conclave_service::keyring::purpose::{LazyKeyUsePurpose, Purpose};
+use conclave_service::keyring::wrong_kind;
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::validate;
 use data_encoding::BASE64;
@@ -75,7 +76,7 @@ impl CryptoService {
             match key {
                 LoadedKey::Signing(key) => Ok(key.verify(&input, &signature)),
                 LoadedKey::Mac(key) => Ok(key.verify(&input.bytes, &signature)),
-                _ => Err(ApiError::alarm("a key that cannot verify was permitted to")),
+                _ => Err(wrong_kind()),
             }
         };
         let valid = self.key_use.with_any_key(&decision, bytes, verify).await?;
@@ -127,7 +128,7 @@ fn parse(
     }
     let (is_digest, hash, padding) =
         (digest.is_some(), choice("hash", hash)?, choice("padding", padding)?);
-    Ok(SignatureRequest { data: digest.unwrap_or(message), is_digest, hash, padding })
+    Ok(SignatureRequest { data: digest.unwrap_or(message), is_digest, hash, padding, max_salt: false })
 }
 
 fn check_size(message: &[u8]) -> Result<(), ApiError> {
@@ -146,7 +147,7 @@ pub(super) fn choice<T: FromStr<Err = UnknownName>>(
         .map_err(|error| ApiError::field(field, error))
 }
 
-fn input(wanted: &SignatureRequest, algorithm: Algorithm) -> Result<SignatureInput<'_>, ApiError> {
+pub(super) fn input(wanted: &SignatureRequest, algorithm: Algorithm) -> Result<SignatureInput<'_>, ApiError> {
     wanted.input(algorithm).map_err(unfit)
 }
 
@@ -161,7 +162,7 @@ fn unfit(error: SignatureRequestError) -> ApiError {
     }
 }
 
-struct SignPurpose<'a>(&'a SignatureRequest);
+pub(super) struct SignPurpose<'a>(pub(super) &'a SignatureRequest);
 
 impl LazyKeyUsePurpose for SignPurpose<'_> {
     fn operation(&self) -> Operation {

@@ -53,6 +53,9 @@ impl KeysService {
             Some(given) if request.algorithm.is_empty() => given.detected()?.unwrap_or(algorithm),
             _ => algorithm,
         };
+        let transit = options.as_ref().and_then(|it| it.transit);
+        transit.map(|it| parse_options::check_transit_key(it, algorithm)).transpose()?;
+        let first = transit.map_or(1, |it| it.first_version);
         let (imported, exportable) =
             (given.is_some(), request.exportable || algorithm == Algorithm::Secret);
         let origin = (imported || exportable).then_some(ImportExportFlags { imported, exportable });
@@ -63,7 +66,7 @@ impl KeysService {
                 given.as_ref(),
                 &|basis, material| {
                     let (instance, ring) = basis.ring(&ring)?;
-                    let material = self.key_use.wrap(basis.point, key, 1, &material(algorithm)?)?;
+                    let material = self.key_use.wrap(basis.point, key, first, &material(algorithm)?)?;
                     Ok(Command::CreateKey(CreateKey {
                         key,
                         instance,

@@ -1,7 +1,7 @@
 //! RPCs that import externally generated key material.
 
 use super::KeysService;
-use super::new_material::GivenMaterial;
+use super::new_material::{GivenMaterial, MacKey};
 use conclave_core::access::roles::Action;
 use conclave_core::ids::{ImportId, InstanceId, KeyspaceId};
 use conclave_core::instances::model::ImportParams;
@@ -25,7 +25,7 @@ use conclave_service::request::read_point::{AccessTarget, ViewAndTime};
 use conclave_service::request::validate;
 use std::ops::RangeInclusive;
 use uuid::Uuid;
-use zeroize::Zeroize;
+use zeroize::{Zeroize, Zeroizing};
 
 /// Allowed lifetime of import parameters, in seconds.
 const VALID_S: RangeInclusive<u64> = 60..=7 * 24 * 3_600;
@@ -53,7 +53,13 @@ impl KeysService {
             }
             None => return Err(ApiError::field("material", "specify `plain` or `wrapped`")),
         };
-        let given = ImportedMaterial { form, is_literal: request.literal };
+        let mac_key = Zeroizing::new(std::mem::take(&mut request.mac_key));
+        let mac_key = match (mac_key[..].try_into(), &form) {
+            _ if mac_key.is_empty() => None,
+            (Ok(key), MaterialForm::Plain(_)) => Some(Box::new(Zeroizing::new(key))),
+            _ => return Err(ApiError::field("mac_key", "must have 32 bytes, and come with `plain` material")),
+        };
+        let given = ImportedMaterial { form, is_literal: request.literal, mac_key };
         let asked = call.asked::<rpc::ImportKey>(&request)?;
         let Some(into) = validate::optional_key(&request.into)? else {
             let new = v1::CreateKeyRequest {
@@ -91,10 +97,11 @@ impl KeysService {
         action: Action,
         on: AccessTarget<'_>,
     ) -> Result<Option<GivenMaterial>, ApiError> {
-        let Some(ImportedMaterial { form, is_literal }) = given else { return Ok(None) };
+        let Some(ImportedMaterial { form, is_literal, mac_key }) = given else { return Ok(None) };
         Ok(Some(GivenMaterial {
             secret: self.unwrapped(call, form, action, on).await?,
             is_literal,
+            mac_key,
         }))
     }
 
@@ -274,6 +281,7 @@ pub(super) struct ImportedMaterial {
     form: MaterialForm,
     /// Whether material that looks like hex or base64 is meant as it is.
     is_literal: bool,
+    mac_key: Option<MacKey>,
 }
 
 enum MaterialForm {

@@ -2,6 +2,8 @@
 
 use super::KeysService;
 use conclave_core::machine::command::Command;
+use conclave_crypto::hierarchy::MAC_KEY_LEN;
+use zeroize::Zeroizing;
 use conclave_crypto::key_pair::import::{self, ImportError, ParsedPrivateKey};
 use conclave_crypto::{KeyMaterial, SecretBytes};
 use conclave_formats::limits::MAX_SECRET;
@@ -17,7 +19,11 @@ pub(super) struct GivenMaterial {
     pub(super) secret: SecretBytes,
     /// Whether bytes that look like hex or base64 are meant as they are.
     pub(super) is_literal: bool,
+    pub(super) mac_key: Option<MacKey>,
 }
+
+/// The key of a transit key's HMACs.
+pub(super) type MacKey = Box<Zeroizing<[u8; MAC_KEY_LEN]>>;
 
 /// Gives a command the material for an algorithm.
 pub(super) type MaterialSource<'a> = dyn FnMut(Algorithm) -> Result<KeyMaterial, ApiError> + 'a;
@@ -39,7 +45,7 @@ impl KeysService {
             let mut missing = None;
             let mut attempt = |basis: &PrepareContext<'_>| {
                 missing = None;
-                prepare(basis, &mut |algorithm| match (
+                let mut material = |algorithm: Algorithm| match (
                     ready.as_ref().filter(|it| it.algorithm() == algorithm),
                     given,
                 ) {
@@ -53,6 +59,10 @@ impl KeysService {
                         missing = Some(algorithm);
                         Err(ApiError::no_quorum("the key material is not ready"))
                     }
+                };
+                prepare(basis, &mut |algorithm| match given.and_then(|it| it.mac_key.as_ref()) {
+                    Some(mac_key) => Ok(material(algorithm)?.with_mac_key(mac_key)),
+                    None => material(algorithm),
                 })
             };
             let done = self.mutations.run(Mutation { ..mutation }, &mut attempt).await;

@@ -1,6 +1,9 @@
 //! Validates the request fields that add to a new key or to a change of policy.
 
 use conclave_core::approvals::policy::PolicyExtras;
+use conclave_core::keys::transit::{NewTransitKey, TransitChange, TransitFeatures};
+use conclave_core::limits::MAX_FIRST_VERSION;
+use conclave_formats::Algorithm;
 use conclave_core::machine::command::KeyOptions;
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
@@ -24,6 +27,37 @@ pub(super) fn key_options(
             .collect::<Result<_, _>>()?,
         no_default_rotation: given.no_default_rotation,
         extras: extras(given.extras.unwrap_or_default())?,
+        transit: given.transit.map(new_transit_key).transpose()?,
     };
     Ok((options != KeyOptions::default()).then(|| Box::new(options)))
+}
+
+fn new_transit_key(given: v1::NewTransitKey) -> Result<NewTransitKey, ApiError> {
+    let v1::TransitFeatures { derived, convergent, rotatable, key_size } = given.features.unwrap_or_default();
+    Ok(NewTransitKey {
+        features: TransitFeatures { derived, convergent, rotatable, key_size },
+        first_version: validate::number("first_version", given.first_version, 1, &(1..=MAX_FIRST_VERSION))?,
+        allow_plaintext_backup: given.allow_plaintext_backup,
+    })
+}
+
+/// Checks that a key of `algorithm` can be a transit key with these features.
+pub(super) fn check_transit_key(key: NewTransitKey, algorithm: Algorithm) -> Result<(), ApiError> {
+    use conclave_formats::KeyKind::{Aead, Mac, Signing};
+    let TransitFeatures { derived, convergent, .. } = key.features;
+    let is_cipher = matches!(algorithm, Algorithm::Aes128Gcm | Algorithm::Aes256Gcm | Algorithm::ChaCha20Poly1305);
+    let (field, problem) = match algorithm.spec().kind {
+        Aead | Mac | Signing if derived && !is_cipher && algorithm != Algorithm::Ed25519 => {
+            ("derived", "only AES-GCM, ChaCha20 and Ed25519 keys can be derived")
+        }
+        _ if convergent && !(derived && is_cipher) => ("convergent_encryption", "requires a derived cipher"),
+        Aead | Mac | Signing => return Ok(()),
+        _ => ("algorithm", "a transit key must encrypt, sign or make MACs"),
+    };
+    Err(ApiError::field(field, problem))
+}
+
+pub(super) fn transit_change(given: v1::TransitChange) -> TransitChange {
+    let v1::TransitChange { deletion_allowed, allow_plaintext_backup, exportable, min_encryption_version, min_decryption_version } = given;
+    TransitChange { deletion_allowed, allow_plaintext_backup, exportable, min_encryption_version, min_decryption_version }
 }

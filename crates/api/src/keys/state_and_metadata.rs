@@ -6,7 +6,7 @@ use conclave_core::ids::KeyId;
 use conclave_core::machine::command::{
     CancelDeletion, Command, DeleteKey, DeleteNow, DisableKey, EnableKey, PurgeKey,
     RegisterResource, RestoreKey, RotationChange, SetAlias, SetKeyPolicy, SetVersionEnabled,
-    SyncKey, UnregisterResource, UpdateKey, UsageLimitChange,
+    SyncKey, TrimKey, UnregisterResource, UpdateKey, UsageLimitChange,
 };
 use conclave_formats::Reason;
 use conclave_proto::rpc::{self, Rpc};
@@ -129,11 +129,25 @@ impl KeysService {
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<rpc::DeleteKey>(&request)?;
         let key = validate::key(&request.key)?;
-        let force = request.force;
+        let (force, frees_aliases) = (request.force, request.free_aliases.then_some(true));
         let action = Action::DeleteKey;
         let change = KeyChangeRequest { asked, key: &key, action };
-        self.change_key(call, change, &|_, key| Ok(Command::DeleteKey(DeleteKey { key, force })))
+        self.change_key(call, change, &|_, key| Ok(Command::DeleteKey(DeleteKey { key, force, frees_aliases })))
             .await
+    }
+
+    pub(super) async fn trim_key(
+        &self,
+        call: &CallContext,
+        request: v1::TrimKeyRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let asked = call.asked::<rpc::TrimKey>(&request)?;
+        let (key, min_available_version) = (validate::key(&request.key)?, request.min_available_version);
+        if min_available_version == 0 {
+            return Err(ApiError::field("min_available_version", "must be at least 1"));
+        }
+        let change = KeyChangeRequest { asked, key: &key, action: Action::DeleteKey };
+        self.change_key(call, change, &|_, key| Ok(Command::TrimKey(TrimKey { key, min_available_version }))).await
     }
 
     pub(super) async fn set_version_enabled(
@@ -249,11 +263,12 @@ impl KeysService {
         let usage_limit =
             request.usage_limit.map(|it| UsageLimitChange { uses: it.uses, rotates: !it.refuses });
         let extras = request.extras.map(parse_options::extras).transpose()?;
+        let transit = request.transit.map(parse_options::transit_change);
         let action = Action::SetKeyPolicy;
         let change = KeyChangeRequest { asked, key: &key, action };
         self.change_key(call, change, &|_, key| {
             let (windows, extras) = (windows.clone(), extras.clone());
-            Ok(Command::SetKeyPolicy(SetKeyPolicy { key, rotation, windows, usage_limit, extras }))
+            Ok(Command::SetKeyPolicy(SetKeyPolicy { key, rotation, windows, usage_limit, extras, transit }))
         })
         .await
     }

@@ -80,6 +80,7 @@ fn subject(erasure: &v1::Erasure) -> String {
 
 fn cause(kind: &str) -> &str {
     match kind {
+        "trim" => "trim of old versions",
         "restore_window_ended" => "end of the restore window",
         "wrapping_key_retired" => "retirement",
         other => other,

@@ -43,3 +43,14 @@ batches! {
     /// Makes several MACs.
     fn batch_mac(MacRequest) -> MacAnswer = BatchMac(BatchMacRequest), mac_result;
 }
+
+impl Client {
+    /// Runs an operation on several items in the formats of Vault's transit engine. An item that fails has its error in
+    /// the response.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT` for no or too many items, or a [common error](crate#common-errors).
+    pub async fn use_transit_key(&self, request: v1::TransitRequest) -> Result<v1::TransitAnswer, Error> {
+        self.call::<rpc::UseTransitKey>(request).await
+    }
+}

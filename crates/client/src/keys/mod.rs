@@ -97,6 +97,12 @@ impl Client {
         /// `NOT_FOUND`, `KEY_STATE`, `POLICY_INVALID` if a period would be shortened, `VERSION_LIMIT` if the schedule
         /// has no room for more versions, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn set_key_policy(SetKeyPolicyRequest) -> KeyAnswer = change(SetKeyPolicy);
+
+        /// Deletes a key's oldest versions, after the key's grace period and restore window.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `KEY_STATE`, `POLICY_INVALID`, `RETENTION`, or a [common error](crate#common-errors).
+        fn trim_key(TrimKeyRequest) -> KeyAnswer = change(TrimKey);
     }
 
     /// Returns the metadata of a key; `key` is its id or an alias.

@@ -65,6 +65,7 @@ fn subject(erasure: &v1::Erasure) -> String {
 fn cause(erasure: &v1::Erasure) -> &'static str {
     match erasure.kind.as_str() {
         "purge" => "Purged",
+        "trim" => "Old versions trimmed",
         "restore_window_ended" => "Restore window ended",
         "wrapping_key_retired" => "Retired",
         _ => "Upgraded",

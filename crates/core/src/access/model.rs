@@ -95,6 +95,9 @@ pub struct TokenRecord {
     /// Inherited log indexes, if the owner created the token; see [`crate::approvals::entitlement::Entitlement::index`].
     #[n(11)]
     pub inherited: Option<BTreeSet<u64>>,
+    /// The expiry time that the secret had at first, if the token was extended since without a new secret.
+    #[n(12)]
+    pub extended_from_ms: Option<u64>,
 }
 
 impl Encodable for TokenRecord {}

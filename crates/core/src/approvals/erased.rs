@@ -12,9 +12,14 @@ pub(crate) fn is_erased(state: &State<'_>, request: &ApprovalRecord) -> bool {
         (Some(key), _) | (None, Scope::Key(key)) => key,
         (None, _) => return false,
     };
-    let has_material = matches!(command, Command::CreateKey(_) | Command::RotateKey(_));
+    let version = match &command {
+        Command::CreateKey(it) => Some(it.first_version()),
+        Command::RotateKey(it) => Some(it.version),
+        _ => None,
+    };
     let Some(tombstone) = state.tombstone(key.0) else {
-        return has_material && state.key(key).is_some_and(|key| key.is_erased());
+        let holder = version.and_then(|version| Some((version, state.key(key)?)));
+        return holder.is_some_and(|(version, key)| key.is_erased() || version < key.transit().erased_below);
     };
     let has_metadata = matches!(
         command,
@@ -25,5 +30,5 @@ pub(crate) fn is_erased(state: &State<'_>, request: &ApprovalRecord) -> bool {
             | Command::UnregisterResource(_)
     );
     let is_the_purge = request.state == ApprovalState::Executed { index: tombstone.index };
-    has_material || has_metadata || (tombstone.drops_history() && !is_the_purge)
+    version.is_some() || has_metadata || (tombstone.drops_history() && !is_the_purge)
 }

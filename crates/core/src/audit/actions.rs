@@ -17,8 +17,8 @@ const CHANGES: &str = "\
     RevokeCertificate RevokeCredential RevokeToken RewrapSecrets RotateAtLimit RotateKey RotateWrappingKey \
     ScheduleBackups ScheduledRotation Seal SetApprovalPolicy SetDeletionFloor SetGroupMember SetInstancePolicy \
     SetKeyPolicy SetMail SetQuota SetVersionEnabled SettleMember SettleTime SignIn SignOut SignRecovery StageRenewal \
-    StartRecovery StopRecovery SwitchShares SyncKey TakeImportParams TellAlarms Tick TransferLeadership UnbindRole \
-    UnregisterResource UpdateKey UseKey UseWrappingKey WithdrawApproval";
+    StartRecovery StopRecovery SwitchShares SyncKey TakeImportParams TellAlarms Tick TransferLeadership \
+    TrimKey UnbindRole UnregisterResource UpdateKey UseKey UseWrappingKey WithdrawApproval";
 
 /// Returns the action names of uses and changes. A refused call is recorded under the name of its RPC instead.
 pub fn names() -> impl Iterator<Item = &'static str> {

@@ -20,6 +20,9 @@ pub enum ErasureSubject {
     /// Everything that was purged or retired before the cluster recorded erasures.
     #[n(3)]
     EarlierReleases,
+    /// The oldest versions of a key.
+    #[n(4)]
+    TrimmedVersions(#[n(0)] KeyId),
 }
 
 impl ErasureSubject {
@@ -30,13 +33,14 @@ impl ErasureSubject {
             Self::KeyMaterial(_) => "restore_window_ended",
             Self::WrappingKey(_) => "wrapping_key_retired",
             Self::EarlierReleases => "upgrade",
+            Self::TrimmedVersions(_) => "trim",
         }
     }
 
     /// The key that is erased, if any.
     pub fn key(self) -> Option<KeyId> {
         match self {
-            Self::PurgedKey(key) | Self::KeyMaterial(key) => Some(key),
+            Self::PurgedKey(key) | Self::KeyMaterial(key) | Self::TrimmedVersions(key) => Some(key),
             Self::WrappingKey(_) | Self::EarlierReleases => None,
         }
     }

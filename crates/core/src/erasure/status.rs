@@ -73,7 +73,10 @@ impl Erasure {
     pub fn of_record(state: &State<'_>, record: &ErasureRecord) -> Option<Self> {
         let ErasureRecord { subject, index, at_ms, .. } = *record;
         let (resource, created_at_ms) = match subject.key() {
-            Some(key) => Self::of_key(state, key).map(|it| (it.resource, it.created_at_ms))?,
+            Some(id) => match state.key(id) {
+                Some(key) => (Resource::of_key(&key), key.created_at_ms),
+                None => Self::of_key(state, id).map(|it| (it.resource, it.created_at_ms))?,
+            },
             None => (Resource::Cluster, 0),
         };
         Some(Self { subject, index, at_ms, resource, created_at_ms })

@@ -1,6 +1,7 @@
 //! Records of keys, key versions and the resources that keys protect.
 
 use super::lifecycle::{self, Allowed, DeletionPolicy, KeyAction, KeyState, LifecycleStatus};
+use super::transit::TransitSettings;
 use super::wrapped::WrappedMaterial;
 use crate::annotations::Annotations;
 use crate::approvals::policy::ApprovalPolicy;
@@ -99,12 +100,15 @@ pub struct KeyRecord {
     /// The limit on encryptions or signatures per key version. Always set if the algorithm has a limit.
     #[n(27)]
     pub usage_limit: Option<UsageLimit>,
-    /// Ascending inclusive ranges of version numbers that were lost in a restore. They are never used again.
+    /// Ascending inclusive ranges of version numbers that were trimmed, or lost in a restore. They are never used again.
     #[n(28)]
     pub skipped_versions: Option<Vec<(u32, u32)>>,
     /// The key's annotations.
     #[n(29)]
     pub annotations: Option<Annotations>,
+    /// The settings of Vault's transit engine, if any was set.
+    #[n(30)]
+    pub transit: Option<TransitSettings>,
 }
 
 /// A limit on the number of encryptions or signatures with each version of a key.
@@ -163,13 +167,13 @@ impl KeyRecord {
         skipped.fold(self.primary_version, u32::max).saturating_add(1)
     }
 
-    /// Returns the number of versions, not counting version numbers skipped by a restore.
+    /// Returns the number of versions, not counting skipped version numbers.
     pub fn version_count(&self) -> u32 {
         let below = self.skipped().filter(|(_, last)| *last < self.primary_version);
         self.primary_version - below.map(|(first, last)| last - first + 1).sum::<u32>()
     }
 
-    /// Whether a restore has skipped this version number.
+    /// Whether a trim or a restore has skipped this version number.
     pub fn has_skipped(&self, version: u32) -> bool {
         self.skipped().any(|(first, last)| (first..=last).contains(&version))
     }
@@ -194,7 +198,7 @@ impl KeyRecord {
     /// are reserved, so that a caller who may only encrypt cannot exhaust them. A key pair never does, because others
     /// need its new public key first.
     pub fn rotates_at_limit(&self) -> bool {
-        let can = !self.origin().imported
+        let can = self.generates_versions()
             && !self.algorithm.is_key_pair()
             && self.state != KeyState::Deactivated
             && self.version_count() < limits::VERSIONS_WARNED;

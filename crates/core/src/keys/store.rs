@@ -25,6 +25,9 @@ pub(super) fn change(step: &mut ApplyContext, before: &KeyRecord, after: &KeyRec
     if after.is_erased() && !before.is_erased() {
         erase(step, after, at_ms);
     }
+    if after.transit().erased_below > before.transit().erased_below {
+        erase_trimmed(step, after, at_ms);
+    }
     put(step.state, Some(before), after);
     if before.state != after.state {
         let kind = EventKind::StateChanged { from: Some(before.state), to: Some(after.state) };
@@ -49,6 +52,13 @@ fn erase(step: &mut ApplyContext, key: &KeyRecord, at_ms: u64) {
     }
     erasure::record(step, ErasureSubject::KeyMaterial(key.id), at_ms);
     step.raise(key, at_ms, EventKind::MaterialErased);
+}
+
+fn erase_trimmed(step: &mut ApplyContext, key: &KeyRecord, at_ms: u64) {
+    for version in step.read().versions_to(key.id, key.transit().erased_below - 1) {
+        step.state.delete_version(key.id, version.version);
+    }
+    erasure::record(step, ErasureSubject::TrimmedVersions(key.id), at_ms);
 }
 
 /// Stores a key and updates its indexes: next timer, next rotation, key ring and counts.

@@ -55,6 +55,7 @@ fn boundary(key: &KeyRecord, timer: KeyTimer) -> Option<u64> {
         KeyTimer::RestoreWindowOver if deletion?.erased => None,
         KeyTimer::RestoreWindowOver => destroyed?.checked_add(policy.restore_window_ms),
         KeyTimer::AutoPurge => destroyed?.checked_add(policy.auto_purge_ms),
+        KeyTimer::TrimDue => key.trim_due_ms(),
     }
 }
 
@@ -67,6 +68,14 @@ pub fn run_next(key: &mut KeyRecord, now_ms: u64) -> Option<FiredTimer> {
 
 fn fire(key: &mut KeyRecord, timer: KeyTimer, at_ms: u64) -> FiredTimer {
     let (from, at) = (key.state, key.situation(at_ms));
+    if timer == KeyTimer::TrimDue {
+        let held = key.protecting > 0;
+        match held {
+            true => key.transit.get_or_insert_default().cancel_trim(),
+            false => key.erase_below(key.transit().min_available_version),
+        }
+        return FiredTimer { timer, at_ms, from, next: TransitionTarget::State(from), held };
+    }
     let held = timer == KeyTimer::GraceOver && is_protected(key);
     let next = match held {
         true => TransitionTarget::State(lifecycle::back_from_deletion(at)),
@@ -138,7 +147,7 @@ pub fn rotation_due_ms(key: &KeyRecord) -> Option<u64> {
 /// Returns when to send the key's expiry warning: after 90% of its lifetime, but at most two weeks before expiry.
 /// Returns `None` if the key does not expire or the warning was already raised.
 pub fn warning_ms(key: &KeyRecord) -> Option<u64> {
-    let (expires_at_ms, _) = next(key).filter(|(_, timer)| *timer == KeyTimer::ExpiryReached)?;
+    let expires_at_ms = instant(key, KeyTimer::ExpiryReached)?;
     if key.told_end_ms == Some(expires_at_ms) {
         return None;
     }

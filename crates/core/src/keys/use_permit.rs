@@ -72,8 +72,8 @@ impl ApprovalClearance {
 /// instance.
 ///
 /// # Errors
-/// [`Refusal::PermissionDenied`], [`Refusal::KeyState`], [`Refusal::KeyKind`], [`Refusal::InstanceClosing`] or
-/// [`Refusal::VersionDisabled`].
+/// [`Refusal::PermissionDenied`], [`Refusal::KeyState`], [`Refusal::KeyKind`], [`Refusal::InstanceClosing`],
+/// [`Refusal::VersionTooOld`] or [`Refusal::VersionDisabled`].
 pub fn permit_use(
     authorized: Authorized,
     consent: ApprovalClearance,
@@ -88,6 +88,7 @@ pub fn permit_use(
         return Err(Refusal::PermissionDenied { action: needed });
     }
     check_key(key, closing, consent.operation, now_ms)?;
+    key.check_min_version(consent.operation, version.version)?;
     // A version does not store the key's state: it is usable if the key is usable and the version is enabled.
     if !version.enabled {
         return Err(Refusal::VersionDisabled { version: version.version });
@@ -114,7 +115,8 @@ pub fn check_key(
             (!key.origin().exportable).then_some(KeyKindProblem::NotExportable)
         }
         RequiredKeyKind::Kinds(kinds) => {
-            (!kinds.contains(&key.algorithm.spec().kind)).then(|| wrong_kind(key))
+            let fits = kinds.contains(&key.algorithm.spec().kind) || key.supports_as_transit_key(operation);
+            (!fits).then(|| wrong_kind(key))
         }
     };
     problem.map_or(Ok(()), |problem| Err(Refusal::KeyKind { problem }))?;

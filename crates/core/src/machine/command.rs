@@ -134,6 +134,7 @@ commands! {
     81 = AttestErasure since 12,
     82 = DropHistory since 12,
     83 = SyncKey since 12,
+    84 = TrimKey since 12,
 }
 
 impl Encodable for Command {}

@@ -39,6 +39,7 @@ impl Command {
             Self::RotateKey(_) | Self::ScheduledRotation(_) | Self::RotateAtLimit(_) => {
                 Holds(&[R::SkippedVersions])
             }
+            Self::TrimKey(_) => Lost,
             Self::SetVersionEnabled(_) => Holds(&[R::DisabledVersions]),
             Self::SetKeyPolicy(it) if it.extras.is_some() => {
                 Holds(&[R::KeyPolicies, R::ApprovalPolicies])
@@ -106,6 +107,7 @@ impl Command {
             // Time and housekeeping. A restore holds timers again, even if an earlier one was confirmed.
             Self::Tick(_) => Holds(&[
                 R::ExpiredKeys,
+                R::KeyPolicies,
                 R::PurgedKeys,
                 R::DeletedInstances,
                 R::DeletedRings,

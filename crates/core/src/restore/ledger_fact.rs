@@ -148,6 +148,9 @@ pub(super) struct KeyLedgerFact {
     pub(super) usage_limit: Option<(u64, bool)>,
     #[n(7)]
     pub(super) rotate_every_ms: Option<u64>,
+    /// The minimum versions for encryption and decryption, and the version below which all are erased.
+    #[n(8)]
+    pub(super) min_versions: Option<[u32; 3]>,
 }
 
 /// The part of a [`DeletionPolicy`] that delays destruction.
@@ -332,12 +335,15 @@ fn key(key: &KeyRecord) -> Option<LedgerFact> {
         approvals: key.approvals.clone(),
         usage_limit: key.usage_limit.map(|limit| (limit.uses, limit.rotates)),
         rotate_every_ms: key.rotation.map(|rotation| rotation.every_ms),
+        min_versions: key.transit.map(|it| [it.min_encryption_version, it.min_decryption_version, it.erased_below]).filter(|it| *it != [0; 3]),
     }))
 }
 
 pub(super) fn token(token: &TokenRecord) -> LedgerFact {
     let renewed_at_ms = token.former.map(|former| former.replaced_ms);
-    LedgerFact::Token { revoked: token.revoked, expires_at_ms: token.expires_at_ms, renewed_at_ms }
+    // An extension keeps the secret, so the token of an older backup is still the holder's.
+    let expires_at_ms = token.extended_from_ms.or(token.expires_at_ms);
+    LedgerFact::Token { revoked: token.revoked, expires_at_ms, renewed_at_ms }
 }
 
 pub(super) fn issuer(issuer: &IssuerRecord) -> LedgerFact {

@@ -30,9 +30,14 @@ pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, place: &[
         timers::enter(&mut key, TransitionTarget::State(state), step.now_ms);
         merge.report.disabled += u64::from(state == KeyState::Disabled);
     }
+    // Like a pending deletion, a pending trim may have been cancelled since.
+    if let Some(settings) = key.transit.as_mut().filter(|it| it.trimmed_at_ms.is_some()) {
+        settings.cancel_trim();
+    }
     let mut parts_changed = false;
     if let Some(later) = &later {
         policies(step, merge, &mut key, later);
+        min_versions(merge, &mut key, later);
         parts_changed |= versions(step, merge, &key);
         parts_changed |= state != KeyState::Destroyed && registrations(step, merge, &mut key);
     }
@@ -129,6 +134,26 @@ fn policies(
     merge.tighten(step, &mut key.approvals, later.approvals.clone());
 }
 
+/// Raises the minimum versions, and erases trimmed versions again. The primary version stays, even if it is too old to be
+/// used; the next rotation then makes the key usable.
+fn min_versions(merge: &mut RestoreContext, key: &mut KeyRecord, later: &KeyLedgerFact) {
+    let Some([encryption, decryption, erased]) = later.min_versions else { return };
+    let before = key.transit;
+    let erased = erased.min(key.primary_version);
+    if erased > key.transit().erased_below.max(1) {
+        key.erase_below(erased);
+    }
+    let settings = key.transit.get_or_insert_default();
+    settings.min_decryption_version = settings.min_decryption_version.max(decryption);
+    let encryption = settings.min_encryption_version.max(encryption);
+    if encryption > 0 {
+        settings.min_encryption_version = encryption.max(settings.min_decryption_version);
+    }
+    if key.transit != before {
+        merge.count(ReappliedChange::KeyPolicies);
+    }
+}
+
 /// Adds the registrations and retentions that the key got later. Returns whether there were any.
 fn registrations(step: &mut ApplyContext, merge: &mut RestoreContext, key: &mut KeyRecord) -> bool {
     let facts = merge.ledger.map(|ledger| ledger.facts(Table::Registrations, key.id.bytes()));
@@ -196,6 +221,9 @@ fn versions(step: &mut ApplyContext, merge: &mut RestoreContext, key: &KeyRecord
 fn skip_versions(merge: &mut RestoreContext, key: &mut KeyRecord, later: Option<&KeyLedgerFact>) {
     let first = key.next_version();
     let possible = (first - 1) + limits::VERSIONS_PER_KEY.saturating_sub(key.version_count());
+    // Trims make room for more rotations.
+    let trimmed = later.and_then(|later| later.min_versions).map_or(0, |[.., erased]| erased);
+    let possible = possible.max(trimmed.min(limits::MAX_FIRST_VERSION) + limits::VERSIONS_PER_KEY * u32::from(trimmed > 1));
     let known = later.map_or(0, |later| later.last_version.min(possible));
     if known >= first {
         merge.count(ReappliedChange::SkippedVersions);

@@ -165,7 +165,7 @@ fn in_command<'a>(
 ) -> Option<(WrappedSecretOwner, &'a mut WrappedMaterial)> {
     Some(match command {
         Command::CreateKey(it) => {
-            (WrappedSecretOwner::Version(it.key, 1, it.algorithm), &mut it.material)
+            (WrappedSecretOwner::Version(it.key, it.first_version(), it.algorithm), &mut it.material)
         }
         Command::RotateKey(it) => (version(state, it.key, it.version)?, &mut it.material),
         Command::CreateImportParams(it) => {

@@ -26,7 +26,7 @@ pub struct OaepKey {
 }
 
 impl OaepKey {
-    pub(super) fn load(pkcs8: &[u8]) -> Option<Self> {
+    pub(crate) fn load(pkcs8: &[u8]) -> Option<Self> {
         let private = PrivateDecryptingKey::from_pkcs8(pkcs8).ok()?;
         let public = private.public_key().as_der().ok()?.as_ref().to_vec();
         Some(Self { private: OaepPrivateDecryptingKey::new(private).ok()?, public })
@@ -34,15 +34,7 @@ impl OaepKey {
 
     /// Encrypts for this key, with SHA-256 and no label. Returns `None` if the plaintext is too long.
     pub fn encrypt(&self, plaintext: &[u8]) -> Option<Vec<u8>> {
-        let public =
-            OaepPublicEncryptingKey::new(PublicEncryptingKey::from_der(&self.public).ok()?).ok()?;
-        let mut buffer = vec![0; public.ciphertext_size()];
-        Some(
-            public
-                .encrypt(&rsa::OAEP_SHA256_MGF1SHA256, plaintext, &mut buffer, None)
-                .ok()?
-                .to_vec(),
-        )
+        encrypt_for(&self.public, plaintext)
     }
 
     /// Decrypts. Every failure gives the same error, since a difference would be a padding oracle.
@@ -67,4 +59,11 @@ impl OaepKey {
             plain.map(|plain| SecretBytes::copy_from(plain)).map_err(|_| DecryptError)
         })
     }
+}
+
+/// Like [`OaepKey::encrypt`], for a SubjectPublicKeyInfo.
+pub(crate) fn encrypt_for(public: &[u8], plaintext: &[u8]) -> Option<Vec<u8>> {
+    let public = OaepPublicEncryptingKey::new(PublicEncryptingKey::from_der(public).ok()?).ok()?;
+    let mut buffer = vec![0; public.ciphertext_size()];
+    Some(public.encrypt(&rsa::OAEP_SHA256_MGF1SHA256, plaintext, &mut buffer, None).ok()?.to_vec())
 }

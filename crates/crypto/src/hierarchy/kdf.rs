@@ -11,7 +11,7 @@ pub(crate) fn derive(label: &str, secret: &[u8], context: &[u8], output: &mut [u
             .expand(&[context], HkdfOutputLength(output.len()))
             .and_then(|okm| okm.fill(output))
     })
-    .expect("HKDF-SHA256 gives up to 8160 bytes, we ask for 64 at most");
+    .expect("HKDF-SHA256 gives up to 8160 bytes, far more than any caller asks for");
 }
 
 struct HkdfOutputLength(usize);

@@ -18,6 +18,8 @@ use crate::secret::SecretBytes;
 pub const WRAPPING_KEY_LEN: usize = 32;
 /// Length of a key check value, bytes.
 pub const CHECK_VALUE_LEN: usize = 32;
+/// The length of the key with which a transit key makes HMACs, in bytes.
+pub const MAC_KEY_LEN: usize = 32;
 
 /// The top of the key hierarchy. It exists unsplit only in the memory of the collecting node during a ceremony.
 #[derive(Debug)]
@@ -35,6 +37,8 @@ pub struct WrappingKey {
 pub struct KeyMaterial {
     algorithm: Algorithm,
     bytes: SecretBytes,
+    /// The key of a transit key's HMACs, if it was imported with one.
+    pub(crate) mac_key: Option<SecretBytes>,
 }
 
 /// The error for key bytes of the wrong length.
@@ -107,16 +111,17 @@ impl KeyMaterial {
             return Self {
                 algorithm,
                 bytes: crate::key_pair::generate::private_key(entropy, algorithm),
+                mac_key: None,
             };
         }
-        Self { algorithm, bytes: SecretBytes::generate(entropy, algorithm.key_len()) }
+        Self { algorithm, bytes: SecretBytes::generate(entropy, algorithm.key_len()), mac_key: None }
     }
 
     /// Creates key material from unwrapped or imported bytes.
     pub fn from_secret(algorithm: Algorithm, bytes: SecretBytes) -> Result<Self, KeyLengthError> {
         let (expected, found) = (algorithm.key_len(), bytes.len());
         match algorithm.takes(found) {
-            true => Ok(Self { algorithm, bytes }),
+            true => Ok(Self { algorithm, bytes, mac_key: None }),
             false => Err(KeyLengthError { expected, found }),
         }
     }
@@ -124,7 +129,14 @@ impl KeyMaterial {
     /// Returns a copy. Not `Clone`, so that each copy of a secret is deliberate.
     #[must_use]
     pub fn duplicate(&self) -> Self {
-        Self { algorithm: self.algorithm, bytes: SecretBytes::copy_from(self.expose()) }
+        let mac_key = self.mac_key.as_ref().map(|it| SecretBytes::copy_from(it.expose()));
+        Self { algorithm: self.algorithm, bytes: SecretBytes::copy_from(self.expose()), mac_key }
+    }
+
+    /// Adds the key of a transit key's HMACs.
+    #[must_use]
+    pub fn with_mac_key(self, key: &[u8; MAC_KEY_LEN]) -> Self {
+        Self { mac_key: Some(SecretBytes::copy_from(key)), ..self }
     }
 
     /// Returns the raw key bytes. The caller must have authorized the export.

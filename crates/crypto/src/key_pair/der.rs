@@ -63,7 +63,7 @@ fn sequence(fields: &[&[u8]]) -> Vec<u8> {
 }
 
 /// Returns the encoded fields of a SEQUENCE.
-pub(super) fn fields(der: &[u8]) -> Option<Vec<Der>> {
+pub(crate) fn fields(der: &[u8]) -> Option<Vec<Der>> {
     Vec::<AnyRef<'_>>::from_der(der).ok()?.iter().map(|it| it.to_der().ok().map(Der::new)).collect()
 }
 
@@ -82,7 +82,7 @@ pub(crate) fn seed(bytes: &[u8]) -> Der {
 }
 
 /// Returns the seed of an ML-DSA or ML-KEM key that has nothing else.
-pub(super) fn read_seed(der: &[u8]) -> Option<Der> {
+pub(crate) fn read_seed(der: &[u8]) -> Option<Der> {
     content(SEED, der)
 }
 
@@ -107,6 +107,13 @@ pub(crate) fn read_integers(der: &[u8]) -> Option<Vec<BigUint>> {
 /// Encodes an elliptic-curve private key in SEC 1, without its optional fields.
 pub(crate) fn ec_private_key(scalar: &[u8]) -> Der {
     Der::new(sequence(&[&encode(Tag::Integer, &[1]), &octet_string(scalar)]))
+}
+
+/// Encodes an elliptic-curve private key in SEC 1, with its curve and its public point.
+pub(crate) fn full_ec_private_key(algorithm: Algorithm, scalar: &[u8], point: &[u8]) -> Option<Der> {
+    let tagged = |number, der: &[u8]| encode(Tag::ContextSpecific { constructed: true, number: TagNumber(number) }, der);
+    let (curve, point) = (tagged(0, &curve(algorithm)?), tagged(1, &encode(Tag::BitString, &[&[0], point].concat())));
+    Some(Der::new(sequence(&[&encode(Tag::Integer, &[1]), &octet_string(scalar), &curve, &point])))
 }
 
 /// Encodes a private key in PKCS #8. `inner` is in the algorithm's own format.

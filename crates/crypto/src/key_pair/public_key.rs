@@ -7,9 +7,13 @@ use num_bigint::BigInt;
 
 /// Returns a SubjectPublicKeyInfo as PEM.
 pub fn pem(spki: &[u8]) -> String {
+    labelled_pem("PUBLIC KEY", spki)
+}
+
+pub(crate) fn labelled_pem(label: &str, der: &[u8]) -> String {
     // 48 bytes make one line of 64 characters.
-    let lines: String = spki.chunks(48).map(|line| BASE64.encode(line) + "\n").collect();
-    format!("-----BEGIN PUBLIC KEY-----\n{lines}-----END PUBLIC KEY-----\n")
+    let lines: String = der.chunks(48).map(|line| BASE64.encode(line) + "\n").collect();
+    format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
 }
 
 /// Returns the key as a JWK (RFC 7518, 8037 and 8812; key type `AKP` for ML-DSA). ML-KEM has no standard form.

@@ -2,7 +2,7 @@
 
 use crate::canonical::CanonicalEncoder;
 use crate::hierarchy::import::ImportKeyAad;
-use crate::hierarchy::wrap::{MaterialContext, WrapContext, WrapError, WrappingKeyContext};
+use crate::hierarchy::wrap::{MaterialContext, WrapContext, WrapError, WrappingKeyContext, unwrap_material, wrap_material};
 use crate::hierarchy::{RootKey, WrappingKey};
 use crate::identity::command_signing_key::{self, CommandSigner};
 use crate::identity::webhook::WebhookWrapContext;
@@ -57,7 +57,7 @@ impl EpochRootKey {
     }
 }
 
-/// Unwraps `secret` with `old` and wraps it with `new`.
+/// Unwraps `secret` with `old` and wraps it with `new`. Verifies the result, because it replaces the only copy on every node.
 pub fn rewrap(
     keyspace_id: Uuid,
     place: WrappedSecretOwner,
@@ -65,9 +65,27 @@ pub fn rewrap(
     old: &WrappingKey,
     new: &WrappingKey,
 ) -> Result<WrappedMaterial, WrapError> {
-    let place = StoredSecretContext(keyspace_id, place);
+    match place {
+        WrappedSecretOwner::Version(key, version, algorithm) => {
+            let at = |generation| MaterialContext { keyspace_id, key_id: key.0, version, algorithm, generation };
+            let (material, generation) = (unwrap_material(old, &at(secret.generation), &secret.wrapped)?, new.generation());
+            let wrapped = wrap_material(new, &at(generation), &material)?;
+            unwrap_material(new, &at(generation), &wrapped).map(|_| WrappedMaterial { generation, wrapped })
+        }
+        WrappedSecretOwner::Import(instance, id) => {
+            rewrap_in(&ImportKeyAad { keyspace_id, instance: instance.0, id: id.0 }, secret, old, new)
+        }
+        WrappedSecretOwner::Webhook(id) => rewrap_in(&WebhookWrapContext { keyspace_id, id: id.0 }, secret, old, new),
+    }
+}
+
+fn rewrap_in(
+    place: &dyn WrapContext,
+    secret: &WrappedMaterial,
+    old: &WrappingKey,
+    new: &WrappingKey,
+) -> Result<WrappedMaterial, WrapError> {
     let moved = place.seal(new, &place.open(old, secret)?);
-    // Verify the result, because it replaces the only copy on every node.
     place.open(new, &moved).map(|_| moved)
 }
 
@@ -91,26 +109,6 @@ pub fn unpack(
     let key = WrappingKey::from_secret(expected.wrapped.generation, bytes)
         .map_err(|_| WrapError::NotAuthentic)?;
     CommandSigner::unwrap(&expected.command_key, keyspace_id, &key).map(|_| key)
-}
-
-struct StoredSecretContext(Uuid, WrappedSecretOwner);
-
-impl WrapContext for StoredSecretContext {
-    fn encode(&self, generation: u32) -> Vec<u8> {
-        let keyspace_id = self.0;
-        match self.1 {
-            WrappedSecretOwner::Version(key, version, algorithm) => {
-                MaterialContext { keyspace_id, key_id: key.0, version, algorithm, generation }
-                    .encode()
-            }
-            WrappedSecretOwner::Import(instance, id) => {
-                ImportKeyAad { keyspace_id, instance: instance.0, id: id.0 }.encode(generation)
-            }
-            WrappedSecretOwner::Webhook(id) => {
-                WebhookWrapContext { keyspace_id, id: id.0 }.encode(generation)
-            }
-        }
-    }
 }
 
 struct NextWrappingKeyContext(Uuid);

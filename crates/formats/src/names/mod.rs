@@ -272,5 +272,19 @@ fn node_id(text: &str) -> Option<u64> {
     plain.then(|| text.parse().ok()).flatten()
 }
 
+/// Returns the instance of the Vault mount at `path`: `default` for `transit`, and otherwise the path in lower case, with `-` for
+/// `/`, `_` and `.`.
+pub fn instance_of_mount(path: &str) -> Result<String, &'static str> {
+    let path = path.trim_matches('/');
+    if path == "transit" {
+        return Ok("default".to_owned());
+    }
+    let name = path.to_ascii_lowercase().replace(['/', '_', '.'], "-");
+    match (2..=63).contains(&name.len()) && name.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-') {
+        true => Ok(name),
+        false => Err("a mount's path has 2 to 63 letters, digits, -, _, . and /"),
+    }
+}
+
 #[cfg(test)]
 mod tests;

@@ -4,6 +4,7 @@ use conclave_api::testing::{FakeCluster, TestCaller};
 use conclave_console::{Console, ConsoleTlsMode};
 use conclave_front::{Connect, Disabled, FrontEnd, Router};
 use conclave_key_protect::KeyProtect;
+use conclave_transit::{NodeHealth, Transit};
 use http::{Response, request};
 use serde_json::Value;
 use std::sync::Arc;
@@ -27,9 +28,10 @@ impl Node {
     pub async fn without(off: &[&str]) -> Node {
         let (cluster, admin, _) = FakeCluster::current(1).await;
         let clock = || cluster.clock.clone();
-        let all: [(_, Box<dyn FrontEnd>); 3] = [
+        let all: [(_, Box<dyn FrontEnd>); 4] = [
             ("console.enabled", Box::new(Console::new(ConsoleTlsMode::Tls, clock()))),
             ("key_protect.enabled", Box::new(KeyProtect::new(clock()))),
+            ("transit.enabled", Box::new(Transit::new(clock(), Box::new(|| Box::pin(async { NodeHealth::Ready }))))),
             ("json.enabled", Box::new(Connect::default())),
         ];
         let switched = all.map(|(setting, front_end)| match off.contains(&setting) {

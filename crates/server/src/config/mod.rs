@@ -50,6 +50,8 @@ settings! {
         pub console: ConsoleConfig,
         /// The IBM Key Protect front end.
         pub key_protect: KeyProtectConfig,
+        /// The Vault transit front end.
+        pub transit: TransitConfig,
         /// The Connect/JSON front end.
         pub json: JsonConfig,
         /// The format and level of log output, which goes to standard error.
@@ -166,6 +168,12 @@ settings! {
     /// The `[key_protect]` configuration section: the IBM Key Protect front end.
     pub struct KeyProtectConfig {
         /// Whether the node serves the IBM Key Protect API on `api.listen`. Default: true.
+        pub enabled: bool = true => Flag,
+    }
+
+    /// The `[transit]` configuration section: the Vault transit front end.
+    pub struct TransitConfig {
+        /// Whether the node serves the API of Vault's transit engine under `/v1/` on `api.listen`. Default: true.
         pub enabled: bool = true => Flag,
     }
 

@@ -29,6 +29,7 @@ pub fn write(
     made: &DevClusterInfo<'_>,
 ) -> Result<(), ExitError> {
     folder.write(&folder.path("env"), env(folder, layout).as_bytes())?;
+    folder.write(&folder.path("env.vault"), vault_env(folder, layout).as_bytes())?;
     folder.write(&folder.path("README.txt"), readme(folder).as_bytes())?;
     let json = dev_json(folder, layout, nodes, made);
     folder.write(&folder.path("dev.json"), format!("{json:#}\n").as_bytes())
@@ -65,6 +66,12 @@ fn dev_json(
         "alias": ALIAS,
         "clock_rate": made.clock_rate,
     })
+}
+
+/// Vault's clients take one address, and their token from a variable or a file of their own.
+fn vault_env(folder: &DevClusterFolder, layout: &DevPortLayout) -> String {
+    let address = layout.nodes.first().map(DevNodePorts::api).unwrap_or_default();
+    format!("export VAULT_ADDR=https://{address}\nexport VAULT_CACERT={}\n", quoted(&folder.pki().join("ca.pem")))
 }
 
 fn env(folder: &DevClusterFolder, layout: &DevPortLayout) -> String {

@@ -7,14 +7,18 @@ use conclave_core::ports::platform::random_uuid;
 use conclave_front::{Connect, Disabled, FrontEnd, Router};
 use conclave_key_protect::KeyProtect;
 use conclave_service::node::Services;
+use conclave_service::health::readiness::NotReady;
+use conclave_transit::{NodeHealth, NodeHealthProbe, Transit};
 use std::sync::Arc;
 use tonic::service::Routes;
 
 /// Which front ends are enabled.
 #[derive(Clone, Copy)]
+#[allow(clippy::struct_excessive_bools, reason = "one switch for each front end")]
 pub(super) struct EnabledFrontEnds {
     pub(super) console: bool,
     pub(super) key_protect: bool,
+    pub(super) transit: bool,
     pub(super) json: bool,
 }
 
@@ -24,10 +28,12 @@ pub(super) fn api(routes: Routes, on: EnabledFrontEnds, services: Services) -> a
         if is_on { front_end } else { Box::new(Disabled { front_end, setting }) }
     };
     let key_protect = KeyProtect::new(Arc::new(SystemClock));
+    let transit = Transit::new(Arc::new(SystemClock), health_probe(services.clone()));
     let front_ends = vec![
         Box::new(HealthProbes(services)),
         switch(on.console, "console.enabled", console(ConsoleTlsMode::Tls)),
         switch(on.key_protect, "key_protect.enabled", Box::new(key_protect)),
+        switch(on.transit, "transit.enabled", Box::new(transit)),
         switch(on.json, "json.enabled", Box::<Connect>::default()),
     ];
     axum::Router::new().fallback_service(router(routes, front_ends))
@@ -38,6 +44,20 @@ pub(super) fn loopback_console(routes: Routes) -> axum::Router {
     let router = router(routes, vec![console(ConsoleTlsMode::Loopback)]);
     let paths = ["/console", "/console/{*page}"].into_iter();
     paths.fold(axum::Router::new(), |it, path| it.route_service(path, router.clone()))
+}
+
+fn health_probe(services: Services) -> NodeHealthProbe {
+    Box::new(move || {
+        let services = services.clone();
+        Box::pin(async move {
+            match services.readiness().await {
+                Ok(()) => NodeHealth::Ready,
+                Err(NotReady::NotInitialized) => NodeHealth::NotInitialized,
+                Err(NotReady::Sealed) => NodeHealth::Sealed,
+                Err(_) => NodeHealth::Unavailable,
+            }
+        })
+    })
 }
 
 fn console(transport: ConsoleTlsMode) -> Box<dyn FrontEnd> {

@@ -133,6 +133,7 @@ async fn live(
     let on = front_ends::EnabledFrontEnds {
         console: config.console.enabled,
         key_protect: config.key_protect.enabled,
+        transit: config.transit.enabled,
         json: config.json.enabled,
     };
     let routes = |journal| conclave_api::routes(&services, journal);

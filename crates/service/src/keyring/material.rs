@@ -8,7 +8,7 @@ use crate::request::read_point::ViewAndTime;
 use conclave_core::ids::{KeyId, KeyspaceId};
 use conclave_core::keys::use_permit;
 use conclave_core::machine::command::{Algorithm, WrappedMaterial};
-use conclave_core::machine::outcome::{ObjectKind, Refusal};
+use conclave_core::machine::outcome::{KeyKindProblem, ObjectKind, Refusal};
 use conclave_core::state::State;
 use conclave_crypto::algorithm::{LoadedKey, LoadedKeyVariant};
 use conclave_crypto::hierarchy::wrap::{self, MaterialContext};
@@ -23,11 +23,12 @@ const MAX_FAST_BYTES: usize = 16 * 1024;
 fn is_slow(algorithm: Algorithm, bytes: usize) -> bool {
     let is_fast =
         matches!(algorithm, Algorithm::Ed25519 | Algorithm::EcdsaP256 | Algorithm::X25519);
-    bytes > MAX_FAST_BYTES || !(is_fast || algorithm.spec().kind == KeyKind::Mac)
+    bytes > MAX_FAST_BYTES || !(is_fast || matches!(algorithm.spec().kind, KeyKind::Mac | KeyKind::Aead))
 }
 
-fn wrong_kind() -> ApiError {
-    ApiError::alarm("the permitted operation does not match the key type")
+/// A transit key is permitted more operations than its kind has, but only `UseTransitKey` performs them.
+pub fn wrong_kind() -> ApiError {
+    Refusal::KeyKind { problem: KeyKindProblem::Algorithm }.into()
 }
 
 impl KeyUseAuthorizer {
@@ -63,6 +64,22 @@ impl KeyUseAuthorizer {
         Box::pin(self.operations.run(work)).await?
     }
 
+    /// Like [`Self::with_any_key`], for work that needs the material itself, which is not cached.
+    pub async fn with_material<R: Send + 'static>(
+        self: &Arc<Self>,
+        decision: &KeyUseAuthorization,
+        bytes: usize,
+        work: impl FnOnce(&KeyMaterial) -> Result<R, ApiError> + Send + 'static,
+    ) -> Result<Unaudited<R>, ApiError> {
+        let (this, decision) = (self.clone(), decision.clone());
+        let is_slow = is_slow(decision.algorithm, bytes);
+        let work = move || {
+            this.check_still_usable(&decision)?;
+            work(&this.unwrap(&decision)?).map(Unaudited::new)
+        };
+        if is_slow { Box::pin(self.operations.run(work)).await? } else { work() }
+    }
+
     /// Checks, after a call has waited in a queue, that its key and version have not been disabled meanwhile.
     pub fn check_still_usable(&self, decision: &KeyUseAuthorization) -> Result<(), ApiError> {
         let point = self.ctx.local();
@@ -71,6 +88,7 @@ impl KeyUseAuthorizer {
         }
         let (state, id, version) = (self.ctx.replica().state(), decision.key(), decision.version());
         let key = State(&*state).key(id).ok_or_else(|| ApiError::not_found(ObjectKind::Key, id))?;
+        key.check_min_version(decision.operation, version)?;
         if !State(&*state).version(id, version).is_some_and(|it| it.enabled) {
             return Err(Refusal::VersionDisabled { version }.into());
         }
@@ -91,7 +109,7 @@ impl KeyUseAuthorizer {
             }
             Err(work) => {
                 self.ctx.metrics.keyring_misses.inc();
-                let key = Arc::new(LoadedKey::new(&self.unwrap(decision)?).ok_or_else(wrong_kind)?);
+                let key = Arc::new(LoadedKey::new(&self.unwrap(decision)?).ok_or_else(|| ApiError::alarm("the key material cannot be loaded"))?);
                 let result = work(&key);
                 self.unwrapped.insert(permit, *as_of, *seal_generation, key);
                 Ok(result)

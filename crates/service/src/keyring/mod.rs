@@ -21,6 +21,7 @@ use conclave_core::ids::{InstanceId, KeyId, KeyspaceId};
 use conclave_core::keys::model::{KeyRecord, VersionRecord};
 use conclave_core::keys::operation::Operation;
 use conclave_core::keys::timers;
+use conclave_core::keys::transit::TransitFeatures;
 use conclave_core::keys::use_permit::{self, ApprovalClearance, UsePermit};
 use conclave_core::machine::command::{Algorithm, Command, UseKey};
 use conclave_core::machine::entry::Caller;
@@ -31,6 +32,7 @@ use conclave_core::ports::replica::{AppliedStateRecords, ProposeError};
 use conclave_core::state::State;
 use conclave_crypto::algorithm::aead::DecryptError;
 use conclave_formats::Reason;
+pub use material::wrong_kind;
 use purpose::LazyKeyUsePurpose;
 use record_cache::RecordCache;
 use seal_state::WrappingKeyStore;
@@ -77,6 +79,8 @@ pub struct KeyUseAuthorization {
     /// The number of the key's primary version.
     primary: u32,
     algorithm: Algorithm,
+    /// The key's properties, if it is a transit key.
+    pub transit: Option<TransitFeatures>,
     operation: Operation,
     keyspace: KeyspaceId,
     /// The log index of the view on which the decision was based.
@@ -307,6 +311,7 @@ impl KeyUseAuthorizer {
             }
         };
         draft.with(key.id, Some(version));
+        key.check_min_version(operation, version)?;
         let version = self.version(key.id, version, view.index(), || match target {
             _ if key.has_skipped(version) => lost_version(key.id, version),
             KeyVersionSelector::Version(..) => ApiError::not_found(ObjectKind::Version, version),
@@ -349,6 +354,14 @@ impl KeyUseAuthorizer {
         };
         let permit = permit(&version)?;
         purpose.check(&key)?;
+        // Uses are reserved for the primary version, so an older one that has reached the limit must stay there.
+        if let Some(limit) = key.usage_limit.filter(|_| is_counted && newest.is_none())
+            && version.version != key.primary_version
+            && version.uses_left(limit) == 0
+        {
+            let message = format!("version {} of the key has reached its usage limit", version.version);
+            return Err(ApiError::new(Reason::UsageLimit, message, "use the latest version").into());
+        }
         // Take the reserved use last, so that a refused call does not consume one.
         if is_counted && !self.blocks.take(&key) {
             return Err(KeyUseBlocker::Unreserved(key.id));
@@ -359,6 +372,7 @@ impl KeyUseAuthorizer {
             newest,
             primary: key.primary_version,
             algorithm: key.algorithm,
+            transit: key.transit().features,
             operation,
             keyspace: seal.keyspace,
             as_of: view.index(),

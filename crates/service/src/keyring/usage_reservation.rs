@@ -134,9 +134,9 @@ fn usage_limit_error(key: &KeyRecord, limit: UsageLimit) -> ApiError {
     let message = format!(
         "version {version} of the key has reached its limit of {uses} {noun}{plural}; it can still {verb}"
     );
-    let mut next = match key.origin().imported {
-        true => "import a new version: `ImportKey` with `into`".to_owned(),
-        false => "rotate the key: `RotateKey`".to_owned(),
+    let mut next = match key.generates_versions() {
+        false => "import a new version: `ImportKey` with `into`".to_owned(),
+        true => "rotate the key: `RotateKey`".to_owned(),
     };
     if key.algorithm.spec().max_uses != Some(uses) {
         next.push_str("; or raise the limit: `usage_limit`");

@@ -12,6 +12,7 @@ use conclave_core::keys::model::{
     Deletion, KeyRecord, RegistrationRecord, Rotation, VersionRecord,
 };
 use conclave_core::keys::timers::DeletionTimes;
+use conclave_core::keys::transit::TransitFeatures;
 use conclave_core::machine::outcome::Effect;
 use conclave_core::state::State;
 use conclave_core::state::view::StateView;
@@ -66,7 +67,11 @@ fn key_of(
     let origin = record.origin();
     let deletion = record.deletion.as_ref().map(|of| deletion(view, &record, of));
     let erased = record.deletion.as_ref().is_some_and(|deletion| deletion.erased);
-    let versions = versions.iter().map(|version| key_version(version, record.state, erased));
+    let oldest = record.transit().min_decryption_version;
+    let versions = versions.iter().map(|version| {
+        let shown = key_version(version, record.state, erased);
+        v1::KeyVersion { usable: shown.usable && version.version >= oldest, ..shown }
+    });
     v1::Key {
         id: record.id.to_string(),
         instance: view
@@ -100,10 +105,25 @@ fn key_of(
         registrations: registrations(state, view, &record),
         dual_auth: record.approvals.as_ref().is_some_and(|policy| policy.covers(Action::DeleteKey)),
         annotations: annotations(view, record.annotations.as_ref()),
+        transit: transit(&record),
         aliases: record.aliases,
         description: record.description,
         labels: record.labels.into_iter().collect(),
     }
+}
+
+fn transit(key: &KeyRecord) -> Option<v1::TransitSettings> {
+    let settings = key.transit?;
+    let features = |TransitFeatures { derived, convergent, rotatable, key_size }| v1::TransitFeatures { derived, convergent, rotatable, key_size };
+    Some(v1::TransitSettings {
+        features: settings.features.map(features),
+        deletion_allowed: settings.deletion_allowed,
+        allow_plaintext_backup: settings.allow_plaintext_backup,
+        min_encryption_version: settings.min_encryption_version,
+        min_decryption_version: settings.min_decryption_version,
+        min_available_version: settings.min_available_version,
+        trim_erases_at: key.trim_due_ms().map(timestamp),
+    })
 }
 
 /// Renders the annotations of a key or an instance.

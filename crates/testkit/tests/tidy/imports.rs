@@ -16,6 +16,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("front", &["formats", "proto"]),
     // From core they take the clock, entropy, presets and roles.
     ("key-protect", &["core", "formats", "front", "proto"]),
+    // From crypto it takes hashes and key encodings; it holds no key of the cluster.
+    ("transit", &["core", "crypto", "formats", "front", "proto"]),
     ("console", &["core", "formats", "front", "proto"]),
     ("client", &["proto", "formats"]),
     ("bench", &["client", "formats", "proto"]),
@@ -34,6 +36,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "api",
             "front",
             "key-protect",
+            "transit",
             "console",
             "client",
             "cli",

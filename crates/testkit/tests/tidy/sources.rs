@@ -135,6 +135,7 @@ fn is_node_code(path: &str) -> bool {
         "api",
         "front",
         "key-protect",
+        "transit",
         "console",
         "server",
     ];

@@ -62,6 +62,7 @@ impl CreateToken {
             bound_certificate: self.bound_certificate,
             since: step.since(),
             former: None,
+            extended_from_ms: None,
             inherited: accepted_approvers::inherited(step, who, &owner)
                 .filter(|_| session.is_none()),
             session: session.map(Box::new),

@@ -141,6 +141,9 @@ pub struct RenewToken {
     /// The new lifetime in milliseconds, counted from the timestamp of the log entry.
     #[n(2)]
     pub ttl_ms: u64,
+    /// Whether the token is only extended, and `hash` ignored.
+    #[n(3)]
+    pub keeps_secret: Option<bool>,
 }
 
 /// Adds an issuer of JWTs, or replaces the one with this name.
@@ -188,4 +191,7 @@ pub struct SignOut {
     /// The token of the session.
     #[n(0)]
     pub token: TokenId,
+    /// Whether `token` may also be the API token that the caller has presented.
+    #[n(1)]
+    pub revokes_own_token: Option<bool>,
 }

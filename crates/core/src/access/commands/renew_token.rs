@@ -3,13 +3,17 @@
 use super::RenewToken;
 use crate::access::caller::{Caller, CredentialRef};
 use crate::access::model::PreviousTokenSecret;
-use crate::limits;
+use crate::{feature_levels, limits};
 use crate::machine::prelude::*;
 
 impl CommandRules for RenewToken {
     fn about(&self) -> CommandSpec {
         let acts_on = CommandTarget::Place(Scope::Cluster);
         CommandSpec { name: "RenewToken", given_by: RequiredCaller::AnyPrincipal, acts_on }
+    }
+
+    fn since(&self) -> u32 {
+        self.keeps_secret.map_or(1, |_| feature_levels::TRANSIT)
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
@@ -31,14 +35,18 @@ impl CommandRules for RenewToken {
         }
         let longest_ms = token.created_at_ms.saturating_add(limits::TOKEN_LIFE_MS);
         let end_ms = step.access_expiry_ms(self.ttl_ms)?.min(longest_ms);
+        let keeps_secret = self.keeps_secret == Some(true);
         // A caller that presents the previous secret never received the current one, so keep the previous one valid.
-        if self.shown == token.hash {
+        if self.shown == token.hash && !keeps_secret {
             let until_ms = now_ms.saturating_add(limits::FORMER_SECRET_MS);
             let until_ms = token.expires_at_ms.map_or(until_ms, |end| until_ms.min(end));
             token.former =
                 Some(PreviousTokenSecret { hash: token.hash, until_ms, replaced_ms: now_ms });
         }
-        token.hash = self.hash;
+        (token.hash, token.extended_from_ms) = match keeps_secret {
+            true => (token.hash, token.extended_from_ms.or(token.expires_at_ms)),
+            false => (self.hash, None),
+        };
         token.expires_at_ms = token.expires_at_ms.map(|end| end.max(end_ms));
         step.state.put_token(&token);
         Ok(Effect::Token { token: token.id, expires_at_ms: token.expires_at_ms })

@@ -1,7 +1,10 @@
 //! Signing out.
 
 use super::SignOut;
+use crate::access::caller::CredentialRef;
+use crate::access::model::TokenRecord;
 use crate::access::principal_helpers;
+use crate::feature_levels;
 use crate::machine::prelude::*;
 
 impl CommandRules for SignOut {
@@ -14,14 +17,23 @@ impl CommandRules for SignOut {
         AuditFacts::one("token", self.token)
     }
 
-    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn since(&self) -> u32 {
+        self.revokes_own_token.map_or(1, |_| feature_levels::TRANSIT)
+    }
+
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
+        let is_presented = !who.is_in_session() && who.credential() == Some(&CredentialRef::Token(self.token));
+        let revokes = is_presented && self.revokes_own_token == Some(true);
         let token = step.read().token(self.token);
-        let own = token.filter(|it| it.principal == step.principal && it.session.is_some());
+        let own = token.filter(|it| it.principal == step.principal && (it.session.is_some() || revokes));
         let token = own.ok_or(Refusal::NotFound { what: ObjectKind::Token })?;
         let expires_at_ms = token.expires_at_ms;
-        principal_helpers::end(step.state, token, step.time.unscaled_ms);
+        let revoked = token.revoked || revokes;
+        principal_helpers::end(step.state, TokenRecord { revoked, ..token }, step.time.unscaled_ms);
         // Delete the token at once: sign-outs are frequent, and no client needs to learn why the session ended.
-        step.state.delete_token(self.token);
+        if !revokes {
+            step.state.delete_token(self.token);
+        }
         Ok(Effect::Token { token: self.token, expires_at_ms })
     }
 }

@@ -59,9 +59,13 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
             let verb = if *enabled { "enable" } else { "disable" };
             format!("{verb} version {version} of {}", words.key(key))
         }
-        Command::DeleteKey(DeleteKey { key, force }) => {
+        Command::DeleteKey(DeleteKey { key, force, frees_aliases }) => {
             let despite = if *force { ", even if resources are registered" } else { "" };
-            format!("delete {}{despite}", words.key(key))
+            let aliases = if *frees_aliases == Some(true) { ", and free its aliases" } else { "" };
+            format!("delete {}{despite}{aliases}", words.key(key))
+        }
+        Command::TrimKey(TrimKey { key, min_available_version }) => {
+            format!("delete the versions of {} below {min_available_version}", words.key(key))
         }
         Command::CancelDeletion(CancelDeletion { key }) => {
             format!("cancel the deletion of {}", words.key(key))
@@ -76,10 +80,11 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
             true => format!("add the alias {alias} to {}", words.key(key)),
             false => format!("remove the alias {alias} from {}", words.key(key)),
         },
-        Command::SetKeyPolicy(SetKeyPolicy { key, rotation, windows, usage_limit, extras }) => {
+        Command::SetKeyPolicy(SetKeyPolicy { key, rotation, windows, usage_limit, extras, transit }) => {
             let mut changes = format_values::deletion_policy(windows);
             changes.extend(rotation.map(format_values::rotation));
             changes.extend(usage_limit.map(format_values::usage_limit));
+            changes.extend(transit.iter().flat_map(|it| it.describe()));
             changes.extend(extras.iter().flat_map(format_values::extras));
             format!("change the policy of {}: {}", words.key(key), list(changes, "no change"))
         }
@@ -375,10 +380,11 @@ impl CommandDescriber<'_> {
         }
         details
             .extend(labels.iter().map(|(name, value)| format!("label {name}={}", quoted(value))));
-        if let Some(KeyOptions { more_aliases, no_default_rotation, extras }) = options.as_deref() {
+        if let Some(KeyOptions { more_aliases, no_default_rotation, extras, transit }) = options.as_deref() {
             details.extend(more_aliases.iter().map(|alias| format!("alias {alias}")));
             details.extend(no_default_rotation.then(|| "no default rotation".to_owned()));
             details.extend(format_values::extras(extras));
+            details.extend(transit.map(|_| "transit key, which can be made exportable".to_owned()));
         }
         let ring = self.scope(&Scope::Ring(*instance, *ring));
         format!("create key {key} in {ring}: {}", details.join(", "))

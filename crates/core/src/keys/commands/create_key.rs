@@ -8,6 +8,7 @@ use crate::instances::check_open;
 use crate::instances::rules::InstanceRules;
 use crate::keys::lifecycle::KeyState;
 use crate::keys::model::{KeyRecord, UsageLimit};
+use crate::keys::transit::NewTransitKey;
 use crate::keys::{self, check_texts, rotation};
 use crate::machine::outcome::KeyKindProblem;
 use crate::machine::prelude::*;
@@ -81,7 +82,7 @@ impl CommandRules for CreateKey {
             state: KeyState::Enabled,
             description: self.description.clone(),
             labels: self.labels.clone(),
-            primary_version: 1,
+            primary_version: self.first_version(),
             created_at_ms: now_ms,
             created_by: step.principal,
             expires_at_ms: self.expires_at_ms,
@@ -101,8 +102,9 @@ impl CommandRules for CreateKey {
             updated_at_ms: None,
             told_end_ms: None,
             usage_limit: UsageLimit::of(self.algorithm, 0, true, step.index),
-            skipped_versions: None,
+            skipped_versions: (self.first_version() > 1).then(|| vec![(1, self.first_version() - 1)]),
             annotations,
+            transit: options.transit.map(NewTransitKey::settings),
         };
         if let Some(policy) = &key.approvals {
             instances::note_approvals(step, key.instance, policy);
@@ -112,6 +114,11 @@ impl CommandRules for CreateKey {
 }
 
 impl CreateKey {
+    /// The number of the key's first version, to which the material is bound.
+    pub fn first_version(&self) -> u32 {
+        self.options.as_ref().and_then(|it| it.transit).map_or(1, |it| it.first_version.max(1))
+    }
+
     /// Returns all aliases of the new key, if none is taken or repeated.
     fn free_aliases(
         &self,
@@ -144,7 +151,8 @@ impl CreateKey {
         // Others depend on a public key, or on equal ciphertexts, so these keys rotate only if they are told to.
         let can_rotate = !self.is_imported()
             && self.algorithm.is_cipher()
-            && self.algorithm != Algorithm::Aes256Siv;
+            && self.algorithm != Algorithm::Aes256Siv
+            && !options.transit.is_some_and(|it| it.features.convergent);
         let default = rules.rotate_every_ms.filter(|ms| *ms > 0 && can_rotate);
         let every_ms = self.rotate_every_ms.or(default.filter(|_| !options.no_default_rotation));
         if default.is_some() && every_ms != default {

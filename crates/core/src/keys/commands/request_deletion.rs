@@ -1,6 +1,8 @@
 //! The request to delete a key.
 
 use super::DeleteKey;
+use crate::approvals::PrivilegeImpact;
+use crate::feature_levels;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::model::{Deletion, KeyRecord};
 use crate::keys::{decide, on_key};
@@ -10,6 +12,14 @@ use crate::mutants::Mutant;
 impl CommandRules for DeleteKey {
     fn about(&self) -> CommandSpec {
         CommandSpec::of_key("DeleteKey", Action::DeleteKey, self.key)
+    }
+
+    fn since(&self) -> u32 {
+        self.frees_aliases.map_or(1, |_| feature_levels::TRANSIT)
+    }
+
+    fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
+        if self.frees_aliases == Some(true) { PrivilegeImpact::Alias } else { PrivilegeImpact::Nothing }
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -27,6 +37,11 @@ impl CommandRules for DeleteKey {
                 erased: false,
                 hold: None,
             });
+            if self.frees_aliases == Some(true) {
+                for alias in std::mem::take(&mut key.aliases) {
+                    step.state.delete_alias(key.instance, &alias);
+                }
+            }
             Ok(next)
         })
     }

@@ -31,7 +31,7 @@ impl CommandRules for RotateKey {
             let now_ms = step.now_ms;
             let next = decide(key, KeyAction::Rotate, now_ms)?;
             match (key.origin().imported, self.is_imported()) {
-                (true, false) => {
+                (true, false) if !key.generates_versions() => {
                     return Err(Refusal::KeyKind { problem: KeyKindProblem::Imported });
                 }
                 (false, true) => {
@@ -42,7 +42,9 @@ impl CommandRules for RotateKey {
             if key.version_count() >= limits::VERSIONS_PER_KEY {
                 return Err(Refusal::VersionLimit);
             }
-            let cooldown_ms = key.policy.rotate_cooldown_ms;
+            // A transit key moves in with all its versions at once.
+            let is_moving_in = self.is_imported() && key.transit().features.is_some();
+            let cooldown_ms = if is_moving_in { 0 } else { key.policy.rotate_cooldown_ms };
             not_before(KeyAction::Rotate, key.rotated_at_ms, cooldown_ms, now_ms)?;
             self.accept(&seal, key)?;
             if let Some(rotation) = key.rotation.as_mut().filter(|_| key.policy.rotation_restarts) {

@@ -20,6 +20,14 @@ impl CommandRules for SetKeyPolicy {
             .map_or(1, |_| feature_levels::CEREMONIES)
             .max(self.windows.since())
             .max(of_extras)
+            .max(self.transit.map_or(1, |_| feature_levels::TRANSIT))
+    }
+
+    fn facts(&self) -> AuditFacts {
+        match self.transit {
+            Some(change) => AuditFacts::one("transit", change.describe().join(", ")),
+            None => AuditFacts::default(),
+        }
     }
 
     fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
@@ -56,7 +64,7 @@ impl CommandRules for SetKeyPolicy {
             match self.rotation {
                 None => {}
                 Some(RotationChange::Off) => key.rotation = None,
-                Some(RotationChange::Every(_)) if key.origin().imported => {
+                Some(RotationChange::Every(_)) if !key.generates_versions() => {
                     return Err(Refusal::KeyKind { problem: KeyKindProblem::Imported });
                 }
                 Some(RotationChange::Every(every_ms)) => {
@@ -68,6 +76,15 @@ impl CommandRules for SetKeyPolicy {
                 crate::keys::use_permit::check_limit_applies(key)?;
                 key.usage_limit =
                     UsageLimit::of(key.algorithm, uses, rotates || uses == 0, step.index);
+            }
+            if let Some(change) = self.transit {
+                key.transit = Some(change.applied_to(key)?);
+                if change.exportable && !key.origin().exportable {
+                    let rules = step.read().instance(key.instance).and_then(|it| it.rules);
+                    let admission = rules.and_then(|it| it.admission).unwrap_or_default();
+                    admission.check(key.origin().imported, true)?;
+                    key.origin.get_or_insert_default().exportable = true;
+                }
             }
             if let Some(extras) = &self.extras {
                 key.approvals = extras.approval_policy(

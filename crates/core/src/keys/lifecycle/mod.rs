@@ -147,6 +147,9 @@ crate::named_enum::named_enum! {
     /// Automatic purge.
     #[n(3)]
     AutoPurge => "AutoPurge",
+    /// Trimmed versions are erased.
+    #[n(4)]
+    TrimDue => "TrimDue",
 }
 
 impl fmt::Display for KeyTimer {
@@ -265,6 +268,9 @@ pub fn on_timer(
             Some(TransitionTarget::State(KeyState::Destroyed))
         }
         (KeyState::Destroyed, KeyTimer::AutoPurge) => Some(TransitionTarget::Purged),
+        (KeyState::Enabled | KeyState::Disabled | KeyState::Deactivated, KeyTimer::TrimDue) => {
+            Some(TransitionTarget::State(at.state))
+        }
         _ => None,
     }
 }

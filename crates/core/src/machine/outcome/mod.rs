@@ -6,7 +6,7 @@ mod refusal_details;
 
 pub use ceremony_refusal::CeremonyProblem;
 pub use refusal::{Refusal, join_with_or};
-pub use refusal_details::{
+pub use refusal_details::{TransitProblem, 
     KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, VersionToggleRefusal,
 };
 

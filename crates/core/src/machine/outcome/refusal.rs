@@ -1,7 +1,7 @@
 //! The reasons for refusing a command, in order of precedence.
 
 use super::ceremony_refusal::CeremonyProblem;
-use super::refusal_details::{
+use super::refusal_details::{TransitProblem, 
     KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, VersionToggleRefusal,
 };
 use crate::access::roles::{Action, Role};
@@ -301,6 +301,21 @@ pub enum Refusal {
         #[n(0)]
         version: u32,
     },
+    /// The version is below the key's minimum version for the operation.
+    #[error("version {version} of the key is too old: its minimum version for this operation is {minimum}")]
+    #[n(59)]
+    VersionTooOld {
+        /// The version number.
+        #[n(0)]
+        version: u32,
+        /// The oldest version that is allowed.
+        #[n(1)]
+        minimum: u32,
+    },
+    /// The key's transit settings would be inconsistent.
+    #[error("{0}")]
+    #[n(60)]
+    Transit(#[n(0)] TransitProblem),
     /// The key has reached the maximum number of versions.
     #[error("the key has reached the limit of {limit} versions", limit = limits::VERSIONS_PER_KEY)]
     #[n(24)]
@@ -484,7 +499,8 @@ impl Refusal {
             Self::KeyState { .. } | Self::InstanceClosing { .. } | Self::GrantsLocked => {
                 Reason::KeyState
             }
-            Self::VersionDisabled { .. } => Reason::VersionState,
+            Self::VersionDisabled { .. } | Self::VersionTooOld { .. } => Reason::VersionState,
+            Self::Transit(_) => Reason::PolicyInvalid,
             Self::VersionLimit => Reason::VersionLimit,
             Self::KeyKind { .. } | Self::KeyNotAdmitted => Reason::KeyKind,
             Self::SyncTooEarly { .. } => Reason::TooEarly,
@@ -539,7 +555,7 @@ impl Refusal {
             Self::VersionSwitch { version, .. } => {
                 facts.insert("version", version.to_string());
             }
-            Self::VersionDisabled { version } => {
+            Self::VersionDisabled { version } | Self::VersionTooOld { version, .. } => {
                 facts.insert("version", version.to_string());
             }
             Self::RequestTooOld { floor } => {

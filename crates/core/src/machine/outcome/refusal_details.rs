@@ -46,6 +46,31 @@ pub enum KeyKindProblem {
     Algorithm,
 }
 
+/// Why a key's transit settings cannot change as requested.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
+#[cbor(index_only)]
+#[allow(missing_docs, reason = "the messages describe them")]
+pub enum TransitProblem {
+    #[error("only a key that was created through transit can be made exportable")]
+    #[n(0)]
+    NoTransitKey,
+    #[error("a minimum version cannot be above the key's latest version")]
+    #[n(1)]
+    AboveLatest,
+    #[error("min_encryption_version cannot be below min_decryption_version")]
+    #[n(2)]
+    EncryptionBelowDecryption,
+    #[error("min_decryption_version cannot be below min_available_version")]
+    #[n(3)]
+    Trimmed,
+    #[error("only versions below both min_encryption_version and min_decryption_version can be trimmed")]
+    #[n(4)]
+    TrimsUsable,
+    #[error("min_available_version cannot be lowered, because the older versions are erased")]
+    #[n(5)]
+    Erased,
+}
+
 /// Why a restarted member may not receive the wrapping keys from a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 #[cbor(index_only)]

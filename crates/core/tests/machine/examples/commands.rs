@@ -232,6 +232,7 @@ pub fn commands() -> Vec<Command> {
             runs: vec![RemovedRun::at(7, &[0x88; 32])],
         })),
         Command::SyncKey(SyncKey { key: key_id("orders") }),
+        Command::TrimKey(TrimKey { key: key_id("orders"), min_available_version: 2 }),
     ]
 }
 
@@ -356,6 +357,7 @@ pub fn position_of_command(command: &Command) -> usize {
         Command::AttestErasure(_) => 81,
         Command::DropHistory(_) => 82,
         Command::SyncKey(SyncKey { .. }) => 83,
+        Command::TrimKey(_) => 84,
     }
 }
 

@@ -23,8 +23,8 @@ const LENGTH_CHECKED: &str = "the algorithm table admits only lengths that the c
 
 /// An AEAD key for one key version, ready for use. aws-lc zeroizes the key on drop.
 pub struct AeadKey {
-    algorithm: Algorithm,
-    key: SecretBytes,
+    pub(crate) algorithm: Algorithm,
+    pub(crate) key: SecretBytes,
     /// `None` for AES-SIV, whose state is mutable and therefore made for each call.
     cipher: Option<LessSafeKey>,
 }
@@ -58,7 +58,7 @@ pub struct DecryptError;
 
 impl AeadKey {
     /// Prepares `material`, which must have a length that the algorithm admits.
-    pub(super) fn load(algorithm: Algorithm, material: &[u8]) -> Self {
+    pub(crate) fn load(algorithm: Algorithm, material: &[u8]) -> Self {
         let key = match algorithm {
             Algorithm::Aes256GcmSiv => aes_gcm_siv::expanded(material),
             _ => SecretBytes::copy_from(material),
@@ -89,7 +89,7 @@ impl AeadKey {
     }
 
     /// Encrypts `bytes` in place, and returns the tag. AES-SIV takes no nonce.
-    pub(super) fn seal(
+    pub(crate) fn seal(
         &self,
         nonce: [u8; NONCE_LEN],
         aad: &[u8],
@@ -110,7 +110,7 @@ impl AeadKey {
     }
 
     /// Decrypts a body and its tag in place, and returns the length of the plaintext.
-    pub(super) fn open(
+    pub(crate) fn open(
         &self,
         nonce: [u8; NONCE_LEN],
         aad: &[u8],

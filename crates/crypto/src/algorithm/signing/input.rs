@@ -16,6 +16,8 @@ pub struct SignatureRequest {
     pub hash: Option<Hash>,
     /// The padding, unless it is the algorithm's default.
     pub padding: Option<Padding>,
+    /// Whether a PSS signature gets the longest possible salt, instead of one as long as the digest.
+    pub max_salt: bool,
 }
 
 /// A request with the defaults of an algorithm filled in, and the message hashed if the algorithm allows.
@@ -27,6 +29,7 @@ pub struct SignatureInput<'a> {
     pub hash: Option<Hash>,
     /// The padding, for RSA.
     pub padding: Option<Padding>,
+    pub(super) max_salt: bool,
 }
 
 /// A request that does not fit the key's algorithm.
@@ -82,7 +85,7 @@ impl SignatureRequest {
             Some(hash) => digest::digest(function(hash), &self.data).as_ref().to_vec().into(),
             None => self.data[..].into(),
         };
-        Ok(SignatureInput { bytes, hash, padding })
+        Ok(SignatureInput { bytes, hash, padding, max_salt: self.max_salt })
     }
 }
 

@@ -19,7 +19,7 @@ const SECP256K1_ORDER: &[u8] = b"fffffffffffffffffffffffffffffffebaaedce6af48a03
 /// A key pair that signs and verifies.
 pub struct SigningKey {
     private: PrivateKey,
-    pub(super) public: VerifyingKey,
+    pub(crate) public: VerifyingKey,
 }
 
 enum PrivateKey {
@@ -30,10 +30,10 @@ enum PrivateKey {
 }
 
 /// The public key of a [`SigningKey`].
-pub(super) struct VerifyingKey {
+pub(crate) struct VerifyingKey {
     pub(super) algorithm: Algorithm,
     /// The SubjectPublicKeyInfo.
-    pub(super) der: Vec<u8>,
+    pub(crate) der: Vec<u8>,
 }
 
 pub(crate) fn ecdsa(algorithm: Algorithm) -> Option<&'static EcdsaSigningAlgorithm> {
@@ -56,7 +56,7 @@ pub(crate) fn ml_dsa(algorithm: Algorithm) -> Option<&'static PqdsaSigningAlgori
 }
 
 impl SigningKey {
-    pub(super) fn load(algorithm: Algorithm, pkcs8: &[u8]) -> Option<Self> {
+    pub(crate) fn load(algorithm: Algorithm, pkcs8: &[u8]) -> Option<Self> {
         let private = match (ecdsa(algorithm), ml_dsa(algorithm), algorithm.rsa_bits()) {
             (Some(curve), ..) => PrivateKey::Ecdsa(EcdsaKeyPair::from_pkcs8(curve, pkcs8).ok()?),
             (_, Some(set), _) => PrivateKey::MlDsa(PqdsaKeyPair::from_pkcs8(set, pkcs8).ok()?),
@@ -95,6 +95,9 @@ impl SigningKey {
                     (Padding::Pkcs1, Hash::Sha384) => &lc::RSA_PKCS1_SHA384,
                     (Padding::Pkcs1, Hash::Sha512) => &lc::RSA_PKCS1_SHA512,
                     (Padding::Pkcs1, _) => &lc::RSA_PKCS1_SHA256,
+                    (_, Hash::Sha384) if input.max_salt => &const { lc::RSA_PSS_SHA384.with_pss_salt_length(RsaPssSaltLength::Max) },
+                    (_, Hash::Sha512) if input.max_salt => &const { lc::RSA_PSS_SHA512.with_pss_salt_length(RsaPssSaltLength::Max) },
+                    _ if input.max_salt => &const { lc::RSA_PSS_SHA256.with_pss_salt_length(RsaPssSaltLength::Max) },
                     (_, Hash::Sha384) => &lc::RSA_PSS_SHA384,
                     (_, Hash::Sha512) => &lc::RSA_PSS_SHA512,
                     _ => &lc::RSA_PSS_SHA256,

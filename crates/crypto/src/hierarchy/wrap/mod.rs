@@ -85,7 +85,13 @@ pub fn wrap_material(
             context: context.algorithm,
         });
     }
-    Ok(key.cipher().seal(&context.encode(), material.expose()))
+    Ok(match &material.mac_key {
+        None => key.cipher().seal(&context.encode(), material.expose()),
+        Some(mac_key) => {
+            let both = Zeroizing::new([mac_key.expose(), material.expose()].concat());
+            key.cipher().seal(&context.encode_with_mac_key(), &both)
+        }
+    })
 }
 
 /// Unwraps key material.
@@ -95,8 +101,13 @@ pub fn unwrap_material(
     wrapped: &[u8],
 ) -> Result<KeyMaterial, WrapError> {
     check_generation(key, context.generation)?;
-    let bytes = key.cipher().open(&context.encode(), wrapped)?;
-    KeyMaterial::from_secret(context.algorithm, bytes).map_err(|_| WrapError::NotAuthentic)
+    let material = |bytes| KeyMaterial::from_secret(context.algorithm, bytes).map_err(|_| WrapError::NotAuthentic);
+    if let Ok(bytes) = key.cipher().open(&context.encode(), wrapped) {
+        return material(bytes);
+    }
+    let both = key.cipher().open(&context.encode_with_mac_key(), wrapped)?;
+    let (mac_key, bytes) = both.expose().split_first_chunk().ok_or(WrapError::NotAuthentic)?;
+    Ok(material(SecretBytes::copy_from(bytes))?.with_mac_key(mac_key))
 }
 
 /// The storage location of a wrapped secret, which is bound to the ciphertext as associated data.
@@ -155,7 +166,16 @@ impl WrappingKey {
 
 impl MaterialContext {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        CanonicalEncoder::new("conclave/wrapped-key-material/v1")
+        self.encode_as("conclave/wrapped-key-material/v1")
+    }
+
+    /// The associated data if the material follows an HMAC key.
+    fn encode_with_mac_key(&self) -> Vec<u8> {
+        self.encode_as("conclave/wrapped-mac-key-and-material/v1")
+    }
+
+    fn encode_as(&self, label: &'static str) -> Vec<u8> {
+        CanonicalEncoder::new(label)
             .uuid(self.keyspace_id)
             .uuid(self.key_id)
             .u32(self.version)

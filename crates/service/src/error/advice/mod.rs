@@ -120,6 +120,10 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::ExpiryInThePast => "choose a date in the future",
         Refusal::RoleScope { .. } => "bind the role with the scope cluster",
         Refusal::VersionDisabled { .. } => "enable the version first: `SetVersionEnabled`",
+        Refusal::VersionTooOld { .. } => {
+            "use a newer version, or lower the minimum in the key's transit configuration"
+        }
+        Refusal::Transit(_) => "read the key's versions and transit settings: `GetKey`",
         Refusal::VersionLimit => "create a new key and switch your applications to it",
         Refusal::Limit { .. } => "stay within the limit, or remove unused entries first",
         Refusal::NodeRemoved { .. } => "give the new node a different node ID",

@@ -1,0 +1,97 @@
+//! Transit signatures: their options, derived Ed25519 keys, and the JWS form of ECDSA.
+
+use super::encoding::{self, scalar_len};
+use super::hash::TransitHash;
+use crate::algorithm::LoadedKey;
+use crate::algorithm::signing::SignatureRequest;
+use crate::hierarchy::{KeyMaterial, kdf};
+use crate::key_pair::der;
+use crate::secret::SecretBytes;
+use conclave_formats::Algorithm;
+use conclave_formats::signature::{Hash, Padding};
+use num_bigint::BigUint;
+
+const SEED_LEN: usize = 32;
+
+/// The options of a signature, as Vault's clients send them. Each applies to some algorithms, and the others ignore it.
+#[derive(Clone)]
+pub struct SignatureOptions {
+    /// The hash of ECDSA and RSA.
+    pub hash: TransitHash,
+    /// Whether the data is a digest already.
+    pub prehashed: bool,
+    /// `pss` or `pkcs1v15`; empty for the former.
+    pub signature_algorithm: String,
+    /// `auto`, `hash` or a number; empty for the first.
+    pub salt_length: String,
+    /// Whether an ECDSA signature is r and s side by side.
+    pub jws: bool,
+}
+
+impl SignatureOptions {
+    /// Translates the options for a key of `algorithm`. The error names the option that does not fit.
+    pub fn request(&self, algorithm: Algorithm, data: &[u8]) -> Result<SignatureRequest, (&'static str, &'static str)> {
+        let Some(own) = Hash::default_for(algorithm) else {
+            return Ok(SignatureRequest { data: data.to_vec(), ..SignatureRequest::default() });
+        };
+        let digest = if self.prehashed { data.to_vec() } else { self.hash.digest(data) };
+        let hash = self.hash.native.filter(|it| it.output_len() == digest.len());
+        let request = SignatureRequest { data: digest, is_digest: true, hash, ..SignatureRequest::default() };
+        let Some(bits) = algorithm.rsa_bits() else {
+            return match hash {
+                Some(_) => Ok(request),
+                None if request.data.is_empty() || request.data.len() > Hash::Sha512.output_len() => Err(("input", "a digest has 1 to 64 bytes")),
+                None => Ok(SignatureRequest { data: fitted(&request.data, own.output_len()), ..request }),
+            };
+        };
+        self.hash.native.ok_or(("hash_algorithm", "RSA signs with sha2-256, sha2-384 or sha2-512"))?;
+        let len = hash.ok_or(("input", "is no digest of the hash algorithm"))?.output_len();
+        let padding = match self.signature_algorithm.as_str() {
+            "" | "pss" => Padding::Pss,
+            "pkcs1v15" => Padding::Pkcs1,
+            _ => return Err(("signature_algorithm", "must be pss or pkcs1v15")),
+        };
+        let max_salt = match (self.salt_length.to_ascii_lowercase().as_str(), self.salt_length.parse::<usize>()) {
+            _ if padding == Padding::Pkcs1 => false,
+            ("" | "auto" | "0", _) => true,
+            ("hash" | "-1", _) => false,
+            (_, Ok(salt)) if salt == len || salt == bits / 8 - len - 2 => salt != len,
+            _ => return Err(("salt_length", "must be auto or hash")),
+        };
+        Ok(SignatureRequest { padding: Some(padding), max_salt, ..request })
+    }
+
+    /// Converts a signature that a key has made to the requested form.
+    pub fn encode(&self, algorithm: Algorithm, signature: Vec<u8>) -> Option<Vec<u8>> {
+        let Some(len) = scalar_len(algorithm).filter(|_| self.jws) else { return Some(signature) };
+        Some(der::read_integers(&signature)?.iter().flat_map(|it| fitted(&it.to_bytes_be(), len)).collect())
+    }
+
+    /// Converts a signature from the requested form to the one that a key verifies. Returns `None` if it is malformed.
+    pub fn decode(&self, algorithm: Algorithm, signature: &[u8]) -> Option<Vec<u8>> {
+        match scalar_len(algorithm) {
+            Some(len) if self.jws => {
+                let (r, s) = signature.split_at_checked(len).filter(|(_, s)| s.len() == len)?;
+                Some(der::integers(&[r, s].map(BigUint::from_bytes_be)))
+            }
+            Some(_) => der::read_integers(signature).map(|_| signature.to_vec()),
+            None => Some(signature.to_vec()),
+        }
+    }
+}
+
+/// Pads a big-endian number to `len` bytes, or keeps its leftmost bytes, as ECDSA does with a digest.
+pub(super) fn fitted(bytes: &[u8], len: usize) -> Vec<u8> {
+    let used = &bytes[..bytes.len().min(len)];
+    [&vec![0; len - used.len()], used].concat()
+}
+
+/// Derives the Ed25519 key for `context`. The input of HKDF is the seed followed by the public key.
+pub fn derive_ed25519(material: &KeyMaterial, context: &[u8]) -> Option<LoadedKey> {
+    let key = LoadedKey::new(material)?;
+    let both = encoding::raw_private_key(Algorithm::Ed25519, material.expose(), key.public_key()?)?;
+    let mut seed = SecretBytes::zeroed(SEED_LEN);
+    kdf::derive("", &both, context, seed.expose_mut());
+    let pkcs8 = der::private_key(Algorithm::Ed25519, &der::octet_string(seed.expose()));
+    LoadedKey::new(&KeyMaterial::from_secret(Algorithm::Ed25519, SecretBytes::copy_from(&pkcs8)).ok()?)
+}

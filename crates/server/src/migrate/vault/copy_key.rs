@@ -1,0 +1,217 @@
+//! Copies one key: creates it or adds its missing versions, verifies it, and then applies its settings.
+
+use super::source::{Source, SourceError};
+use super::{unavailable, verify};
+use conclave_client::{Client, Error, Reason};
+use conclave_core::limits::VERSIONS_PER_KEY;
+use conclave_crypto::transit::encoding::material_of_text;
+use conclave_formats::KeyKind;
+use conclave_formats::values::duration;
+use conclave_proto::v1;
+use conclave_transit::portable::{self, PortableKey, PortableVersion};
+use data_encoding::BASE64;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use tonic::Code;
+use zeroize::Zeroizing;
+
+pub(super) struct KeyCopier<'a> {
+    pub(super) source: &'a Source,
+    pub(super) client: &'a Client,
+    pub(super) dry_run: bool,
+}
+
+pub(super) enum CopyOutcome {
+    Copied,
+    /// The key was there, and has got versions or settings.
+    Updated,
+    Unchanged,
+}
+
+pub(super) enum CopyError {
+    /// This key cannot be copied, for this reason.
+    Key(String),
+    /// No further key can be copied.
+    Fatal(Box<Error>),
+}
+
+impl From<Error> for CopyError {
+    fn from(error: Error) -> Self {
+        match error.code {
+            Code::Unavailable | Code::Unauthenticated | Code::DeadlineExceeded => Self::Fatal(Box::new(error)),
+            _ => Self::Key(format!("{}; {}", error.message, error.next)),
+        }
+    }
+}
+
+/// What Vault says about a key.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+#[allow(clippy::struct_excessive_bools, reason = "the format is Vault's")]
+struct Description {
+    #[serde(rename = "type")]
+    kind: String,
+    key_size: u32,
+    derived: bool,
+    kdf: String,
+    convergent_encryption: bool,
+    convergent_encryption_version: i32,
+    exportable: bool,
+    allow_plaintext_backup: bool,
+    deletion_allowed: bool,
+    imported_key: bool,
+    imported_key_allow_rotation: bool,
+    soft_deleted: bool,
+    auto_rotate_period: u64,
+    latest_version: u32,
+    min_available_version: u32,
+    min_decryption_version: u32,
+    min_encryption_version: u32,
+}
+
+#[derive(Deserialize)]
+struct Export {
+    keys: BTreeMap<u32, String>,
+}
+
+impl Description {
+    /// The versions that the source exports.
+    fn versions(&self) -> RangeInclusive<u32> {
+        self.min_decryption_version.max(1)..=self.latest_version
+    }
+
+    fn portable(&self, name: &str) -> Result<PortableKey, String> {
+        let algorithm = portable::algorithm_of(&self.kind, self.key_size).map_err(|_| format!("Conclave has no key type {}; rewrap its data under a new key", self.kind.escape_debug()))?;
+        if self.soft_deleted {
+            return Err("it is soft-deleted; restore it in the source first".to_owned());
+        }
+        if self.derived && (self.kdf != "hkdf_sha256" || matches!(self.convergent_encryption_version, 1 | 2)) {
+            return Err("it uses a derivation of Vault before 0.11; rewrap its data under a new key".to_owned());
+        }
+        if !self.exportable {
+            return Err("it is not exportable; set exportable=true in its configuration, which is permanent".to_owned());
+        }
+        if self.versions().count() > VERSIONS_PER_KEY as usize {
+            return Err(format!("it has more than {VERSIONS_PER_KEY} usable versions; rewrap its data and raise min_decryption_version"));
+        }
+        Ok(PortableKey {
+            name: name.to_owned(),
+            algorithm,
+            features: v1::TransitFeatures {
+                derived: self.derived,
+                convergent: self.convergent_encryption && algorithm.is_cipher(),
+                rotatable: !self.imported_key || self.imported_key_allow_rotation,
+                key_size: self.key_size,
+            },
+            config: v1::TransitChange {
+                deletion_allowed: Some(self.deletion_allowed),
+                allow_plaintext_backup: self.allow_plaintext_backup,
+                exportable: true,
+                min_encryption_version: Some(self.min_encryption_version),
+                min_decryption_version: Some(self.min_decryption_version),
+            },
+            is_imported: self.imported_key,
+            rotate_every_s: portable::supported_period_s(self.auto_rotate_period),
+        })
+    }
+
+    fn notes(&self, key: &PortableKey) -> Vec<String> {
+        let first = *self.versions().start();
+        let period = || format!("it rotates every {}, the nearest period that Conclave supports", duration::format(key.rotate_every_s));
+        let older = || format!("versions below {first} stay behind, because min_decryption_version forbids their export");
+        (key.rotate_every_s != self.auto_rotate_period).then(period).into_iter().chain((first > self.min_available_version.max(1)).then(older)).collect()
+    }
+}
+
+impl KeyCopier<'_> {
+    /// Returns what was done, and notes on what differs from the source.
+    pub(super) async fn copy(&self, name: &str) -> Result<(CopyOutcome, Vec<String>), CopyError> {
+        let alias = portable::alias_of(name).map_err(CopyError::Key)?;
+        let described: Description = self.source.get(&format!("keys/{name}")).await.map_err(|it| self.of_source("read it", it))?;
+        let (key, versions) = (described.portable(name).map_err(CopyError::Key)?, described.versions());
+        let present = match self.client.get_key(&alias).await {
+            Err(error) if error.reason == Reason::NotFound => None,
+            answer => answer?.key,
+        };
+        let (next, outcome) = match &present {
+            None => (*versions.start(), CopyOutcome::Copied),
+            Some(present) => {
+                check_extends(present, &key, &versions)?;
+                let is_complete = present.primary_version >= *versions.end() && key.policy_request(present).is_none();
+                (present.primary_version + 1, if is_complete { CopyOutcome::Unchanged } else { CopyOutcome::Updated })
+            }
+        };
+        if self.dry_run {
+            return Ok((outcome, described.notes(&key)));
+        }
+        // A key of the same name must be the same key, before anything is added to it.
+        if let Some(present) = &present {
+            verify::versions(self, &key, present, *versions.start()..=present.primary_version.min(*versions.end())).await?;
+        }
+        let mut target = present;
+        if next <= *versions.end() {
+            for version in self.export(&key, next..=*versions.end()).await? {
+                let (number, request) = match &target {
+                    None => (version.version, key.import_request(alias.clone(), version.version)),
+                    Some(target) => (version.version, v1::ImportKeyRequest { into: target.id.clone(), ..Default::default() }),
+                };
+                target = self.client.import_key(version.into_request(request)).await?.key;
+                if target.as_ref().is_none_or(|it| it.primary_version != number) {
+                    return Err(CopyError::Key("something else changed it in Conclave during the copy; delete it there, and run again".to_owned()));
+                }
+            }
+        }
+        let target = target.ok_or_else(|| CopyError::Key("the source reports no version of it".to_owned()))?;
+        if next <= *versions.end() {
+            verify::versions(self, &key, &target, next..=*versions.end()).await?;
+        }
+        // Last, because a minimum version would prevent the verification of older ones.
+        if let Some(policy) = key.policy_request(&target) {
+            self.client.set_key_policy(policy).await?;
+        }
+        Ok((outcome, described.notes(&key)))
+    }
+
+    async fn export(&self, key: &PortableKey, versions: RangeInclusive<u32>) -> Result<Vec<PortableVersion>, CopyError> {
+        let part = async |part: &str| {
+            let export: Result<Export, _> = self.source.get(&format!("export/{part}/{}", key.name)).await;
+            export.map(|it| it.keys).map_err(|error| self.of_source("export it", error))
+        };
+        let (materials, mac_keys) = match key.algorithm.spec().kind {
+            KeyKind::Mac => (part("hmac-key").await?, BTreeMap::new()),
+            KeyKind::Aead => (part("encryption-key").await?, part("hmac-key").await?),
+            _ => (part("signing-key").await?, part("hmac-key").await?),
+        };
+        let secrets = |version: u32| {
+            let material = material_of_text(key.algorithm, materials.get(&version)?).filter(|it| !it.is_empty())?;
+            let mac_key = BASE64.decode(mac_keys.get(&version).map_or("", String::as_str).as_bytes()).ok()?;
+            Some(PortableVersion { version, material, mac_key: Zeroizing::new(mac_key) })
+        };
+        let lacking = |version| CopyError::Key(format!("the source exports no private key for version {version}"));
+        versions.map(|version| secrets(version).ok_or_else(|| lacking(version))).collect()
+    }
+
+    pub(super) fn of_source(&self, action: &str, error: SourceError) -> CopyError {
+        match error {
+            SourceError::Refused(status, message) => CopyError::Key(format!("the source refuses to {action}: {status}: {message}")),
+            SourceError::Unavailable(problem) => CopyError::Fatal(Box::new(unavailable(self.source, &problem))),
+        }
+    }
+}
+
+/// Checks that `present` can be an earlier copy of `key`.
+fn check_extends(present: &v1::Key, key: &PortableKey, versions: &RangeInclusive<u32>) -> Result<(), CopyError> {
+    let features = present.transit.and_then(|it| it.features);
+    let is_alike = features.is_some_and(|it| (it.derived, it.convergent) == (key.features.derived, key.features.convergent));
+    let problem = if !is_alike || present.algorithm != key.algorithm.name() {
+        verify::ANOTHER_KEY.to_owned()
+    } else if present.primary_version < *versions.start() {
+        format!("its copy ends at version {}, which the source no longer exports; lower min_decryption_version there", present.primary_version)
+    } else if let Some(oldest) = present.versions.first().filter(|it| it.version > *versions.start()) {
+        format!("its copy starts at version {}, and older ones cannot be added; to get them, delete the copy and run again", oldest.version)
+    } else {
+        return Ok(());
+    };
+    Err(CopyError::Key(problem))
+}

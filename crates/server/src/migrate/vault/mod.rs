@@ -1,0 +1,137 @@
+//! `conclave migrate vault`: copies the keys of a transit engine. It keeps no state of its own, so it can be repeated.
+
+mod copy_key;
+mod source;
+mod verify;
+
+use conclave_cli::offline::{OfflineResult, VaultSource};
+use conclave_client::{Client, Error, Reason};
+use copy_key::{CopyError, CopyOutcome, KeyCopier};
+use futures::stream::{self, StreamExt};
+use http::StatusCode;
+use indicatif::{ProgressBar, ProgressStyle};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use source::{Source, SourceError};
+use std::fmt::Write;
+use std::io::IsTerminal;
+
+const CONCURRENT_KEYS: usize = 16;
+/// OpenBao lists this many names at once. Vault ignores the limit, and lists all.
+const PAGE_SIZE: usize = 1_000;
+/// Without a terminal, progress is reported after each so many keys.
+const PROGRESS_KEYS: u64 = 1_000;
+
+#[derive(Default, Deserialize)]
+struct KeyList {
+    #[serde(default)]
+    keys: Vec<String>,
+}
+
+#[derive(Default)]
+struct Report {
+    copied: u64,
+    updated: u64,
+    unchanged: u64,
+    /// Names with a reason.
+    failed: Vec<(String, String)>,
+    notes: Vec<(String, String)>,
+}
+
+/// Copies the keys of `from` into the instance of `client`, or only reports what that would do.
+pub async fn run(from: &VaultSource, client: &Client, instance: &str, dry_run: bool) -> OfflineResult {
+    let source = Source::new(from)?;
+    client.get_instance(instance).await.map_err(|mut error| {
+        if error.reason == Reason::NotFound {
+            error.next = format!("create it, and give yourself the role Manager in it: conclave instance create {instance}").into();
+        }
+        error
+    })?;
+    let (copier, mut report) = (KeyCopier { source: &source, client, dry_run }, Report::default());
+    let style = ProgressStyle::with_template("{spinner} {pos} keys, {per_sec}").unwrap_or_else(|_| ProgressStyle::default_spinner());
+    let progress = ProgressBar::new_spinner().with_style(style);
+    let mut after = String::new();
+    loop {
+        let names = list(&source, &after).await?;
+        let Some(last) = names.last().cloned() else { break };
+        // OpenBao also lists the folder of its wrapping key.
+        let keys = stream::iter(names).filter(|name| std::future::ready(!name.ends_with('/')));
+        let mut copies = keys.map(|name| async { (copier.copy(&name).await, name) }).buffer_unordered(CONCURRENT_KEYS);
+        while let Some((outcome, name)) = copies.next().await {
+            report.add(&name, outcome).inspect_err(|_| progress.finish_and_clear())?;
+            progress.inc(1);
+            if progress.position().is_multiple_of(PROGRESS_KEYS) && !std::io::stderr().is_terminal() {
+                let _ = std::io::Write::write_all(&mut std::io::stderr(), format!("{} keys done\n", progress.position()).as_bytes());
+            }
+        }
+        after = last;
+    }
+    progress.finish_and_clear();
+    Ok(report.render(instance, dry_run))
+}
+
+/// Returns the next names in ascending order; none at the end.
+async fn list(source: &Source, after: &str) -> Result<Vec<String>, Error> {
+    let query: String = form_urlencoded::byte_serialize(after.as_bytes()).collect();
+    let mut names = match source.get::<KeyList>(&format!("keys?list=true&limit={PAGE_SIZE}&after={query}")).await {
+        Ok(list) => list.keys,
+        Err(SourceError::Refused(StatusCode::NOT_FOUND, message)) if message.is_empty() => Vec::new(),
+        Err(SourceError::Refused(status, message)) => {
+            let reason = if status == StatusCode::FORBIDDEN { Reason::PermissionDenied } else { Reason::InvalidArgument };
+            let message = format!("cannot list the keys of {}: {status}: {message}", source.base);
+            return Err(Error::new(reason, message, "check --mount, and that the token is valid and may list keys"));
+        }
+        Err(SourceError::Unavailable(problem)) => return Err(unavailable(source, &problem)),
+    };
+    names.retain(|name| name.as_str() > after);
+    names.sort_unstable();
+    Ok(names)
+}
+
+fn unavailable(source: &Source, problem: &str) -> Error {
+    let next = "check --from and --vault-ca-cert, then run the same command again; it will continue";
+    Error::new(Reason::Unreachable, format!("cannot use {}: {problem}", source.base), next)
+}
+
+impl Report {
+    fn add(&mut self, name: &str, outcome: Result<(CopyOutcome, Vec<String>), CopyError>) -> Result<(), Error> {
+        let name = name.escape_debug().to_string();
+        match outcome {
+            Ok((outcome, notes)) => {
+                *match outcome {
+                    CopyOutcome::Copied => &mut self.copied,
+                    CopyOutcome::Updated => &mut self.updated,
+                    CopyOutcome::Unchanged => &mut self.unchanged,
+                } += 1;
+                self.notes.extend(notes.into_iter().map(|note| (name.clone(), note)));
+            }
+            Err(CopyError::Key(reason)) => self.failed.push((name, reason)),
+            Err(CopyError::Fatal(error)) => return Err(*error),
+        }
+        Ok(())
+    }
+
+    fn render(mut self, instance: &str, dry_run: bool) -> (Value, String) {
+        self.failed.sort_unstable();
+        self.notes.sort_unstable();
+        let Self { copied, updated, unchanged, failed, notes } = &self;
+        let mut text = String::new();
+        for (heading, lines) in [("Notes", notes), (if dry_run { "Cannot be copied" } else { "Not copied" }, failed)] {
+            if !lines.is_empty() {
+                let _ = writeln!(text, "{heading}:");
+                text.extend(lines.iter().map(|(name, line)| format!("  {name}: {line}\n")));
+            }
+        }
+        let failures = failed.len();
+        let _ = match dry_run {
+            true => writeln!(text, "Dry run for instance {instance}: {copied} to copy, {updated} to update, {unchanged} present, {failures} cannot be copied."),
+            false => writeln!(text, "Keys in instance {instance}: {copied} copied, {updated} updated, {unchanged} unchanged, all of them verified; {failures} not copied."),
+        };
+        let list = |lines: &[(String, String)]| lines.iter().map(|(key, reason)| json!({ "key": key, "reason": reason })).collect::<Value>();
+        let json = json!({
+            "instance": instance, "dry_run": dry_run, "copied": copied, "updated": updated, "unchanged": unchanged,
+            "failed": list(failed), "notes": list(notes),
+        });
+        (json, text)
+    }
+}

@@ -1,0 +1,132 @@
+//! Describes a key as Vault does.
+
+use super::NamedKey;
+use crate::portable::{IMPORTED, PortableKey, type_of};
+use crate::response::{Failure, Reply, TransitResult, time_text};
+use conclave_crypto::transit::encoding::public_key_text;
+use conclave_formats::{Algorithm, KeyKind, Reason};
+use conclave_proto::v1::{self, TransitOperation};
+use serde_json::{Map, Value, json};
+
+/// Returns the versions of a key that are not below `min_decryption_version`.
+pub(super) fn listed_versions(key: &v1::Key) -> Vec<&v1::KeyVersion> {
+    let oldest = key.transit.unwrap_or_default().min_decryption_version;
+    key.versions.iter().filter(|it| it.version >= oldest).collect()
+}
+
+impl NamedKey<'_> {
+    pub(super) fn portable(&self, key: &v1::Key) -> TransitResult<PortableKey> {
+        let algorithm: Algorithm = key.algorithm.parse().map_err(|_| Failure::internal("the key has an unknown algorithm"))?;
+        let settings = key.transit.unwrap_or_default();
+        let mut features = settings.features.unwrap_or_default();
+        if algorithm.spec().kind == KeyKind::Mac && features.key_size == 0 {
+            features.key_size = u32::try_from(algorithm.key_len()).unwrap_or_default();
+        }
+        Ok(PortableKey {
+            name: self.name.to_owned(),
+            algorithm,
+            features,
+            config: v1::TransitChange {
+                deletion_allowed: Some(settings.deletion_allowed),
+                allow_plaintext_backup: settings.allow_plaintext_backup,
+                exportable: key.exportable,
+                min_encryption_version: Some(settings.min_encryption_version),
+                min_decryption_version: Some(settings.min_decryption_version.max(1)),
+            },
+            is_imported: key.annotations.contains_key(IMPORTED) || (settings.features.is_none() && key.origin() == v1::KeyOrigin::Imported),
+            rotate_every_s: key.rotation.map_or(0, |it| it.every_s),
+        })
+    }
+
+    /// Runs an operation on each of these versions.
+    pub(super) async fn on_versions(
+        &self,
+        key: &v1::Key,
+        operation: TransitOperation,
+        versions: &[&v1::KeyVersion],
+    ) -> TransitResult<Vec<TransitResult<v1::TransitOutput>>> {
+        if versions.is_empty() {
+            return Ok(Vec::new());
+        }
+        let context = self.request.params().bytes("context")?;
+        let items = versions.iter().map(|it| v1::TransitItem { version: it.version, context: context.clone(), ..Default::default() });
+        let call = v1::TransitRequest { key: key.id.clone(), operation: operation.into(), items: items.collect(), ..Default::default() };
+        self.request.use_key(call).await
+    }
+
+    /// Returns the public keys of the listed versions. Those of disabled ones are empty, and those of a derived key without a context.
+    async fn public_keys(&self, key: &v1::Key, shown: &PortableKey) -> TransitResult<Vec<String>> {
+        if !shown.algorithm.is_key_pair() || (shown.features.derived && self.request.params().bytes("context")?.is_empty()) {
+            return Ok(Vec::new());
+        }
+        let text = |result: TransitResult<v1::TransitOutput>| match result {
+            Ok(output) => Ok(public_key_text(shown.algorithm, &output.public_key).unwrap_or_default()),
+            Err(Failure { reason: Some(Reason::KeyState | Reason::VersionState), .. }) => Ok(String::new()),
+            Err(failure) => Err(failure),
+        };
+        self.on_versions(key, TransitOperation::PublicKey, &listed_versions(key)).await?.into_iter().map(text).collect()
+    }
+
+    pub(super) async fn read(&self) -> TransitResult {
+        let key = self.get().await?;
+        let shown = self.portable(&key)?;
+        Ok(describe(&key, &shown, &self.public_keys(&key, &shown).await?))
+    }
+
+    /// Describes a key that has just changed. The change has succeeded, even if its public keys cannot be read.
+    pub(super) async fn changed(&self, key: &v1::Key) -> TransitResult {
+        let shown = self.portable(key)?;
+        Ok(describe(key, &shown, &self.public_keys(key, &shown).await.unwrap_or_default()))
+    }
+}
+
+fn describe(key: &v1::Key, shown: &PortableKey, public_keys: &[String]) -> Reply {
+    let PortableKey { algorithm, features, config, .. } = *shown;
+    let is_transit_key = key.transit.is_some_and(|it| it.features.is_some());
+    let encrypts = algorithm.is_cipher() || (is_transit_key && algorithm.rsa_bits().is_some());
+    let mut data = json!({
+        "name": shown.name,
+        "type": type_of(algorithm),
+        "derived": features.derived,
+        "exportable": config.exportable,
+        "allow_plaintext_backup": config.allow_plaintext_backup,
+        "deletion_allowed": config.deletion_allowed(),
+        "imported_key": shown.is_imported,
+        "soft_deleted": !matches!(key.state(), v1::KeyState::Enabled | v1::KeyState::Deactivated),
+        "auto_rotate_period": shown.rotate_every_s,
+        "latest_version": key.primary_version,
+        "min_available_version": key.transit.unwrap_or_default().min_available_version,
+        "min_decryption_version": config.min_decryption_version(),
+        "min_encryption_version": config.min_encryption_version(),
+        "supports_encryption": encrypts,
+        "supports_decryption": encrypts,
+        "supports_signing": algorithm.spec().kind == KeyKind::Signing,
+        "supports_derivation": is_transit_key && (algorithm.is_cipher() || algorithm == Algorithm::Ed25519),
+    });
+    if shown.is_imported {
+        data["imported_key_allow_rotation"] = features.rotatable.into();
+    }
+    if features.derived {
+        (data["kdf"], data["convergent_encryption"]) = ("hkdf_sha256".into(), features.convergent.into());
+    }
+    if features.convergent {
+        data["convergent_encryption_version"] = (-1).into();
+    }
+    let version = |(at, it): (usize, &v1::KeyVersion)| -> (String, Value) {
+        let value = match algorithm.is_key_pair() {
+            true => json!({
+                "name": type_of(algorithm).replace("ecdsa-p", "P-"),
+                "creation_time": time_text(it.created_at),
+                "public_key": public_keys.get(at).map_or("", String::as_str),
+                "certificate_chain": "",
+            }),
+            false => it.created_at.unwrap_or_default().seconds.into(),
+        };
+        (it.version.to_string(), value)
+    };
+    match algorithm.spec().kind {
+        KeyKind::Mac => data["key_size"] = features.key_size.into(),
+        _ => data["keys"] = listed_versions(key).into_iter().enumerate().map(version).collect::<Map<_, _>>().into(),
+    }
+    Reply::data(&data)
+}

@@ -1,0 +1,210 @@
+//! The endpoints that create, configure, list and delete keys.
+
+mod describe;
+mod transfer;
+
+use crate::mounts;
+use crate::params::Params;
+use crate::portable::{self, PortableKey, alias_of, name_of};
+use crate::request::{TransitRequest, Verb};
+use crate::response::{Failure, Reply, TransitResult};
+use conclave_formats::{Algorithm, KeyKind, Reason};
+use conclave_proto::{rpc, v1};
+use http::StatusCode;
+use serde_json::json;
+
+const PAGE_SIZE: u32 = 1_000;
+
+/// A key's name in a request, and its alias.
+struct NamedKey<'a> {
+    request: &'a TransitRequest,
+    name: &'a str,
+    alias: String,
+}
+
+pub(crate) fn bad_name(problem: String) -> Failure {
+    Failure::new(StatusCode::NOT_FOUND, format!("unsupported path: {problem}"))
+}
+
+pub(crate) async fn serve(request: &TransitRequest, path: &[&str]) -> TransitResult {
+    use Verb::{Delete, List, Read, Write};
+    let named = |name| NamedKey::new(request, name);
+    let answer = match (request.verb, path) {
+        (List, ["keys"]) => list(request).await,
+        (Read, ["keys", name]) => named(name)?.read().await,
+        (Write, ["keys", name]) => named(name)?.create().await,
+        (Delete, ["keys", name]) => named(name)?.delete().await,
+        (Write, ["keys", name, "config"]) => named(name)?.configure().await,
+        (Write, ["keys", name, "trim"]) => named(name)?.trim().await,
+        (Write, ["keys", name, "rotate"]) => named(name)?.change::<rpc::RotateKey>().await,
+        (Delete, ["keys", name, "soft-delete"]) => named(name)?.change::<rpc::DisableKey>().await,
+        (Write, ["keys", name, "soft-delete-restore"]) => named(name)?.change::<rpc::EnableKey>().await,
+        (Write, ["keys", name, "import"]) => named(name)?.import().await,
+        (Write, ["keys", name, "import_version"]) => named(name)?.import_version().await,
+        (Read, ["wrapping_key"]) => transfer::wrapping_key(request).await,
+        (Read, ["export", part, name, version @ ..]) if version.len() < 2 => named(name)?.export(part, version.first().copied()).await,
+        (Read, ["backup", name]) => named(name)?.backup().await,
+        (Write, ["restore", name @ ..]) if name.len() < 2 => transfer::restore(request, name.first().copied()).await,
+        (_, ["keys" | "wrapping_key" | "restore"] | ["keys" | "backup", _] | ["keys", _, "config" | "trim" | "rotate" | "import"]) => {
+            Err(Failure::unsupported_operation())
+        }
+        _ => Err(Failure::unsupported_path()),
+    };
+    match answer {
+        Err(failure) if failure.is_missing_key => {
+            mounts::require(request).await?;
+            Err(if matches!(request.verb, Read | List) { Failure::not_found() } else { failure })
+        }
+        answer => answer,
+    }
+}
+
+/// Visits the keys of the mount that are not deleted.
+pub(crate) async fn for_each(request: &TransitRequest, visit: &mut (dyn FnMut(v1::Key) + Send)) -> TransitResult<()> {
+    let states = [v1::KeyState::Enabled, v1::KeyState::Disabled, v1::KeyState::Deactivated].map(i32::from);
+    let mut page = v1::ListKeysRequest { states: states.into(), limit: PAGE_SIZE, ..Default::default() };
+    loop {
+        let answer = request.call::<rpc::ListKeys>(page.clone()).await?;
+        answer.keys.into_iter().for_each(&mut *visit);
+        if answer.next_cursor.is_empty() {
+            return Ok(());
+        }
+        page.cursor = answer.next_cursor;
+    }
+}
+
+async fn list(request: &TransitRequest) -> TransitResult {
+    let (after, limit) = (request.params().text("after")?, request.params().number("limit")?);
+    let mut names = Vec::new();
+    for_each(request, &mut |key| names.extend(key.aliases.iter().map(|alias| name_of(&key, alias).to_owned()))).await?;
+    names.retain(|name| **name > *after);
+    names.sort_unstable();
+    names.truncate(limit.filter(|it| *it > 0).map_or(usize::MAX, |it| it as usize));
+    if names.is_empty() { Err(Failure::not_found()) } else { Ok(Reply::data(&json!({ "keys": names }))) }
+}
+
+/// Requests a key's deletion, which follows its deletion policy. Its name is free at once, as in Vault.
+pub(crate) async fn request_deletion(request: &TransitRequest, key: String) -> TransitResult<()> {
+    request.change::<rpc::DeleteKey>(v1::DeleteKeyRequest { key, free_aliases: true, ..Default::default() }).await.map(drop)
+}
+
+/// Handles an operation on a key that does not exist. An encryption, whose first item is `upsert`, creates the key.
+pub(crate) async fn create_on_first_use(request: &TransitRequest, name: &str, upsert: Option<Params<'_>>) -> TransitResult<()> {
+    let upserts = mounts::require(request).await?;
+    let Some(item) = upsert.filter(|_| upserts) else {
+        return Err(Failure::bad(format!("encryption key not found: no key is named {name}, or you have no role on it")));
+    };
+    let named = NamedKey::new(request, name)?;
+    let mut key = named.settings(&request.params().text("type")?, !item.bytes("context")?.is_empty())?;
+    if !key.algorithm.is_cipher() {
+        return Err(Failure::bad("type: only a symmetric cipher is created on first use; create the key first"));
+    }
+    key.features.convergent = request.params().flag("convergent_encryption")?;
+    named.create_unless_present(&key).await.map(drop)
+}
+
+impl<'a> NamedKey<'a> {
+    fn new(request: &'a TransitRequest, name: &'a str) -> TransitResult<Self> {
+        Ok(Self { request, name, alias: alias_of(name).map_err(bad_name)? })
+    }
+
+    async fn get(&self) -> TransitResult<v1::Key> {
+        Ok(self.request.call::<rpc::GetKey>(v1::GetKeyRequest { key: self.alias.clone() }).await?.key.unwrap_or_default())
+    }
+
+    async fn find(&self) -> TransitResult<Option<v1::Key>> {
+        match self.get().await {
+            Err(failure) if failure.is_missing_key => Ok(None),
+            key => key.map(Some),
+        }
+    }
+
+    /// Returns a key of this type with the default settings.
+    fn settings(&self, kind: &str, derived: bool) -> TransitResult<PortableKey> {
+        let params = self.request.params();
+        let kind = match kind {
+            "" => "aes256-gcm96".to_owned(),
+            "ml-dsa" => format!("mldsa-{}", params.text("parameter_set")?),
+            kind => kind.to_owned(),
+        };
+        let key_size = params.number("key_size")?.unwrap_or_default();
+        Ok(PortableKey {
+            name: self.name.to_owned(),
+            algorithm: portable::algorithm_of(&kind, key_size).map_err(Failure::bad)?,
+            features: v1::TransitFeatures { derived, key_size, ..Default::default() },
+            config: v1::TransitChange::default(),
+            is_imported: false,
+            rotate_every_s: 0,
+        })
+    }
+
+    /// Returns the key that the parameters of `keys/NAME` or `keys/NAME/import` describe.
+    fn requested(&self) -> TransitResult<PortableKey> {
+        let params = self.request.params();
+        let mut key = self.settings(&params.text("type")?, params.flag("derived")?)?;
+        // Vault accepts the flag for a derived signing key, where it has no effect.
+        key.features.convergent = params.flag("convergent_encryption")? && !(key.algorithm == Algorithm::Ed25519 && key.features.derived);
+        key.config.exportable = params.flag("exportable")?;
+        key.config.allow_plaintext_backup = params.flag("allow_plaintext_backup")?;
+        key.rotate_every_s = params.seconds("auto_rotate_period")?.unwrap_or_default();
+        Ok(key)
+    }
+
+    async fn create(&self) -> TransitResult {
+        let key = self.requested()?;
+        let size = if key.algorithm.spec().kind == KeyKind::Mac { key.algorithm.key_len() } else { 0 };
+        if key.features.key_size as usize != size {
+            return Err(Failure::bad("key_size: must be 32, 48 or 64 for an hmac key, and absent for other types"));
+        }
+        mounts::require(self.request).await?;
+        self.changed(&self.create_unless_present(&key).await?).await
+    }
+
+    /// As in Vault, creating a key that exists changes nothing.
+    async fn create_unless_present(&self, key: &PortableKey) -> TransitResult<v1::Key> {
+        if let Some(present) = self.find().await? {
+            return Ok(present);
+        }
+        match self.request.change::<rpc::CreateKey>(key.create_request(self.alias.clone())).await {
+            Err(failure) if failure.reason == Some(Reason::AlreadyExists) => self.find().await?.ok_or(failure),
+            created => Ok(created?.key.unwrap_or_default()),
+        }
+    }
+
+    async fn change<R: rpc::Rpc<Request = v1::KeyRequest, Answer = v1::KeyAnswer>>(&self) -> TransitResult {
+        let answer = self.request.change::<R>(v1::KeyRequest { key: self.alias.clone(), ..Default::default() }).await?;
+        self.changed(&answer.key.unwrap_or_default()).await
+    }
+
+    async fn configure(&self) -> TransitResult {
+        let params = self.request.params();
+        let transit = v1::TransitChange {
+            deletion_allowed: params.optional_flag("deletion_allowed")?,
+            allow_plaintext_backup: params.flag("allow_plaintext_backup")?,
+            exportable: params.flag("exportable")?,
+            min_encryption_version: params.number("min_encryption_version")?,
+            min_decryption_version: params.number("min_decryption_version")?,
+        };
+        let key = self.get().await?;
+        // Setting the period again would restart it, and tools repeat their configuration.
+        let present_s = key.rotation.map_or(0, |it| it.every_s);
+        let rotate_every_s = params.seconds("auto_rotate_period")?.filter(|it| *it != present_s);
+        let change = v1::SetKeyPolicyRequest { key: key.id, transit: Some(transit), rotate_every_s, ..Default::default() };
+        self.changed(&self.request.change::<rpc::SetKeyPolicy>(change).await?.key.unwrap_or_default()).await
+    }
+
+    async fn trim(&self) -> TransitResult {
+        let version = self.request.params().number("min_available_version")?;
+        let min_available_version = version.ok_or_else(|| Failure::bad("missing min_available_version"))?;
+        let trim = v1::TrimKeyRequest { key: self.alias.clone(), min_available_version, ..Default::default() };
+        self.changed(&self.request.change::<rpc::TrimKey>(trim).await?.key.unwrap_or_default()).await
+    }
+
+    async fn delete(&self) -> TransitResult {
+        let key = self.get().await?;
+        if !key.transit.is_some_and(|it| it.deletion_allowed) {
+            return Err(Failure::bad("deletion is not allowed for this key; set deletion_allowed in its configuration first"));
+        }
+        request_deletion(self.request, key.id).await.map(|()| Reply::Empty)
+    }
+}

@@ -1,0 +1,163 @@
+//! A request of a Vault client, and the API calls that are made on its behalf.
+
+use crate::mounts;
+use crate::params::Params;
+use crate::response::{Failure, TransitResult};
+use conclave_formats::limits::MAX_MESSAGE;
+use conclave_formats::token::find_bearer;
+use conclave_formats::{Reason, approval_reason};
+use conclave_front::InProcessClient;
+use conclave_front::http_helpers::{JsonBodyError, fields, json_object, json_values};
+use conclave_proto::dispatch::MAX_ITEMS;
+use conclave_proto::rpc::{self, Change, Rpc};
+use conclave_proto::v1;
+use http::header::AUTHORIZATION;
+use http::request::Parts;
+use http::{HeaderValue, StatusCode};
+use http_body_util::{BodyExt, Limited};
+use serde_json::{Map, Value};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use tonic::body::Body;
+use tonic::codegen::Bytes;
+use zeroize::Zeroizing;
+
+/// The most JSON values in a body: a full batch whose items have every field.
+const MAX_JSON_VALUES: usize = 8 * MAX_ITEMS;
+/// A parsed value can take a hundred times its size, so a body with more values is parsed only for a valid token.
+const MAX_ANONYMOUS_JSON_VALUES: usize = 64;
+/// For how long a call is repeated while the cluster has no leader. Some clients never retry, and they wait for 30 s.
+const HOLD: Duration = Duration::from_secs(15);
+const HOLD_PAUSE: Duration = Duration::from_millis(50);
+
+/// What a request does with its path.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verb {
+    Read,
+    List,
+    Write,
+    Delete,
+}
+
+pub(crate) struct TransitRequest {
+    pub(crate) verb: Verb,
+    /// Empty if the request has none.
+    pub(crate) token: Zeroizing<String>,
+    /// The name of the instance, once a mount is selected.
+    pub(crate) instance: String,
+    /// The header `X-Vault-Namespace`, which continues to the mount's path.
+    pub(crate) namespace: String,
+    /// The body of a write; otherwise the query.
+    params: Map<String, Value>,
+    client: InProcessClient,
+}
+
+pub(crate) async fn read_body(body: Body) -> TransitResult<Bytes> {
+    let too_large = |_| Failure::new(StatusCode::PAYLOAD_TOO_LARGE, format!("the body is incomplete, or longer than {MAX_MESSAGE} bytes"));
+    Ok(Limited::new(body, MAX_MESSAGE).collect().await.map_err(too_large)?.to_bytes())
+}
+
+impl TransitRequest {
+    pub(crate) fn new(parts: &Parts, mut client: InProcessClient) -> TransitResult<Self> {
+        let header = |name: &str| parts.headers.get(name).and_then(|it| it.to_str().ok()).filter(|it| !it.is_empty());
+        if header("x-vault-wrap-ttl").is_some() {
+            return Err(Failure::bad("response wrapping is not supported; send the request without X-Vault-Wrap-TTL"));
+        }
+        let query = fields(parts.uri.query().unwrap_or_default().as_bytes());
+        let params: Map<String, Value> = query.into_iter().map(|(name, value)| (name, value.into())).collect();
+        let verb = match parts.method.as_str() {
+            "GET" if Params(&params).flag("list")? => Verb::List,
+            "GET" | "HEAD" => Verb::Read,
+            "LIST" => Verb::List,
+            "POST" | "PUT" => Verb::Write,
+            "DELETE" => Verb::Delete,
+            _ => return Err(Failure::unsupported_operation()),
+        };
+        let token = header("x-vault-token").or_else(|| header(AUTHORIZATION.as_str())?.strip_prefix("Bearer "));
+        if let Some(token) = token {
+            client = client.with_token(token);
+        }
+        if let Some(reason) = parts.headers.get(approval_reason::HEADER) {
+            client = client.with(approval_reason::HEADER, reason.clone());
+        }
+        let namespace = header("x-vault-namespace").unwrap_or_default().trim_matches('/');
+        let namespace = if namespace == "root" { "" } else { namespace }.to_owned();
+        Ok(Self { verb, token: token.unwrap_or_default().to_owned().into(), instance: String::new(), namespace, params, client })
+    }
+
+    pub(crate) async fn parse_body(&mut self, body: &[u8]) -> TransitResult<()> {
+        if self.verb != Verb::Write {
+            return Ok(());
+        }
+        if json_values(body) > MAX_ANONYMOUS_JSON_VALUES {
+            Box::pin(self.caller()).await?;
+        }
+        self.params = json_object(body, MAX_JSON_VALUES).map_err(|error| match error {
+            JsonBodyError::TooManyValues => Failure::bad(format!("the body has too many values; a batch has at most {MAX_ITEMS} items")),
+            JsonBodyError::NoObject => Failure::bad("failed to parse JSON input: the body must be a JSON object"),
+        })?;
+        Ok(())
+    }
+
+    pub(crate) fn has_token(&self) -> bool {
+        !self.token.is_empty()
+    }
+
+    pub(crate) fn params(&self) -> Params<'_> {
+        Params(&self.params)
+    }
+
+    /// Directs further calls to the instance of a mount.
+    pub(crate) fn select(&mut self, mount: &[&str]) -> TransitResult<()> {
+        self.instance = mounts::instance_of(&self.namespace, mount)?;
+        let instance = HeaderValue::try_from(&self.instance).map_err(|_| Failure::unsupported_path())?;
+        self.client.set("x-conclave-instance", instance);
+        Ok(())
+    }
+
+    /// Makes further calls with a credential from the body.
+    pub(crate) fn authenticate_with(&mut self, pasted: &str) -> Option<()> {
+        self.client = self.client.clone().with_token(&find_bearer(&pasted.into()).ok()?);
+        Some(())
+    }
+
+    pub(crate) fn without_token(&self) -> Self {
+        let (client, (instance, namespace, params)) = (self.client.clone().without_token(), Default::default());
+        Self { token: Zeroizing::default(), client, instance, namespace, params, verb: self.verb }
+    }
+
+    /// Calls `R`, and repeats the call while the cluster elects a leader.
+    pub(crate) async fn call<R: Rpc>(&self, request: R::Request) -> TransitResult<R::Answer> {
+        let start = Instant::now();
+        loop {
+            match self.client.call_with::<R>(&request).await {
+                Err(error) if matches!(error.reason(), Some(Reason::NoQuorum | Reason::OutcomeUnknown)) && start.elapsed() < HOLD => {
+                    sleep(HOLD_PAUSE).await;
+                }
+                answer => return Ok(answer?),
+            }
+        }
+    }
+
+    /// Runs the mutation `R`. All attempts have one request ID, so it takes effect once.
+    pub(crate) async fn change<R: Rpc<Request: Change>>(&self, mut request: R::Request) -> TransitResult<R::Answer> {
+        *request.request_id() = self.client.new_request_id().to_string();
+        self.call::<R>(request).await
+    }
+
+    /// Runs a transit operation, and returns one result for each item.
+    pub(crate) async fn use_key(&self, request: v1::TransitRequest) -> TransitResult<Vec<TransitResult<v1::TransitOutput>>> {
+        use v1::transit_result::Result::{Done, Refused};
+        let results = self.call::<rpc::UseTransitKey>(request).await?.results.into_iter();
+        let result = |item: v1::TransitResult| match item.result {
+            Some(Done(output)) => Ok(output),
+            Some(Refused(refusal)) => Err(refusal.into()),
+            None => Err(Failure::internal("an item has no result")),
+        };
+        Ok(results.map(result).collect())
+    }
+
+    pub(crate) async fn caller(&self) -> TransitResult<v1::CallerAnswer> {
+        self.call::<rpc::GetCaller>(v1::GetCallerRequest {}).await
+    }
+}
