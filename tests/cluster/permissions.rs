@@ -168,6 +168,14 @@ rules! { |client, world|
     BatchSign => async { client.batch_sign(vec![of_orders!(SignRequest)]).await?.remove(0) };
     BatchVerify => async { client.batch_verify(vec![of_orders!(VerifyRequest)]).await?.remove(0) };
     BatchMac => async { client.batch_mac(vec![of_orders!(MacRequest)]).await?.remove(0) };
+    UseTransitKey => async {
+        let (operation, items) = (v1::TransitOperation::Encrypt.into(), vec![v1::TransitItem::default()]);
+        let answer = client.use_transit_key(v1::TransitRequest { operation, items, ..of_orders!(TransitRequest) }).await?;
+        match answer.results.into_iter().next().and_then(|it| it.result) {
+            Some(v1::transit_result::Result::Refused(it)) => Err(Error::new(Reason::parse(&it.reason), it.message, it.next)),
+            _ => Ok(()),
+        }
+    };
 
     CreateKey => client.create_key(v1::CreateKeyRequest {
         alias: "orders".into(), ring: "till".into(), ..Default::default()
@@ -216,6 +224,7 @@ rules! { |client, world|
             key: "orders".into(), resource: "db".into(), ..Default::default()
         }).await
     };
+    TrimKey => client.trim_key(v1::TrimKeyRequest { min_available_version: 1, ..of_orders!(TrimKeyRequest) });
     SyncKey => client.sync_key(v1::KeyRequest { key: "orders".into(), ..Default::default() });
     GetHistory => client.get_history("orders");
     GetUsage => client.get_usage("orders");
@@ -298,6 +307,7 @@ rules! { |client, world|
         let token_id = session.token.unwrap_or_default().id;
         client.sign_out(v1::SignOutRequest { token_id, ..Default::default() }).await
     };
+    GetCaller => client.get_caller();
     ListPermissions => client.list_permissions("key:orders");
     RenewToken => client.renew_token(v1::RenewTokenRequest { ttl_s: 3_600, ..Default::default() });
     BindRole => client.bind_role(binding());

@@ -27,6 +27,10 @@ impl Node {
     /// Creates a node on which the settings in `off` are false.
     pub async fn without(off: &[&str]) -> Node {
         let (cluster, admin, _) = FakeCluster::current(1).await;
+        Node::of(cluster, admin, off)
+    }
+
+    pub fn of(cluster: Arc<FakeCluster>, admin: TestCaller, off: &[&str]) -> Node {
         let clock = || cluster.clock.clone();
         let all: [(_, Box<dyn FrontEnd>); 4] = [
             ("console.enabled", Box::new(Console::new(ConsoleTlsMode::Tls, clock()))),

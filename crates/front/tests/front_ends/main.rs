@@ -7,3 +7,4 @@ mod console;
 mod fixture;
 mod key_protect;
 mod router;
+mod transit;

@@ -4,6 +4,7 @@ mod ledger;
 mod lifecycles;
 mod oracle;
 mod random;
+mod transit;
 
 use crate::approvals::{approve, company, set_policy, state, waits};
 use crate::examples::issuer_record;

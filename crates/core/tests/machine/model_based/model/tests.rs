@@ -661,5 +661,5 @@ fn golden_file_and_model_agree() {
             assert_eq!(said, result, "{line}");
         }
     }
-    assert_eq!((rows.len(), asked), (3 * 10 * 27, 3 * 10 * 24));
+    assert_eq!((rows.len(), asked), (3 * 10 * 28, 3 * 10 * 24));
 }

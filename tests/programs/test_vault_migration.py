@@ -1,0 +1,128 @@
+"""`conclave migrate vault` copies keys from OpenBao and, at full scale, from Vault."""
+
+import json
+import os
+import signal
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from support import CONCLAVE, wait
+from vault_support import BAO, FULL, KEYS, assert_interchangeable, b64, start_conclave, start_openbao
+
+# The token of a migration can do only this, so it cannot change the source.
+POLICY = """
+path "transit/keys" { capabilities = ["list"] }
+path "transit/keys/*" { capabilities = ["read", "list"] }
+path "transit/export/*" { capabilities = ["read"] }
+path "transit/decrypt/*" { capabilities = ["update"] }
+path "transit/verify/*" { capabilities = ["update"] }
+"""
+SETTINGS = ["type", "derived", "convergent_encryption", "exportable", "allow_plaintext_backup", "deletion_allowed", "imported_key", "auto_rotate_period", "latest_version", "min_decryption_version", "min_encryption_version"]
+
+
+def command(site, source):
+    source.put("sys/policies/acl/migration", policy=POLICY)
+    token = source.send("PUT", "auth/token/create", {"policies": ["migration"]})[1]["auth"]["client_token"]
+    (site.directory / "vault.token").write_text(f"\ufeff{token}\r\n")
+    return ["migrate", "vault", "--from", source.url, "--vault-token-file", "vault.token"]
+
+
+def counts(report):
+    return [report[it] for it in ("copied", "updated", "unchanged")]
+
+
+@pytest.mark.parametrize("program", [BAO, *(["vault"] if FULL else [])], ids=os.path.basename)
+def test_every_key_moves_with_its_versions_and_settings(site, program):
+    source, kms = start_openbao(site, program), start_conclave(site)
+    # Vault has ML-DSA only in its paid edition.
+    names = [name for name in KEYS if program == BAO or "mldsa" not in name]
+    for name in names:
+        source.put(f"keys/{name}", exportable=True, **KEYS[name])
+        for _ in range(0 if name in ("rsa-3072", "rsa-4096") else 2):
+            source.put(f"keys/{name}/rotate")
+    source.put("keys/ed25519/config", min_decryption_version=2, min_encryption_version=3, deletion_allowed=True, auto_rotate_period="720h")
+    source.put("keys/locked")
+    source.put("keys/orders", exportable=True)
+    migrate, before = command(site, source), {name: source.get(f"keys/{name}") for name in names}
+
+    def run(*options):
+        done = site.run("-o", "json", *migrate, *options, check=False)
+        assert done.returncode == 1 and done.stdout, done.stderr
+        return json.loads(done.stdout)
+
+    assert counts(run("--dry-run")) == [len(names), 0, 0] and kms.call("LIST", "keys")["keys"] == ["orders"]
+    report = run()
+    reasons = {it["key"]: it["reason"] for it in report["failed"]}
+    assert reasons.keys() == {"locked", "orders"}, reasons
+    assert "not exportable" in reasons["locked"] and "another key has its name" in reasons["orders"]
+    assert counts(report) == [len(names), 0, 0] and [it["key"] for it in report["notes"]] == ["ed25519"]
+    for name in names:
+        ours = kms.get(f"keys/{name}")
+        assert source.get(f"keys/{name}") == before[name]
+        assert [ours.get(it) for it in SETTINGS] == [before[name].get(it) for it in SETTINGS], name
+        for version in range(max(ours["min_encryption_version"], 1), ours["latest_version"] + 1):
+            assert_interchangeable(source, kms, name, version)
+            assert_interchangeable(kms, source, name, version)
+
+    source.put("keys/hmac/rotate")
+    for server in (source, kms):
+        server.put("keys/aes256-gcm96/rotate")
+    report = run()
+    assert counts(report) == [0, 1, len(names) - 2] and "rotated on both sides" in report["failed"][0]["reason"]
+    assert_interchangeable(source, kms, "hmac", 4)
+
+
+def test_mistakes_in_the_source_options_are_named(site):
+    source = start_openbao(site)
+    start_conclave(site)
+    migrate = command(site, source)
+    (site.directory / "wrong.token").write_text("s.wrong")
+    for options, expected in [
+        (["--mount", "other"], "conclave instance create other"),
+        (["--mount", "other", "--instance", "default"], "no handler for route"),
+        (["--vault-token-file", "wrong.token"], "permission denied"),
+        (["--vault-token-file", "s.pasted"], "not its content"),
+        (["--from", "http://vault.invalid:8200"], "only over HTTPS"),
+    ]:
+        pairs = dict(zip(migrate[2::2], migrate[3::2], strict=True)) | dict(zip(options[::2], options[1::2], strict=True))
+        done = site.run(*migrate[:2], *(word for pair in pairs.items() for word in pair), check=False)
+        assert done.returncode != 0 and expected in done.stderr and "s.pasted" not in done.stderr, done.stderr
+
+
+def test_many_keys_move_after_an_interruption_in_constant_memory(site):
+    source, kms, total = start_openbao(site), start_conclave(site, 3), 10_000 if FULL else 400
+    migrate = command(site, source)
+
+    def create(numbers):
+        with ThreadPoolExecutor(4) as pool:
+            list(pool.map(lambda number: source.put(f"keys/key.{number}", exportable=True), numbers))
+
+    def start():
+        options = {"cwd": site.directory, "env": site.environment, "stdout": subprocess.PIPE}
+        return subprocess.Popen([CONCLAVE, "-o", "json", *migrate], **options)
+
+    def finish(process):
+        """Returns the report, and the peak memory in KiB."""
+        peak = 0
+        while process.poll() is None:
+            with open(f"/proc/{process.pid}/status") as status:
+                peak = max([peak, *(int(line.split()[1]) for line in status if line.startswith("VmHWM"))])
+            time.sleep(0.02)
+        assert process.returncode == 0
+        return json.load(process.stdout), peak
+
+    create(range(total // 10))
+    _, small = finish(start())
+    create(range(total // 10, total))
+    ciphertext = source.put(f"encrypt/key.{total - 1}", plaintext=b64(b"hello"))["ciphertext"]
+    began, process = time.monotonic(), start()
+    wait("a new key", lambda: kms.send("GET", f"transit/keys/key.{total // 10}")[0] == 200)
+    process.send_signal(signal.SIGKILL)
+    process.wait()
+    report, large = finish(start())
+    print(f"{total} keys: {time.monotonic() - began:.0f} s; peak {small} KiB for a tenth, {large} KiB for all")
+    assert sum(counts(report)) == total and 0 < report["copied"] < total - total // 10
+    assert large < 1.5 * small
+    assert kms.put(f"decrypt/key.{total - 1}", ciphertext=ciphertext)["plaintext"] == b64(b"hello")
