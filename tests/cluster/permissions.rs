@@ -172,7 +172,11 @@ rules! { |client, world|
         let (operation, items) = (v1::TransitOperation::Encrypt.into(), vec![v1::TransitItem::default()]);
         let answer = client.use_transit_key(v1::TransitRequest { operation, items, ..of_orders!(TransitRequest) }).await?;
         match answer.results.into_iter().next().and_then(|it| it.result) {
-            Some(v1::transit_result::Result::Refused(it)) => Err(Error::new(Reason::parse(&it.reason), it.message, it.next)),
+            Some(v1::transit_result::Result::Refused(it)) => {
+                let known = [Reason::PermissionDenied, Reason::NotFound, Reason::Unauthenticated];
+                let reason = known.into_iter().find(|known| known.as_str() == it.reason);
+                Err(Error::new(reason.unwrap_or(Reason::InvalidArgument), it.message, it.next))
+            }
             _ => Ok(()),
         }
     };

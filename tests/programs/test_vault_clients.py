@@ -120,7 +120,6 @@ def openbao_seal(site, kms):
     process, bao = start()
     assert bao.send("PUT", "sys/init", {"recovery_shares": 1, "recovery_threshold": 1})[0] == 200
     wait("OpenBao unseals", lambda: not bao.send("GET", "sys/seal-status")[1]["sealed"])
-    site.execute("pkill", "--parent", process.pid, check=False)
     process.terminate()
     wait("OpenBao stops", lambda: not listens(site.host, 8200) and process.poll() is not None)
     yield
@@ -132,7 +131,17 @@ def cosign(site, kms):
     run, key = runner(site, kms), ["--key", "hashivault://release"]
     run("cosign", "generate-key-pair", "--kms", key[1])
     yield
-    run("cosign", "sign-blob", "-y", *key, "--use-signing-config=false", "--tlog-upload=false", "--bundle", "b", "1.toml")
+    run(
+        "cosign",
+        "sign-blob",
+        "-y",
+        *key,
+        "--use-signing-config=false",
+        "--tlog-upload=false",
+        "--bundle",
+        "b",
+        "1.toml",
+    )
     for verifier in (key, ["--key", "cosign.pub"]):
         run("cosign", "verify-blob", *verifier, "--insecure-ignore-tlog", "--bundle", "b", "1.toml")
 
@@ -148,7 +157,9 @@ def opentofu(site, kms):
     assert run("tofu", "output", "-raw", "secret") == "hunter2"
 
 
-@pytest.mark.parametrize("client", [sops, python_clients, bao_command, openbao_seal, *([cosign, opentofu] if FULL else [])])
+@pytest.mark.parametrize(
+    "client", [sops, python_clients, bao_command, openbao_seal, *([cosign, opentofu] if FULL else [])]
+)
 def test_a_client_works_across_the_death_of_the_leader(site, kms, client):
     steps = client(site, kms)
     next(steps)
@@ -169,7 +180,11 @@ def test_health_follows_the_state_of_the_node(site):
 
 
 def test_logins_by_jwt_kubernetes_and_approle(site, kms):
-    key, url, subject = ec.generate_private_key(ec.SECP256R1()), "https://kubernetes.default.svc", "system:serviceaccount:shop:api"
+    key, url, subject = (
+        ec.generate_private_key(ec.SECP256R1()),
+        "https://kubernetes.default.svc",
+        "system:serviceaccount:shop:api",
+    )
     jwk = jwt.algorithms.ECAlgorithm.to_jwk(key.public_key(), as_dict=True)
     (site.directory / "jwks.json").write_text(json.dumps({"keys": [jwk]}))
     site.run("issuer", "add", "k8s", "--url", url, "--jwks-file", "jwks.json")

@@ -10,7 +10,17 @@ NAMES = ["k", "orders.eu", "Card_Numbers-2", "0a1b2c3d-0000-4000-8000-0000000000
 # Members that describe OpenBao's own bookkeeping.
 IGNORED = {"warnings", "backup_info", "restore_info"}
 # Members whose values differ between any two servers.
-RANDOM = {"request_id", "ciphertext", "signature", "hmac", "public_key", "plaintext", "random_bytes", "creation_time", "error"}
+RANDOM = {
+    "request_id",
+    "ciphertext",
+    "signature",
+    "hmac",
+    "public_key",
+    "plaintext",
+    "random_bytes",
+    "creation_time",
+    "error",
+}
 
 
 @pytest.fixture
@@ -71,7 +81,10 @@ class Generator:
 
     def earlier(self, name, field):
         made = self.made.get((name, field))
-        return self.pick([made[self.random.randrange(len(made))]] if made else [{field: "vault:v1:" + b64(bytes(40))}], [{field: "x"}, {}])
+        return self.pick(
+            [made[self.random.randrange(len(made))]] if made else [{field: "vault:v1:" + b64(bytes(40))}],
+            [{field: "x"}, {}],
+        )
 
     def batch(self, item):
         if self.random.random() < 0.7:
@@ -81,22 +94,82 @@ class Generator:
     def request(self):
         name, pick, body = self.pick(NAMES[:-1], NAMES[-1:]), self.pick, self.body
         kinds = {
-            "create": lambda: ("PUT", f"keys/{name}", body(type=pick(TYPES, ["des"]), exportable=pick([None, True, "false"], ["x"]), derived=pick([None, None, True]))),
+            "create": lambda: (
+                "PUT",
+                f"keys/{name}",
+                body(
+                    type=pick(TYPES, ["des"]),
+                    exportable=pick([None, True, "false"], ["x"]),
+                    derived=pick([None, None, True]),
+                ),
+            ),
             "read": lambda: ("GET", f"keys/{name}", None),
-            "list": lambda: pick([("LIST", "keys", None), ("GET", "keys?list=true&limit=2&after=a", None)], [("GET", "keys", None)]),
+            "list": lambda: pick(
+                [("LIST", "keys", None), ("GET", "keys?list=true&limit=2&after=a", None)], [("GET", "keys", None)]
+            ),
             "rotate": lambda: ("POST", f"keys/{name}/rotate", "null"),
-            "config": lambda: ("PUT", f"keys/{name}/config", pick([{"min_decryption_version": self.version() or 1}, {"min_encryption_version": self.version() or 0}, {"deletion_allowed": True}, {"exportable": True}, {"auto_rotate_period": "720h"}], [{"auto_rotate_period": "5m"}, "{x"])),
+            "config": lambda: (
+                "PUT",
+                f"keys/{name}/config",
+                pick(
+                    [
+                        {"min_decryption_version": self.version() or 1},
+                        {"min_encryption_version": self.version() or 0},
+                        {"deletion_allowed": True},
+                        {"exportable": True},
+                        {"auto_rotate_period": "720h"},
+                    ],
+                    [{"auto_rotate_period": "5m"}, "{x"],
+                ),
+            ),
             "trim": lambda: ("PUT", f"keys/{name}/trim", body(min_available_version=pick([2], [None, 99]))),
             "delete": lambda: ("DELETE", f"keys/{name}", None),
-            "export": lambda: ("GET", f"export/{pick(['encryption-key', 'signing-key', 'hmac-key', 'public-key'], ['x'])}/{name}{pick(['', '/latest', '/1'], ['/99'])}", None),
-            "encrypt": lambda: ("PUT", f"encrypt/{name}", self.batch(lambda: body(plaintext=self.data(), context=self.context(), key_version=pick([None, 1, 2], [99])))),
-            "decrypt": lambda: ("PUT", f"{pick(['decrypt', 'rewrap'])}/{name}", self.batch(lambda: self.earlier(name, "ciphertext"))),
-            "datakey": lambda: ("PUT", f"datakey/{pick(['plaintext', 'wrapped'], ['x'])}/{name}", body(bits=pick([None, 128, "512"], [8]), context=self.context())),
-            "sign": lambda: ("PUT", f"{pick(['sign', 'hmac'])}/{name}{pick(['', '/sha2-256'], ['/md5'])}", self.batch(lambda: body(input=self.data(), context=self.context())) | body(key_version=self.version())),
+            "export": lambda: (
+                "GET",
+                f"export/{pick(['encryption-key', 'signing-key', 'hmac-key', 'public-key'], ['x'])}/{name}{pick(['', '/latest', '/1'], ['/99'])}",
+                None,
+            ),
+            "encrypt": lambda: (
+                "PUT",
+                f"encrypt/{name}",
+                self.batch(
+                    lambda: body(plaintext=self.data(), context=self.context(), key_version=pick([None, 1, 2], [99]))
+                ),
+            ),
+            "decrypt": lambda: (
+                "PUT",
+                f"{pick(['decrypt', 'rewrap'])}/{name}",
+                self.batch(lambda: self.earlier(name, "ciphertext")),
+            ),
+            "datakey": lambda: (
+                "PUT",
+                f"datakey/{pick(['plaintext', 'wrapped'], ['x'])}/{name}",
+                body(bits=pick([None, 128, "512"], [8]), context=self.context()),
+            ),
+            "sign": lambda: (
+                "PUT",
+                f"{pick(['sign', 'hmac'])}/{name}{pick(['', '/sha2-256'], ['/md5'])}",
+                self.batch(lambda: body(input=self.data(), context=self.context())) | body(key_version=self.version()),
+            ),
             "verify": lambda: ("PUT", f"verify/{name}", self.earlier(name, pick(["signature", "hmac"]))),
-            "hash": lambda: ("PUT", f"hash{pick(['', '/sha2-512', '/sha3-256'], ['/md5', '/sha1'])}", body(input=self.data(), format=pick([None, "base64"], ["x"]))),
-            "random": lambda: ("PUT", f"random{pick(['', '/8', '/platform/2000'], ['/x', '/0', '/200000'])}", body(format=pick([None, "hex"], ["x"]))),
-            "other": lambda: pick([("GET", f"encrypt/{name}", None), ("GET", "nothing", None), ("GET", "config/keys", None), ("PUT", "keys/a@b", None)]),
+            "hash": lambda: (
+                "PUT",
+                f"hash{pick(['', '/sha2-512', '/sha3-256'], ['/md5', '/sha1'])}",
+                body(input=self.data(), format=pick([None, "base64"], ["x"])),
+            ),
+            "random": lambda: (
+                "PUT",
+                f"random{pick(['', '/8', '/platform/2000'], ['/x', '/0', '/200000'])}",
+                body(format=pick([None, "hex"], ["x"])),
+            ),
+            "other": lambda: pick(
+                [
+                    ("GET", f"encrypt/{name}", None),
+                    ("GET", "nothing", None),
+                    ("GET", "config/keys", None),
+                    ("PUT", "keys/a@b", None),
+                ]
+            ),
         }
         kind = self.random.choice([*kinds, *["encrypt", "decrypt", "sign", "verify"] * 2])
         return name, *kinds[kind]()
@@ -126,9 +199,15 @@ def test_generated_requests_get_the_same_status_and_shape(both, seed):
         answers = [server.send(method, f"transit/{path}", for_side(body, side)) for side, server in enumerate(both)]
         (their_status, theirs), (status, ours) = answers
         # OpenBao reports some bad requests as internal errors, and then fails a whole batch.
-        is_same = has_failed(status, ours) and status != 500 if their_status == 500 else (their_status, shape(theirs)) == (status, shape(ours))
+        is_same = (
+            has_failed(status, ours) and status != 500
+            if their_status == 500
+            else (their_status, shape(theirs)) == (status, shape(ours))
+        )
         if not is_same:
-            differences.append(f"{method} {path} {body}\n  OpenBao  {their_status} {theirs}\n  Conclave {status} {ours}")
+            differences.append(
+                f"{method} {path} {body}\n  OpenBao  {their_status} {theirs}\n  Conclave {status} {ours}"
+            )
         if status == their_status == 200:
             successes += 1
             for field in ("ciphertext", "signature", "hmac"):

@@ -19,7 +19,19 @@ path "transit/export/*" { capabilities = ["read"] }
 path "transit/decrypt/*" { capabilities = ["update"] }
 path "transit/verify/*" { capabilities = ["update"] }
 """
-SETTINGS = ["type", "derived", "convergent_encryption", "exportable", "allow_plaintext_backup", "deletion_allowed", "imported_key", "auto_rotate_period", "latest_version", "min_decryption_version", "min_encryption_version"]
+SETTINGS = [
+    "type",
+    "derived",
+    "convergent_encryption",
+    "exportable",
+    "allow_plaintext_backup",
+    "deletion_allowed",
+    "imported_key",
+    "auto_rotate_period",
+    "latest_version",
+    "min_decryption_version",
+    "min_encryption_version",
+]
 
 
 def command(site, source):
@@ -42,7 +54,13 @@ def test_every_key_moves_with_its_versions_and_settings(site, program):
         source.put(f"keys/{name}", exportable=True, **KEYS[name])
         for _ in range(0 if name in ("rsa-3072", "rsa-4096") else 2):
             source.put(f"keys/{name}/rotate")
-    source.put("keys/ed25519/config", min_decryption_version=2, min_encryption_version=3, deletion_allowed=True, auto_rotate_period="720h")
+    source.put(
+        "keys/ed25519/config",
+        min_decryption_version=2,
+        min_encryption_version=3,
+        deletion_allowed=True,
+        auto_rotate_period="720h",
+    )
     source.put("keys/locked")
     source.put("keys/orders", exportable=True)
     migrate, before = command(site, source), {name: source.get(f"keys/{name}") for name in names}
@@ -86,7 +104,9 @@ def test_mistakes_in_the_source_options_are_named(site):
         (["--vault-token-file", "s.pasted"], "not its content"),
         (["--from", "http://vault.invalid:8200"], "only over HTTPS"),
     ]:
-        pairs = dict(zip(migrate[2::2], migrate[3::2], strict=True)) | dict(zip(options[::2], options[1::2], strict=True))
+        pairs = dict(zip(migrate[2::2], migrate[3::2], strict=True)) | dict(
+            zip(options[::2], options[1::2], strict=True)
+        )
         done = site.run(*migrate[:2], *(word for pair in pairs.items() for word in pair), check=False)
         assert done.returncode != 0 and expected in done.stderr and "s.pasted" not in done.stderr, done.stderr
 

@@ -66,7 +66,13 @@ class Server:
 
 
 def start_openbao(site, program=BAO):
-    command = ["server", "-dev", "-dev-no-store-token", f"-dev-listen-address={site.host}:8200", "-dev-root-token-id=root"]
+    command = [
+        "server",
+        "-dev",
+        "-dev-no-store-token",
+        f"-dev-listen-address={site.host}:8200",
+        "-dev-root-token-id=root",
+    ]
     site.spawn("source", program, *command, environment=offline(site))
     wait("the source listens", lambda: listens(site.host, 8200))
     server = Server(site.host, 8200, "root")
@@ -142,12 +148,18 @@ def assert_interchangeable(maker, user, name, version=0):
         assert (again == made) == ("convergent_encryption" in spec), name
     variants = [{}] if spec["type"] in SIGNERS else []
     if spec["type"] in ECDSA:
-        variants += [{"marshaling_algorithm": "jws"}, *({"hash_algorithm": it} for it in ("sha2-224", "sha2-512", "sha3-384"))]
+        variants += [
+            {"marshaling_algorithm": "jws"},
+            *({"hash_algorithm": it} for it in ("sha2-224", "sha2-512", "sha3-384")),
+        ]
     if spec["type"] in RSA:
         variants += [{"signature_algorithm": "pkcs1v15", "hash_algorithm": "sha2-384"}, {"salt_length": "hash"}]
     for options in variants:
         made = maker.put(f"sign/{name}", input=message, key_version=version, **shared, **options)["signature"]
         for text, valid in ((message, True), (b64(b"release 6.6"), False)):
-            assert user.put(f"verify/{name}", input=text, signature=made, **shared, **options)["valid"] == valid, (name, options)
+            assert user.put(f"verify/{name}", input=text, signature=made, **shared, **options)["valid"] == valid, (
+                name,
+                options,
+            )
     made = maker.put(f"hmac/{name}/sha2-384", input=message, key_version=version)["hmac"]
     assert user.put(f"verify/{name}/sha2-384", input=message, hmac=made)["valid"], name

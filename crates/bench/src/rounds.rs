@@ -141,7 +141,9 @@ impl<'a> BenchRunner<'a> {
             WorkloadKind::EncryptJson => {
                 load::measure(&EncryptJsonWorkload { wires }, pace, span, pids).await
             }
-            WorkloadKind::EncryptTransit => load::measure(&workloads::EncryptTransitWorkload(wires), pace, span, pids).await,
+            WorkloadKind::EncryptTransit => {
+                load::measure(&workloads::EncryptTransitWorkload(wires), pace, span, pids).await
+            }
             WorkloadKind::Lifecycle => {
                 let keys = self.lifecycle.as_ref().expect(POSSIBLE);
                 load::measure(keys, pace, span, pids).await

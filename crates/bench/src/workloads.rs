@@ -224,7 +224,8 @@ pub(crate) struct EncryptTransitWorkload<'a>(pub(crate) &'a ClusterConnections);
 impl BenchWorkload for EncryptTransitWorkload<'_> {
     async fn call(&self, slot: usize) -> Result<(), Error> {
         let token = self.0.bearer.as_encoded_bytes().strip_prefix(b"Bearer ").unwrap_or_default();
-        let credential = ("x-vault-token", HeaderValue::from_bytes(token).expect("it was one before"));
+        let credential =
+            ("x-vault-token", HeaderValue::from_bytes(token).expect("it was one before"));
         let (path, body) = transit_encryption();
         post(self.0.channel(NodeSelector::Leader, slot), &path, credential, body).await.map(drop)
     }

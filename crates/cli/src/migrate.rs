@@ -7,9 +7,9 @@ use conclave_client::{Error, Reason};
 
 use conclave_formats::names::instance_of_mount;
 
+use crate::error::CliError;
 use crate::exit;
 use crate::globals::GlobalArgs;
-use crate::error::CliError;
 use crate::io::output::{CliResult, CommandOutput};
 use crate::offline::{OfflineRunner, OfflineTask, VaultSource};
 
@@ -60,23 +60,50 @@ pub enum MigrateSubcommand {
     },
 }
 
-pub(crate) async fn run(verb: MigrateSubcommand, globals: &GlobalArgs, offline: OfflineRunner) -> CliResult {
+pub(crate) async fn run(
+    verb: MigrateSubcommand,
+    globals: &GlobalArgs,
+    offline: OfflineRunner,
+) -> CliResult {
     let task = match verb {
         MigrateSubcommand::Data { from, data_dir, dry_run, discard_incomplete_write } => {
-            OfflineTask::MigrateData { from, data_dir: data_dir.filter(|_| !dry_run), discard_incomplete_write }
+            OfflineTask::MigrateData {
+                from,
+                data_dir: data_dir.filter(|_| !dry_run),
+                discard_incomplete_write,
+            }
         }
         MigrateSubcommand::Vault { from, vault_token_file, vault_ca_cert, mount, dry_run } => {
             let instance = match globals.instance.clone().filter(|it| !it.is_empty()) {
                 Some(instance) => instance,
-                None => instance_of_mount(&mount).map_err(|problem| CliError::usage(format!("--mount: {problem}"), "select the target with --instance"))?,
+                None => instance_of_mount(&mount).map_err(|problem| {
+                    CliError::usage(
+                        format!("--mount: {problem}"),
+                        "select the target with --instance",
+                    )
+                })?,
             };
-            let source = VaultSource { url: from, token_file: vault_token_file, ca_cert: vault_ca_cert, mount };
-            OfflineTask::MigrateVault { source, client: globals.client_in(&instance)?, instance, dry_run }
+            let source = VaultSource {
+                url: from,
+                token_file: vault_token_file,
+                ca_cert: vault_ca_cert,
+                mount,
+            };
+            OfflineTask::MigrateVault {
+                source,
+                client: globals.client_in(&instance)?,
+                instance,
+                dry_run,
+            }
         }
     };
     let (json, text) = offline(task).await?;
     let has_failed = json["failed"].as_array().is_some_and(|keys| !keys.is_empty());
-    Ok(CommandOutput::new(json, text).with_code(if has_failed { exit::REFUSED } else { exit::DONE }))
+    Ok(CommandOutput::new(json, text).with_code(if has_failed {
+        exit::REFUSED
+    } else {
+        exit::DONE
+    }))
 }
 
 /// Returns the error reported when a migration is interrupted by Ctrl-C or SIGTERM.
@@ -86,7 +113,9 @@ pub(crate) fn interruption(verb: &MigrateSubcommand) -> Error {
             "interrupted; the old directory is unchanged",
             "run the same command again; it will clean up the files left by this run",
         ),
-        MigrateSubcommand::Vault { .. } => ("interrupted; the source is unchanged", "run the same command again; it will continue"),
+        MigrateSubcommand::Vault { .. } => {
+            ("interrupted; the source is unchanged", "run the same command again; it will continue")
+        }
     };
     Error::new(Reason::Interrupted, message, next)
 }

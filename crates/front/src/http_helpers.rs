@@ -2,10 +2,10 @@
 
 use conclave_formats::limits::MAX_REPAIRED_BODY;
 use conclave_formats::text::{InputError, InputText, Syntax};
-use serde_json::{Map, Value};
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Response, StatusCode};
 use http_body_util::Full;
+use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use tonic::body::Body;
 use tonic::codegen::Bytes;

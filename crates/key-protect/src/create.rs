@@ -35,6 +35,7 @@ pub(crate) async fn key(asked: &RestRequest, overrides: bool) -> RestResult {
         more_aliases: aliases.collect(),
         no_default_rotation: overrides,
         extras: Some(policies.extras),
+        ..Default::default()
     });
     let description = new.text("description")?.unwrap_or_default().to_owned();
     let algorithm = if is_secret { "secret" } else { "aes-256-gcm-siv" }.to_owned();

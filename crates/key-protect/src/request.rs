@@ -170,8 +170,13 @@ impl RestRequest {
     /// Parses the body as a JSON object. An empty body or `null` counts as an empty object.
     pub(crate) fn object(&self) -> Result<JsonObject, RestError> {
         json_object(&self.body, MAX_JSON_VALUES).map(JsonObject).map_err(|error| match error {
-            JsonBodyError::TooManyValues => RestError::bad("BAD_BODY_ERR", &format!("the body must have at most {MAX_JSON_VALUES} values")),
-            JsonBodyError::NoObject => RestError::bad("BAD_BODY_ERR", "the body must be a JSON object"),
+            JsonBodyError::TooManyValues => RestError::bad(
+                "BAD_BODY_ERR",
+                &format!("the body must have at most {MAX_JSON_VALUES} values"),
+            ),
+            JsonBodyError::NoObject => {
+                RestError::bad("BAD_BODY_ERR", "the body must be a JSON object")
+            }
         })
     }
 

@@ -179,6 +179,15 @@ type Answer = crate::v1::KeyAnswer;
 const PATH: &'static str = "/conclave.v1.Keys/SetKeyPolicy";
 const EFFECT: Effect = Effect::Change;
 }
+/// `conclave.v1.Keys/TrimKey`.
+#[derive(Clone, Copy, Debug)]
+pub struct TrimKey;
+impl Rpc for TrimKey {
+type Request = crate::v1::TrimKeyRequest;
+type Answer = crate::v1::KeyAnswer;
+const PATH: &'static str = "/conclave.v1.Keys/TrimKey";
+const EFFECT: Effect = Effect::Change;
+}
 /// `conclave.v1.Keys/SyncKey`.
 #[derive(Clone, Copy, Debug)]
 pub struct SyncKey;
@@ -274,6 +283,7 @@ purge_key(KeyRequest) -> KeyAnswer: PurgeKey;
 add_alias(AliasRequest) -> KeyAnswer: AddAlias;
 remove_alias(AliasRequest) -> KeyAnswer: RemoveAlias;
 set_key_policy(SetKeyPolicyRequest) -> KeyAnswer: SetKeyPolicy;
+trim_key(TrimKeyRequest) -> KeyAnswer: TrimKey;
 sync_key(KeyRequest) -> KeyAnswer: SyncKey;
 register_resource(RegisterResourceRequest) -> KeyAnswer: RegisterResource;
 unregister_resource(UnregisterResourceRequest) -> KeyAnswer: UnregisterResource;
@@ -607,6 +617,15 @@ type Answer = crate::v1::BatchMacAnswer;
 const PATH: &'static str = "/conclave.v1.Crypto/BatchMac";
 const EFFECT: Effect = Effect::None;
 }
+/// `conclave.v1.Crypto/UseTransitKey`.
+#[derive(Clone, Copy, Debug)]
+pub struct UseTransitKey;
+impl Rpc for UseTransitKey {
+type Request = crate::v1::TransitRequest;
+type Answer = crate::v1::TransitAnswer;
+const PATH: &'static str = "/conclave.v1.Crypto/UseTransitKey";
+const EFFECT: Effect = Effect::None;
+}
 /// Invokes the given macro with any extra arguments, followed by the list of these RPCs.
 #[macro_export]
 macro_rules! crypto_calls { ($each:ident $($more:tt)*) => { $each! { $($more)*;
@@ -630,6 +649,7 @@ generate_data_key_pair(GenerateDataKeyPairRequest) -> GenerateDataKeyPairAnswer:
 batch_sign(BatchSignRequest) -> BatchSignAnswer: BatchSign;
 batch_verify(BatchVerifyRequest) -> BatchVerifyAnswer: BatchVerify;
 batch_mac(BatchMacRequest) -> BatchMacAnswer: BatchMac;
+use_transit_key(TransitRequest) -> TransitAnswer: UseTransitKey;
 } }; }
 /// `conclave.v1.Operator/Init`.
 #[derive(Clone, Copy, Debug)]
@@ -1001,6 +1021,15 @@ type Answer = crate::v1::TokenAnswer;
 const PATH: &'static str = "/conclave.v1.Access/SignOut";
 const EFFECT: Effect = Effect::Change;
 }
+/// `conclave.v1.Access/GetCaller`.
+#[derive(Clone, Copy, Debug)]
+pub struct GetCaller;
+impl Rpc for GetCaller {
+type Request = crate::v1::GetCallerRequest;
+type Answer = crate::v1::CallerAnswer;
+const PATH: &'static str = "/conclave.v1.Access/GetCaller";
+const EFFECT: Effect = Effect::None;
+}
 /// `conclave.v1.Access/ListPermissions`.
 #[derive(Clone, Copy, Debug)]
 pub struct ListPermissions;
@@ -1099,6 +1128,7 @@ list_issuers(ListIssuersRequest) -> ListIssuersAnswer: ListIssuers;
 remove_issuer(RemoveIssuerRequest) -> IssuerAnswer: RemoveIssuer;
 sign_in(SignInRequest) -> CreateTokenAnswer: SignIn;
 sign_out(SignOutRequest) -> TokenAnswer: SignOut;
+get_caller(GetCallerRequest) -> CallerAnswer: GetCaller;
 list_permissions(ListPermissionsRequest) -> ListPermissionsAnswer: ListPermissions;
 create_token(CreateTokenRequest) -> CreateTokenAnswer: CreateToken;
 list_tokens(ListTokensRequest) -> ListTokensAnswer: ListTokens;
@@ -1472,6 +1502,9 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 impl Change for crate::v1::StopRecoveryRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
+impl Change for crate::v1::TrimKeyRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
 impl Change for crate::v1::UnbindRoleRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
@@ -1507,6 +1540,7 @@ purge_key(KeyRequest) -> KeyAnswer: PurgeKey;
 add_alias(AliasRequest) -> KeyAnswer: AddAlias;
 remove_alias(AliasRequest) -> KeyAnswer: RemoveAlias;
 set_key_policy(SetKeyPolicyRequest) -> KeyAnswer: SetKeyPolicy;
+trim_key(TrimKeyRequest) -> KeyAnswer: TrimKey;
 sync_key(KeyRequest) -> KeyAnswer: SyncKey;
 register_resource(RegisterResourceRequest) -> KeyAnswer: RegisterResource;
 unregister_resource(UnregisterResourceRequest) -> KeyAnswer: UnregisterResource;
@@ -1549,6 +1583,7 @@ generate_data_key_pair(GenerateDataKeyPairRequest) -> GenerateDataKeyPairAnswer:
 batch_sign(BatchSignRequest) -> BatchSignAnswer: BatchSign;
 batch_verify(BatchVerifyRequest) -> BatchVerifyAnswer: BatchVerify;
 batch_mac(BatchMacRequest) -> BatchMacAnswer: BatchMac;
+use_transit_key(TransitRequest) -> TransitAnswer: UseTransitKey;
 init(InitRequest) -> InitAnswer: Init;
 submit_share(SubmitShareRequest) -> SubmitShareAnswer: SubmitShare;
 get_challenge(GetChallengeRequest) -> GetChallengeAnswer: GetChallenge;
@@ -1587,6 +1622,7 @@ list_issuers(ListIssuersRequest) -> ListIssuersAnswer: ListIssuers;
 remove_issuer(RemoveIssuerRequest) -> IssuerAnswer: RemoveIssuer;
 sign_in(SignInRequest) -> CreateTokenAnswer: SignIn;
 sign_out(SignOutRequest) -> TokenAnswer: SignOut;
+get_caller(GetCallerRequest) -> CallerAnswer: GetCaller;
 list_permissions(ListPermissionsRequest) -> ListPermissionsAnswer: ListPermissions;
 create_token(CreateTokenRequest) -> CreateTokenAnswer: CreateToken;
 list_tokens(ListTokensRequest) -> ListTokensAnswer: ListTokens;

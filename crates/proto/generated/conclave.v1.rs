@@ -71,6 +71,89 @@ pub struct Key {
         ::prost::alloc::string::String,
         Annotation,
     >,
+    /// Unset if the key is no transit key, and none of these settings was changed.
+    #[prost(message, optional, tag = "27")]
+    pub transit: ::core::option::Option<TransitSettings>,
+}
+/// The settings that keys have in Vault's transit engine.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TransitSettings {
+    /// Set if the key was created as a transit key.
+    #[prost(message, optional, tag = "1")]
+    pub features: ::core::option::Option<TransitFeatures>,
+    /// Whether Vault clients may delete the key. `DeleteKey` ignores it.
+    #[prost(bool, tag = "2")]
+    pub deletion_allowed: bool,
+    /// Whether Vault clients may download a backup of an exportable key.
+    #[prost(bool, tag = "3")]
+    pub allow_plaintext_backup: bool,
+    /// The oldest version that a caller may select to encrypt or sign. 0 means any.
+    #[prost(uint32, tag = "4")]
+    pub min_encryption_version: u32,
+    /// Older versions cannot be used. 0 means none.
+    #[prost(uint32, tag = "5")]
+    pub min_decryption_version: u32,
+    /// Older versions are trimmed. 0 means none.
+    #[prost(uint32, tag = "6")]
+    pub min_available_version: u32,
+    /// When trimmed versions will be erased. Unset if none are waiting for that.
+    #[prost(message, optional, tag = "7")]
+    pub trim_erases_at: ::core::option::Option<::prost_types::Timestamp>,
+}
+/// The permanent properties of a transit key. Such a key also makes HMACs, an RSA key also encrypts, and it can be made
+/// exportable later.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TransitFeatures {
+    /// Whether `UseTransitKey` derives a key for each context. For ciphers and Ed25519.
+    #[prost(bool, tag = "1")]
+    pub derived: bool,
+    /// Whether equal plaintexts in one context have equal ciphertexts. For derived ciphers.
+    #[prost(bool, tag = "2")]
+    pub convergent: bool,
+    /// Whether the cluster may generate versions of the key although it was imported.
+    #[prost(bool, tag = "3")]
+    pub rotatable: bool,
+    /// The length of an HMAC key in bytes, as Vault clients see it.
+    #[prost(uint32, tag = "4")]
+    pub key_size: u32,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NewTransitKey {
+    #[prost(message, optional, tag = "1")]
+    pub features: ::core::option::Option<TransitFeatures>,
+    /// The number of an imported key's first version. Default: 1.
+    #[prost(uint32, tag = "2")]
+    pub first_version: u32,
+    #[prost(bool, tag = "3")]
+    pub allow_plaintext_backup: bool,
+}
+/// A partial update of `TransitSettings`. Unset fields keep their values.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TransitChange {
+    #[prost(bool, optional, tag = "1")]
+    pub deletion_allowed: ::core::option::Option<bool>,
+    /// Permanent once set.
+    #[prost(bool, tag = "2")]
+    pub allow_plaintext_backup: bool,
+    /// Makes a transit key exportable, permanently.
+    #[prost(bool, tag = "3")]
+    pub exportable: bool,
+    #[prost(uint32, optional, tag = "4")]
+    pub min_encryption_version: ::core::option::Option<u32>,
+    #[prost(uint32, optional, tag = "5")]
+    pub min_decryption_version: ::core::option::Option<u32>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TrimKeyRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub key: ::prost::alloc::string::String,
+    /// The oldest version to keep.
+    #[prost(uint32, tag = "3")]
+    pub min_available_version: u32,
 }
 /// A short text that a client has stored on a key or an instance. Names and values have the limits of labels.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -112,6 +195,9 @@ pub struct KeyOptions {
     pub no_default_rotation: bool,
     #[prost(message, optional, tag = "3")]
     pub extras: ::core::option::Option<PolicyExtras>,
+    /// Makes the key a transit key.
+    #[prost(message, optional, tag = "4")]
+    pub transit: ::core::option::Option<NewTransitKey>,
 }
 /// Limits the number of encryptions, signatures or MACs per key version. Data key generation and rewraps count; decryptions do not.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -370,6 +456,9 @@ pub struct ImportKeyRequest {
     pub literal: bool,
     #[prost(message, optional, tag = "13")]
     pub options: ::core::option::Option<KeyOptions>,
+    /// For a transit key with `plain` material: the key of this version's HMACs. Default: derived from the material.
+    #[prost(bytes = "vec", tag = "14")]
+    pub mac_key: ::prost::alloc::vec::Vec<u8>,
     #[prost(oneof = "import_key_request::Material", tags = "10, 11")]
     pub material: ::core::option::Option<import_key_request::Material>,
 }
@@ -467,6 +556,9 @@ pub struct DeleteKeyRequest {
     /// Delete the key even if it has registrations. A registration with `prevent_deletion` still blocks the deletion.
     #[prost(bool, tag = "3")]
     pub force: bool,
+    /// Also remove the key's aliases, so that other keys can have them.
+    #[prost(bool, tag = "4")]
+    pub free_aliases: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AliasRequest {
@@ -499,6 +591,8 @@ pub struct SetKeyPolicyRequest {
     pub usage_limit: ::core::option::Option<UsageLimit>,
     #[prost(message, optional, tag = "6")]
     pub extras: ::core::option::Option<PolicyExtras>,
+    #[prost(message, optional, tag = "7")]
+    pub transit: ::core::option::Option<TransitChange>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RegisterResourceRequest {
@@ -751,7 +845,7 @@ pub struct ErasureAnswer {
 /// The removal of secret data from the state, which every node repeats in its files.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Erasure {
-    /// "purge", "restore_window_ended", "wrapping_key_retired", or "upgrade" for all that earlier releases have removed.
+    /// "purge", "restore_window_ended", "trim", "wrapping_key_retired", or "upgrade" for all that earlier releases have removed.
     #[prost(string, tag = "1")]
     pub kind: ::prost::alloc::string::String,
     /// Empty unless the erasure is that of a key.
@@ -1520,6 +1614,26 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "SetKeyPolicy"));
             self.inner.unary(req, path, codec).await
         }
+        /// Deletes a key's oldest versions, which must be below both minimum versions of its `TransitSettings`. They are erased
+        /// after the key's grace period and restore window; until then, a lower number takes the call back.
+        pub async fn trim_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TrimKeyRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static("/conclave.v1.Keys/TrimKey");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("conclave.v1.Keys", "TrimKey"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Notifies the key's subscribers of its present state again. Possible one hour after its last change of state, rotation
         /// or such notification.
         pub async fn sync_key(
@@ -1820,6 +1934,12 @@ pub mod keys_server {
         async fn set_key_policy(
             &self,
             request: tonic::Request<super::SetKeyPolicyRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
+        /// Deletes a key's oldest versions, which must be below both minimum versions of its `TransitSettings`. They are erased
+        /// after the key's grace period and restore window; until then, a lower number takes the call back.
+        async fn trim_key(
+            &self,
+            request: tonic::Request<super::TrimKeyRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
         /// Notifies the key's subscribers of its present state again. Possible one hour after its last change of state, rotation
         /// or such notification.
@@ -2803,6 +2923,49 @@ pub mod keys_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetKeyPolicySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Keys/TrimKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct TrimKeySvc<T: Keys>(pub Arc<T>);
+                    impl<T: Keys> tonic::server::UnaryService<super::TrimKeyRequest>
+                    for TrimKeySvc<T> {
+                        type Response = super::KeyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TrimKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keys>::trim_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TrimKeySvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -5285,6 +5448,155 @@ pub struct ItemRefusal {
         ::prost::alloc::string::String,
     >,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TransitRequest {
+    /// Key ID (UUID) or alias.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    #[prost(enumeration = "TransitOperation", tag = "2")]
+    pub operation: i32,
+    #[prost(message, repeated, tag = "3")]
+    pub items: ::prost::alloc::vec::Vec<TransitItem>,
+    /// Vault's name of the hash for signatures and HMACs. Default: "sha2-256".
+    #[prost(string, tag = "4")]
+    pub hash: ::prost::alloc::string::String,
+    /// Whether `data` is a digest, for ECDSA and RSA.
+    #[prost(bool, tag = "5")]
+    pub prehashed: bool,
+    /// "pss" (the default) or "pkcs1v15", for RSA.
+    #[prost(string, tag = "6")]
+    pub signature_algorithm: ::prost::alloc::string::String,
+    /// "auto" (the default), which is the longest, or "hash", for PSS.
+    #[prost(string, tag = "7")]
+    pub salt_length: ::prost::alloc::string::String,
+    /// Whether an ECDSA signature is r and s side by side, not DER.
+    #[prost(bool, tag = "8")]
+    pub jws: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TransitItem {
+    /// Default: the primary version.
+    #[prost(uint32, tag = "1")]
+    pub version: u32,
+    /// The plaintext, ciphertext or message, at most 512 KiB.
+    #[prost(bytes = "vec", tag = "2")]
+    pub data: ::prost::alloc::vec::Vec<u8>,
+    /// Required for a derived key, and otherwise ignored.
+    #[prost(bytes = "vec", tag = "3")]
+    pub context: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "4")]
+    pub associated_data: ::prost::alloc::vec::Vec<u8>,
+    /// The signature or HMAC to verify.
+    #[prost(bytes = "vec", tag = "5")]
+    pub signature: ::prost::alloc::vec::Vec<u8>,
+    /// The length of a data key, 16 to 64. Default: 32.
+    #[prost(uint32, tag = "6")]
+    pub bytes: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TransitAnswer {
+    /// One result per item, in request order.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<TransitResult>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TransitResult {
+    #[prost(oneof = "transit_result::Result", tags = "1, 2")]
+    pub result: ::core::option::Option<transit_result::Result>,
+}
+/// Nested message and enum types in `TransitResult`.
+pub mod transit_result {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Result {
+        #[prost(message, tag = "1")]
+        Done(super::TransitOutput),
+        #[prost(message, tag = "2")]
+        Refused(super::ItemRefusal),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TransitOutput {
+    #[prost(uint32, tag = "1")]
+    pub version: u32,
+    /// The ciphertext, signature or HMAC.
+    #[prost(bytes = "vec", tag = "2")]
+    pub data: ::prost::alloc::vec::Vec<u8>,
+    /// The decrypted data, the data key, or the material as `ExportKey` returns it.
+    #[prost(bytes = "vec", tag = "3")]
+    pub plaintext: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bool, tag = "4")]
+    pub valid: bool,
+    /// The SubjectPublicKeyInfo, if it was asked for, or the key pair is exported or derived.
+    #[prost(bytes = "vec", tag = "5")]
+    pub public_key: ::prost::alloc::vec::Vec<u8>,
+    /// The exported key of the version's HMACs.
+    #[prost(bytes = "vec", tag = "6")]
+    pub mac_key: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum TransitOperation {
+    /// Not valid in requests.
+    Unspecified = 0,
+    /// `Encrypt`. The result is the nonce, the ciphertext and the tag; for RSA, it is OAEP with SHA-256.
+    Encrypt = 1,
+    /// `Decrypt`.
+    Decrypt = 2,
+    /// `Rewrap`.
+    Rewrap = 3,
+    /// `GenerateDataKey`.
+    DataKey = 4,
+    /// `Sign`.
+    Sign = 5,
+    /// `Verify`, for a signature.
+    Verify = 6,
+    /// `Mac`.
+    Hmac = 7,
+    /// `Verify`, for an HMAC.
+    VerifyHmac = 8,
+    /// `GetPublicKey`.
+    PublicKey = 9,
+    /// `ExportKey`.
+    Export = 10,
+}
+impl TransitOperation {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "TRANSIT_OPERATION_UNSPECIFIED",
+            Self::Encrypt => "TRANSIT_OPERATION_ENCRYPT",
+            Self::Decrypt => "TRANSIT_OPERATION_DECRYPT",
+            Self::Rewrap => "TRANSIT_OPERATION_REWRAP",
+            Self::DataKey => "TRANSIT_OPERATION_DATA_KEY",
+            Self::Sign => "TRANSIT_OPERATION_SIGN",
+            Self::Verify => "TRANSIT_OPERATION_VERIFY",
+            Self::Hmac => "TRANSIT_OPERATION_HMAC",
+            Self::VerifyHmac => "TRANSIT_OPERATION_VERIFY_HMAC",
+            Self::PublicKey => "TRANSIT_OPERATION_PUBLIC_KEY",
+            Self::Export => "TRANSIT_OPERATION_EXPORT",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "TRANSIT_OPERATION_UNSPECIFIED" => Some(Self::Unspecified),
+            "TRANSIT_OPERATION_ENCRYPT" => Some(Self::Encrypt),
+            "TRANSIT_OPERATION_DECRYPT" => Some(Self::Decrypt),
+            "TRANSIT_OPERATION_REWRAP" => Some(Self::Rewrap),
+            "TRANSIT_OPERATION_DATA_KEY" => Some(Self::DataKey),
+            "TRANSIT_OPERATION_SIGN" => Some(Self::Sign),
+            "TRANSIT_OPERATION_VERIFY" => Some(Self::Verify),
+            "TRANSIT_OPERATION_HMAC" => Some(Self::Hmac),
+            "TRANSIT_OPERATION_VERIFY_HMAC" => Some(Self::VerifyHmac),
+            "TRANSIT_OPERATION_PUBLIC_KEY" => Some(Self::PublicKey),
+            "TRANSIT_OPERATION_EXPORT" => Some(Self::Export),
+            _ => None,
+        }
+    }
+}
 /// Generated client implementations.
 pub mod crypto_client {
     #![allow(
@@ -5839,6 +6151,29 @@ pub mod crypto_client {
                 .insert(GrpcMethod::new("conclave.v1.Crypto", "BatchMac"));
             self.inner.unary(req, path, codec).await
         }
+        /// Runs an operation on up to 1000 items, in the formats of Vault's transit engine and with the rules of `BatchEncrypt`.
+        /// An item is authorized and audited as the call that `TransitOperation` names.
+        pub async fn use_transit_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TransitRequest>,
+        ) -> std::result::Result<tonic::Response<super::TransitAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Crypto/UseTransitKey",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Crypto", "UseTransitKey"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -5973,6 +6308,12 @@ pub mod crypto_server {
             &self,
             request: tonic::Request<super::BatchMacRequest>,
         ) -> std::result::Result<tonic::Response<super::BatchMacAnswer>, tonic::Status>;
+        /// Runs an operation on up to 1000 items, in the formats of Vault's transit engine and with the rules of `BatchEncrypt`.
+        /// An item is authorized and audited as the call that `TransitOperation` names.
+        async fn use_transit_key(
+            &self,
+            request: tonic::Request<super::TransitRequest>,
+        ) -> std::result::Result<tonic::Response<super::TransitAnswer>, tonic::Status>;
     }
     /// Encrypts, decrypts, signs and verifies. Every operation waits for a read barrier, so every node rejects a key that was disabled
     /// before the call.
@@ -6919,6 +7260,49 @@ pub mod crypto_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = BatchMacSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Crypto/UseTransitKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct UseTransitKeySvc<T: Crypto>(pub Arc<T>);
+                    impl<T: Crypto> tonic::server::UnaryService<super::TransitRequest>
+                    for UseTransitKeySvc<T> {
+                        type Response = super::TransitAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TransitRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Crypto>::use_transit_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UseTransitKeySvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -10167,6 +10551,9 @@ pub struct RenewTokenRequest {
     /// lifetime beyond one year.
     #[prost(uint64, tag = "2")]
     pub ttl_s: u64,
+    /// Only extend the token, by default by its first lifetime. The response has no secret.
+    #[prost(bool, tag = "3")]
+    pub keep_secret: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SignInRequest {
@@ -10174,6 +10561,9 @@ pub struct SignInRequest {
     /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
+    /// Lifetime in seconds, 1 to 28800. Default: 28800.
+    #[prost(uint64, tag = "2")]
+    pub ttl_s: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SignOutRequest {
@@ -10184,6 +10574,25 @@ pub struct SignOutRequest {
     /// ID of the session token.
     #[prost(string, tag = "2")]
     pub token_id: ::prost::alloc::string::String,
+    /// If `token_id` is no session, but the API token that authenticates this call, revoke it.
+    #[prost(bool, tag = "3")]
+    pub revoke_own_token: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetCallerRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CallerAnswer {
+    /// Name of the caller.
+    #[prost(string, tag = "1")]
+    pub principal: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub principal_id: ::prost::alloc::string::String,
+    /// Unset if the caller has presented a JWT or a certificate.
+    #[prost(message, optional, tag = "3")]
+    pub token: ::core::option::Option<Token>,
+    /// When the token or the JWT expires. A session ends no later than the credential that started it.
+    #[prost(message, optional, tag = "4")]
+    pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListPermissionsRequest {
@@ -10799,6 +11208,28 @@ pub mod access_client {
                 .insert(GrpcMethod::new("conclave.v1.Access", "SignOut"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns who the caller is, and how long its credential is valid.
+        pub async fn get_caller(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetCallerRequest>,
+        ) -> std::result::Result<tonic::Response<super::CallerAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Access/GetCaller",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Access", "GetCaller"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Returns the caller's name and permissions in a scope.
         pub async fn list_permissions(
             &mut self,
@@ -11101,6 +11532,11 @@ pub mod access_server {
             &self,
             request: tonic::Request<super::SignOutRequest>,
         ) -> std::result::Result<tonic::Response<super::TokenAnswer>, tonic::Status>;
+        /// Returns who the caller is, and how long its credential is valid.
+        async fn get_caller(
+            &self,
+            request: tonic::Request<super::GetCallerRequest>,
+        ) -> std::result::Result<tonic::Response<super::CallerAnswer>, tonic::Status>;
         /// Returns the caller's name and permissions in a scope.
         async fn list_permissions(
             &self,
@@ -11840,6 +12276,49 @@ pub mod access_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SignOutSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Access/GetCaller" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetCallerSvc<T: Access>(pub Arc<T>);
+                    impl<T: Access> tonic::server::UnaryService<super::GetCallerRequest>
+                    for GetCallerSvc<T> {
+                        type Response = super::CallerAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetCallerRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Access>::get_caller(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetCallerSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

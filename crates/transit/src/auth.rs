@@ -12,7 +12,11 @@ const MAX_SESSION_S: u64 = 8 * 3_600;
 /// The shortest and the longest extension of a token.
 const EXTENSION_S: (u64, u64) = (60, 365 * 86_400);
 
-pub(crate) async fn serve(request: &mut TransitRequest, path: &[&str], now_ms: u64) -> TransitResult {
+pub(crate) async fn serve(
+    request: &mut TransitRequest,
+    path: &[&str],
+    now_ms: u64,
+) -> TransitResult {
     match (request.verb, path) {
         (Verb::Read | Verb::Write, ["token", "lookup-self"]) => lookup(request, now_ms).await,
         (Verb::Write, ["token", "renew-self"]) => renew(request, now_ms).await,
@@ -28,13 +32,17 @@ async fn login(request: &mut TransitRequest, now_ms: u64) -> TransitResult {
     let (jwt, secret, role) = (text("jwt")?, text("secret_id")?, text("role_id")?);
     let is_approle = jwt.is_empty();
     let invalid = |why: &str| match is_approle {
-        true => Failure::bad("invalid role or secret ID: role_id is a principal's name, and secret_id one of its tokens"),
+        true => Failure::bad(
+            "invalid role or secret ID: role_id is a principal's name, and secret_id one of its tokens",
+        ),
         false => Failure::bad(format!("invalid JWT: {why}")),
     };
     if jwt.is_empty() && role.is_empty() {
         return Err(Failure::bad("missing jwt, or role_id and secret_id"));
     }
-    request.authenticate_with(if is_approle { &secret } else { &jwt }).ok_or_else(|| invalid("it is malformed"))?;
+    request
+        .authenticate_with(if is_approle { &secret } else { &jwt })
+        .ok_or_else(|| invalid("it is malformed"))?;
     let caller = request.caller().await.map_err(|failure| match failure.reason {
         Some(Reason::Unauthenticated | Reason::TokenExpired) => invalid(&failure.message),
         _ => failure,
@@ -42,7 +50,8 @@ async fn login(request: &mut TransitRequest, now_ms: u64) -> TransitResult {
     if is_approle && role != caller.principal && role != caller.principal_id {
         return Err(invalid(""));
     }
-    let ttl_s = seconds_left(caller.expires_at, now_ms).map_or(MAX_SESSION_S, |left| left.clamp(1, MAX_SESSION_S));
+    let ttl_s = seconds_left(caller.expires_at, now_ms)
+        .map_or(MAX_SESSION_S, |left| left.clamp(1, MAX_SESSION_S));
     let sign_in = v1::SignInRequest { ttl_s, ..Default::default() };
     let mut session = request.change::<rpc::SignIn>(sign_in.clone()).await?;
     // The call was repeated across an election, and only its first, lost response had the secret.
@@ -82,11 +91,14 @@ async fn lookup(request: &TransitRequest, now_ms: u64) -> TransitResult {
 async fn renew(request: &TransitRequest, now_ms: u64) -> TransitResult {
     let increment = request.params().seconds("increment")?.filter(|it| *it > 0);
     let mut caller = request.caller().await?;
-    caller.expires_at.ok_or_else(|| Failure::bad("lease is not renewable: the token does not expire"))?;
+    caller
+        .expires_at
+        .ok_or_else(|| Failure::bad("lease is not renewable: the token does not expire"))?;
     if is_renewable(&caller) {
         let ttl_s = increment.map_or(0, |it| it.clamp(EXTENSION_S.0, EXTENSION_S.1));
         let renewal = v1::RenewTokenRequest { ttl_s, keep_secret: true, ..Default::default() };
-        caller.expires_at = request.change::<rpc::RenewToken>(renewal).await?.token.and_then(|it| it.expires_at);
+        caller.expires_at =
+            request.change::<rpc::RenewToken>(renewal).await?.token.and_then(|it| it.expires_at);
     }
     let accessor = caller.token.as_ref().map_or("", |it| &it.id);
     let ttl_s = seconds_left(caller.expires_at, now_ms).unwrap_or_default();
@@ -94,15 +106,31 @@ async fn renew(request: &TransitRequest, now_ms: u64) -> TransitResult {
 }
 
 async fn revoke(request: &TransitRequest) -> TransitResult {
-    let token = request.caller().await?.token.ok_or_else(|| Failure::bad("a JWT cannot be revoked; log in with it to get a token"))?;
-    match request.change::<rpc::SignOut>(v1::SignOutRequest { token_id: token.id, revoke_own_token: true, ..Default::default() }).await {
+    let token =
+        request.caller().await?.token.ok_or_else(|| {
+            Failure::bad("a JWT cannot be revoked; log in with it to get a token")
+        })?;
+    match request
+        .change::<rpc::SignOut>(v1::SignOutRequest {
+            token_id: token.id,
+            revoke_own_token: true,
+            ..Default::default()
+        })
+        .await
+    {
         // An attempt whose response was lost has revoked the token.
         Err(failure) if failure.reason == Some(Reason::Unauthenticated) => Ok(Reply::Empty),
         done => done.map(|_| Reply::Empty),
     }
 }
 
-fn auth(caller: &v1::CallerAnswer, token: &str, accessor: &str, ttl_s: u64, renewable: bool) -> Value {
+fn auth(
+    caller: &v1::CallerAnswer,
+    token: &str,
+    accessor: &str,
+    ttl_s: u64,
+    renewable: bool,
+) -> Value {
     json!({
         "client_token": token,
         "accessor": accessor,

@@ -26,8 +26,24 @@ use tonic::body::Body;
 
 /// The first path segments after a mount. A mount's own path can have several segments.
 const ENDPOINTS: [&str; 18] = [
-    "keys", "encrypt", "decrypt", "rewrap", "datakey", "sign", "verify", "hmac", "hash", "random", "export", "backup", "restore",
-    "wrapping_key", "config", "cache-config", "byok-export", "derive-key",
+    "keys",
+    "encrypt",
+    "decrypt",
+    "rewrap",
+    "datakey",
+    "sign",
+    "verify",
+    "hmac",
+    "hash",
+    "random",
+    "export",
+    "backup",
+    "restore",
+    "wrapping_key",
+    "config",
+    "cache-config",
+    "byok-export",
+    "derive-key",
 ];
 
 /// The transit front end.
@@ -42,8 +58,16 @@ impl Transit {
         Self { clock, health }
     }
 
-    async fn route(&self, path: &[&str], request: &mut TransitRequest, body: &[u8]) -> TransitResult {
-        let is_public = matches!(path, ["sys", "health" | "seal-status" | "leader" | "init"] | ["auth", .., "login"]);
+    async fn route(
+        &self,
+        path: &[&str],
+        request: &mut TransitRequest,
+        body: &[u8],
+    ) -> TransitResult {
+        let is_public = matches!(
+            path,
+            ["sys", "health" | "seal-status" | "leader" | "init"] | ["auth", .., "login"]
+        );
         // A browser adds a client certificate by itself, but no token, so this also stops forged cross-site requests.
         if !is_public && !request.has_token() {
             return Err(Failure::denied("the request has no token; send one in X-Vault-Token"));
@@ -51,7 +75,9 @@ impl Transit {
         request.parse_body(body).await?;
         let now_ms = self.clock.wall_ms();
         match (request.verb, path) {
-            (Verb::Read, ["sys", "health"]) => status::health(request, (self.health)().await, now_ms),
+            (Verb::Read, ["sys", "health"]) => {
+                status::health(request, (self.health)().await, now_ms)
+            }
             (Verb::Read, ["sys", name @ ("seal-status" | "leader" | "init")]) => {
                 Box::pin(status::seal(request, name, (self.health)().await)).await
             }
@@ -59,7 +85,11 @@ impl Transit {
             (_, ["auth", rest @ ..]) => Box::pin(auth::serve(request, rest, now_ms)).await,
             (_, ["sys", ..]) => Err(Failure::unsupported_path()),
             _ => {
-                let mount = path.iter().skip(1).position(|it| ENDPOINTS.contains(it)).ok_or_else(Failure::unsupported_path)?;
+                let mount = path
+                    .iter()
+                    .skip(1)
+                    .position(|it| ENDPOINTS.contains(it))
+                    .ok_or_else(Failure::unsupported_path)?;
                 let (mount, endpoint) = path.split_at(mount + 1);
                 request.select(mount)?;
                 route_in_mount(request, endpoint).await
@@ -70,16 +100,27 @@ impl Transit {
 
 async fn route_in_mount(request: &TransitRequest, path: &[&str]) -> TransitResult {
     match (request.verb, path) {
-        (Verb::Write, [name @ ("encrypt" | "decrypt" | "rewrap"), key]) => operations::cipher(request, name, key).await,
+        (Verb::Write, [name @ ("encrypt" | "decrypt" | "rewrap"), key]) => {
+            operations::cipher(request, name, key).await
+        }
         (Verb::Write, [name @ ("sign" | "verify" | "hmac"), key, hash @ ..]) if hash.len() < 2 => {
             Box::pin(operations::signature(request, name, key, hash.first().copied())).await
         }
-        (Verb::Write, ["datakey", form, key]) => Box::pin(operations::data_key(request, form, key)).await,
-        (Verb::Write, ["hash", hash @ ..]) if hash.len() < 2 => Box::pin(tools::hash(request, hash.first().copied())).await,
-        (Verb::Write, ["random", rest @ ..]) if rest.len() < 3 => Box::pin(tools::random(request, rest)).await,
-        (_, ["encrypt" | "decrypt" | "rewrap" | "sign" | "verify" | "hmac", _] | ["datakey", _, _] | ["hash" | "random"]) => {
-            Err(Failure::unsupported_operation())
+        (Verb::Write, ["datakey", form, key]) => {
+            Box::pin(operations::data_key(request, form, key)).await
         }
+        (Verb::Write, ["hash", hash @ ..]) if hash.len() < 2 => {
+            Box::pin(tools::hash(request, hash.first().copied())).await
+        }
+        (Verb::Write, ["random", rest @ ..]) if rest.len() < 3 => {
+            Box::pin(tools::random(request, rest)).await
+        }
+        (
+            _,
+            ["encrypt" | "decrypt" | "rewrap" | "sign" | "verify" | "hmac", _]
+            | ["datakey", _, _]
+            | ["hash" | "random"],
+        ) => Err(Failure::unsupported_operation()),
         (_, ["config", "keys"]) => Box::pin(mounts::key_config(request)).await,
         _ => Box::pin(keys::serve(request, path)).await,
     }
@@ -100,7 +141,11 @@ impl FrontEnd for Transit {
                 let path: Vec<&str> = segments.iter().skip(1).map(String::as_str).collect();
                 match self.route(&path, &mut request, &body).await {
                     // As in Vault, a caller learns what is wrong with a request only if its token is valid.
-                    Err(failure) if failure.is_local() && request.has_token() && path.last() != Some(&"login") => {
+                    Err(failure)
+                        if failure.is_local()
+                            && request.has_token()
+                            && path.last() != Some(&"login") =>
+                    {
                         Box::pin(request.caller()).await.and(Err(failure))
                     }
                     answer => answer,

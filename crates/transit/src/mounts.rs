@@ -16,13 +16,23 @@ const DISABLE_UPSERT: &str = "transit.disable-upsert";
 
 /// Returns the name of the instance of a mount in a namespace.
 pub(crate) fn instance_of(namespace: &str, mount: &[&str]) -> TransitResult<String> {
-    let path = if namespace.is_empty() { mount.join("/") } else { format!("{namespace}/{}", mount.join("/")) };
-    instance_of_mount(&path).map_err(|problem| Failure::new(StatusCode::NOT_FOUND, format!("no handler for route: {problem}")))
+    let path = if namespace.is_empty() {
+        mount.join("/")
+    } else {
+        format!("{namespace}/{}", mount.join("/"))
+    };
+    instance_of_mount(&path).map_err(|problem| {
+        Failure::new(StatusCode::NOT_FOUND, format!("no handler for route: {problem}"))
+    })
 }
 
 pub(crate) async fn serve(request: &mut TransitRequest, mount: &[&str]) -> TransitResult {
     if mount.is_empty() {
-        return if request.verb == Verb::Read { list(request).await } else { Err(Failure::unsupported_operation()) };
+        return if request.verb == Verb::Read {
+            list(request).await
+        } else {
+            Err(Failure::unsupported_operation())
+        };
     }
     if mount.len() > 1 && mount.last() == Some(&"tune") {
         return Err(Failure::unsupported_path());
@@ -44,7 +54,10 @@ fn is_set(instance: &v1::Instance, annotation: &str) -> bool {
 }
 
 async fn get(request: &TransitRequest) -> TransitResult<Option<v1::Instance>> {
-    match request.call::<rpc::GetInstance>(v1::GetInstanceRequest { instance: request.instance.clone() }).await {
+    match request
+        .call::<rpc::GetInstance>(v1::GetInstanceRequest { instance: request.instance.clone() })
+        .await
+    {
         Err(failure) if failure.is_missing_key => Ok(None),
         answer => Ok(answer?.instance),
     }
@@ -56,13 +69,28 @@ async fn find(request: &TransitRequest) -> TransitResult<Option<v1::Instance>> {
 
 /// Fails unless the selected mount exists. Returns whether it creates keys on their first use.
 pub(crate) async fn require(request: &TransitRequest) -> TransitResult<bool> {
-    let missing = || Failure::new(StatusCode::NOT_FOUND, format!("no handler for route: no mount has the instance {}, or you have no role in it", request.instance));
+    let missing = || {
+        Failure::new(
+            StatusCode::NOT_FOUND,
+            format!(
+                "no handler for route: no mount has the instance {}, or you have no role in it",
+                request.instance
+            ),
+        )
+    };
     Ok(!is_set(&find(request).await?.ok_or_else(missing)?, DISABLE_UPSERT))
 }
 
 async fn annotate(request: &TransitRequest, name: &str, value: bool) -> TransitResult<()> {
-    let extras = v1::PolicyExtras { annotations: [(name.to_owned(), value.to_string())].into(), dual_auth: None };
-    let change = v1::SetInstancePolicyRequest { instance: request.instance.clone(), extras: Some(extras), ..Default::default() };
+    let extras = v1::PolicyExtras {
+        annotations: [(name.to_owned(), value.to_string())].into(),
+        dual_auth: None,
+    };
+    let change = v1::SetInstancePolicyRequest {
+        instance: request.instance.clone(),
+        extras: Some(extras),
+        ..Default::default()
+    };
     request.change::<rpc::SetInstancePolicy>(change).await.map(drop)
 }
 
@@ -81,8 +109,11 @@ pub(crate) async fn key_config(request: &TransitRequest) -> TransitResult {
 }
 
 async fn list(request: &TransitRequest) -> TransitResult {
-    let instances = request.call::<rpc::ListInstances>(v1::ListInstancesRequest::default()).await?.instances;
-    let path = |it: &v1::Instance| if it.name == DEFAULT_INSTANCE { "transit/".to_owned() } else { format!("{}/", it.name) };
+    let instances =
+        request.call::<rpc::ListInstances>(v1::ListInstancesRequest::default()).await?.instances;
+    let path = |it: &v1::Instance| {
+        if it.name == DEFAULT_INSTANCE { "transit/".to_owned() } else { format!("{}/", it.name) }
+    };
     let mounted = instances.iter().filter(|it| !is_set(it, UNMOUNTED) && it.name != "transit");
     Ok(flattened(mounted.map(|it| (path(it), describe(it))).collect::<Map<_, _>>().into()))
 }
@@ -113,12 +144,17 @@ async fn enable(request: &TransitRequest) -> TransitResult {
         return Err(Failure::bad("type: Conclave has only the secrets engine transit"));
     }
     match get(request).await? {
-        Some(instance) if is_set(&instance, UNMOUNTED) => annotate(request, UNMOUNTED, false).await?,
+        Some(instance) if is_set(&instance, UNMOUNTED) => {
+            annotate(request, UNMOUNTED, false).await?
+        }
         // This mount exists from the start, and setup scripts enable it anyway.
         Some(instance) if instance.name == DEFAULT_INSTANCE => {}
-        Some(instance) => return Err(Failure::bad(format!("path is already in use at {}/", instance.name))),
+        Some(instance) => {
+            return Err(Failure::bad(format!("path is already in use at {}/", instance.name)));
+        }
         None => {
-            let instance = v1::CreateInstanceRequest { name: request.instance.clone(), ..Default::default() };
+            let instance =
+                v1::CreateInstanceRequest { name: request.instance.clone(), ..Default::default() };
             request.change::<rpc::CreateInstance>(instance).await?;
         }
     }
@@ -138,14 +174,19 @@ async fn disable(request: &TransitRequest) -> TransitResult {
     let mut ids = Vec::new();
     let mut obstacle = None;
     keys::for_each(request, &mut |key| {
-        if key.transit.is_none_or(|it| it.features.is_none()) || !key.registrations.is_empty() || key.dual_auth {
+        if key.transit.is_none_or(|it| it.features.is_none())
+            || !key.registrations.is_empty()
+            || key.dual_auth
+        {
             obstacle = Some(key.id.clone());
         }
         ids.push(key.id);
     })
     .await?;
     if let Some(id) = obstacle {
-        return Err(Failure::bad(format!("key {id} is no transit key, has registrations, or needs approval to be deleted; delete it first")));
+        return Err(Failure::bad(format!(
+            "key {id} is no transit key, has registrations, or needs approval to be deleted; delete it first"
+        )));
     }
     for id in ids {
         keys::request_deletion(request, id).await?;

@@ -40,7 +40,12 @@ pub(crate) async fn cipher(request: &TransitRequest, operation: &str, name: &str
     batch.serve().await
 }
 
-pub(crate) async fn signature(request: &TransitRequest, operation: &str, name: &str, hash: Option<&str>) -> TransitResult {
+pub(crate) async fn signature(
+    request: &TransitRequest,
+    operation: &str,
+    name: &str,
+    hash: Option<&str>,
+) -> TransitResult {
     let (params, mut batch) = (request.params(), Batch::new(request, name, Operation::Sign)?);
     let has = |field| batch.items.iter().any(|item| item.get(field).is_some_and(|it| it != ""));
     let operation = match (operation, has("signature"), has("hmac")) {
@@ -50,14 +55,20 @@ pub(crate) async fn signature(request: &TransitRequest, operation: &str, name: &
         (_, false, true) => Operation::VerifyHmac,
         _ => return Err(Failure::bad("provide either a signature or an hmac to verify")),
     };
-    let names = [hash.unwrap_or_default().into(), params.text("hash_algorithm")?, params.text("algorithm")?];
+    let names = [
+        hash.unwrap_or_default().into(),
+        params.text("hash_algorithm")?,
+        params.text("algorithm")?,
+    ];
     let jws = match &*params.text("marshaling_algorithm")? {
         "" | "asn1" => false,
         "jws" => matches!(operation, Operation::Sign | Operation::Verify),
         _ => return Err(Failure::bad("marshaling_algorithm: must be asn1 or jws")),
     };
     if !params.text("signature_context")?.is_empty() {
-        return Err(Failure::bad("signature_context: signatures with a context string are not supported"));
+        return Err(Failure::bad(
+            "signature_context: signatures with a context string are not supported",
+        ));
     }
     batch.call = v1::TransitRequest {
         operation: operation.into(),
@@ -74,11 +85,18 @@ pub(crate) async fn signature(request: &TransitRequest, operation: &str, name: &
 
 pub(crate) async fn data_key(request: &TransitRequest, form: &str, name: &str) -> TransitResult {
     if !matches!(form, "plaintext" | "wrapped") {
-        return Err(Failure::bad("the path must be datakey/plaintext/NAME or datakey/wrapped/NAME"));
+        return Err(Failure::bad(
+            "the path must be datakey/plaintext/NAME or datakey/wrapped/NAME",
+        ));
     }
-    let batch = Batch { items: vec![request.params()], is_batch: false, ..Batch::new(request, name, Operation::DataKey)? };
+    let batch = Batch {
+        items: vec![request.params()],
+        is_batch: false,
+        ..Batch::new(request, name, Operation::DataKey)?
+    };
     let output = batch.run().await?.remove(0)?;
-    let mut data = json!({ "ciphertext": versioned(&output, false), "key_version": output.version });
+    let mut data =
+        json!({ "ciphertext": versioned(&output, false), "key_version": output.version });
     if form == "plaintext" {
         data["plaintext"] = BASE64.encode(&output.plaintext).into();
     }
@@ -86,32 +104,77 @@ pub(crate) async fn data_key(request: &TransitRequest, form: &str, name: &str) -
 }
 
 impl<'a> Batch<'a> {
-    fn new(request: &'a TransitRequest, name: &'a str, operation: Operation) -> TransitResult<Self> {
-        let call = v1::TransitRequest { key: alias_of(name).map_err(keys::bad_name)?, operation: operation.into(), ..Default::default() };
+    fn new(
+        request: &'a TransitRequest,
+        name: &'a str,
+        operation: Operation,
+    ) -> TransitResult<Self> {
+        let call = v1::TransitRequest {
+            key: alias_of(name).map_err(keys::bad_name)?,
+            operation: operation.into(),
+            ..Default::default()
+        };
         let Some(given) = request.params().get("batch_input") else {
-            return Ok(Self { request, name, call, items: vec![request.params()], is_batch: false });
+            return Ok(Self {
+                request,
+                name,
+                call,
+                items: vec![request.params()],
+                is_batch: false,
+            });
         };
         let items = given.as_array().filter(|all| (1..=MAX_ITEMS).contains(&all.len()));
-        let items = items.and_then(|all| all.iter().map(|item| item.as_object().map(Params)).collect());
-        let items = items.ok_or_else(|| Failure::bad(format!("batch_input: expected a list of 1 to {MAX_ITEMS} objects")))?;
+        let items =
+            items.and_then(|all| all.iter().map(|item| item.as_object().map(Params)).collect());
+        let items = items.ok_or_else(|| {
+            Failure::bad(format!("batch_input: expected a list of 1 to {MAX_ITEMS} objects"))
+        })?;
         Ok(Self { request, name, call, items, is_batch: true })
     }
 
     fn item(&self, params: Params<'_>) -> TransitResult<TransitItem> {
-        let mut item = TransitItem { context: params.bytes("context")?, associated_data: params.bytes("associated_data")?, ..Default::default() };
-        let version = || Ok::<_, Failure>(params.number("key_version")?.or(self.request.params().number("key_version")?).unwrap_or_default());
+        let mut item = TransitItem {
+            context: params.bytes("context")?,
+            associated_data: params.bytes("associated_data")?,
+            ..Default::default()
+        };
+        let version = || {
+            Ok::<_, Failure>(
+                params
+                    .number("key_version")?
+                    .or(self.request.params().number("key_version")?)
+                    .unwrap_or_default(),
+            )
+        };
         // Vault signs an absent input as an empty one, except in a batch.
-        let input = || if self.is_batch { params.required_bytes("input") } else { params.bytes("input") };
+        let input =
+            || if self.is_batch { params.required_bytes("input") } else { params.bytes("input") };
         match self.call.operation() {
-            Operation::Encrypt => (item.version, item.data) = (version()?, params.required_bytes("plaintext")?),
-            Operation::Decrypt | Operation::Rewrap => (item.version, item.data) = parse_versioned(params, "ciphertext", false)?,
+            Operation::Encrypt => {
+                (item.version, item.data) = (version()?, params.required_bytes("plaintext")?)
+            }
+            Operation::Decrypt | Operation::Rewrap => {
+                (item.version, item.data) = parse_versioned(params, "ciphertext", false)?
+            }
             Operation::Sign => (item.version, item.data) = (version()?, input()?),
-            Operation::Hmac => (item.version, item.data) = (version()?, params.required_bytes("input")?),
-            Operation::Verify => ((item.version, item.signature), item.data) = (parse_versioned(params, "signature", self.call.jws)?, input()?),
-            Operation::VerifyHmac => ((item.version, item.signature), item.data) = (parse_versioned(params, "hmac", false)?, params.required_bytes("input")?),
+            Operation::Hmac => {
+                (item.version, item.data) = (version()?, params.required_bytes("input")?)
+            }
+            Operation::Verify => {
+                ((item.version, item.signature), item.data) =
+                    (parse_versioned(params, "signature", self.call.jws)?, input()?)
+            }
+            Operation::VerifyHmac => {
+                ((item.version, item.signature), item.data) =
+                    (parse_versioned(params, "hmac", false)?, params.required_bytes("input")?)
+            }
             _ => {
-                let bits = Some(params.number("bits")?.unwrap_or(256)).filter(|bits| [128, 256, 512].contains(bits));
-                (item.version, item.bytes) = (version()?, bits.ok_or_else(|| Failure::bad("bits: must be 128, 256 or 512"))? / 8);
+                let bits = Some(params.number("bits")?.unwrap_or(256))
+                    .filter(|bits| [128, 256, 512].contains(bits));
+                (item.version, item.bytes) = (
+                    version()?,
+                    bits.ok_or_else(|| Failure::bad("bits: must be 128, 256 or 512"))? / 8,
+                );
             }
         }
         Ok(item)
@@ -120,21 +183,30 @@ impl<'a> Batch<'a> {
     /// Makes the call for the well-formed items, and returns a result for each item.
     async fn attempt(&self) -> TransitResult<Vec<TransitResult<TransitOutput>>> {
         let mut items = Vec::with_capacity(self.items.len());
-        let parsed: Vec<_> = self.items.iter().map(|params| self.item(*params).map(|item| items.push(item))).collect();
+        let parsed: Vec<_> = self
+            .items
+            .iter()
+            .map(|params| self.item(*params).map(|item| items.push(item)))
+            .collect();
         let results = match items.is_empty() {
             true if self.is_batch => self.request.caller().await.map(|_| Vec::new())?,
             true => Vec::new(),
-            false => self.request.use_key(v1::TransitRequest { items, ..self.call.clone() }).await?,
+            false => {
+                self.request.use_key(v1::TransitRequest { items, ..self.call.clone() }).await?
+            }
         };
         // A problem of the caller or of the whole key fails the request.
         if let Some(Err(first)) = results.first()
             && results.iter().all(|it| it.as_ref().is_err_and(|it| it.reason == first.reason))
-            && (first.is_missing_key || first.status != StatusCode::BAD_REQUEST || matches!(first.reason, Some(Reason::KeyState | Reason::KeyKind)))
+            && (first.is_missing_key
+                || first.status != StatusCode::BAD_REQUEST
+                || matches!(first.reason, Some(Reason::KeyState | Reason::KeyKind)))
         {
             return Err(first.clone());
         }
         let mut results = results.into_iter();
-        let mut next = || results.next().unwrap_or_else(|| Err(Failure::internal("an item has no result")));
+        let mut next =
+            || results.next().unwrap_or_else(|| Err(Failure::internal("an item has no result")));
         Ok(parsed.into_iter().map(|item| item.and_then(|()| next())).collect())
     }
 
@@ -150,21 +222,36 @@ impl<'a> Batch<'a> {
     }
 
     /// Writes the members of an item's result. Hand-written, because this runs for every call, and no value needs escaping.
-    fn write(&self, json: &mut String, params: Params<'_>, output: &TransitOutput) -> TransitResult<()> {
+    fn write(
+        &self,
+        json: &mut String,
+        params: Params<'_>,
+        output: &TransitOutput,
+    ) -> TransitResult<()> {
         let (operation, version) = (self.call.operation(), output.version);
-        if operation == Operation::Rewrap && params.number("key_version")?.is_some_and(|it| it != 0 && it != version) {
-            return Err(Failure::bad("key_version: a ciphertext can be rewrapped only to the latest version"));
+        if operation == Operation::Rewrap
+            && params.number("key_version")?.is_some_and(|it| it != 0 && it != version)
+        {
+            return Err(Failure::bad(
+                "key_version: a ciphertext can be rewrapped only to the latest version",
+            ));
         }
         let text = || versioned(output, self.call.jws);
         let _ = match operation {
-            Operation::Decrypt => write!(json, r#""plaintext":"{}""#, BASE64.encode_display(&output.plaintext)),
-            Operation::Verify | Operation::VerifyHmac => write!(json, r#""valid":{}"#, output.valid),
+            Operation::Decrypt => {
+                write!(json, r#""plaintext":"{}""#, BASE64.encode_display(&output.plaintext))
+            }
+            Operation::Verify | Operation::VerifyHmac => {
+                write!(json, r#""valid":{}"#, output.valid)
+            }
             Operation::Hmac => write!(json, r#""hmac":"{}""#, text()),
             Operation::Sign => write!(json, r#""signature":"{}","key_version":{version}"#, text()),
             _ => write!(json, r#""ciphertext":"{}","key_version":{version}"#, text()),
         };
         // Only a derived Ed25519 key returns its public key, which ends the SubjectPublicKeyInfo.
-        if let Some((_, key)) = output.public_key.split_last_chunk::<32>().filter(|_| operation == Operation::Sign) {
+        if let Some((_, key)) =
+            output.public_key.split_last_chunk::<32>().filter(|_| operation == Operation::Sign)
+        {
             let _ = write!(json, r#","public_key":"{}""#, BASE64.encode(key));
         }
         Ok(())
@@ -180,7 +267,8 @@ impl<'a> Batch<'a> {
         let mut failures = Vec::new();
         for (at, (params, result)) in self.items.iter().zip(results).enumerate() {
             json.push_str(if at == 0 { "{" } else { ",{" });
-            if let Err(failure) = result.and_then(|output| self.write(&mut json, *params, &output)) {
+            if let Err(failure) = result.and_then(|output| self.write(&mut json, *params, &output))
+            {
                 let unset = match self.call.operation() {
                     Operation::Decrypt => r#""plaintext":"","#,
                     Operation::Sign => r#""key_version":0,"#,
@@ -190,7 +278,11 @@ impl<'a> Batch<'a> {
                 let _ = write!(json, r#"{unset}"error":{}"#, Value::from(failure.message));
                 failures.push(failure.status);
             }
-            let _ = write!(json, r#","reference":{}}}"#, Value::from(params.text("reference").unwrap_or_default()));
+            let _ = write!(
+                json,
+                r#","reference":{}}}"#,
+                Value::from(params.text("reference").unwrap_or_default())
+            );
         }
         Ok(Reply::Data(self.status(&failures)?, json + "]}"))
     }
@@ -198,8 +290,14 @@ impl<'a> Batch<'a> {
     /// Only batches that encrypt or decrypt report failed items in their status.
     fn status(&self, failures: &[StatusCode]) -> TransitResult<StatusCode> {
         let reports = matches!(self.call.operation(), Operation::Encrypt | Operation::Decrypt);
-        let Some(worst) = failures.iter().max().filter(|_| reports) else { return Ok(StatusCode::OK) };
-        let wanted = self.request.params().number("partial_failure_response_code")?.filter(|code| (200..600).contains(code));
+        let Some(worst) = failures.iter().max().filter(|_| reports) else {
+            return Ok(StatusCode::OK);
+        };
+        let wanted = self
+            .request
+            .params()
+            .number("partial_failure_response_code")?
+            .filter(|code| (200..600).contains(code));
         let wanted = wanted.and_then(|code| StatusCode::from_u16(code.try_into().ok()?).ok());
         Ok(wanted.filter(|_| failures.len() < self.items.len()).unwrap_or(*worst))
     }
@@ -218,7 +316,11 @@ fn parse_versioned(params: Params<'_>, name: &str, is_jws: bool) -> TransitResul
     let text = params.text(name)?;
     let parse = || {
         let (version, encoded) = text.strip_prefix("vault:v")?.split_once(':')?;
-        let bytes = if is_jws { BASE64URL_NOPAD.decode(encoded.trim_end().as_bytes()).ok()? } else { base64(encoded)? };
+        let bytes = if is_jws {
+            BASE64URL_NOPAD.decode(encoded.trim_end().as_bytes()).ok()?
+        } else {
+            base64(encoded)?
+        };
         // Vault's first releases counted from 0.
         Some((version.parse::<u32>().ok()?.max(1), bytes))
     };

@@ -45,14 +45,20 @@ impl<'a> Params<'a> {
 
     pub(crate) fn number(self, name: &str) -> TransitResult<Option<u32>> {
         let text = self.text(name)?;
-        (!text.is_empty()).then(|| text.parse()).transpose().map_err(|_| invalid(name, "an integer that is not negative"))
+        (!text.is_empty())
+            .then(|| text.parse())
+            .transpose()
+            .map_err(|_| invalid(name, "an integer that is not negative"))
     }
 
     /// Parses a duration such as `720h`, or a number of seconds.
     pub(crate) fn seconds(self, name: &str) -> TransitResult<Option<u64>> {
         let text = self.text(name)?;
         let parse = || text.parse().or_else(|_| duration::parse(&text).map(|it| it.as_secs()));
-        (!text.is_empty()).then(parse).transpose().map_err(|_| invalid(name, "seconds, or a duration such as 24h"))
+        (!text.is_empty())
+            .then(parse)
+            .transpose()
+            .map_err(|_| invalid(name, "seconds, or a duration such as 24h"))
     }
 
     /// Decodes base64. An absent parameter is empty.
@@ -68,5 +74,8 @@ impl<'a> Params<'a> {
 
 /// Decodes base64, which may have line breaks, as from the `base64` command.
 pub(crate) fn base64(text: &str) -> Option<Vec<u8>> {
-    BASE64.decode(text.as_bytes()).or_else(|_| BASE64.decode(text.replace(['\r', '\n'], "").as_bytes())).ok()
+    BASE64
+        .decode(text.as_bytes())
+        .or_else(|_| BASE64.decode(text.replace(['\r', '\n'], "").as_bytes()))
+        .ok()
 }

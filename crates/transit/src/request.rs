@@ -53,18 +53,28 @@ pub(crate) struct TransitRequest {
 }
 
 pub(crate) async fn read_body(body: Body) -> TransitResult<Bytes> {
-    let too_large = |_| Failure::new(StatusCode::PAYLOAD_TOO_LARGE, format!("the body is incomplete, or longer than {MAX_MESSAGE} bytes"));
+    let too_large = |_| {
+        Failure::new(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            format!("the body is incomplete, or longer than {MAX_MESSAGE} bytes"),
+        )
+    };
     Ok(Limited::new(body, MAX_MESSAGE).collect().await.map_err(too_large)?.to_bytes())
 }
 
 impl TransitRequest {
     pub(crate) fn new(parts: &Parts, mut client: InProcessClient) -> TransitResult<Self> {
-        let header = |name: &str| parts.headers.get(name).and_then(|it| it.to_str().ok()).filter(|it| !it.is_empty());
+        let header = |name: &str| {
+            parts.headers.get(name).and_then(|it| it.to_str().ok()).filter(|it| !it.is_empty())
+        };
         if header("x-vault-wrap-ttl").is_some() {
-            return Err(Failure::bad("response wrapping is not supported; send the request without X-Vault-Wrap-TTL"));
+            return Err(Failure::bad(
+                "response wrapping is not supported; send the request without X-Vault-Wrap-TTL",
+            ));
         }
         let query = fields(parts.uri.query().unwrap_or_default().as_bytes());
-        let params: Map<String, Value> = query.into_iter().map(|(name, value)| (name, value.into())).collect();
+        let params: Map<String, Value> =
+            query.into_iter().map(|(name, value)| (name, value.into())).collect();
         let verb = match parts.method.as_str() {
             "GET" if Params(&params).flag("list")? => Verb::List,
             "GET" | "HEAD" => Verb::Read,
@@ -73,7 +83,8 @@ impl TransitRequest {
             "DELETE" => Verb::Delete,
             _ => return Err(Failure::unsupported_operation()),
         };
-        let token = header("x-vault-token").or_else(|| header(AUTHORIZATION.as_str())?.strip_prefix("Bearer "));
+        let token = header("x-vault-token")
+            .or_else(|| header(AUTHORIZATION.as_str())?.strip_prefix("Bearer "));
         if let Some(token) = token {
             client = client.with_token(token);
         }
@@ -82,7 +93,14 @@ impl TransitRequest {
         }
         let namespace = header("x-vault-namespace").unwrap_or_default().trim_matches('/');
         let namespace = if namespace == "root" { "" } else { namespace }.to_owned();
-        Ok(Self { verb, token: token.unwrap_or_default().to_owned().into(), instance: String::new(), namespace, params, client })
+        Ok(Self {
+            verb,
+            token: token.unwrap_or_default().to_owned().into(),
+            instance: String::new(),
+            namespace,
+            params,
+            client,
+        })
     }
 
     pub(crate) async fn parse_body(&mut self, body: &[u8]) -> TransitResult<()> {
@@ -93,8 +111,12 @@ impl TransitRequest {
             Box::pin(self.caller()).await?;
         }
         self.params = json_object(body, MAX_JSON_VALUES).map_err(|error| match error {
-            JsonBodyError::TooManyValues => Failure::bad(format!("the body has too many values; a batch has at most {MAX_ITEMS} items")),
-            JsonBodyError::NoObject => Failure::bad("failed to parse JSON input: the body must be a JSON object"),
+            JsonBodyError::TooManyValues => Failure::bad(format!(
+                "the body has too many values; a batch has at most {MAX_ITEMS} items"
+            )),
+            JsonBodyError::NoObject => {
+                Failure::bad("failed to parse JSON input: the body must be a JSON object")
+            }
         })?;
         Ok(())
     }
@@ -110,7 +132,8 @@ impl TransitRequest {
     /// Directs further calls to the instance of a mount.
     pub(crate) fn select(&mut self, mount: &[&str]) -> TransitResult<()> {
         self.instance = mounts::instance_of(&self.namespace, mount)?;
-        let instance = HeaderValue::try_from(&self.instance).map_err(|_| Failure::unsupported_path())?;
+        let instance =
+            HeaderValue::try_from(&self.instance).map_err(|_| Failure::unsupported_path())?;
         self.client.set("x-conclave-instance", instance);
         Ok(())
     }
@@ -122,7 +145,8 @@ impl TransitRequest {
     }
 
     pub(crate) fn without_token(&self) -> Self {
-        let (client, (instance, namespace, params)) = (self.client.clone().without_token(), Default::default());
+        let (client, (instance, namespace, params)) =
+            (self.client.clone().without_token(), Default::default());
         Self { token: Zeroizing::default(), client, instance, namespace, params, verb: self.verb }
     }
 
@@ -131,7 +155,12 @@ impl TransitRequest {
         let start = Instant::now();
         loop {
             match self.client.call_with::<R>(&request).await {
-                Err(error) if matches!(error.reason(), Some(Reason::NoQuorum | Reason::OutcomeUnknown)) && start.elapsed() < HOLD => {
+                Err(error)
+                    if matches!(
+                        error.reason(),
+                        Some(Reason::NoQuorum | Reason::OutcomeUnknown)
+                    ) && start.elapsed() < HOLD =>
+                {
                     sleep(HOLD_PAUSE).await;
                 }
                 answer => return Ok(answer?),
@@ -140,13 +169,19 @@ impl TransitRequest {
     }
 
     /// Runs the mutation `R`. All attempts have one request ID, so it takes effect once.
-    pub(crate) async fn change<R: Rpc<Request: Change>>(&self, mut request: R::Request) -> TransitResult<R::Answer> {
+    pub(crate) async fn change<R: Rpc<Request: Change>>(
+        &self,
+        mut request: R::Request,
+    ) -> TransitResult<R::Answer> {
         *request.request_id() = self.client.new_request_id().to_string();
         self.call::<R>(request).await
     }
 
     /// Runs a transit operation, and returns one result for each item.
-    pub(crate) async fn use_key(&self, request: v1::TransitRequest) -> TransitResult<Vec<TransitResult<v1::TransitOutput>>> {
+    pub(crate) async fn use_key(
+        &self,
+        request: v1::TransitRequest,
+    ) -> TransitResult<Vec<TransitResult<v1::TransitOutput>>> {
         use v1::transit_result::Result::{Done, Refused};
         let results = self.call::<rpc::UseTransitKey>(request).await?.results.into_iter();
         let result = |item: v1::TransitResult| match item.result {

@@ -81,28 +81,44 @@ impl Failure {
     }
 
     pub(crate) fn unsupported_path() -> Self {
-        Self::new(StatusCode::NOT_FOUND, "unsupported path: Conclave serves Vault's transit engine, and what its clients need")
+        Self::new(
+            StatusCode::NOT_FOUND,
+            "unsupported path: Conclave serves Vault's transit engine, and what its clients need",
+        )
     }
 
     pub(crate) fn unsupported_operation() -> Self {
-        Self::new(StatusCode::METHOD_NOT_ALLOWED, "unsupported operation: the path does not take this HTTP method")
+        Self::new(
+            StatusCode::METHOD_NOT_ALLOWED,
+            "unsupported operation: the path does not take this HTTP method",
+        )
     }
 
     fn of_api(reason: Option<Reason>, message: &str, next: &str, object: Option<&str>) -> Self {
         use Reason::{
-            ApprovalDenied, ApprovalRequired, AuditBlocked, NoQuorum, NotInitialized, OutcomeUnknown, PermissionDenied, RateLimited,
-            Sealed, TokenExpired, Unauthenticated,
+            ApprovalDenied, ApprovalRequired, AuditBlocked, NoQuorum, NotInitialized,
+            OutcomeUnknown, PermissionDenied, RateLimited, Sealed, TokenExpired, Unauthenticated,
         };
         let status = match reason {
-            Some(Unauthenticated | TokenExpired | PermissionDenied | ApprovalRequired | ApprovalDenied) => StatusCode::FORBIDDEN,
-            Some(Sealed | NotInitialized | NoQuorum | OutcomeUnknown | AuditBlocked) => StatusCode::SERVICE_UNAVAILABLE,
+            Some(
+                Unauthenticated | TokenExpired | PermissionDenied | ApprovalRequired
+                | ApprovalDenied,
+            ) => StatusCode::FORBIDDEN,
+            Some(Sealed | NotInitialized | NoQuorum | OutcomeUnknown | AuditBlocked) => {
+                StatusCode::SERVICE_UNAVAILABLE
+            }
             Some(RateLimited) => StatusCode::TOO_MANY_REQUESTS,
             Some(_) => StatusCode::BAD_REQUEST,
             None => StatusCode::INTERNAL_SERVER_ERROR,
         };
         let code = reason.map_or("INTERNAL", Reason::as_str);
-        let message = if next.is_empty() { format!("{code}: {message}") } else { format!("{code}: {message}; {next}") };
-        let is_missing_key = reason == Some(Reason::NotFound) && matches!(object, Some("Key" | "Instance"));
+        let message = if next.is_empty() {
+            format!("{code}: {message}")
+        } else {
+            format!("{code}: {message}; {next}")
+        };
+        let is_missing_key =
+            reason == Some(Reason::NotFound) && matches!(object, Some("Key" | "Instance"));
         Self { status, message, reason, is_missing_key }
     }
 
@@ -113,8 +129,10 @@ impl Failure {
 
     pub(crate) fn into_http(self) -> Response<Body> {
         // Clients compare the first entry with this text.
-        let is_denied = self.status == StatusCode::FORBIDDEN && self.reason != Some(Reason::ApprovalRequired);
-        let errors = is_denied.then_some("permission denied").into_iter().chain([self.message.as_str()]);
+        let is_denied =
+            self.status == StatusCode::FORBIDDEN && self.reason != Some(Reason::ApprovalRequired);
+        let errors =
+            is_denied.then_some("permission denied").into_iter().chain([self.message.as_str()]);
         let errors: Vec<&str> = errors.filter(|it| !it.is_empty()).collect();
         response(self.status, JSON, json!({ "errors": errors }).to_string())
     }
@@ -134,7 +152,12 @@ impl From<CallError> for Failure {
 
 impl From<v1::ItemRefusal> for Failure {
     fn from(item: v1::ItemRefusal) -> Self {
-        Self::of_api(parse_reason(&item.reason), &item.message, &item.next, item.metadata.get("object").map(String::as_str))
+        Self::of_api(
+            parse_reason(&item.reason),
+            &item.message,
+            &item.next,
+            item.metadata.get("object").map(String::as_str),
+        )
     }
 }
 

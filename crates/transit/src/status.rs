@@ -38,7 +38,8 @@ pub(crate) fn health(request: &TransitRequest, health: NodeHealth, now_ms: u64) 
         NodeHealth::NotInitialized => ("uninitcode", 501),
         NodeHealth::Sealed | NodeHealth::Unavailable => ("sealedcode", 503),
     };
-    let code = Some(request.params().number(parameter)?.unwrap_or(default)).filter(|code| (200..600).contains(code));
+    let code = Some(request.params().number(parameter)?.unwrap_or(default))
+        .filter(|code| (200..600).contains(code));
     let status = code.and_then(|code| StatusCode::from_u16(code.try_into().ok()?).ok());
     let body = json!({
         "initialized": health != NodeHealth::NotInitialized,
@@ -49,10 +50,17 @@ pub(crate) fn health(request: &TransitRequest, health: NodeHealth, now_ms: u64) 
         "server_time_utc": now_ms / 1_000,
         "version": VERSION,
     });
-    Ok(Reply::Bare(status.ok_or_else(|| Failure::bad(format!("{parameter}: expected an HTTP status code")))?, body))
+    Ok(Reply::Bare(
+        status.ok_or_else(|| Failure::bad(format!("{parameter}: expected an HTTP status code")))?,
+        body,
+    ))
 }
 
-pub(crate) async fn seal(request: &TransitRequest, name: &str, health: NodeHealth) -> TransitResult {
+pub(crate) async fn seal(
+    request: &TransitRequest,
+    name: &str,
+    health: NodeHealth,
+) -> TransitResult {
     let initialized = health != NodeHealth::NotInitialized;
     let body = match name {
         "init" => json!({ "initialized": initialized }),
@@ -60,10 +68,13 @@ pub(crate) async fn seal(request: &TransitRequest, name: &str, health: NodeHealt
         _ => {
             // Vault answers this whatever the token is.
             let status = match request.call::<rpc::Status>(v1::StatusRequest::default()).await {
-                Err(_) if request.has_token() => request.without_token().call::<rpc::Status>(v1::StatusRequest::default()).await,
+                Err(_) if request.has_token() => {
+                    request.without_token().call::<rpc::Status>(v1::StatusRequest::default()).await
+                }
                 status => status,
             }?;
-            let (cluster, seal) = (status.cluster.unwrap_or_default(), status.seal.unwrap_or_default());
+            let (cluster, seal) =
+                (status.cluster.unwrap_or_default(), status.seal.unwrap_or_default());
             let ceremony = seal.ceremony.filter(|_| health.is_sealed()).unwrap_or_default();
             json!({
                 "type": "shamir",

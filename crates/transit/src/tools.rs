@@ -29,7 +29,9 @@ pub(crate) async fn random(request: &TransitRequest, path: &[&str]) -> TransitRe
         _ => return Err(Failure::bad("the source of random bytes must be platform or all")),
     };
     let count = count.filter(|it| (1..=MAX_RANDOM_BYTES).contains(it));
-    let count = count.ok_or_else(|| Failure::bad(format!("bytes: expected 1 to {MAX_RANDOM_BYTES}")))? as usize;
+    let count = count
+        .ok_or_else(|| Failure::bad(format!("bytes: expected 1 to {MAX_RANDOM_BYTES}")))?
+        as usize;
     let (format, mut bytes) = (format(request, BASE64)?, Vec::with_capacity(count));
     while bytes.len() < count {
         let part = u32::try_from(MAX_RANDOM.min(count - bytes.len())).unwrap_or(1);

@@ -197,9 +197,10 @@ async fn destroy_alone(
         let key = format!("target-{}", dice.random_range(0..TARGETS));
         let request_id = Uuid::now_v7().to_string();
         let tried = match dice.random_range(0..8) {
-            0..=2 => {
-                client.delete_key(DeleteKeyRequest { request_id, key, force: true }).await.map(drop)
-            }
+            0..=2 => client
+                .delete_key(DeleteKeyRequest { request_id, key, force: true, ..Default::default() })
+                .await
+                .map(drop),
             3 => client.delete_now(KeyRequest { request_id, key }).await.map(drop),
             4 => {
                 let scope = "instance:default".to_owned();
@@ -256,7 +257,12 @@ async fn delete_together(
     let request_id = id();
     let create = CreateKeyRequest { request_id, alias: name.to_owned(), ..Default::default() };
     repeat(|| wendy.create_key(create.clone())).await?;
-    let delete = DeleteKeyRequest { request_id: id(), key: name.to_owned(), force: false };
+    let delete = DeleteKeyRequest {
+        request_id: id(),
+        key: name.to_owned(),
+        force: false,
+        ..Default::default()
+    };
     let asked = repeat(|| wendy.delete_key(delete.clone())).await;
     let waits = asked.err().and_then(|error| error.metadata.get("approval").cloned());
     let approval = waits.unwrap_or_default();

@@ -103,7 +103,12 @@ async fn churn_keys(client: &Client, going: &AtomicBool, count: &AtomicU64) -> R
         let request = || v1::KeyRequest { request_id: request_id(), key: key.clone() };
         client.disable_key(request()).await.map_err(failed)?;
         client.enable_key(request()).await.map_err(failed)?;
-        let request = v1::DeleteKeyRequest { request_id: request_id(), key, force: false };
+        let request = v1::DeleteKeyRequest {
+            request_id: request_id(),
+            key,
+            force: false,
+            ..Default::default()
+        };
         client.delete_key(request).await.map_err(failed)?;
         count.fetch_add(1, Ordering::Relaxed);
     }

@@ -135,14 +135,17 @@ fn power(loot: &AttackerKnowledge) -> Vec<Command> {
     };
     let mut commands: Vec<_> = roles.map(bind).to_vec();
     let (shown, hash, ttl_ms) = (loot.admin.hash, loot.hash, DAY);
-    commands.push(Command::RenewToken(RenewToken { shown, hash, ttl_ms }));
+    commands.push(Command::RenewToken(RenewToken { shown, hash, ttl_ms, keeps_secret: None }));
     let (token, principal, bound_certificate) = (loot.token, loot.eve, None);
     let create = CreateToken { token, principal, hash, ttl_ms, bound_certificate };
     commands.push(Command::CreateToken(create));
     let (network, shown) = (None, Some(hash));
     let token = TokenId(id(30));
     let sign_in = SignIn { token, hash, ttl_ms, bound_certificate, network, shown };
-    commands.extend([Command::SignIn(sign_in), Command::SignOut(SignOut { token })]);
+    commands.extend([
+        Command::SignIn(sign_in),
+        Command::SignOut(SignOut { token, revokes_own_token: None }),
+    ]);
     commands
 }
 
@@ -271,6 +274,7 @@ fn keys(loot: &AttackerKnowledge) -> [Command; 12] {
         windows: DeletionPolicyChange::default(),
         usage_limit: None,
         extras: None,
+        transit: None,
     };
     let covered = CoveredActions::Actions([Action::Decrypt].into());
     let (scope, policy_of) = (Scope::Key(create.key), Some(ApprovalPolicy::dual(covered)));
@@ -298,9 +302,9 @@ fn deletion(loot: &AttackerKnowledge) -> [Command; 7] {
     let key = loot.key.id;
     [
         Command::SetDeletionFloor(SetDeletionFloor { floor_ms: 0 }),
-        Command::DeleteKey(DeleteKey { key, force: true }),
+        Command::DeleteKey(DeleteKey { key, force: true, frees_aliases: None }),
         Command::CancelDeletion(CancelDeletion { key }),
-        Command::DeleteKey(DeleteKey { key, force: true }),
+        Command::DeleteKey(DeleteKey { key, force: true, frees_aliases: None }),
         Command::DeleteNow(DeleteNow { key }),
         Command::PurgeKey(PurgeKey { key }),
         Command::RestoreKey(RestoreKey { key }),

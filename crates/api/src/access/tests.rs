@@ -248,7 +248,8 @@ async fn a_token_renews_itself_within_a_longest_life() {
     let (cluster, admin, _) = FakeCluster::unsealed(1).await;
     cluster.upgrade();
     let random = v1::RandomRequest::default;
-    let renew = |ttl_s| v1::RenewTokenRequest { request_id: request_id(), ttl_s };
+    let renew =
+        |ttl_s| v1::RenewTokenRequest { request_id: request_id(), ttl_s, ..Default::default() };
     let made = admin.token("admin", 30 * DAY_S).await.unwrap();
     let first = admin.showing(&made.secret);
     cluster.clock.advance_ms(20 * DAY_S * 1_000);
@@ -283,7 +284,7 @@ async fn a_token_renews_itself_within_a_longest_life() {
 }
 
 fn sign_in() -> v1::SignInRequest {
-    v1::SignInRequest { request_id: request_id() }
+    v1::SignInRequest { request_id: request_id(), ..Default::default() }
 }
 
 /// Each row gives the connection's certificate, the session token, the source address and whether the call succeeds.
@@ -324,7 +325,8 @@ async fn a_session_works_where_it_was_begun() {
     }
     let browser = by_token.showing(&first.secret);
     assert_eq!(reason(&browser.sign_in(sign_in()).await.unwrap_err()), "PERMISSION_DENIED");
-    let request = v1::SignOutRequest { request_id: request_id(), token_id: shown.id };
+    let request =
+        v1::SignOutRequest { request_id: request_id(), token_id: shown.id, ..Default::default() };
     browser.sign_out(request).await.unwrap();
     let over = browser.random(v1::RandomRequest::default()).await.unwrap_err();
     assert_eq!(reason(&over), "UNAUTHENTICATED");

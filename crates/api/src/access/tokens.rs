@@ -2,14 +2,13 @@
 
 use super::AccessService;
 use crate::pagination::PageRequest;
-use conclave_core::access::caller::{Caller, CredentialRef};
-use conclave_service::time::timestamp;
 use conclave_core::access::model::TokenRecord;
 use conclave_core::access::roles::Action;
 use conclave_core::ids::{PrincipalId, TokenId};
 use conclave_core::machine::command::{
     Command, CreateToken, RenewToken, RevokeToken, SignIn, SignOut,
 };
+use conclave_core::machine::entry::{Caller, CredentialRef};
 use conclave_core::machine::outcome::{Effect, ObjectKind, Refusal};
 use conclave_core::state::State;
 use conclave_crypto::identity::token;
@@ -24,6 +23,7 @@ use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
 use conclave_service::request::read_point::AccessTarget;
 use conclave_service::request::validate;
+use conclave_service::time::timestamp;
 
 impl AccessService {
     pub(super) async fn create_token(
@@ -63,7 +63,8 @@ impl AccessService {
         request: &v1::RenewTokenRequest,
     ) -> Result<v1::CreateTokenAnswer, ApiError> {
         let asked = call.asked::<rpc::RenewToken>(request)?;
-        let mut ttl_s = validate::number("ttl_s", request.ttl_s, TOKEN_TTL_DEFAULT_S, &TOKEN_TTL_S)?;
+        let mut ttl_s =
+            validate::number("ttl_s", request.ttl_s, TOKEN_TTL_DEFAULT_S, &TOKEN_TTL_S)?;
         let PresentedCredential::Token(shown) = call.credential()? else {
             let message =
                 "only tokens can be renewed, but the request was not authenticated with a token";
@@ -78,7 +79,8 @@ impl AccessService {
         let keeps_secret = request.keep_secret.then_some(true);
         let issued = token::renew(shown.token_id, &*self.entropy);
         let (shown, hash) = (shown.hash, token::hash(&issued));
-        let command = Command::RenewToken(RenewToken { shown, hash, ttl_ms: ttl_s * 1_000, keeps_secret });
+        let command =
+            Command::RenewToken(RenewToken { shown, hash, ttl_ms: ttl_s * 1_000, keeps_secret });
         let done = self.mutations.decide(call, asked, command).await?;
         self.issued(call, done, &issued).await
     }
@@ -118,21 +120,32 @@ impl AccessService {
         call.leaves();
         let asked = call.asked::<rpc::SignOut>(request)?;
         let token = validate::token_id(&request.token_id)?;
-        let command = SignOut { token, revokes_own_token: request.revoke_own_token.then_some(true) };
+        let command =
+            SignOut { token, revokes_own_token: request.revoke_own_token.then_some(true) };
         let done = self.mutations.decide(call, asked, Command::SignOut(command)).await?;
         Ok(v1::TokenAnswer { token: None, log_index: done.index, replayed: done.replayed })
     }
 
-    pub(super) async fn get_caller(&self, call: &CallContext, _: &v1::GetCallerRequest) -> Result<v1::CallerAnswer, ApiError> {
+    pub(super) async fn get_caller(
+        &self,
+        call: &CallContext,
+        _: &v1::GetCallerRequest,
+    ) -> Result<v1::CallerAnswer, ApiError> {
         let point = self.ctx.fresh(call).await?;
         let who = point.authenticate(call)?;
         let Caller::Principal { principal, credential } = who.caller() else {
             let message = "the certificate identifies an operator, not a principal";
-            return Err(ApiError::new(Reason::Unauthenticated, message, "authenticate with a token (`token_file`)"));
+            return Err(ApiError::new(
+                Reason::Unauthenticated,
+                message,
+                "authenticate with a token (`token_file`)",
+            ));
         };
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
-        let token_of = |credential: &CredentialRef| if let CredentialRef::Token(id) = credential { state.token(*id) } else { None };
+        let token_of = |credential: &CredentialRef| {
+            if let CredentialRef::Token(id) = credential { state.token(*id) } else { None }
+        };
         let expiry = |credential: &CredentialRef| match credential {
             CredentialRef::Subject { expires_at_ms, .. } => Some(*expires_at_ms),
             _ => token_of(credential)?.expires_at_ms,

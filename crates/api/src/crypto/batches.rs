@@ -78,7 +78,9 @@ impl CryptoService {
 }
 
 /// Fails the whole call if every item failed with `UNAVAILABLE`, so that the client retries on another node.
-pub(super) fn served<T>(mut results: Vec<Result<T, ApiError>>) -> Result<Vec<Result<T, ApiError>>, ApiError> {
+pub(super) fn served<T>(
+    mut results: Vec<Result<T, ApiError>>,
+) -> Result<Vec<Result<T, ApiError>>, ApiError> {
     let is_unserved = |result: &Result<T, ApiError>| {
         result.as_ref().is_err_and(|error| error.code() == Code::Unavailable)
     };

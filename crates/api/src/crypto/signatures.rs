@@ -128,7 +128,13 @@ fn parse(
     }
     let (is_digest, hash, padding) =
         (digest.is_some(), choice("hash", hash)?, choice("padding", padding)?);
-    Ok(SignatureRequest { data: digest.unwrap_or(message), is_digest, hash, padding, max_salt: false })
+    Ok(SignatureRequest {
+        data: digest.unwrap_or(message),
+        is_digest,
+        hash,
+        padding,
+        max_salt: false,
+    })
 }
 
 fn check_size(message: &[u8]) -> Result<(), ApiError> {
@@ -147,7 +153,10 @@ pub(super) fn choice<T: FromStr<Err = UnknownName>>(
         .map_err(|error| ApiError::field(field, error))
 }
 
-pub(super) fn input(wanted: &SignatureRequest, algorithm: Algorithm) -> Result<SignatureInput<'_>, ApiError> {
+pub(super) fn input(
+    wanted: &SignatureRequest,
+    algorithm: Algorithm,
+) -> Result<SignatureInput<'_>, ApiError> {
     wanted.input(algorithm).map_err(unfit)
 }
 

@@ -7,14 +7,16 @@ use conclave_core::feature_levels;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::operation::Operation;
 use conclave_core::keys::use_purpose::{KeyUsePurpose, sha256};
+use conclave_crypto::KeyMaterial;
 use conclave_crypto::algorithm::LoadedKey;
 use conclave_crypto::algorithm::aead::AeadKey;
 use conclave_crypto::algorithm::signing::SignatureRequest;
 use conclave_crypto::transit::cipher::{self, CipherOptions};
 use conclave_crypto::transit::hash::{TransitHash, mac_key};
 use conclave_crypto::transit::signature::{SignatureOptions, derive_ed25519};
-use conclave_crypto::KeyMaterial;
-use conclave_formats::limits::{MAX_ASSOCIATED_DATA, MAX_PUBLIC_VALUE, MAX_SIGNED_MESSAGE, NONCE_LEN, TAG_LEN};
+use conclave_formats::limits::{
+    MAX_ASSOCIATED_DATA, MAX_PUBLIC_VALUE, MAX_SIGNED_MESSAGE, NONCE_LEN, TAG_LEN,
+};
 use conclave_formats::{Algorithm, KeyKind};
 use conclave_proto::v1::{self, TransitItem, TransitOperation, TransitOutput};
 use conclave_service::audit::journal_writer::{AuditDraft, Unaudited};
@@ -40,14 +42,20 @@ struct ItemUse {
 }
 
 impl CryptoService {
-    pub(super) async fn use_transit_key(&self, mut request: Request<v1::TransitRequest>) -> Result<Response<v1::TransitAnswer>, Status> {
+    pub(super) async fn use_transit_key(
+        &self,
+        mut request: Request<v1::TransitRequest>,
+    ) -> Result<Response<v1::TransitAnswer>, Status> {
         use v1::transit_result::Result::{Done, Refused};
         let mut shared = take(request.get_mut());
-        let (items, request) = self.split_batch("UseTransitKey", request, |_| take(&mut shared.items))?;
+        let (items, request) =
+            self.split_batch("UseTransitKey", request, |_| take(&mut shared.items))?;
         let (request, shared) = (&request, &shared);
         let runs = items.into_iter().map(|item| {
             let draft = AuditDraft::new(operation(shared.operation()), item.data.len());
-            self.one_of(request, draft, async move |call, draft| self.transit_item(call, shared, item, draft).await)
+            self.one_of(request, draft, async move |call, draft| {
+                self.transit_item(call, shared, item, draft).await
+            })
         });
         let results = served(join_all(runs).await)?.into_iter().map(|item| v1::TransitResult {
             result: Some(item.map_or_else(|error| Refused(refusal(&error)), Done)),
@@ -55,30 +63,48 @@ impl CryptoService {
         Ok(Response::new(v1::TransitAnswer { results: results.collect() }))
     }
 
-    async fn transit_item(&self, call: &CallContext, request: &v1::TransitRequest, item: TransitItem, draft: &mut AuditDraft) -> Outcome {
+    async fn transit_item(
+        &self,
+        call: &CallContext,
+        request: &v1::TransitRequest,
+        item: TransitItem,
+        draft: &mut AuditDraft,
+    ) -> Outcome {
         let (key, wanted) = (validate::key(&request.key)?, ItemUse::parse(request, item)?);
         // Older members could not decrypt the result.
         self.ctx.local().check_level(feature_levels::TRANSIT)?;
-        let decision = self.key_use.permit_use(call, &wanted, &version_of(&key, wanted.item.version), draft).await?;
+        let decision = self
+            .key_use
+            .permit_use(call, &wanted, &version_of(&key, wanted.item.version), draft)
+            .await?;
         let done = TransitOutput { version: decision.version(), ..TransitOutput::default() };
         match wanted.kind {
-            TransitOperation::Encrypt => {
-                Ok(self.transit_encrypt(&decision, &wanted.item, &wanted.item.data)?.map(|data| TransitOutput { data, ..done }))
-            }
+            TransitOperation::Encrypt => Ok(self
+                .transit_encrypt(&decision, &wanted.item, &wanted.item.data)?
+                .map(|data| TransitOutput { data, ..done })),
             TransitOperation::DataKey => {
                 draft.bytes(wanted.item.bytes);
                 let mut plaintext = vec![0; wanted.item.bytes as usize];
                 self.entropy.fill(&mut plaintext);
-                Ok(self.transit_encrypt(&decision, &wanted.item, &plaintext)?.map(|data| TransitOutput { data, plaintext, ..done }))
+                Ok(self
+                    .transit_encrypt(&decision, &wanted.item, &plaintext)?
+                    .map(|data| TransitOutput { data, plaintext, ..done }))
             }
             TransitOperation::Decrypt => {
                 let decrypted = self.transit_decrypt(&decision, &wanted.item).await?;
-                Ok(decrypted.map(|mut plaintext| TransitOutput { plaintext: take(&mut *plaintext), ..done }))
+                Ok(decrypted.map(|mut plaintext| TransitOutput {
+                    plaintext: take(&mut *plaintext),
+                    ..done
+                }))
             }
             TransitOperation::Rewrap => {
-                let newest = decision.for_newest().ok_or_else(|| ApiError::alarm("no permit was issued for the primary version"))?;
+                let newest = decision.for_newest().ok_or_else(|| {
+                    ApiError::alarm("no permit was issued for the primary version")
+                })?;
                 let decrypted = self.transit_decrypt(&decision, &wanted.item).await?;
-                let encrypted = decrypted.map(Ok).then(|plaintext| self.transit_encrypt(&newest, &wanted.item, &plaintext))?;
+                let encrypted = decrypted
+                    .map(Ok)
+                    .then(|plaintext| self.transit_encrypt(&newest, &wanted.item, &plaintext))?;
                 Ok(encrypted.map(|data| TransitOutput { data, version: newest.version(), ..done }))
             }
             // Boxed, so that the future of an encryption stays small.
@@ -86,44 +112,83 @@ impl CryptoService {
         }
     }
 
-    fn transit_encrypt(&self, decision: &KeyUseAuthorization, item: &TransitItem, plaintext: &[u8]) -> Outcome<Vec<u8>> {
-        let encrypt = |key: &LoadedKey| cipher_options(decision, item).encrypt(key, &*self.entropy, plaintext);
-        let too_long = || ApiError::field("plaintext", "is too long for the RSA key").with_next("encrypt the data with a data key");
+    fn transit_encrypt(
+        &self,
+        decision: &KeyUseAuthorization,
+        item: &TransitItem,
+        plaintext: &[u8],
+    ) -> Outcome<Vec<u8>> {
+        let encrypt = |key: &LoadedKey| {
+            cipher_options(decision, item).encrypt(key, &*self.entropy, plaintext)
+        };
+        let too_long = || {
+            ApiError::field("plaintext", "is too long for the RSA key")
+                .with_next("encrypt the data with a data key")
+        };
         self.key_use.with_key(decision, |key| encrypt(key).ok_or_else(too_long))?.transpose()
     }
 
-    async fn transit_decrypt(&self, decision: &KeyUseAuthorization, item: &TransitItem) -> Outcome<Zeroizing<Vec<u8>>> {
+    async fn transit_decrypt(
+        &self,
+        decision: &KeyUseAuthorization,
+        item: &TransitItem,
+    ) -> Outcome<Zeroizing<Vec<u8>>> {
         if decision.algorithm().is_cipher() {
             let decrypt = |key: &AeadKey| cipher_options(decision, item).decrypt(key, &item.data);
-            return self.key_use.with_key(decision, decrypt)?.transpose().map_err(|_| not_authentic());
+            return self
+                .key_use
+                .with_key(decision, decrypt)?
+                .transpose()
+                .map_err(|_| not_authentic());
         }
         let ciphertext = item.data.clone();
-        let decrypt = move |material: &KeyMaterial| cipher::decrypt_rsa(material, &ciphertext).map_err(|_| not_authentic());
+        let decrypt = move |material: &KeyMaterial| {
+            cipher::decrypt_rsa(material, &ciphertext).map_err(|_| not_authentic())
+        };
         self.key_use.with_material(decision, 0, decrypt).await
     }
 
-    async fn transit_other(&self, decision: &KeyUseAuthorization, wanted: ItemUse, done: TransitOutput) -> Outcome {
+    async fn transit_other(
+        &self,
+        decision: &KeyUseAuthorization,
+        wanted: ItemUse,
+        done: TransitOutput,
+    ) -> Outcome {
         let (algorithm, bytes) = (decision.algorithm(), wanted.item.data.len());
-        let is_derived = decision.transit.is_some_and(|it| it.derived) && !wanted.item.context.is_empty();
+        let is_derived =
+            decision.transit.is_some_and(|it| it.derived) && !wanted.item.context.is_empty();
         if wanted.needs_key_pair() && !is_derived {
             let work = move |key: &LoadedKey| wanted.with_key_pair(algorithm, key, done);
             return self.key_use.with_any_key(decision, bytes, work).await;
         }
         let work = move |material: &KeyMaterial| {
-            let (hash, TransitItem { data, signature, context, .. }) = (wanted.options.hash, &wanted.item);
+            let (hash, TransitItem { data, signature, context, .. }) =
+                (wanted.options.hash, &wanted.item);
             let public_key = |key: &LoadedKey| key.public_key().unwrap_or_default().to_vec();
             Ok(match wanted.kind {
-                TransitOperation::Hmac => TransitOutput { data: hash.hmac(material, data).ok_or_else(wrong_kind)?, ..done },
-                TransitOperation::VerifyHmac => TransitOutput { valid: hash.verify_hmac(material, data, signature), ..done },
+                TransitOperation::Hmac => TransitOutput {
+                    data: hash.hmac(material, data).ok_or_else(wrong_kind)?,
+                    ..done
+                },
+                TransitOperation::VerifyHmac => {
+                    TransitOutput { valid: hash.verify_hmac(material, data, signature), ..done }
+                }
                 TransitOperation::Export => TransitOutput {
                     plaintext: material.duplicate().export().expose().to_vec(),
                     mac_key: mac_key(material).expose().to_vec(),
-                    public_key: LoadedKey::new(material).as_ref().map(public_key).unwrap_or_default(),
+                    public_key: LoadedKey::new(material)
+                        .as_ref()
+                        .map(public_key)
+                        .unwrap_or_default(),
                     ..done
                 },
                 _ => {
                     let key = derive_ed25519(material, context).ok_or_else(wrong_kind)?;
-                    wanted.with_key_pair(algorithm, &key, TransitOutput { public_key: public_key(&key), ..done })?
+                    wanted.with_key_pair(
+                        algorithm,
+                        &key,
+                        TransitOutput { public_key: public_key(&key), ..done },
+                    )?
                 }
             })
         };
@@ -132,7 +197,11 @@ impl CryptoService {
 }
 
 fn cipher_options<'a>(decision: &KeyUseAuthorization, item: &'a TransitItem) -> CipherOptions<'a> {
-    CipherOptions { features: decision.transit.unwrap_or_default(), context: &item.context, associated_data: &item.associated_data }
+    CipherOptions {
+        features: decision.transit.unwrap_or_default(),
+        context: &item.context,
+        associated_data: &item.associated_data,
+    }
 }
 
 /// Returns the operation that is authorized and audited.
@@ -153,14 +222,20 @@ fn operation(kind: TransitOperation) -> Operation {
 impl ItemUse {
     fn parse(request: &v1::TransitRequest, mut item: TransitItem) -> Result<Self, ApiError> {
         let kind = request.operation();
-        let hash = TransitHash::named(&request.hash).map_err(|error| ApiError::field("hash", error))?;
+        let hash =
+            TransitHash::named(&request.hash).map_err(|error| ApiError::field("hash", error))?;
         let mut max_data = MAX_SIGNED_MESSAGE;
         match kind {
-            TransitOperation::Unspecified => return Err(ApiError::field("operation", "is required")),
+            TransitOperation::Unspecified => {
+                return Err(ApiError::field("operation", "is required"));
+            }
             TransitOperation::Hmac | TransitOperation::VerifyHmac if !hash.has_hmac() => {
                 return Err(ApiError::field("hash", "HMACs with SHA-3 are not supported"));
             }
-            TransitOperation::DataKey => item.bytes = validate::number("bytes", item.bytes, DATA_KEY_DEFAULT, &DATA_KEY_BYTES)?,
+            TransitOperation::DataKey => {
+                item.bytes =
+                    validate::number("bytes", item.bytes, DATA_KEY_DEFAULT, &DATA_KEY_BYTES)?
+            }
             TransitOperation::Decrypt | TransitOperation::Rewrap => max_data += NONCE_LEN + TAG_LEN,
             _ => {}
         }
@@ -181,27 +256,45 @@ impl ItemUse {
     }
 
     fn needs_key_pair(&self) -> bool {
-        matches!(self.kind, TransitOperation::Sign | TransitOperation::Verify | TransitOperation::PublicKey)
+        matches!(
+            self.kind,
+            TransitOperation::Sign | TransitOperation::Verify | TransitOperation::PublicKey
+        )
     }
 
     fn signature_request(&self, algorithm: Algorithm) -> Result<SignatureRequest, ApiError> {
-        self.options.request(algorithm, &self.item.data).map_err(|(field, problem)| ApiError::field(field, problem))
+        self.options
+            .request(algorithm, &self.item.data)
+            .map_err(|(field, problem)| ApiError::field(field, problem))
     }
 
-    fn with_key_pair(&self, algorithm: Algorithm, key: &LoadedKey, done: TransitOutput) -> Result<TransitOutput, ApiError> {
+    fn with_key_pair(
+        &self,
+        algorithm: Algorithm,
+        key: &LoadedKey,
+        done: TransitOutput,
+    ) -> Result<TransitOutput, ApiError> {
         if self.kind == TransitOperation::PublicKey {
-            return Ok(TransitOutput { public_key: key.public_key().ok_or_else(wrong_kind)?.to_vec(), ..done });
+            return Ok(TransitOutput {
+                public_key: key.public_key().ok_or_else(wrong_kind)?.to_vec(),
+                ..done
+            });
         }
         let LoadedKey::Signing(key) = key else { return Err(wrong_kind()) };
         let request = self.signature_request(algorithm)?;
         let input = input(&request, algorithm)?;
         if self.kind == TransitOperation::Verify {
             let signature = self.options.decode(algorithm, &self.item.signature);
-            let signature = signature.ok_or_else(|| ApiError::field("signature", "is no ECDSA signature in this marshaling"))?;
+            let signature = signature.ok_or_else(|| {
+                ApiError::field("signature", "is no ECDSA signature in this marshaling")
+            })?;
             return Ok(TransitOutput { valid: key.verify(&input, &signature), ..done });
         }
         let signature = key.sign(&input).and_then(|it| self.options.encode(algorithm, it));
-        Ok(TransitOutput { data: signature.ok_or_else(|| ApiError::alarm("signing failed"))?, ..done })
+        Ok(TransitOutput {
+            data: signature.ok_or_else(|| ApiError::alarm("signing failed"))?,
+            ..done
+        })
     }
 }
 
@@ -223,7 +316,9 @@ impl LazyKeyUsePurpose for ItemUse {
             _ if features.is_some_and(|it| it.derived) && self.item.context.is_empty() => {
                 Err(ApiError::field("context", "is required, because the key is derived"))
             }
-            Sign if key.algorithm.rsa_bits().is_some() => self.signature_request(key.algorithm).map(drop),
+            Sign if key.algorithm.rsa_bits().is_some() => {
+                self.signature_request(key.algorithm).map(drop)
+            }
             Sign | Verify => Ok(()),
             _ if kind != KeyKind::Aead && !self.item.associated_data.is_empty() => {
                 Err(ApiError::field("associated_data", "an RSA key cannot authenticate it"))
@@ -236,20 +331,27 @@ impl LazyKeyUsePurpose for ItemUse {
         let TransitItem { data, signature, context, bytes, .. } = &self.item;
         let context = (!context.is_empty()).then(|| sha256(context));
         Ok(match self.kind {
-            TransitOperation::Encrypt | TransitOperation::Unspecified => KeyUsePurpose::Encrypt { bytes: data.len() as u64, context },
+            TransitOperation::Encrypt | TransitOperation::Unspecified => {
+                KeyUsePurpose::Encrypt { bytes: data.len() as u64, context }
+            }
             TransitOperation::DataKey => KeyUsePurpose::DataKey { bytes: (*bytes).into(), context },
             TransitOperation::Decrypt => KeyUsePurpose::decrypt(data),
             TransitOperation::Rewrap => KeyUsePurpose::rewrap(data),
             TransitOperation::Sign => {
-                let mut purpose = SignPurpose(&self.signature_request(algorithm)?).full_purpose(algorithm, version)?;
-                if let (KeyUsePurpose::Sign { scheme, .. }, Some(context)) = (&mut purpose, context) {
-                    *scheme = format!("{scheme}, context with SHA-256 {}", HEXLOWER.encode(&context));
+                let mut purpose = SignPurpose(&self.signature_request(algorithm)?)
+                    .full_purpose(algorithm, version)?;
+                if let (KeyUsePurpose::Sign { scheme, .. }, Some(context)) = (&mut purpose, context)
+                {
+                    *scheme =
+                        format!("{scheme}, context with SHA-256 {}", HEXLOWER.encode(&context));
                 }
                 purpose
             }
-            TransitOperation::Verify | TransitOperation::VerifyHmac => {
-                KeyUsePurpose::Verify { signature: sha256(signature), version, message: sha256(data) }
-            }
+            TransitOperation::Verify | TransitOperation::VerifyHmac => KeyUsePurpose::Verify {
+                signature: sha256(signature),
+                version,
+                message: sha256(data),
+            },
             TransitOperation::Hmac => KeyUsePurpose::Mac { version, message: sha256(data) },
             TransitOperation::PublicKey => KeyUsePurpose::PublicKey { version },
             TransitOperation::Export => KeyUsePurpose::Export { version },

@@ -66,7 +66,8 @@ impl KeysService {
                 given.as_ref(),
                 &|basis, material| {
                     let (instance, ring) = basis.ring(&ring)?;
-                    let material = self.key_use.wrap(basis.point, key, first, &material(algorithm)?)?;
+                    let material =
+                        self.key_use.wrap(basis.point, key, first, &material(algorithm)?)?;
                     Ok(Command::CreateKey(CreateKey {
                         key,
                         instance,

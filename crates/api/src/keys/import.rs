@@ -57,7 +57,12 @@ impl KeysService {
         let mac_key = match (mac_key[..].try_into(), &form) {
             _ if mac_key.is_empty() => None,
             (Ok(key), MaterialForm::Plain(_)) => Some(Box::new(Zeroizing::new(key))),
-            _ => return Err(ApiError::field("mac_key", "must have 32 bytes, and come with `plain` material")),
+            _ => {
+                return Err(ApiError::field(
+                    "mac_key",
+                    "must have 32 bytes, and come with `plain` material",
+                ));
+            }
         };
         let given = ImportedMaterial { form, is_literal: request.literal, mac_key };
         let asked = call.asked::<rpc::ImportKey>(&request)?;

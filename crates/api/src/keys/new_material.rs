@@ -3,13 +3,13 @@
 use super::KeysService;
 use conclave_core::machine::command::Command;
 use conclave_crypto::hierarchy::MAC_KEY_LEN;
-use zeroize::Zeroizing;
 use conclave_crypto::key_pair::import::{self, ImportError, ParsedPrivateKey};
 use conclave_crypto::{KeyMaterial, SecretBytes};
 use conclave_formats::limits::MAX_SECRET;
 use conclave_formats::{Algorithm, ImportedLen, KeyKind};
 use conclave_service::error::ApiError;
 use conclave_service::request::mutation::{AppliedMutation, Mutation, PrepareContext};
+use zeroize::Zeroizing;
 
 /// A PEM file in UTF-16 takes almost three times the size of its key.
 const MAX_KEY_FILE: usize = 4 * MAX_SECRET;

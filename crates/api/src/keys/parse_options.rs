@@ -3,8 +3,8 @@
 use conclave_core::approvals::policy::PolicyExtras;
 use conclave_core::keys::transit::{NewTransitKey, TransitChange, TransitFeatures};
 use conclave_core::limits::MAX_FIRST_VERSION;
-use conclave_formats::Algorithm;
 use conclave_core::machine::command::KeyOptions;
+use conclave_formats::Algorithm;
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
 use conclave_service::request::validate;
@@ -33,10 +33,16 @@ pub(super) fn key_options(
 }
 
 fn new_transit_key(given: v1::NewTransitKey) -> Result<NewTransitKey, ApiError> {
-    let v1::TransitFeatures { derived, convergent, rotatable, key_size } = given.features.unwrap_or_default();
+    let v1::TransitFeatures { derived, convergent, rotatable, key_size } =
+        given.features.unwrap_or_default();
     Ok(NewTransitKey {
         features: TransitFeatures { derived, convergent, rotatable, key_size },
-        first_version: validate::number("first_version", given.first_version, 1, &(1..=MAX_FIRST_VERSION))?,
+        first_version: validate::number(
+            "first_version",
+            given.first_version,
+            1,
+            &(1..=MAX_FIRST_VERSION),
+        )?,
         allow_plaintext_backup: given.allow_plaintext_backup,
     })
 }
@@ -45,12 +51,17 @@ fn new_transit_key(given: v1::NewTransitKey) -> Result<NewTransitKey, ApiError> 
 pub(super) fn check_transit_key(key: NewTransitKey, algorithm: Algorithm) -> Result<(), ApiError> {
     use conclave_formats::KeyKind::{Aead, Mac, Signing};
     let TransitFeatures { derived, convergent, .. } = key.features;
-    let is_cipher = matches!(algorithm, Algorithm::Aes128Gcm | Algorithm::Aes256Gcm | Algorithm::ChaCha20Poly1305);
+    let is_cipher = matches!(
+        algorithm,
+        Algorithm::Aes128Gcm | Algorithm::Aes256Gcm | Algorithm::ChaCha20Poly1305
+    );
     let (field, problem) = match algorithm.spec().kind {
         Aead | Mac | Signing if derived && !is_cipher && algorithm != Algorithm::Ed25519 => {
             ("derived", "only AES-GCM, ChaCha20 and Ed25519 keys can be derived")
         }
-        _ if convergent && !(derived && is_cipher) => ("convergent_encryption", "requires a derived cipher"),
+        _ if convergent && !(derived && is_cipher) => {
+            ("convergent_encryption", "requires a derived cipher")
+        }
         Aead | Mac | Signing => return Ok(()),
         _ => ("algorithm", "a transit key must encrypt, sign or make MACs"),
     };
@@ -58,6 +69,18 @@ pub(super) fn check_transit_key(key: NewTransitKey, algorithm: Algorithm) -> Res
 }
 
 pub(super) fn transit_change(given: v1::TransitChange) -> TransitChange {
-    let v1::TransitChange { deletion_allowed, allow_plaintext_backup, exportable, min_encryption_version, min_decryption_version } = given;
-    TransitChange { deletion_allowed, allow_plaintext_backup, exportable, min_encryption_version, min_decryption_version }
+    let v1::TransitChange {
+        deletion_allowed,
+        allow_plaintext_backup,
+        exportable,
+        min_encryption_version,
+        min_decryption_version,
+    } = given;
+    TransitChange {
+        deletion_allowed,
+        allow_plaintext_backup,
+        exportable,
+        min_encryption_version,
+        min_decryption_version,
+    }
 }

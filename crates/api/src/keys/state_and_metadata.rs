@@ -132,8 +132,10 @@ impl KeysService {
         let (force, frees_aliases) = (request.force, request.free_aliases.then_some(true));
         let action = Action::DeleteKey;
         let change = KeyChangeRequest { asked, key: &key, action };
-        self.change_key(call, change, &|_, key| Ok(Command::DeleteKey(DeleteKey { key, force, frees_aliases })))
-            .await
+        self.change_key(call, change, &|_, key| {
+            Ok(Command::DeleteKey(DeleteKey { key, force, frees_aliases }))
+        })
+        .await
     }
 
     pub(super) async fn trim_key(
@@ -142,12 +144,16 @@ impl KeysService {
         request: v1::TrimKeyRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<rpc::TrimKey>(&request)?;
-        let (key, min_available_version) = (validate::key(&request.key)?, request.min_available_version);
+        let (key, min_available_version) =
+            (validate::key(&request.key)?, request.min_available_version);
         if min_available_version == 0 {
             return Err(ApiError::field("min_available_version", "must be at least 1"));
         }
         let change = KeyChangeRequest { asked, key: &key, action: Action::DeleteKey };
-        self.change_key(call, change, &|_, key| Ok(Command::TrimKey(TrimKey { key, min_available_version }))).await
+        self.change_key(call, change, &|_, key| {
+            Ok(Command::TrimKey(TrimKey { key, min_available_version }))
+        })
+        .await
     }
 
     pub(super) async fn set_version_enabled(
@@ -268,7 +274,14 @@ impl KeysService {
         let change = KeyChangeRequest { asked, key: &key, action };
         self.change_key(call, change, &|_, key| {
             let (windows, extras) = (windows.clone(), extras.clone());
-            Ok(Command::SetKeyPolicy(SetKeyPolicy { key, rotation, windows, usage_limit, extras, transit }))
+            Ok(Command::SetKeyPolicy(SetKeyPolicy {
+                key,
+                rotation,
+                windows,
+                usage_limit,
+                extras,
+                transit,
+            }))
         })
         .await
     }

@@ -366,7 +366,7 @@ impl TestCaller {
     /// Requests the deletion of a key.
     pub async fn delete(&self, key: &str, force: bool) -> Result<v1::KeyAnswer, Status> {
         let (request_id, key) = (request_id(), key.to_owned());
-        self.delete_key(v1::DeleteKeyRequest { request_id, key, force }).await
+        self.delete_key(v1::DeleteKeyRequest { request_id, key, force, ..Default::default() }).await
     }
 
     /// Registers a resource as protected by a key.

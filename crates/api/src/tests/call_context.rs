@@ -137,7 +137,12 @@ async fn a_digest_covers_all_that_was_asked() {
         let request = caller.request(());
         let call = cluster.nodes[0].shared().ctx.call(&request).unwrap();
         let request_id = uuid::Uuid::from_u128(id).to_string();
-        let delete = v1::DeleteKeyRequest { request_id, key: "orders".to_owned(), force };
+        let delete = v1::DeleteKeyRequest {
+            request_id,
+            key: "orders".to_owned(),
+            force,
+            ..Default::default()
+        };
         let digest = call.asked::<rpc::DeleteKey>(&delete).unwrap().digest;
         let v1::DeleteKeyRequest { request_id, key, .. } = delete;
         let purge = v1::KeyRequest { request_id, key };

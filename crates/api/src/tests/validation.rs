@@ -106,7 +106,12 @@ async fn wrong_fields_of_lifecycle_requests() {
     let key = || "orders".to_owned();
     let mut table = String::new();
     let mut note = |label: &str, status: Status| table.push_str(&line(label, &status));
-    let delete = v1::DeleteKeyRequest { request_id: "one".to_owned(), key: key(), force: false };
+    let delete = v1::DeleteKeyRequest {
+        request_id: "one".to_owned(),
+        key: key(),
+        force: false,
+        ..Default::default()
+    };
     note("delete", admin.delete_key(delete).await.unwrap_err());
     let purge = v1::KeyRequest { request_id: request_id(), key: String::new() };
     note("purge", admin.purge_key(purge).await.unwrap_err());

@@ -131,7 +131,9 @@ async fn renew(args: RenewArgs, globals: &GlobalArgs, client: &Client) -> CliRes
     let existing = if is_own { OverwritePolicy::Replace } else { OverwritePolicy::Keep };
     let file = OutputFile::create_to_keep(&args.token_out, existing)?;
     let (request_id, ttl_s) = (globals.request_id(), args.ttl.as_secs());
-    let answer = client.renew_token(v1::RenewTokenRequest { request_id, ttl_s }).await?;
+    let answer = client
+        .renew_token(v1::RenewTokenRequest { request_id, ttl_s, ..Default::default() })
+        .await?;
     let secret = Zeroizing::new(answer.secret);
     let token = answer.token.unwrap_or_default();
     if secret.is_empty() {

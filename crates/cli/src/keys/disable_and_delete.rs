@@ -36,7 +36,9 @@ pub(super) async fn delete(
     let text = |key: &_, impact: &_| impact_summary::delete(key, impact, force);
     let v1::KeyRequest { request_id, key } =
         sure.confirm("key delete", globals, client, text).await?;
-    Ok(client.delete_key(v1::DeleteKeyRequest { request_id, key, force }).await?)
+    Ok(client
+        .delete_key(v1::DeleteKeyRequest { request_id, key, force, ..Default::default() })
+        .await?)
 }
 
 impl KeyConfirmationArgs {

@@ -50,7 +50,10 @@ impl Client {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT` for no or too many items, or a [common error](crate#common-errors).
-    pub async fn use_transit_key(&self, request: v1::TransitRequest) -> Result<v1::TransitAnswer, Error> {
+    pub async fn use_transit_key(
+        &self,
+        request: v1::TransitRequest,
+    ) -> Result<v1::TransitAnswer, Error> {
         self.call::<rpc::UseTransitKey>(request).await
     }
 }

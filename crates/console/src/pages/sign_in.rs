@@ -84,7 +84,8 @@ pub(super) async fn sign_in(visit: &ConsoleRequest) -> PageResult {
             visit.without_session.clone().with_token(token.as_ref().map_or(text, |it| it.as_str()))
         }
     };
-    let request = v1::SignInRequest { request_id: visit.form("request_id").to_owned() };
+    let request =
+        v1::SignInRequest { request_id: visit.form("request_id").to_owned(), ..Default::default() };
     // Show an invalid credential as an error on the form, not as a missing session.
     let answer = caller.call::<rpc::SignIn>(request).await.map_err(PageError::from)?;
     let redirect = ConsoleResponse::go(within_console(visit.form("to")));

@@ -19,7 +19,8 @@ pub(crate) fn is_erased(state: &State<'_>, request: &ApprovalRecord) -> bool {
     };
     let Some(tombstone) = state.tombstone(key.0) else {
         let holder = version.and_then(|version| Some((version, state.key(key)?)));
-        return holder.is_some_and(|(version, key)| key.is_erased() || version < key.transit().erased_below);
+        return holder
+            .is_some_and(|(version, key)| key.is_erased() || version < key.transit().erased_below);
     };
     let has_metadata = matches!(
         command,

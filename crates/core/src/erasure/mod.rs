@@ -38,7 +38,9 @@ pub(crate) fn record(step: &mut ApplyContext, subject: ErasureSubject, at_ms: u6
         ErasureSubject::PurgedKey(key) if step.read().history_dropped_at(key).is_some() => {
             log.latest_history_drop = index;
         }
-        ErasureSubject::PurgedKey(_) | ErasureSubject::KeyMaterial(_) | ErasureSubject::TrimmedVersions(_) => {}
+        ErasureSubject::PurgedKey(_)
+        | ErasureSubject::KeyMaterial(_)
+        | ErasureSubject::TrimmedVersions(_) => {}
         ErasureSubject::WrappingKey(generation) => {
             log.wrapping_keys.insert(generation, erasure);
         }

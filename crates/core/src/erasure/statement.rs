@@ -16,7 +16,9 @@ pub fn text(
 ) -> String {
     let Erasure { subject, index, at_ms, .. } = *erasure;
     let name = match subject {
-        ErasureSubject::PurgedKey(key) | ErasureSubject::KeyMaterial(key) | ErasureSubject::TrimmedVersions(key) => format!("key {key}\n"),
+        ErasureSubject::PurgedKey(key)
+        | ErasureSubject::KeyMaterial(key)
+        | ErasureSubject::TrimmedVersions(key) => format!("key {key}\n"),
         ErasureSubject::WrappingKey(generation) => format!("wrapping_key {generation}\n"),
         ErasureSubject::EarlierReleases => String::new(),
     };

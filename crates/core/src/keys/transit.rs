@@ -103,23 +103,36 @@ impl TransitChange {
         settings.allow_plaintext_backup |= self.allow_plaintext_backup;
         let encryption = self.min_encryption_version.unwrap_or(settings.min_encryption_version);
         let decryption = self.min_decryption_version.unwrap_or(settings.min_decryption_version);
-        let problem = if self.exportable && settings.features.is_none() && !key.origin().exportable {
+        let problem = if self.exportable && settings.features.is_none() && !key.origin().exportable
+        {
             TransitProblem::NoTransitKey
-        } else if self.min_encryption_version.max(self.min_decryption_version) > Some(key.primary_version) {
+        } else if self.min_encryption_version.max(self.min_decryption_version)
+            > Some(key.primary_version)
+        {
             TransitProblem::AboveLatest
         } else if encryption > 0 && encryption < decryption {
             TransitProblem::EncryptionBelowDecryption
         } else if decryption.max(1) < settings.min_available_version {
             TransitProblem::Trimmed
         } else {
-            return Ok(TransitSettings { min_encryption_version: encryption, min_decryption_version: decryption, ..settings });
+            return Ok(TransitSettings {
+                min_encryption_version: encryption,
+                min_decryption_version: decryption,
+                ..settings
+            });
         };
         Err(Refusal::Transit(problem))
     }
 
     /// Describes the change for approvers.
     pub(crate) fn describe(&self) -> Vec<String> {
-        let deletion = |allowed| if allowed { "allow deletion through transit" } else { "forbid deletion through transit" };
+        let deletion = |allowed| {
+            if allowed {
+                "allow deletion through transit"
+            } else {
+                "forbid deletion through transit"
+            }
+        };
         [
             self.exportable.then(|| "make it exportable, permanently".to_owned()),
             self.allow_plaintext_backup.then(|| "allow plaintext backups".to_owned()),
@@ -177,7 +190,10 @@ impl KeyRecord {
 
     /// When the trimmed versions are erased: as late as the whole key would be after a request to delete it.
     pub fn trim_due_ms(&self) -> Option<u64> {
-        self.transit?.trimmed_at_ms?.checked_add(self.policy.grace_ms)?.checked_add(self.policy.restore_window_ms)
+        self.transit?
+            .trimmed_at_ms?
+            .checked_add(self.policy.grace_ms)?
+            .checked_add(self.policy.restore_window_ms)
     }
 
     /// Notes that the versions below `version` no longer exist, so that they do not count against the limit.

@@ -115,7 +115,8 @@ pub fn check_key(
             (!key.origin().exportable).then_some(KeyKindProblem::NotExportable)
         }
         RequiredKeyKind::Kinds(kinds) => {
-            let fits = kinds.contains(&key.algorithm.spec().kind) || key.supports_as_transit_key(operation);
+            let fits = kinds.contains(&key.algorithm.spec().kind)
+                || key.supports_as_transit_key(operation);
             (!fits).then(|| wrong_kind(key))
         }
     };

@@ -335,7 +335,10 @@ fn key(key: &KeyRecord) -> Option<LedgerFact> {
         approvals: key.approvals.clone(),
         usage_limit: key.usage_limit.map(|limit| (limit.uses, limit.rotates)),
         rotate_every_ms: key.rotation.map(|rotation| rotation.every_ms),
-        min_versions: key.transit.map(|it| [it.min_encryption_version, it.min_decryption_version, it.erased_below]).filter(|it| *it != [0; 3]),
+        min_versions: key
+            .transit
+            .map(|it| [it.min_encryption_version, it.min_decryption_version, it.erased_below])
+            .filter(|it| *it != [0; 3]),
     }))
 }
 

@@ -223,7 +223,9 @@ fn skip_versions(merge: &mut RestoreContext, key: &mut KeyRecord, later: Option<
     let possible = (first - 1) + limits::VERSIONS_PER_KEY.saturating_sub(key.version_count());
     // Trims make room for more rotations.
     let trimmed = later.and_then(|later| later.min_versions).map_or(0, |[.., erased]| erased);
-    let possible = possible.max(trimmed.min(limits::MAX_FIRST_VERSION) + limits::VERSIONS_PER_KEY * u32::from(trimmed > 1));
+    let possible = possible.max(
+        trimmed.min(limits::MAX_FIRST_VERSION) + limits::VERSIONS_PER_KEY * u32::from(trimmed > 1),
+    );
     let known = later.map_or(0, |later| later.last_version.min(possible));
     if known >= first {
         merge.count(ReappliedChange::SkippedVersions);

@@ -164,9 +164,10 @@ fn in_command<'a>(
     command: &'a mut Command,
 ) -> Option<(WrappedSecretOwner, &'a mut WrappedMaterial)> {
     Some(match command {
-        Command::CreateKey(it) => {
-            (WrappedSecretOwner::Version(it.key, it.first_version(), it.algorithm), &mut it.material)
-        }
+        Command::CreateKey(it) => (
+            WrappedSecretOwner::Version(it.key, it.first_version(), it.algorithm),
+            &mut it.material,
+        ),
         Command::RotateKey(it) => (version(state, it.key, it.version)?, &mut it.material),
         Command::CreateImportParams(it) => {
             (WrappedSecretOwner::Import(it.instance, it.id), &mut it.private)

@@ -27,7 +27,8 @@ fn cluster(level: u32) -> ScriptedCluster {
 }
 
 fn deletion(script: &mut ScriptedCluster, reason: Option<&str>) -> Proposal {
-    let command = Command::DeleteKey(DeleteKey { key: key_id("orders"), force: false });
+    let command =
+        Command::DeleteKey(DeleteKey { key: key_id("orders"), force: false, frees_aliases: None });
     Proposal { reason: reason.map(str::to_owned), ..script.by("mary").proposal(command) }
 }
 

@@ -113,7 +113,8 @@ fn an_own_token_counts_exactly_when_the_one_that_made_it_does() {
     script.add("alice", &[Role::Manager, Role::Administrator]);
     script.admin().send(ask_for(home_scope(), ApprovalPreset::DualDelete)).unwrap();
     script.by("alice").send(create_token("alice", "own", DAY)).unwrap();
-    let renew = RenewToken { shown: SECRET_HASH, hash: [9; 32], ttl_ms: 60 * DAY };
+    let renew =
+        RenewToken { shown: SECRET_HASH, hash: [9; 32], ttl_ms: 60 * DAY, keeps_secret: None };
     script.by("mary").send(Command::RenewToken(renew)).unwrap();
     script.admin().send(create_token("alice", "minted", DAY)).unwrap();
     script.by_token("alice", "minted").send(create_token("alice", "laundered", DAY)).unwrap();
@@ -200,9 +201,10 @@ fn a_changed_issuer_needs_acceptance_and_a_repeated_command_does_not() {
     let first_vote = Ok(Effect::Approval { approval: forged, complete: false });
     assert_eq!(script.admin().send(approve(forged)), first_vote);
     let id = request(&mut script, "cards");
-    for command in
-        [approve(id), Command::DeleteKey(DeleteKey { key: key_id("bills"), force: false })]
-    {
+    for command in [
+        approve(id),
+        Command::DeleteKey(DeleteKey { key: key_id("bills"), force: false, frees_aliases: None }),
+    ] {
         assert_eq!(
             script.by_token("mary", "forged").send(command),
             Err(Refusal::CredentialExpired)

@@ -174,7 +174,8 @@ fn what_protects_a_key_at_the_end_of_the_grace_period_calls_the_deletion_off() {
         let expires_at_ms = expires_ms.map(|ms| START_MS + ms);
         let create = CreateKey { expires_at_ms, ..create_in("shop", "k") };
         s.admin().send(Command::CreateKey(create)).unwrap();
-        let command = Command::DeleteKey(DeleteKey { key: key_id("k"), force });
+        let command =
+            Command::DeleteKey(DeleteKey { key: key_id("k"), force, frees_aliases: None });
         s.admin().send(command).unwrap();
         plant(&mut s, "k", "urn:a", prevents);
         s.wait_ms(80 * HOUR);
@@ -201,7 +202,13 @@ fn delete_now_asks_again_what_protects_the_key() {
         (true, false, None),
     ] {
         let mut s = shop(DeletionPreset::Layered);
-        s.admin().send(Command::DeleteKey(DeleteKey { key: key_id("orders"), force })).unwrap();
+        s.admin()
+            .send(Command::DeleteKey(DeleteKey {
+                key: key_id("orders"),
+                force,
+                frees_aliases: None,
+            }))
+            .unwrap();
         plant(&mut s, "orders", "urn:a", prevents);
         assert_eq!(s.admin().delete_now("orders").err(), refusal, "{force} {prevents}");
     }
@@ -298,7 +305,7 @@ fn a_purged_key_answers_as_one_that_never_was() {
             Command::DisableKey(DisableKey { key }),
             Command::UpdateKey(update(name, "")),
             switch(name, 1, true),
-            Command::DeleteKey(DeleteKey { key, force: true }),
+            Command::DeleteKey(DeleteKey { key, force: true, frees_aliases: None }),
             Command::CancelDeletion(CancelDeletion { key }),
             Command::DeleteNow(DeleteNow { key }),
             Command::RestoreKey(RestoreKey { key }),

@@ -146,7 +146,12 @@ fn renew(shown: u8, new: u8, ttl_ms: u64) -> Command {
         },
         secret => [secret; 32],
     };
-    Command::RenewToken(RenewToken { shown: hash(shown), hash: hash(new), ttl_ms })
+    Command::RenewToken(RenewToken {
+        shown: hash(shown),
+        hash: hash(new),
+        ttl_ms,
+        keeps_secret: None,
+    })
 }
 
 /// Each row: the hours to wait, the secret presented, the new secret, and whether the renewal succeeds.

@@ -124,6 +124,7 @@ impl RandomCeremonyRun {
             windows: Default::default(),
             usage_limit,
             extras: None,
+            transit: None,
         };
         script.admin().send(Command::SetKeyPolicy(limit)).unwrap();
         let first = signed_share(&script, share_of("a", 1, 1), share(1, 1));

@@ -405,7 +405,7 @@ impl RandomLogGenerator {
         let flip = self.dice.chance(50);
         let resource = format!("urn:{}", self.dice.below(2));
         match self.dice.below(24) {
-            0..=3 => Command::DeleteKey(DeleteKey { key, force: flip }),
+            0..=3 => Command::DeleteKey(DeleteKey { key, force: flip, frees_aliases: None }),
             4 => Command::CancelDeletion(CancelDeletion { key }),
             5..=7 => Command::DeleteNow(DeleteNow { key }),
             8..=9 => Command::RestoreKey(RestoreKey { key }),
@@ -697,7 +697,10 @@ impl RandomLogGenerator {
         let who = self.person();
         match self.dice.below(26) {
             24 => sign_in(&self.token(), self.dice.below(6 * DAY)),
-            25 => Command::SignOut(SignOut { token: token_id(&self.token()) }),
+            25 => Command::SignOut(SignOut {
+                token: token_id(&self.token()),
+                revokes_own_token: None,
+            }),
             20 => self.issuer_command(),
             21 => {
                 let subject = subject("okta", &self.person());
@@ -708,6 +711,7 @@ impl RandomLogGenerator {
                 shown: SECRET_HASH,
                 hash: if self.dice.chance(80) { SECRET_HASH } else { [9; 32] },
                 ttl_ms: self.dice.below(6 * DAY),
+                keeps_secret: None,
             }),
             0..=3 => create_principal_with_certificate(&who, &certificate(&who)),
             4 => create_principal_with_certificate(&who, &certificate(&self.person())),

@@ -10,7 +10,7 @@ use conclave_core::machine::command::*;
 use conclave_core::machine::outcome::{ObjectKind, Refusal};
 
 fn sign_out(token: &str) -> Command {
-    Command::SignOut(SignOut { token: token_id(token) })
+    Command::SignOut(SignOut { token: token_id(token), revokes_own_token: None })
 }
 
 /// Returns a cluster with the Managers mary and max. mary has an eight-hour session and a second token.
@@ -89,7 +89,7 @@ fn a_session_gives_no_credentials_and_is_not_renewed() {
         assert_eq!(by(&mut script, command.clone()), Err(Refusal::InSession), "{command}");
     }
     let (hash, ttl_ms) = (SECRET_HASH, DAY);
-    let renew = Command::RenewToken(RenewToken { shown: hash, hash, ttl_ms });
+    let renew = Command::RenewToken(RenewToken { shown: hash, hash, ttl_ms, keeps_secret: None });
     assert_eq!(by(&mut script, renew), Err(Refusal::CredentialInvalid));
     by(&mut script, revoke("second")).unwrap();
 }
@@ -98,7 +98,7 @@ fn a_session_gives_no_credentials_and_is_not_renewed() {
 #[test]
 fn a_former_secret_begins_no_session() {
     let mut script = signed_in();
-    let renew = RenewToken { shown: SECRET_HASH, hash: [9; 32], ttl_ms: DAY };
+    let renew = RenewToken { shown: SECRET_HASH, hash: [9; 32], ttl_ms: DAY, keeps_secret: None };
     script.by("mary").send(Command::RenewToken(renew)).unwrap();
     assert_eq!(script.by("mary").send(sign_in("next", DAY)), Err(Refusal::CredentialInvalid));
 }

@@ -75,6 +75,7 @@ fn verify(
         is_digest: false,
         hash: scheme.0,
         padding: scheme.1,
+        ..Default::default()
     };
     VerifyingKey { algorithm, der: der.to_vec() }
         .verify(&request.input(algorithm).unwrap(), signature)

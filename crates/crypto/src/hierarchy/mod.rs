@@ -114,7 +114,11 @@ impl KeyMaterial {
                 mac_key: None,
             };
         }
-        Self { algorithm, bytes: SecretBytes::generate(entropy, algorithm.key_len()), mac_key: None }
+        Self {
+            algorithm,
+            bytes: SecretBytes::generate(entropy, algorithm.key_len()),
+            mac_key: None,
+        }
     }
 
     /// Creates key material from unwrapped or imported bytes.

@@ -110,9 +110,18 @@ pub(crate) fn ec_private_key(scalar: &[u8]) -> Der {
 }
 
 /// Encodes an elliptic-curve private key in SEC 1, with its curve and its public point.
-pub(crate) fn full_ec_private_key(algorithm: Algorithm, scalar: &[u8], point: &[u8]) -> Option<Der> {
-    let tagged = |number, der: &[u8]| encode(Tag::ContextSpecific { constructed: true, number: TagNumber(number) }, der);
-    let (curve, point) = (tagged(0, &curve(algorithm)?), tagged(1, &encode(Tag::BitString, &[&[0], point].concat())));
+pub(crate) fn full_ec_private_key(
+    algorithm: Algorithm,
+    scalar: &[u8],
+    point: &[u8],
+) -> Option<Der> {
+    let tagged = |number, der: &[u8]| {
+        encode(Tag::ContextSpecific { constructed: true, number: TagNumber(number) }, der)
+    };
+    let (curve, point) = (
+        tagged(0, &curve(algorithm)?),
+        tagged(1, &encode(Tag::BitString, &[&[0], point].concat())),
+    );
     Some(Der::new(sequence(&[&encode(Tag::Integer, &[1]), &octet_string(scalar), &curve, &point])))
 }
 

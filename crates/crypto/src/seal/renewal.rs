@@ -2,7 +2,9 @@
 
 use crate::canonical::CanonicalEncoder;
 use crate::hierarchy::import::ImportKeyAad;
-use crate::hierarchy::wrap::{MaterialContext, WrapContext, WrapError, WrappingKeyContext, unwrap_material, wrap_material};
+use crate::hierarchy::wrap::{
+    MaterialContext, WrapContext, WrapError, WrappingKeyContext, unwrap_material, wrap_material,
+};
 use crate::hierarchy::{RootKey, WrappingKey};
 use crate::identity::command_signing_key::{self, CommandSigner};
 use crate::identity::webhook::WebhookWrapContext;
@@ -67,15 +69,28 @@ pub fn rewrap(
 ) -> Result<WrappedMaterial, WrapError> {
     match place {
         WrappedSecretOwner::Version(key, version, algorithm) => {
-            let at = |generation| MaterialContext { keyspace_id, key_id: key.0, version, algorithm, generation };
-            let (material, generation) = (unwrap_material(old, &at(secret.generation), &secret.wrapped)?, new.generation());
+            let at = |generation| MaterialContext {
+                keyspace_id,
+                key_id: key.0,
+                version,
+                algorithm,
+                generation,
+            };
+            let (material, generation) =
+                (unwrap_material(old, &at(secret.generation), &secret.wrapped)?, new.generation());
             let wrapped = wrap_material(new, &at(generation), &material)?;
-            unwrap_material(new, &at(generation), &wrapped).map(|_| WrappedMaterial { generation, wrapped })
+            unwrap_material(new, &at(generation), &wrapped)
+                .map(|_| WrappedMaterial { generation, wrapped })
         }
-        WrappedSecretOwner::Import(instance, id) => {
-            rewrap_in(&ImportKeyAad { keyspace_id, instance: instance.0, id: id.0 }, secret, old, new)
+        WrappedSecretOwner::Import(instance, id) => rewrap_in(
+            &ImportKeyAad { keyspace_id, instance: instance.0, id: id.0 },
+            secret,
+            old,
+            new,
+        ),
+        WrappedSecretOwner::Webhook(id) => {
+            rewrap_in(&WebhookWrapContext { keyspace_id, id: id.0 }, secret, old, new)
         }
-        WrappedSecretOwner::Webhook(id) => rewrap_in(&WebhookWrapContext { keyspace_id, id: id.0 }, secret, old, new),
     }
 }
 

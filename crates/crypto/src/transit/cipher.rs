@@ -29,13 +29,21 @@ pub struct CipherOptions<'a> {
 
 impl CipherOptions<'_> {
     /// Encrypts with a cipher or an RSA key. Returns `None` if the plaintext is too long for RSA.
-    pub fn encrypt(self, key: &LoadedKey, entropy: &dyn Entropy, plaintext: &[u8]) -> Option<Vec<u8>> {
-        let LoadedKey::Aead(key) = key else { return rsa_oaep::encrypt_for(key.public_key()?, plaintext) };
+    pub fn encrypt(
+        self,
+        key: &LoadedKey,
+        entropy: &dyn Entropy,
+        plaintext: &[u8],
+    ) -> Option<Vec<u8>> {
+        let LoadedKey::Aead(key) = key else {
+            return rsa_oaep::encrypt_for(key.public_key()?, plaintext);
+        };
         let derived = self.derive(key);
         let mut nonce = [0; NONCE_LEN];
         match &derived {
             Some((_, nonce_key)) if self.features.convergent => wiping_stack(|| {
-                let mac = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, nonce_key.expose()), plaintext);
+                let mac =
+                    hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, nonce_key.expose()), plaintext);
                 nonce.copy_from_slice(&mac.as_ref()[..NONCE_LEN]);
             }),
             _ if key.algorithm == Algorithm::Aes256Siv => {}
@@ -51,7 +59,11 @@ impl CipherOptions<'_> {
     }
 
     /// Decrypts with a cipher.
-    pub fn decrypt(self, key: &AeadKey, ciphertext: &[u8]) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
+    pub fn decrypt(
+        self,
+        key: &AeadKey,
+        ciphertext: &[u8],
+    ) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
         let (nonce, body) = ciphertext.split_first_chunk().ok_or(DecryptError)?;
         // AES-SIV ignores the nonce, so it does not authenticate it.
         if key.algorithm == Algorithm::Aes256Siv && *nonce != [0; NONCE_LEN] {
@@ -76,7 +88,12 @@ impl CipherOptions<'_> {
 }
 
 /// Decrypts with an RSA key.
-pub fn decrypt_rsa(material: &KeyMaterial, ciphertext: &[u8]) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
+pub fn decrypt_rsa(
+    material: &KeyMaterial,
+    ciphertext: &[u8],
+) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
     let key = wiping_deep_stack(|| OaepKey::load(material.expose())).ok_or(DecryptError)?;
-    Ok(Zeroizing::new(key.decrypt(OaepHash::Sha2(Hash::Sha256), &[], ciphertext)?.expose().to_vec()))
+    Ok(Zeroizing::new(
+        key.decrypt(OaepHash::Sha2(Hash::Sha256), &[], ciphertext)?.expose().to_vec(),
+    ))
 }

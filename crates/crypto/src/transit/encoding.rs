@@ -43,18 +43,27 @@ pub fn raw_private_key(algorithm: Algorithm, material: &[u8], spki: &[u8]) -> Op
     }
     let (_, inner) = der::read_private_key(material)?;
     match algorithm {
-        Algorithm::Ed25519 => Some(Der::new([&der::octets(&inner)?[..], &der::read_public_key(spki)?.1].concat())),
+        Algorithm::Ed25519 => {
+            Some(Der::new([&der::octets(&inner)?[..], &der::read_public_key(spki)?.1].concat()))
+        }
         _ => der::read_seed(&inner),
     }
 }
 
 /// Returns a private key as Vault exports it by default: SEC 1 or PKCS #1 in PEM, or else its bytes in base64.
-pub fn private_key_text(algorithm: Algorithm, material: &[u8], spki: &[u8]) -> Option<Zeroizing<String>> {
+pub fn private_key_text(
+    algorithm: Algorithm,
+    material: &[u8],
+    spki: &[u8],
+) -> Option<Zeroizing<String>> {
     Some(Zeroizing::new(if algorithm.rsa_bits().is_some() {
         labelled_pem("RSA PRIVATE KEY", &der::read_private_key(material)?.1)
     } else if is_numeric(algorithm) {
         let point = der::read_public_key(spki)?.1;
-        labelled_pem("EC PRIVATE KEY", &der::full_ec_private_key(algorithm, &ec_scalar(material)?, &point)?)
+        labelled_pem(
+            "EC PRIVATE KEY",
+            &der::full_ec_private_key(algorithm, &ec_scalar(material)?, &point)?,
+        )
     } else {
         BASE64.encode(&raw_private_key(algorithm, material, spki)?)
     }))
@@ -72,7 +81,9 @@ pub fn material_of_text(algorithm: Algorithm, text: &str) -> Option<Der> {
     }
     let bytes = Der::new(BASE64.decode(text.as_bytes()).ok()?);
     Some(match algorithm {
-        Algorithm::Ed25519 => der::private_key(algorithm, &der::octet_string(bytes.get(..SEED_LEN)?)),
+        Algorithm::Ed25519 => {
+            der::private_key(algorithm, &der::octet_string(bytes.get(..SEED_LEN)?))
+        }
         _ if algorithm.is_key_pair() => der::private_key(algorithm, &der::seed(&bytes)),
         _ => bytes,
     })
@@ -97,10 +108,14 @@ pub fn numbers(algorithm: Algorithm, material: &[u8], spki: &[u8]) -> Option<Vec
 
 /// Reverses [`numbers`]; ECDSA needs only d. The result is unchecked, and in PKCS #8.
 pub fn material_of_numbers(algorithm: Algorithm, decimals: &[&str]) -> Option<Der> {
-    let parse = |text: &&str| (text.len() <= MAX_DIGITS).then(|| text.parse::<BigUint>().ok())?.filter(|it| it.bits() > 1);
+    let parse = |text: &&str| {
+        (text.len() <= MAX_DIGITS).then(|| text.parse::<BigUint>().ok())?.filter(|it| it.bits() > 1)
+    };
     let numbers: Vec<BigUint> = decimals.iter().map(parse).collect::<Option<_>>()?;
     let inner = match (scalar_len(algorithm), &numbers[..]) {
-        (Some(len), [d, ..]) if d.bits() <= 8 * len as u64 => der::ec_private_key(&fitted(&d.to_bytes_be(), len)),
+        (Some(len), [d, ..]) if d.bits() <= 8 * len as u64 => {
+            der::ec_private_key(&fitted(&d.to_bytes_be(), len))
+        }
         (None, [_, _, d, p, q]) => {
             let remainders = [d % (p - 1u8), d % (q - 1u8), q.modinv(p)?];
             Der::new(der::integers(&[&[BigUint::ZERO], &numbers[..], &remainders].concat()))

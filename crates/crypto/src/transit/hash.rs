@@ -21,15 +21,30 @@ impl TransitHash {
     /// Returns the function with this name, where the empty name stands for SHA-256.
     pub fn named(name: &str) -> Result<Self, &'static str> {
         let (name, digest, hmac, native) = match name {
-            "sha1" => ("sha1", &digest::SHA1_FOR_LEGACY_USE_ONLY, Some(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY), None),
+            "sha1" => (
+                "sha1",
+                &digest::SHA1_FOR_LEGACY_USE_ONLY,
+                Some(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY),
+                None,
+            ),
             "sha2-224" => ("sha2-224", &digest::SHA224, Some(hmac::HMAC_SHA224), None),
-            "sha2-256" | "" => ("sha2-256", &digest::SHA256, Some(hmac::HMAC_SHA256), Some(Hash::Sha256)),
-            "sha2-384" => ("sha2-384", &digest::SHA384, Some(hmac::HMAC_SHA384), Some(Hash::Sha384)),
-            "sha2-512" => ("sha2-512", &digest::SHA512, Some(hmac::HMAC_SHA512), Some(Hash::Sha512)),
+            "sha2-256" | "" => {
+                ("sha2-256", &digest::SHA256, Some(hmac::HMAC_SHA256), Some(Hash::Sha256))
+            }
+            "sha2-384" => {
+                ("sha2-384", &digest::SHA384, Some(hmac::HMAC_SHA384), Some(Hash::Sha384))
+            }
+            "sha2-512" => {
+                ("sha2-512", &digest::SHA512, Some(hmac::HMAC_SHA512), Some(Hash::Sha512))
+            }
             "sha3-256" => ("sha3-256", &digest::SHA3_256, None, None),
             "sha3-384" => ("sha3-384", &digest::SHA3_384, None, None),
             "sha3-512" => ("sha3-512", &digest::SHA3_512, None, None),
-            _ => return Err("unsupported hash algorithm; use sha2-224, sha2-256, sha2-384, sha2-512, sha3-256, sha3-384 or sha3-512"),
+            _ => {
+                return Err(
+                    "unsupported hash algorithm; use sha2-224, sha2-256, sha2-384, sha2-512, sha3-256, sha3-384 or sha3-512",
+                );
+            }
         };
         Ok(Self { name, digest, hmac, native })
     }
@@ -47,20 +62,28 @@ impl TransitHash {
     /// Returns the HMAC of `message`.
     pub fn hmac(self, material: &KeyMaterial, message: &[u8]) -> Option<Vec<u8>> {
         let (function, key) = (self.hmac?, mac_key(material));
-        Some(wiping_stack(|| hmac::sign(&hmac::Key::new(function, key.expose()), message).as_ref().to_vec()))
+        Some(wiping_stack(|| {
+            hmac::sign(&hmac::Key::new(function, key.expose()), message).as_ref().to_vec()
+        }))
     }
 
     /// Whether `mac` is the HMAC of `message`. Compares in constant time.
     pub fn verify_hmac(self, material: &KeyMaterial, message: &[u8], mac: &[u8]) -> bool {
         let key = mac_key(material);
-        self.hmac.is_some_and(|function| wiping_stack(|| hmac::verify(&hmac::Key::new(function, key.expose()), message, mac).is_ok()))
+        self.hmac.is_some_and(|function| {
+            wiping_stack(|| {
+                hmac::verify(&hmac::Key::new(function, key.expose()), message, mac).is_ok()
+            })
+        })
     }
 }
 
 /// Returns the key of a version's HMACs: an HMAC key itself, the one that was imported with it, or else a derived one.
 pub fn mac_key(material: &KeyMaterial) -> SecretBytes {
     match &material.mac_key {
-        _ if material.algorithm().spec().kind == KeyKind::Mac => SecretBytes::copy_from(material.expose()),
+        _ if material.algorithm().spec().kind == KeyKind::Mac => {
+            SecretBytes::copy_from(material.expose())
+        }
         Some(key) => SecretBytes::copy_from(key.expose()),
         None => {
             let mut key = SecretBytes::zeroed(MAC_KEY_LEN);

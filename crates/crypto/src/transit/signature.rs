@@ -30,28 +30,45 @@ pub struct SignatureOptions {
 
 impl SignatureOptions {
     /// Translates the options for a key of `algorithm`. The error names the option that does not fit.
-    pub fn request(&self, algorithm: Algorithm, data: &[u8]) -> Result<SignatureRequest, (&'static str, &'static str)> {
+    pub fn request(
+        &self,
+        algorithm: Algorithm,
+        data: &[u8],
+    ) -> Result<SignatureRequest, (&'static str, &'static str)> {
         let Some(own) = Hash::default_for(algorithm) else {
             return Ok(SignatureRequest { data: data.to_vec(), ..SignatureRequest::default() });
         };
         let digest = if self.prehashed { data.to_vec() } else { self.hash.digest(data) };
         let hash = self.hash.native.filter(|it| it.output_len() == digest.len());
-        let request = SignatureRequest { data: digest, is_digest: true, hash, ..SignatureRequest::default() };
+        let request =
+            SignatureRequest { data: digest, is_digest: true, hash, ..SignatureRequest::default() };
         let Some(bits) = algorithm.rsa_bits() else {
             return match hash {
                 Some(_) => Ok(request),
-                None if request.data.is_empty() || request.data.len() > Hash::Sha512.output_len() => Err(("input", "a digest has 1 to 64 bytes")),
-                None => Ok(SignatureRequest { data: fitted(&request.data, own.output_len()), ..request }),
+                None if request.data.is_empty()
+                    || request.data.len() > Hash::Sha512.output_len() =>
+                {
+                    Err(("input", "a digest has 1 to 64 bytes"))
+                }
+                None => Ok(SignatureRequest {
+                    data: fitted(&request.data, own.output_len()),
+                    ..request
+                }),
             };
         };
-        self.hash.native.ok_or(("hash_algorithm", "RSA signs with sha2-256, sha2-384 or sha2-512"))?;
+        self.hash
+            .native
+            .ok_or(("hash_algorithm", "RSA signs with sha2-256, sha2-384 or sha2-512"))?;
         let len = hash.ok_or(("input", "is no digest of the hash algorithm"))?.output_len();
         let padding = match self.signature_algorithm.as_str() {
             "" | "pss" => Padding::Pss,
             "pkcs1v15" => Padding::Pkcs1,
             _ => return Err(("signature_algorithm", "must be pss or pkcs1v15")),
         };
-        let max_salt = match (self.salt_length.to_ascii_lowercase().as_str(), self.salt_length.parse::<usize>()) {
+        let max_salt = match (
+            self.salt_length.to_ascii_lowercase().as_str(),
+            self.salt_length.parse::<usize>(),
+        ) {
             _ if padding == Padding::Pkcs1 => false,
             ("" | "auto" | "0", _) => true,
             ("hash" | "-1", _) => false,
@@ -64,7 +81,12 @@ impl SignatureOptions {
     /// Converts a signature that a key has made to the requested form.
     pub fn encode(&self, algorithm: Algorithm, signature: Vec<u8>) -> Option<Vec<u8>> {
         let Some(len) = scalar_len(algorithm).filter(|_| self.jws) else { return Some(signature) };
-        Some(der::read_integers(&signature)?.iter().flat_map(|it| fitted(&it.to_bytes_be(), len)).collect())
+        Some(
+            der::read_integers(&signature)?
+                .iter()
+                .flat_map(|it| fitted(&it.to_bytes_be(), len))
+                .collect(),
+        )
     }
 
     /// Converts a signature from the requested form to the one that a key verifies. Returns `None` if it is malformed.
@@ -93,5 +115,7 @@ pub fn derive_ed25519(material: &KeyMaterial, context: &[u8]) -> Option<LoadedKe
     let mut seed = SecretBytes::zeroed(SEED_LEN);
     kdf::derive("", &both, context, seed.expose_mut());
     let pkcs8 = der::private_key(Algorithm::Ed25519, &der::octet_string(seed.expose()));
-    LoadedKey::new(&KeyMaterial::from_secret(Algorithm::Ed25519, SecretBytes::copy_from(&pkcs8)).ok()?)
+    LoadedKey::new(
+        &KeyMaterial::from_secret(Algorithm::Ed25519, SecretBytes::copy_from(&pkcs8)).ok()?,
+    )
 }

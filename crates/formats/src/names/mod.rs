@@ -280,7 +280,9 @@ pub fn instance_of_mount(path: &str) -> Result<String, &'static str> {
         return Ok("default".to_owned());
     }
     let name = path.to_ascii_lowercase().replace(['/', '_', '.'], "-");
-    match (2..=63).contains(&name.len()) && name.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-') {
+    match (2..=63).contains(&name.len())
+        && name.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-')
+    {
         true => Ok(name),
         false => Err("a mount's path has 2 to 63 letters, digits, -, _, . and /"),
     }

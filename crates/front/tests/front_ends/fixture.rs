@@ -35,7 +35,10 @@ impl Node {
         let all: [(_, Box<dyn FrontEnd>); 4] = [
             ("console.enabled", Box::new(Console::new(ConsoleTlsMode::Tls, clock()))),
             ("key_protect.enabled", Box::new(KeyProtect::new(clock()))),
-            ("transit.enabled", Box::new(Transit::new(clock(), Box::new(|| Box::pin(async { NodeHealth::Ready }))))),
+            (
+                "transit.enabled",
+                Box::new(Transit::new(clock(), Box::new(|| Box::pin(async { NodeHealth::Ready })))),
+            ),
             ("json.enabled", Box::new(Connect::default())),
         ];
         let switched = all.map(|(setting, front_end)| match off.contains(&setting) {

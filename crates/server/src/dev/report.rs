@@ -71,7 +71,10 @@ fn dev_json(
 /// Vault's clients take one address, and their token from a variable or a file of their own.
 fn vault_env(folder: &DevClusterFolder, layout: &DevPortLayout) -> String {
     let address = layout.nodes.first().map(DevNodePorts::api).unwrap_or_default();
-    format!("export VAULT_ADDR=https://{address}\nexport VAULT_CACERT={}\n", quoted(&folder.pki().join("ca.pem")))
+    format!(
+        "export VAULT_ADDR=https://{address}\nexport VAULT_CACERT={}\n",
+        quoted(&folder.pki().join("ca.pem"))
+    )
 }
 
 fn env(folder: &DevClusterFolder, layout: &DevPortLayout) -> String {

@@ -23,7 +23,8 @@ const MAX_FAST_BYTES: usize = 16 * 1024;
 fn is_slow(algorithm: Algorithm, bytes: usize) -> bool {
     let is_fast =
         matches!(algorithm, Algorithm::Ed25519 | Algorithm::EcdsaP256 | Algorithm::X25519);
-    bytes > MAX_FAST_BYTES || !(is_fast || matches!(algorithm.spec().kind, KeyKind::Mac | KeyKind::Aead))
+    bytes > MAX_FAST_BYTES
+        || !(is_fast || matches!(algorithm.spec().kind, KeyKind::Mac | KeyKind::Aead))
 }
 
 /// A transit key is permitted more operations than its kind has, but only `UseTransitKey` performs them.
@@ -109,7 +110,10 @@ impl KeyUseAuthorizer {
             }
             Err(work) => {
                 self.ctx.metrics.keyring_misses.inc();
-                let key = Arc::new(LoadedKey::new(&self.unwrap(decision)?).ok_or_else(|| ApiError::alarm("the key material cannot be loaded"))?);
+                let key = Arc::new(
+                    LoadedKey::new(&self.unwrap(decision)?)
+                        .ok_or_else(|| ApiError::alarm("the key material cannot be loaded"))?,
+                );
                 let result = work(&key);
                 self.unwrapped.insert(permit, *as_of, *seal_generation, key);
                 Ok(result)

@@ -359,7 +359,8 @@ impl KeyUseAuthorizer {
             && version.version != key.primary_version
             && version.uses_left(limit) == 0
         {
-            let message = format!("version {} of the key has reached its usage limit", version.version);
+            let message =
+                format!("version {} of the key has reached its usage limit", version.version);
             return Err(ApiError::new(Reason::UsageLimit, message, "use the latest version").into());
         }
         // Take the reserved use last, so that a refused call does not consume one.

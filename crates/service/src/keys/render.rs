@@ -114,7 +114,9 @@ fn key_of(
 
 fn transit(key: &KeyRecord) -> Option<v1::TransitSettings> {
     let settings = key.transit?;
-    let features = |TransitFeatures { derived, convergent, rotatable, key_size }| v1::TransitFeatures { derived, convergent, rotatable, key_size };
+    let features = |TransitFeatures { derived, convergent, rotatable, key_size }| {
+        v1::TransitFeatures { derived, convergent, rotatable, key_size }
+    };
     Some(v1::TransitSettings {
         features: settings.features.map(features),
         deletion_allowed: settings.deletion_allowed,

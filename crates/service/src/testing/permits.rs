@@ -116,5 +116,6 @@ fn record(id: KeyId, primary_version: u32, changed_at: u64) -> KeyRecord {
         usage_limit: None,
         skipped_versions: None,
         annotations: None,
+        transit: None,
     }
 }

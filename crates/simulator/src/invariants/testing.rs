@@ -428,7 +428,11 @@ impl ScriptedRun {
                 remove_labels: Vec::new(),
                 ring: None,
             }),
-            Action::Delete(key) => Command::DeleteKey(DeleteKey { key: key_id(key), force: false }),
+            Action::Delete(key) => Command::DeleteKey(DeleteKey {
+                key: key_id(key),
+                force: false,
+                frees_aliases: None,
+            }),
             Action::Cancel(key) => Command::CancelDeletion(CancelDeletion { key: key_id(key) }),
             Action::Switch(key, version, enabled) => {
                 Command::SetVersionEnabled(SetVersionEnabled { key: key_id(key), version, enabled })
@@ -508,7 +512,9 @@ fn command_of_short(number: KeyNo, what: ShortLivedKeyAction) -> Command {
         ShortLivedKeyAction::Unregister => {
             Command::UnregisterResource(UnregisterResource { key, resource })
         }
-        ShortLivedKeyAction::Delete(force) => Command::DeleteKey(DeleteKey { key, force }),
+        ShortLivedKeyAction::Delete(force) => {
+            Command::DeleteKey(DeleteKey { key, force, frees_aliases: None })
+        }
         ShortLivedKeyAction::Cancel => Command::CancelDeletion(CancelDeletion { key }),
         ShortLivedKeyAction::DeleteNow => Command::DeleteNow(DeleteNow { key }),
         ShortLivedKeyAction::Restore => Command::RestoreKey(RestoreKey { key }),

@@ -132,7 +132,12 @@ impl WorkloadClient {
 
     async fn ask(&mut self, who: &SimApiClient, key: KeyId) -> Reply<v1::KeyAnswer> {
         self.send_with_retries(|node, request_id| {
-            let delete = v1::DeleteKeyRequest { request_id, key: key.to_string(), force: false };
+            let delete = v1::DeleteKeyRequest {
+                request_id,
+                key: key.to_string(),
+                force: false,
+                ..Default::default()
+            };
             who.delete_key(node, delete)
         })
         .await

@@ -107,7 +107,8 @@ impl WorkloadClient {
             }
             Action::Delete(key) => {
                 let key = alias(key);
-                let delete = v1::DeleteKeyRequest { request_id, key, force: false };
+                let delete =
+                    v1::DeleteKeyRequest { request_id, key, force: false, ..Default::default() };
                 worker.delete_key(node, delete).await
             }
             Action::Cancel(key) => worker.cancel_deletion(node, of_key(key)).await,

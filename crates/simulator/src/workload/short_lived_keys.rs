@@ -237,7 +237,12 @@ impl WorkloadClient {
         let resource = RESOURCE.to_owned();
         let reply = match what {
             ShortLivedKeyAction::Delete(force) => {
-                worker.delete_key(node, v1::DeleteKeyRequest { request_id, key, force }).await
+                worker
+                    .delete_key(
+                        node,
+                        v1::DeleteKeyRequest { request_id, key, force, ..Default::default() },
+                    )
+                    .await
             }
             ShortLivedKeyAction::Register => {
                 let register = v1::RegisterResourceRequest {

@@ -106,7 +106,12 @@ impl RaceTestCluster {
         let request_id = self.id();
         let create = v1::CreateKeyRequest { request_id, ..Default::default() };
         let key = answer(who.create_key(1, create).await).key_id;
-        let delete = v1::DeleteKeyRequest { request_id: self.id(), key: key.clone(), force: false };
+        let delete = v1::DeleteKeyRequest {
+            request_id: self.id(),
+            key: key.clone(),
+            force: false,
+            ..Default::default()
+        };
         let waits = who.delete_key(1, delete).await;
         assert!(
             matches!(&waits, Reply::Refused(reason) if reason == "APPROVAL_REQUIRED"),

@@ -16,7 +16,10 @@ pub(super) fn listed_versions(key: &v1::Key) -> Vec<&v1::KeyVersion> {
 
 impl NamedKey<'_> {
     pub(super) fn portable(&self, key: &v1::Key) -> TransitResult<PortableKey> {
-        let algorithm: Algorithm = key.algorithm.parse().map_err(|_| Failure::internal("the key has an unknown algorithm"))?;
+        let algorithm: Algorithm = key
+            .algorithm
+            .parse()
+            .map_err(|_| Failure::internal("the key has an unknown algorithm"))?;
         let settings = key.transit.unwrap_or_default();
         let mut features = settings.features.unwrap_or_default();
         if algorithm.spec().kind == KeyKind::Mac && features.key_size == 0 {
@@ -33,7 +36,8 @@ impl NamedKey<'_> {
                 min_encryption_version: Some(settings.min_encryption_version),
                 min_decryption_version: Some(settings.min_decryption_version.max(1)),
             },
-            is_imported: key.annotations.contains_key(IMPORTED) || (settings.features.is_none() && key.origin() == v1::KeyOrigin::Imported),
+            is_imported: key.annotations.contains_key(IMPORTED)
+                || (settings.features.is_none() && key.origin() == v1::KeyOrigin::Imported),
             rotate_every_s: key.rotation.map_or(0, |it| it.every_s),
         })
     }
@@ -49,22 +53,41 @@ impl NamedKey<'_> {
             return Ok(Vec::new());
         }
         let context = self.request.params().bytes("context")?;
-        let items = versions.iter().map(|it| v1::TransitItem { version: it.version, context: context.clone(), ..Default::default() });
-        let call = v1::TransitRequest { key: key.id.clone(), operation: operation.into(), items: items.collect(), ..Default::default() };
+        let items = versions.iter().map(|it| v1::TransitItem {
+            version: it.version,
+            context: context.clone(),
+            ..Default::default()
+        });
+        let call = v1::TransitRequest {
+            key: key.id.clone(),
+            operation: operation.into(),
+            items: items.collect(),
+            ..Default::default()
+        };
         self.request.use_key(call).await
     }
 
     /// Returns the public keys of the listed versions. Those of disabled ones are empty, and those of a derived key without a context.
     async fn public_keys(&self, key: &v1::Key, shown: &PortableKey) -> TransitResult<Vec<String>> {
-        if !shown.algorithm.is_key_pair() || (shown.features.derived && self.request.params().bytes("context")?.is_empty()) {
+        if !shown.algorithm.is_key_pair()
+            || (shown.features.derived && self.request.params().bytes("context")?.is_empty())
+        {
             return Ok(Vec::new());
         }
         let text = |result: TransitResult<v1::TransitOutput>| match result {
-            Ok(output) => Ok(public_key_text(shown.algorithm, &output.public_key).unwrap_or_default()),
-            Err(Failure { reason: Some(Reason::KeyState | Reason::VersionState), .. }) => Ok(String::new()),
+            Ok(output) => {
+                Ok(public_key_text(shown.algorithm, &output.public_key).unwrap_or_default())
+            }
+            Err(Failure { reason: Some(Reason::KeyState | Reason::VersionState), .. }) => {
+                Ok(String::new())
+            }
             Err(failure) => Err(failure),
         };
-        self.on_versions(key, TransitOperation::PublicKey, &listed_versions(key)).await?.into_iter().map(text).collect()
+        self.on_versions(key, TransitOperation::PublicKey, &listed_versions(key))
+            .await?
+            .into_iter()
+            .map(text)
+            .collect()
     }
 
     pub(super) async fn read(&self) -> TransitResult {
@@ -107,7 +130,8 @@ fn describe(key: &v1::Key, shown: &PortableKey, public_keys: &[String]) -> Reply
         data["imported_key_allow_rotation"] = features.rotatable.into();
     }
     if features.derived {
-        (data["kdf"], data["convergent_encryption"]) = ("hkdf_sha256".into(), features.convergent.into());
+        (data["kdf"], data["convergent_encryption"]) =
+            ("hkdf_sha256".into(), features.convergent.into());
     }
     if features.convergent {
         data["convergent_encryption_version"] = (-1).into();
@@ -126,7 +150,14 @@ fn describe(key: &v1::Key, shown: &PortableKey, public_keys: &[String]) -> Reply
     };
     match algorithm.spec().kind {
         KeyKind::Mac => data["key_size"] = features.key_size.into(),
-        _ => data["keys"] = listed_versions(key).into_iter().enumerate().map(version).collect::<Map<_, _>>().into(),
+        _ => {
+            data["keys"] = listed_versions(key)
+                .into_iter()
+                .enumerate()
+                .map(version)
+                .collect::<Map<_, _>>()
+                .into()
+        }
     }
     Reply::data(&data)
 }

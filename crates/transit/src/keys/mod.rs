@@ -38,16 +38,25 @@ pub(crate) async fn serve(request: &TransitRequest, path: &[&str]) -> TransitRes
         (Write, ["keys", name, "trim"]) => named(name)?.trim().await,
         (Write, ["keys", name, "rotate"]) => named(name)?.change::<rpc::RotateKey>().await,
         (Delete, ["keys", name, "soft-delete"]) => named(name)?.change::<rpc::DisableKey>().await,
-        (Write, ["keys", name, "soft-delete-restore"]) => named(name)?.change::<rpc::EnableKey>().await,
+        (Write, ["keys", name, "soft-delete-restore"]) => {
+            named(name)?.change::<rpc::EnableKey>().await
+        }
         (Write, ["keys", name, "import"]) => named(name)?.import().await,
         (Write, ["keys", name, "import_version"]) => named(name)?.import_version().await,
         (Read, ["wrapping_key"]) => transfer::wrapping_key(request).await,
-        (Read, ["export", part, name, version @ ..]) if version.len() < 2 => named(name)?.export(part, version.first().copied()).await,
-        (Read, ["backup", name]) => named(name)?.backup().await,
-        (Write, ["restore", name @ ..]) if name.len() < 2 => transfer::restore(request, name.first().copied()).await,
-        (_, ["keys" | "wrapping_key" | "restore"] | ["keys" | "backup", _] | ["keys", _, "config" | "trim" | "rotate" | "import"]) => {
-            Err(Failure::unsupported_operation())
+        (Read, ["export", part, name, version @ ..]) if version.len() < 2 => {
+            named(name)?.export(part, version.first().copied()).await
         }
+        (Read, ["backup", name]) => named(name)?.backup().await,
+        (Write, ["restore", name @ ..]) if name.len() < 2 => {
+            transfer::restore(request, name.first().copied()).await
+        }
+        (
+            _,
+            ["keys" | "wrapping_key" | "restore"]
+            | ["keys" | "backup", _]
+            | ["keys", _, "config" | "trim" | "rotate" | "import"],
+        ) => Err(Failure::unsupported_operation()),
         _ => Err(Failure::unsupported_path()),
     };
     match answer {
@@ -60,9 +69,14 @@ pub(crate) async fn serve(request: &TransitRequest, path: &[&str]) -> TransitRes
 }
 
 /// Visits the keys of the mount that are not deleted.
-pub(crate) async fn for_each(request: &TransitRequest, visit: &mut (dyn FnMut(v1::Key) + Send)) -> TransitResult<()> {
-    let states = [v1::KeyState::Enabled, v1::KeyState::Disabled, v1::KeyState::Deactivated].map(i32::from);
-    let mut page = v1::ListKeysRequest { states: states.into(), limit: PAGE_SIZE, ..Default::default() };
+pub(crate) async fn for_each(
+    request: &TransitRequest,
+    visit: &mut (dyn FnMut(v1::Key) + Send),
+) -> TransitResult<()> {
+    let states =
+        [v1::KeyState::Enabled, v1::KeyState::Disabled, v1::KeyState::Deactivated].map(i32::from);
+    let mut page =
+        v1::ListKeysRequest { states: states.into(), limit: PAGE_SIZE, ..Default::default() };
     loop {
         let answer = request.call::<rpc::ListKeys>(page.clone()).await?;
         answer.keys.into_iter().for_each(&mut *visit);
@@ -76,28 +90,51 @@ pub(crate) async fn for_each(request: &TransitRequest, visit: &mut (dyn FnMut(v1
 async fn list(request: &TransitRequest) -> TransitResult {
     let (after, limit) = (request.params().text("after")?, request.params().number("limit")?);
     let mut names = Vec::new();
-    for_each(request, &mut |key| names.extend(key.aliases.iter().map(|alias| name_of(&key, alias).to_owned()))).await?;
+    for_each(request, &mut |key| {
+        names.extend(key.aliases.iter().map(|alias| name_of(&key, alias).to_owned()))
+    })
+    .await?;
     names.retain(|name| **name > *after);
     names.sort_unstable();
     names.truncate(limit.filter(|it| *it > 0).map_or(usize::MAX, |it| it as usize));
-    if names.is_empty() { Err(Failure::not_found()) } else { Ok(Reply::data(&json!({ "keys": names }))) }
+    if names.is_empty() {
+        Err(Failure::not_found())
+    } else {
+        Ok(Reply::data(&json!({ "keys": names })))
+    }
 }
 
 /// Requests a key's deletion, which follows its deletion policy. Its name is free at once, as in Vault.
 pub(crate) async fn request_deletion(request: &TransitRequest, key: String) -> TransitResult<()> {
-    request.change::<rpc::DeleteKey>(v1::DeleteKeyRequest { key, free_aliases: true, ..Default::default() }).await.map(drop)
+    request
+        .change::<rpc::DeleteKey>(v1::DeleteKeyRequest {
+            key,
+            free_aliases: true,
+            ..Default::default()
+        })
+        .await
+        .map(drop)
 }
 
 /// Handles an operation on a key that does not exist. An encryption, whose first item is `upsert`, creates the key.
-pub(crate) async fn create_on_first_use(request: &TransitRequest, name: &str, upsert: Option<Params<'_>>) -> TransitResult<()> {
+pub(crate) async fn create_on_first_use(
+    request: &TransitRequest,
+    name: &str,
+    upsert: Option<Params<'_>>,
+) -> TransitResult<()> {
     let upserts = mounts::require(request).await?;
     let Some(item) = upsert.filter(|_| upserts) else {
-        return Err(Failure::bad(format!("encryption key not found: no key is named {name}, or you have no role on it")));
+        return Err(Failure::bad(format!(
+            "encryption key not found: no key is named {name}, or you have no role on it"
+        )));
     };
     let named = NamedKey::new(request, name)?;
-    let mut key = named.settings(&request.params().text("type")?, !item.bytes("context")?.is_empty())?;
+    let mut key =
+        named.settings(&request.params().text("type")?, !item.bytes("context")?.is_empty())?;
     if !key.algorithm.is_cipher() {
-        return Err(Failure::bad("type: only a symmetric cipher is created on first use; create the key first"));
+        return Err(Failure::bad(
+            "type: only a symmetric cipher is created on first use; create the key first",
+        ));
     }
     key.features.convergent = request.params().flag("convergent_encryption")?;
     named.create_unless_present(&key).await.map(drop)
@@ -109,7 +146,12 @@ impl<'a> NamedKey<'a> {
     }
 
     async fn get(&self) -> TransitResult<v1::Key> {
-        Ok(self.request.call::<rpc::GetKey>(v1::GetKeyRequest { key: self.alias.clone() }).await?.key.unwrap_or_default())
+        Ok(self
+            .request
+            .call::<rpc::GetKey>(v1::GetKeyRequest { key: self.alias.clone() })
+            .await?
+            .key
+            .unwrap_or_default())
     }
 
     async fn find(&self) -> TransitResult<Option<v1::Key>> {
@@ -143,7 +185,8 @@ impl<'a> NamedKey<'a> {
         let params = self.request.params();
         let mut key = self.settings(&params.text("type")?, params.flag("derived")?)?;
         // Vault accepts the flag for a derived signing key, where it has no effect.
-        key.features.convergent = params.flag("convergent_encryption")? && !(key.algorithm == Algorithm::Ed25519 && key.features.derived);
+        key.features.convergent = params.flag("convergent_encryption")?
+            && !(key.algorithm == Algorithm::Ed25519 && key.features.derived);
         key.config.exportable = params.flag("exportable")?;
         key.config.allow_plaintext_backup = params.flag("allow_plaintext_backup")?;
         key.rotate_every_s = params.seconds("auto_rotate_period")?.unwrap_or_default();
@@ -152,9 +195,12 @@ impl<'a> NamedKey<'a> {
 
     async fn create(&self) -> TransitResult {
         let key = self.requested()?;
-        let size = if key.algorithm.spec().kind == KeyKind::Mac { key.algorithm.key_len() } else { 0 };
+        let size =
+            if key.algorithm.spec().kind == KeyKind::Mac { key.algorithm.key_len() } else { 0 };
         if key.features.key_size as usize != size {
-            return Err(Failure::bad("key_size: must be 32, 48 or 64 for an hmac key, and absent for other types"));
+            return Err(Failure::bad(
+                "key_size: must be 32, 48 or 64 for an hmac key, and absent for other types",
+            ));
         }
         mounts::require(self.request).await?;
         self.changed(&self.create_unless_present(&key).await?).await
@@ -166,13 +212,20 @@ impl<'a> NamedKey<'a> {
             return Ok(present);
         }
         match self.request.change::<rpc::CreateKey>(key.create_request(self.alias.clone())).await {
-            Err(failure) if failure.reason == Some(Reason::AlreadyExists) => self.find().await?.ok_or(failure),
+            Err(failure) if failure.reason == Some(Reason::AlreadyExists) => {
+                self.find().await?.ok_or(failure)
+            }
             created => Ok(created?.key.unwrap_or_default()),
         }
     }
 
-    async fn change<R: rpc::Rpc<Request = v1::KeyRequest, Answer = v1::KeyAnswer>>(&self) -> TransitResult {
-        let answer = self.request.change::<R>(v1::KeyRequest { key: self.alias.clone(), ..Default::default() }).await?;
+    async fn change<R: rpc::Rpc<Request = v1::KeyRequest, Answer = v1::KeyAnswer>>(
+        &self,
+    ) -> TransitResult {
+        let answer = self
+            .request
+            .change::<R>(v1::KeyRequest { key: self.alias.clone(), ..Default::default() })
+            .await?;
         self.changed(&answer.key.unwrap_or_default()).await
     }
 
@@ -189,21 +242,37 @@ impl<'a> NamedKey<'a> {
         // Setting the period again would restart it, and tools repeat their configuration.
         let present_s = key.rotation.map_or(0, |it| it.every_s);
         let rotate_every_s = params.seconds("auto_rotate_period")?.filter(|it| *it != present_s);
-        let change = v1::SetKeyPolicyRequest { key: key.id, transit: Some(transit), rotate_every_s, ..Default::default() };
-        self.changed(&self.request.change::<rpc::SetKeyPolicy>(change).await?.key.unwrap_or_default()).await
+        let change = v1::SetKeyPolicyRequest {
+            key: key.id,
+            transit: Some(transit),
+            rotate_every_s,
+            ..Default::default()
+        };
+        self.changed(
+            &self.request.change::<rpc::SetKeyPolicy>(change).await?.key.unwrap_or_default(),
+        )
+        .await
     }
 
     async fn trim(&self) -> TransitResult {
         let version = self.request.params().number("min_available_version")?;
-        let min_available_version = version.ok_or_else(|| Failure::bad("missing min_available_version"))?;
-        let trim = v1::TrimKeyRequest { key: self.alias.clone(), min_available_version, ..Default::default() };
-        self.changed(&self.request.change::<rpc::TrimKey>(trim).await?.key.unwrap_or_default()).await
+        let min_available_version =
+            version.ok_or_else(|| Failure::bad("missing min_available_version"))?;
+        let trim = v1::TrimKeyRequest {
+            key: self.alias.clone(),
+            min_available_version,
+            ..Default::default()
+        };
+        self.changed(&self.request.change::<rpc::TrimKey>(trim).await?.key.unwrap_or_default())
+            .await
     }
 
     async fn delete(&self) -> TransitResult {
         let key = self.get().await?;
         if !key.transit.is_some_and(|it| it.deletion_allowed) {
-            return Err(Failure::bad("deletion is not allowed for this key; set deletion_allowed in its configuration first"));
+            return Err(Failure::bad(
+                "deletion is not allowed for this key; set deletion_allowed in its configuration first",
+            ));
         }
         request_deletion(self.request, key.id).await.map(|()| Reply::Empty)
     }

@@ -9,9 +9,9 @@ use crate::response::{Failure, Reply, TransitResult};
 use conclave_crypto::key_pair::public_key::pem;
 use conclave_crypto::transit::encoding;
 use conclave_formats::{Algorithm, KeyKind, Reason};
+use conclave_proto::rpc;
 use conclave_proto::v1::import_key_request::Material;
 use conclave_proto::v1::{self, TransitOperation};
-use conclave_proto::rpc;
 use data_encoding::BASE64;
 use serde_json::{Map, json};
 
@@ -21,12 +21,18 @@ const WRAPPING_KEY_S: u64 = 7 * 86_400;
 const WRAP_OVERHEAD: usize = 512 + 8;
 
 pub(super) async fn wrapping_key(request: &TransitRequest) -> TransitResult {
-    let params = match request.change::<rpc::GetImportParams>(v1::GetImportParamsRequest::default()).await {
-        Err(failure) if failure.reason == Some(Reason::NotFound) => {
-            request.change::<rpc::CreateImportParams>(v1::CreateImportParamsRequest { valid_s: WRAPPING_KEY_S, ..Default::default() }).await
-        }
-        params => params,
-    }?;
+    let params =
+        match request.change::<rpc::GetImportParams>(v1::GetImportParamsRequest::default()).await {
+            Err(failure) if failure.reason == Some(Reason::NotFound) => {
+                request
+                    .change::<rpc::CreateImportParams>(v1::CreateImportParamsRequest {
+                        valid_s: WRAPPING_KEY_S,
+                        ..Default::default()
+                    })
+                    .await
+            }
+            params => params,
+        }?;
     Ok(Reply::data(&json!({ "public_key": pem(&params.public_key) })))
 }
 
@@ -34,29 +40,48 @@ impl NamedKey<'_> {
     fn wrapped_material(&self) -> TransitResult<v1::WrappedMaterial> {
         let params = self.request.params();
         if params.get("ciphertext").is_none() && params.get("public_key").is_some() {
-            return Err(Failure::bad("a public key alone cannot be imported; send the private key as ciphertext"));
+            return Err(Failure::bad(
+                "a public key alone cannot be imported; send the private key as ciphertext",
+            ));
         }
         if !matches!(&*params.text("hash_function")?.to_ascii_uppercase(), "" | "SHA256") {
             return Err(Failure::bad("hash_function: wrap the key with SHA256"));
         }
-        Ok(v1::WrappedMaterial { scheme: v1::ImportScheme::AesKwp.into(), material: params.required_bytes("ciphertext")?, ..Default::default() })
+        Ok(v1::WrappedMaterial {
+            scheme: v1::ImportScheme::AesKwp.into(),
+            material: params.required_bytes("ciphertext")?,
+            ..Default::default()
+        })
     }
 
     pub(super) async fn import(&self) -> TransitResult {
         let (mut key, wrapped) = (self.requested()?, self.wrapped_material()?);
-        (key.is_imported, key.features.rotatable) = (true, self.request.params().flag("allow_rotation")?);
+        (key.is_imported, key.features.rotatable) =
+            (true, self.request.params().flag("allow_rotation")?);
         if key.algorithm.spec().kind == KeyKind::Mac {
-            key.features.key_size = u32::try_from(wrapped.material.len().saturating_sub(WRAP_OVERHEAD)).unwrap_or_default();
+            key.features.key_size =
+                u32::try_from(wrapped.material.len().saturating_sub(WRAP_OVERHEAD))
+                    .unwrap_or_default();
         }
-        if key.rotate_every_s != crate::portable::supported_period_s(key.rotate_every_s) || (key.rotate_every_s > 0 && !key.features.rotatable) {
-            return Err(Failure::bad("auto_rotate_period: requires allow_rotation, and must be from 1 to 730 days"));
+        if key.rotate_every_s != crate::portable::supported_period_s(key.rotate_every_s)
+            || (key.rotate_every_s > 0 && !key.features.rotatable)
+        {
+            return Err(Failure::bad(
+                "auto_rotate_period: requires allow_rotation, and must be from 1 to 730 days",
+            ));
         }
         mounts::require(self.request).await?;
-        let import = v1::ImportKeyRequest { material: Some(Material::Wrapped(wrapped)), ..key.import_request(self.alias.clone(), 1) };
+        let import = v1::ImportKeyRequest {
+            material: Some(Material::Wrapped(wrapped)),
+            ..key.import_request(self.alias.clone(), 1)
+        };
         let created = self.request.change::<rpc::ImportKey>(import).await?.key.unwrap_or_default();
         if let Some(policy) = key.policy_request(&created) {
             self.request.change::<rpc::SetKeyPolicy>(policy).await.map_err(|failure| Failure {
-                message: format!("the key was imported, but without auto_rotate_period: {}", failure.message),
+                message: format!(
+                    "the key was imported, but without auto_rotate_period: {}",
+                    failure.message
+                ),
                 ..failure
             })?;
         }
@@ -65,16 +90,25 @@ impl NamedKey<'_> {
 
     pub(super) async fn import_version(&self) -> TransitResult {
         if self.request.params().number("version")?.is_some() {
-            return Err(Failure::bad("version: an existing version cannot be changed; omit it to add a new one"));
+            return Err(Failure::bad(
+                "version: an existing version cannot be changed; omit it to add a new one",
+            ));
         }
         let material = Some(Material::Wrapped(self.wrapped_material()?));
-        let import = v1::ImportKeyRequest { into: self.alias.clone(), material, literal: true, ..Default::default() };
+        let import = v1::ImportKeyRequest {
+            into: self.alias.clone(),
+            material,
+            literal: true,
+            ..Default::default()
+        };
         self.request.change::<rpc::ImportKey>(import).await.map(|_| Reply::Empty)
     }
 
     pub(super) async fn export(&self, part: &str, version: Option<&str>) -> TransitResult {
         if !matches!(part, "encryption-key" | "signing-key" | "hmac-key" | "public-key") {
-            return Err(Failure::bad("invalid export type; use encryption-key, signing-key, hmac-key or public-key"));
+            return Err(Failure::bad(
+                "invalid export type; use encryption-key, signing-key, hmac-key or public-key",
+            ));
         }
         let key = self.get().await?;
         let algorithm = self.portable(&key)?.algorithm;
@@ -86,25 +120,42 @@ impl NamedKey<'_> {
             _ => algorithm.is_key_pair(),
         };
         if !has_part {
-            return Err(Failure::bad(format!("a key of type {} has no {part}", type_of(algorithm))));
+            return Err(Failure::bad(format!(
+                "a key of type {} has no {part}",
+                type_of(algorithm)
+            )));
         }
         let mut versions = listed_versions(&key);
         if let Some(version) = version {
-            let wanted = if version == "latest" { Ok(key.primary_version) } else { version.trim_start_matches('v').parse() };
+            let wanted = if version == "latest" {
+                Ok(key.primary_version)
+            } else {
+                version.trim_start_matches('v').parse()
+            };
             versions.retain(|it| Ok(it.version) == wanted);
             if versions.is_empty() {
-                return Err(Failure::bad("the version does not exist, or is below min_decryption_version"));
+                return Err(Failure::bad(
+                    "the version does not exist, or is below min_decryption_version",
+                ));
             }
         }
-        let operation = if part == "public-key" { TransitOperation::PublicKey } else { TransitOperation::Export };
+        let operation = if part == "public-key" {
+            TransitOperation::PublicKey
+        } else {
+            TransitOperation::Export
+        };
         let format = self.request.params().text("format")?;
-        if !matches!((&*format, algorithm.is_key_pair() && part != "hmac-key"), ("" | "raw", _) | ("der" | "pem", true)) {
+        if !matches!(
+            (&*format, algorithm.is_key_pair() && part != "hmac-key"),
+            ("" | "raw", _) | ("der" | "pem", true)
+        ) {
             return Err(Failure::bad("format: must be raw, or der or pem for a key pair"));
         }
         let mut keys = Map::new();
         for output in self.on_versions(&key, operation, &versions).await? {
             let output = output?;
-            let text = exported_text(algorithm, part, &format, &output).ok_or_else(|| Failure::bad("the key has no such form; use format=der"))?;
+            let text = exported_text(algorithm, part, &format, &output)
+                .ok_or_else(|| Failure::bad("the key has no such form; use format=der"))?;
             keys.insert(output.version.to_string(), text.into());
         }
         Ok(Reply::data(&json!({ "name": self.name, "type": type_of(algorithm), "keys": keys })))
@@ -115,28 +166,50 @@ impl NamedKey<'_> {
         let shown = self.portable(&key)?;
         // Vault gives these errors the status 500, and clients test for it.
         if !shown.config.exportable {
-            return Err(Failure::internal("exporting is disallowed on the policy; set exportable in the key's configuration"));
+            return Err(Failure::internal(
+                "exporting is disallowed on the policy; set exportable in the key's configuration",
+            ));
         }
         if !shown.config.allow_plaintext_backup {
-            return Err(Failure::internal("plaintext backup is disallowed on the policy; set allow_plaintext_backup in the key's configuration"));
+            return Err(Failure::internal(
+                "plaintext backup is disallowed on the policy; set allow_plaintext_backup in the key's configuration",
+            ));
         }
         let oldest = key.transit.unwrap_or_default().min_available_version;
         let versions: Vec<_> = key.versions.iter().filter(|it| it.version >= oldest).collect();
-        let outputs: Vec<_> = self.on_versions(&key, TransitOperation::Export, &versions).await?.into_iter().collect::<Result<_, _>>()?;
+        let outputs: Vec<_> = self
+            .on_versions(&key, TransitOperation::Export, &versions)
+            .await?
+            .into_iter()
+            .collect::<Result<_, _>>()?;
         let text = backup::write(&shown, &outputs.into_iter().zip(versions).collect::<Vec<_>>());
-        let text = text.ok_or_else(|| Failure::bad("Vault's backups cannot hold this algorithm, or versions with gaps; use export"))?;
+        let text = text.ok_or_else(|| {
+            Failure::bad(
+                "Vault's backups cannot hold this algorithm, or versions with gaps; use export",
+            )
+        })?;
         Ok(Reply::data(&json!({ "backup": text })))
     }
 
     /// Imports all versions into a key without a name, so that no client uses a part of it.
-    async fn import_all(&self, key: &PortableKey, versions: Vec<PortableVersion>, id: &mut String) -> TransitResult<()> {
+    async fn import_all(
+        &self,
+        key: &PortableKey,
+        versions: Vec<PortableVersion>,
+        id: &mut String,
+    ) -> TransitResult<()> {
         let mut imported = v1::Key::default();
         for version in versions {
             let import = match id.is_empty() {
                 true => key.import_request(String::new(), version.version),
                 false => v1::ImportKeyRequest { into: id.clone(), ..Default::default() },
             };
-            imported = self.request.change::<rpc::ImportKey>(version.into_request(import)).await?.key.unwrap_or_default();
+            imported = self
+                .request
+                .change::<rpc::ImportKey>(version.into_request(import))
+                .await?
+                .key
+                .unwrap_or_default();
             id.clone_from(&imported.id);
         }
         if let Some(policy) = key.policy_request(&imported) {
@@ -146,7 +219,12 @@ impl NamedKey<'_> {
     }
 }
 
-fn exported_text(algorithm: Algorithm, part: &str, format: &str, output: &v1::TransitOutput) -> Option<String> {
+fn exported_text(
+    algorithm: Algorithm,
+    part: &str,
+    format: &str,
+    output: &v1::TransitOutput,
+) -> Option<String> {
     let v1::TransitOutput { plaintext, public_key, mac_key, .. } = output;
     Some(match (part, format) {
         ("hmac-key", _) => BASE64.encode(mac_key),
@@ -161,7 +239,8 @@ fn exported_text(algorithm: Algorithm, part: &str, format: &str, output: &v1::Tr
 
 pub(super) async fn restore(request: &TransitRequest, name: Option<&str>) -> TransitResult {
     mounts::require(request).await?;
-    let (mut key, versions) = backup::read(&request.params().text("backup")?).map_err(Failure::bad)?;
+    let (mut key, versions) =
+        backup::read(&request.params().text("backup")?).map_err(Failure::bad)?;
     let in_body = request.params().text("name")?;
     if let Some(name) = name.or(Some(&*in_body).filter(|it| !it.is_empty())) {
         name.clone_into(&mut key.name);
@@ -169,7 +248,10 @@ pub(super) async fn restore(request: &TransitRequest, name: Option<&str>) -> Tra
     let named = NamedKey::new(request, &key.name)?;
     let replaced = named.find().await?;
     if replaced.is_some() && !request.params().flag("force")? {
-        return Err(Failure::internal(format!("key {} already exists; restore under another name, or set force", key.name)));
+        return Err(Failure::internal(format!(
+            "key {} already exists; restore under another name, or set force",
+            key.name
+        )));
     }
     let mut id = String::new();
     let restored = async {
@@ -177,15 +259,26 @@ pub(super) async fn restore(request: &TransitRequest, name: Option<&str>) -> Tra
         if let Some(replaced) = replaced {
             request_deletion(request, replaced.id).await?;
         }
-        request.change::<rpc::AddAlias>(v1::AliasRequest { key: id.clone(), alias: named.alias.clone(), ..Default::default() }).await
+        request
+            .change::<rpc::AddAlias>(v1::AliasRequest {
+                key: id.clone(),
+                alias: named.alias.clone(),
+                ..Default::default()
+            })
+            .await
     };
     let failure = match restored.await {
         Ok(_) => return Ok(Reply::Empty),
         Err(failure) => failure,
     };
     // Without a quorum, the last step may still take effect.
-    if id.is_empty() || (failure.status.is_client_error() && request_deletion(request, id.clone()).await.is_ok()) {
+    if id.is_empty()
+        || (failure.status.is_client_error() && request_deletion(request, id.clone()).await.is_ok())
+    {
         return Err(failure);
     }
-    Err(Failure { message: format!("{}; the incomplete key {id} remains", failure.message), ..failure })
+    Err(Failure {
+        message: format!("{}; the incomplete key {id} remains", failure.message),
+        ..failure
+    })
 }

@@ -90,17 +90,26 @@ struct RsaKey {
 }
 
 /// Writes the backup of `key`. `versions` must be consecutive, and end with the latest.
-pub(crate) fn write(key: &PortableKey, versions: &[(v1::TransitOutput, &v1::KeyVersion)]) -> Option<String> {
+pub(crate) fn write(
+    key: &PortableKey,
+    versions: &[(v1::TransitOutput, &v1::KeyVersion)],
+) -> Option<String> {
     let (first, latest) = (versions.first()?.0.version, versions.last()?.0.version);
     if (latest - first + 1) as usize != versions.len() {
         return None;
     }
-    let entries: Vec<Entry> = versions.iter().map(|(output, version)| entry(key, output, version)).collect::<Option<_>>()?;
+    let entries: Vec<Entry> = versions
+        .iter()
+        .map(|(output, version)| entry(key, output, version))
+        .collect::<Option<_>>()?;
     let min_decryption_version = key.config.min_decryption_version().max(first);
     let archive_min_version = if first == 1 { 0 } else { first };
     let policy = Policy {
         name: key.name.clone(),
-        keys: (first..).zip(entries.clone()).filter(|(version, _)| *version >= min_decryption_version).collect(),
+        keys: (first..)
+            .zip(entries.clone())
+            .filter(|(version, _)| *version >= min_decryption_version)
+            .collect(),
         kind: row_of(key.algorithm)?.2,
         key_size: key.features.key_size,
         derived: key.features.derived,
@@ -123,7 +132,9 @@ pub(crate) fn write(key: &PortableKey, versions: &[(v1::TransitOutput, &v1::KeyV
         soft_deleted: false,
     };
     let keys = (first == 1).then(Entry::default).into_iter().chain(entries).collect();
-    let json = serde_json::to_vec(&Backup { policy, archived_keys: Some(Archive { keys: Some(keys) }) }).ok()?;
+    let json =
+        serde_json::to_vec(&Backup { policy, archived_keys: Some(Archive { keys: Some(keys) }) })
+            .ok()?;
     Some(BASE64.encode(&Zeroizing::new(json)))
 }
 
@@ -140,12 +151,23 @@ fn entry(key: &PortableKey, output: &v1::TransitOutput, version: &v1::KeyVersion
         entry.public_key = encoding::public_key_text(algorithm, public)?;
     }
     if !encoding::is_numeric(algorithm) {
-        return Some(Entry { key: Some(BASE64.encode(&encoding::raw_private_key(algorithm, material, public)?)), ..entry });
+        return Some(Entry {
+            key: Some(BASE64.encode(&encoding::raw_private_key(algorithm, material, public)?)),
+            ..entry
+        });
     }
     let mut numbers = encoding::numbers(algorithm, material, public)?.into_iter();
     let mut next = || RawValue::from_string(numbers.next()?).ok();
     Some(match algorithm.rsa_bits() {
-        Some(_) => Entry { rsa_key: Some(RsaKey { n: next()?, e: next()?, d: next()?, primes: [next()?, next()?] }), ..entry },
+        Some(_) => Entry {
+            rsa_key: Some(RsaKey {
+                n: next()?,
+                e: next()?,
+                d: next()?,
+                primes: [next()?, next()?],
+            }),
+            ..entry
+        },
         None => Entry { ec_d: next(), ec_x: next(), ec_y: next(), ..entry },
     })
 }
@@ -160,11 +182,18 @@ pub(crate) fn read(text: &str) -> Result<(PortableKey, Vec<PortableVersion>), St
     }
     let Backup { policy, archived_keys } = serde_json::from_slice(&json).map_err(|_| damaged())?;
     // Vault and OpenBao have different numbers for HMAC keys, and only these have a size.
-    let kind = if policy.key_size > 0 { Some("hmac") } else { TYPES.iter().find(|it| it.2 == policy.kind && it.0 != "hmac").map(|it| it.0) };
+    let kind = if policy.key_size > 0 {
+        Some("hmac")
+    } else {
+        TYPES.iter().find(|it| it.2 == policy.kind && it.0 != "hmac").map(|it| it.0)
+    };
     let algorithm = algorithm_of(kind.unwrap_or_default(), policy.key_size)?;
-    let archived = (policy.archive_min_version..=u32::MAX).zip(archived_keys.and_then(|it| it.keys).unwrap_or_default());
+    let archived = (policy.archive_min_version..=u32::MAX)
+        .zip(archived_keys.and_then(|it| it.keys).unwrap_or_default());
     let mut entries: BTreeMap<u32, Entry> = archived.chain(policy.keys).collect();
-    entries.retain(|version, _| (policy.min_available_version.max(1)..=policy.latest_version).contains(version));
+    entries.retain(|version, _| {
+        (policy.min_available_version.max(1)..=policy.latest_version).contains(version)
+    });
     let first = *entries.keys().next().ok_or_else(damaged)?;
     if (policy.latest_version - first) as usize != entries.len() - 1 {
         return Err(damaged());
@@ -172,14 +201,25 @@ pub(crate) fn read(text: &str) -> Result<(PortableKey, Vec<PortableVersion>), St
     if entries.len() > VERSIONS_PER_KEY as usize {
         return Err(too_many_versions());
     }
-    let is_old = |entry: &Entry| policy.convergent_encryption && entry.convergent_version != CONVERGENT && policy.convergent_version != CONVERGENT;
-    if policy.derived && policy.kdf != HKDF || algorithm.is_cipher() && entries.values().any(is_old) {
-        return Err("the key uses a derivation of Vault before 0.11, which is not supported".to_owned());
+    let is_old = |entry: &Entry| {
+        policy.convergent_encryption
+            && entry.convergent_version != CONVERGENT
+            && policy.convergent_version != CONVERGENT
+    };
+    if policy.derived && policy.kdf != HKDF || algorithm.is_cipher() && entries.values().any(is_old)
+    {
+        return Err(
+            "the key uses a derivation of Vault before 0.11, which is not supported".to_owned()
+        );
     }
     if policy.soft_deleted {
         return Err("the key is soft-deleted; restore it in its source first".to_owned());
     }
-    let versions = entries.iter().map(|(version, entry)| secrets(algorithm, *version, entry)).collect::<Option<_>>().ok_or_else(damaged)?;
+    let versions = entries
+        .iter()
+        .map(|(version, entry)| secrets(algorithm, *version, entry))
+        .collect::<Option<_>>()
+        .ok_or_else(damaged)?;
     let key = PortableKey {
         name: policy.name,
         algorithm,
@@ -208,10 +248,22 @@ fn too_many_versions() -> String {
 
 fn secrets(algorithm: Algorithm, version: u32, entry: &Entry) -> Option<PortableVersion> {
     let material = match (&entry.rsa_key, &entry.ec_d) {
-        _ if !encoding::is_numeric(algorithm) => encoding::material_of_text(algorithm, entry.key.as_ref()?),
-        (Some(RsaKey { n, e, d, primes: [p, q] }), _) => encoding::material_of_numbers(algorithm, &[n, e, d, p, q].map(|it| it.get())),
+        _ if !encoding::is_numeric(algorithm) => {
+            encoding::material_of_text(algorithm, entry.key.as_ref()?)
+        }
+        (Some(RsaKey { n, e, d, primes: [p, q] }), _) => {
+            encoding::material_of_numbers(algorithm, &[n, e, d, p, q].map(|it| it.get()))
+        }
         (None, d) => encoding::material_of_numbers(algorithm, &[d.as_ref()?.get()]),
     };
-    let mac_key = entry.hmac_key.as_deref().filter(|_| algorithm.spec().kind != KeyKind::Mac).unwrap_or_default();
-    Some(PortableVersion { version, material: material?, mac_key: Zeroizing::new(base64(mac_key)?) })
+    let mac_key = entry
+        .hmac_key
+        .as_deref()
+        .filter(|_| algorithm.spec().kind != KeyKind::Mac)
+        .unwrap_or_default();
+    Some(PortableVersion {
+        version,
+        material: material?,
+        mac_key: Zeroizing::new(base64(mac_key)?),
+    })
 }

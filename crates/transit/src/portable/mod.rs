@@ -34,7 +34,8 @@ const TYPES: [(&str, Algorithm, u8); 14] = [
 
 /// Returns the algorithm of a key type. `key_size` selects the one that generates HMAC keys of that length.
 pub fn algorithm_of(kind: &str, key_size: u32) -> Result<Algorithm, String> {
-    let unknown = || format!("unsupported key type; use one of {}", TYPES.map(|it| it.0).join(", "));
+    let unknown =
+        || format!("unsupported key type; use one of {}", TYPES.map(|it| it.0).join(", "));
     Ok(match (TYPES.iter().find(|it| it.0 == kind).ok_or_else(unknown)?.1, key_size) {
         (Algorithm::HmacSha256, 33..=48) => Algorithm::HmacSha384,
         (Algorithm::HmacSha256, 49..) => Algorithm::HmacSha512,
@@ -86,7 +87,11 @@ impl PortableKey {
         let allow_plaintext_backup = self.config.allow_plaintext_backup;
         v1::KeyOptions {
             extras: Some(v1::PolicyExtras { annotations, dual_auth: None }),
-            transit: Some(v1::NewTransitKey { features: Some(self.features), first_version, allow_plaintext_backup }),
+            transit: Some(v1::NewTransitKey {
+                features: Some(self.features),
+                first_version,
+                allow_plaintext_backup,
+            }),
             ..Default::default()
         }
     }
@@ -128,14 +133,25 @@ impl PortableKey {
         let (present, wanted) = (key.transit.unwrap_or_default(), self.config);
         let transit = v1::TransitChange {
             deletion_allowed: wanted.deletion_allowed.filter(|it| *it != present.deletion_allowed),
-            allow_plaintext_backup: wanted.allow_plaintext_backup && !present.allow_plaintext_backup,
+            allow_plaintext_backup: wanted.allow_plaintext_backup
+                && !present.allow_plaintext_backup,
             exportable: wanted.exportable && !key.exportable,
-            min_encryption_version: wanted.min_encryption_version.filter(|it| *it > present.min_encryption_version),
-            min_decryption_version: wanted.min_decryption_version.filter(|it| *it > present.min_decryption_version.max(1)),
+            min_encryption_version: wanted
+                .min_encryption_version
+                .filter(|it| *it > present.min_encryption_version),
+            min_decryption_version: wanted
+                .min_decryption_version
+                .filter(|it| *it > present.min_decryption_version.max(1)),
         };
-        let rotate_every_s = Some(self.rotate_every_s).filter(|it| *it > 0 && key.rotation.is_none_or(|now| now.every_s != *it));
+        let rotate_every_s = Some(self.rotate_every_s)
+            .filter(|it| *it > 0 && key.rotation.is_none_or(|now| now.every_s != *it));
         let transit = Some(transit).filter(|it| *it != v1::TransitChange::default());
-        (transit.is_some() || rotate_every_s.is_some()).then(|| v1::SetKeyPolicyRequest { key: key.id.clone(), transit, rotate_every_s, ..Default::default() })
+        (transit.is_some() || rotate_every_s.is_some()).then(|| v1::SetKeyPolicyRequest {
+            key: key.id.clone(),
+            transit,
+            rotate_every_s,
+            ..Default::default()
+        })
     }
 }
 

@@ -19,10 +19,20 @@ pub fn alias_of(name: &str) -> Result<String, String> {
         return Ok(name.to_owned());
     }
     let is_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
-    if !name.starts_with(is_word) || !name.ends_with(is_word) || name.len() > MAX_NAME || name.contains(|c| !is_word(c) && c != '.' && c != '-') {
-        return Err(format!("a key name has up to {MAX_NAME} letters, digits, _, . and -, and neither starts nor ends with the last two"));
+    if !name.starts_with(is_word)
+        || !name.ends_with(is_word)
+        || name.len() > MAX_NAME
+        || name.contains(|c| !is_word(c) && c != '.' && c != '-')
+    {
+        return Err(format!(
+            "a key name has up to {MAX_NAME} letters, digits, _, . and -, and neither starts nor ends with the last two"
+        ));
     }
-    Ok(format!("{}--{}", name[..name.len().min(KEPT)].replace('.', "_"), HEXLOWER.encode(&sha256(name.as_bytes())[..16])))
+    Ok(format!(
+        "{}--{}",
+        name[..name.len().min(KEPT)].replace('.', "_"),
+        HEXLOWER.encode(&sha256(name.as_bytes())[..16])
+    ))
 }
 
 pub(super) fn annotation(name: &str) -> Option<(String, String)> {
@@ -42,12 +52,28 @@ mod tests {
     #[test]
     fn different_names_get_different_valid_aliases() {
         let long = "a".repeat(MAX_NAME);
-        let all = ["orders", "a", "a.b", "a_b", "a..b", "0a1b2c3d-0000-4000-8000-000000000000", &long, &long[1..]];
-        let aliases: std::collections::BTreeSet<_> = all.iter().map(|name| alias_of(name).unwrap()).collect();
+        let all = [
+            "orders",
+            "a",
+            "a.b",
+            "a_b",
+            "a..b",
+            "0a1b2c3d-0000-4000-8000-000000000000",
+            &long,
+            &long[1..],
+        ];
+        let aliases: std::collections::BTreeSet<_> =
+            all.iter().map(|name| alias_of(name).unwrap()).collect();
         assert_eq!(aliases.len(), all.len());
-        assert!(aliases.iter().all(|alias| names::alias(alias).is_ok()) && aliases.contains("orders"));
+        assert!(
+            aliases.iter().all(|alias| names::alias(alias).is_ok()) && aliases.contains("orders")
+        );
         // Stored keys depend on this.
         assert_eq!(alias_of("a.b").unwrap(), "a_b--2e7336dc8eba87ef472df568c35482ab");
-        assert!(["", "a.", ".a", "a b", "a/b", "é", &format!("{long}a")].iter().all(|name| alias_of(name).is_err()));
+        assert!(
+            ["", "a.", ".a", "a b", "a/b", "é", &format!("{long}a")]
+                .iter()
+                .all(|name| alias_of(name).is_err())
+        );
     }
 }

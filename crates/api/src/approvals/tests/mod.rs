@@ -28,7 +28,12 @@ fn policy(scope: &str, preset: &str) -> v1::SetApprovalPolicyRequest {
 }
 
 fn delete(key: &str) -> v1::DeleteKeyRequest {
-    v1::DeleteKeyRequest { request_id: request_id(), key: key.to_owned(), force: false }
+    v1::DeleteKeyRequest {
+        request_id: request_id(),
+        key: key.to_owned(),
+        force: false,
+        ..Default::default()
+    }
 }
 
 fn decide(id: &str) -> v1::DecideRequest {

@@ -252,7 +252,8 @@ async fn without_any_delay_a_request_purges() {
     let there = admin.in_instance("brisk");
     let key = there.key("orders").await;
     let (request_id, force) = (request_id(), false);
-    let request = v1::DeleteKeyRequest { request_id, key: "orders".to_owned(), force };
+    let request =
+        v1::DeleteKeyRequest { request_id, key: "orders".to_owned(), force, ..Default::default() };
     let gone = there.delete_key(request.clone()).await.unwrap();
     assert_eq!((gone.key_id.as_str(), &gone.key), (key.as_str(), &None));
     let repeat = there.delete_key(request).await.unwrap();
@@ -265,7 +266,8 @@ async fn without_any_delay_a_request_purges() {
 async fn a_repeat_of_a_deletion_shows_what_it_came_to() {
     let (_, admin, _) = FakeCluster::unsealed(1).await;
     let key = admin.key("orders").await;
-    let request = v1::DeleteKeyRequest { request_id: request_id(), key, force: false };
+    let request =
+        v1::DeleteKeyRequest { request_id: request_id(), key, force: false, ..Default::default() };
     let first = admin.delete_key(request.clone()).await.unwrap().key.unwrap();
     admin.cancel_deletion(TestCaller::of_key("orders")).await.unwrap();
     let repeat = admin.delete_key(request).await.unwrap();

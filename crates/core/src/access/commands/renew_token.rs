@@ -3,8 +3,8 @@
 use super::RenewToken;
 use crate::access::caller::{Caller, CredentialRef};
 use crate::access::model::PreviousTokenSecret;
-use crate::{feature_levels, limits};
 use crate::machine::prelude::*;
+use crate::{feature_levels, limits};
 
 impl CommandRules for RenewToken {
     fn about(&self) -> CommandSpec {

@@ -22,10 +22,12 @@ impl CommandRules for SignOut {
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
-        let is_presented = !who.is_in_session() && who.credential() == Some(&CredentialRef::Token(self.token));
+        let is_presented =
+            !who.is_in_session() && who.credential() == Some(&CredentialRef::Token(self.token));
         let revokes = is_presented && self.revokes_own_token == Some(true);
         let token = step.read().token(self.token);
-        let own = token.filter(|it| it.principal == step.principal && (it.session.is_some() || revokes));
+        let own =
+            token.filter(|it| it.principal == step.principal && (it.session.is_some() || revokes));
         let token = own.ok_or(Refusal::NotFound { what: ObjectKind::Token })?;
         let expires_at_ms = token.expires_at_ms;
         let revoked = token.revoked || revokes;

@@ -380,7 +380,9 @@ impl CommandDescriber<'_> {
         }
         details
             .extend(labels.iter().map(|(name, value)| format!("label {name}={}", quoted(value))));
-        if let Some(KeyOptions { more_aliases, no_default_rotation, extras, transit }) = options.as_deref() {
+        if let Some(KeyOptions { more_aliases, no_default_rotation, extras, transit }) =
+            options.as_deref()
+        {
             details.extend(more_aliases.iter().map(|alias| format!("alias {alias}")));
             details.extend(no_default_rotation.then(|| "no default rotation".to_owned()));
             details.extend(format_values::extras(extras));

@@ -102,7 +102,8 @@ impl CommandRules for CreateKey {
             updated_at_ms: None,
             told_end_ms: None,
             usage_limit: UsageLimit::of(self.algorithm, 0, true, step.index),
-            skipped_versions: (self.first_version() > 1).then(|| vec![(1, self.first_version() - 1)]),
+            skipped_versions: (self.first_version() > 1)
+                .then(|| vec![(1, self.first_version() - 1)]),
             annotations,
             transit: options.transit.map(NewTransitKey::settings),
         };

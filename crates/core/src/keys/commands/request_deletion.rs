@@ -19,7 +19,11 @@ impl CommandRules for DeleteKey {
     }
 
     fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
-        if self.frees_aliases == Some(true) { PrivilegeImpact::Alias } else { PrivilegeImpact::Nothing }
+        if self.frees_aliases == Some(true) {
+            PrivilegeImpact::Alias
+        } else {
+            PrivilegeImpact::Nothing
+        }
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {

@@ -21,7 +21,8 @@ impl CommandRules for TrimKey {
             let next = decide(key, KeyAction::SetPolicy, step.now_ms)?;
             let (mut settings, version) = (key.transit(), self.min_available_version);
             let limit = settings.min_encryption_version.min(settings.min_decryption_version.max(1));
-            if version > limit.min(key.primary_version) && version > settings.min_available_version {
+            if version > limit.min(key.primary_version) && version > settings.min_available_version
+            {
                 return Err(Refusal::Transit(TransitProblem::TrimsUsable));
             }
             if version < settings.erased_below {

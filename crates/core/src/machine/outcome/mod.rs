@@ -6,8 +6,8 @@ mod refusal_details;
 
 pub use ceremony_refusal::CeremonyProblem;
 pub use refusal::{Refusal, join_with_or};
-pub use refusal_details::{TransitProblem, 
-    KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, VersionToggleRefusal,
+pub use refusal_details::{
+    KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, TransitProblem, VersionToggleRefusal,
 };
 
 use crate::access::grant::Scope;

@@ -1,8 +1,8 @@
 //! The reasons for refusing a command, in order of precedence.
 
 use super::ceremony_refusal::CeremonyProblem;
-use super::refusal_details::{TransitProblem, 
-    KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, VersionToggleRefusal,
+use super::refusal_details::{
+    KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, TransitProblem, VersionToggleRefusal,
 };
 use crate::access::roles::{Action, Role};
 use crate::approvals::entitlement::EntitlementKind;
@@ -302,7 +302,9 @@ pub enum Refusal {
         version: u32,
     },
     /// The version is below the key's minimum version for the operation.
-    #[error("version {version} of the key is too old: its minimum version for this operation is {minimum}")]
+    #[error(
+        "version {version} of the key is too old: its minimum version for this operation is {minimum}"
+    )]
     #[n(59)]
     VersionTooOld {
         /// The version number.

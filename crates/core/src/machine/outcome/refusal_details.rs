@@ -63,7 +63,9 @@ pub enum TransitProblem {
     #[error("min_decryption_version cannot be below min_available_version")]
     #[n(3)]
     Trimmed,
-    #[error("only versions below both min_encryption_version and min_decryption_version can be trimmed")]
+    #[error(
+        "only versions below both min_encryption_version and min_decryption_version can be trimmed"
+    )]
     #[n(4)]
     TrimsUsable,
     #[error("min_available_version cannot be lowered, because the older versions are erased")]

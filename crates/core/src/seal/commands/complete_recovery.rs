@@ -91,6 +91,7 @@ fn add_admin(
         since,
         former: None,
         inherited: None,
+        extended_from_ms: None,
     });
     // The binding does not expire, so requests made during the principal's one-hour life can be approved later.
     let (role, subject) = (Role::Administrator, Subject::Principal(principal));

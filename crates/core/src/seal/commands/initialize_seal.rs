@@ -94,6 +94,7 @@ fn add_first_admin(step: &mut ApplyContext, admin: &FirstAdmin) -> Option<u64> {
         since: None,
         former: None,
         inherited: None,
+        extended_from_ms: None,
     });
     for (role, mark) in FIRST_ROLES {
         let grant = first_grant(admin.principal, role);

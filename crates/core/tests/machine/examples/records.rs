@@ -91,6 +91,7 @@ pub fn key_record() -> KeyRecord {
         usage_limit: Some(UsageLimit { uses: 10_000, rotates: true, set_at: 300 }),
         skipped_versions: Some(vec![(3, 4)]),
         annotations: None,
+        transit: None,
     }
 }
 
@@ -322,6 +323,7 @@ pub fn token_record() -> TokenRecord {
             network: Some("192.0.2.7".into()),
         })),
         inherited: Some([200].into()),
+        extended_from_ms: None,
     }
 }
 

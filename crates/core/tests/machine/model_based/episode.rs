@@ -309,7 +309,9 @@ impl Episode {
             ModelCommand::SetVersionEnabled { version, enabled, .. } => {
                 Command::SetVersionEnabled(SetVersionEnabled { key, version, enabled })
             }
-            ModelCommand::DeleteKey { force, .. } => Command::DeleteKey(DeleteKey { key, force }),
+            ModelCommand::DeleteKey { force, .. } => {
+                Command::DeleteKey(DeleteKey { key, force, frees_aliases: None })
+            }
             ModelCommand::CancelDeletion { .. } => Command::CancelDeletion(CancelDeletion { key }),
             ModelCommand::DeleteNow { .. } => Command::DeleteNow(DeleteNow { key }),
             ModelCommand::RestoreKey { .. } => Command::RestoreKey(RestoreKey { key }),
@@ -338,6 +340,7 @@ impl Episode {
                     windows,
                     usage_limit: None,
                     extras: None,
+                    transit: None,
                 })
             }
             ModelCommand::LengthenWindows {
@@ -360,6 +363,7 @@ impl Episode {
                     windows,
                     usage_limit: None,
                     extras: None,
+                    transit: None,
                 })
             }
             ModelCommand::Encrypt { .. }

@@ -225,6 +225,7 @@ pub fn situations() -> Vec<(&'static str, TwoRefusalScenario)> {
                 windows: DeletionPolicyChange { grace_ms, ..Default::default() },
                 usage_limit: None,
                 extras: None,
+                transit: None,
             }))
         }),
         ("instance: name taken, policy that cannot be", |first, second| {

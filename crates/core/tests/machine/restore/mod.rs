@@ -363,6 +363,7 @@ fn revocations_and_protections_hold() {
         },
         usage_limit: Some(UsageLimitChange { uses: 100, rotates: false }),
         extras: None,
+        transit: None,
     };
     let dual_delete = || guard(CoveredActions::Preset(ApprovalPreset::DualDelete));
     let changes = [

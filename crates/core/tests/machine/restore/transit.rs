@@ -21,9 +21,20 @@ fn rotate_to(s: &mut ScriptedCluster, version: u32) {
 }
 
 fn set_minimum(s: &mut ScriptedCluster, version: u32) -> CommandResult {
-    let transit = TransitChange { min_encryption_version: Some(version), min_decryption_version: Some(version), ..TransitChange::default() };
+    let transit = TransitChange {
+        min_encryption_version: Some(version),
+        min_decryption_version: Some(version),
+        ..TransitChange::default()
+    };
     let (key, windows) = (key_id("stock"), DeletionPolicyChange::default());
-    s.admin().send(Command::SetKeyPolicy(SetKeyPolicy { key, rotation: None, windows, usage_limit: None, extras: None, transit: Some(transit) }))
+    s.admin().send(Command::SetKeyPolicy(SetKeyPolicy {
+        key,
+        rotation: None,
+        windows,
+        usage_limit: None,
+        extras: None,
+        transit: Some(transit),
+    }))
 }
 
 fn trim(s: &mut ScriptedCluster, min_available_version: u32) -> CommandResult {
@@ -80,7 +91,10 @@ fn a_restore_keeps_minimum_versions_and_erasures_but_no_pending_trim() {
     let (s, _) = restored(&backup, Some(&lost));
     let key = s.key("stock");
     assert_eq!((versions(&s), key.version_count(), key.next_version()), (vec![3, 4], 2, 103));
-    assert_eq!(key.check_min_version(Operation::Decrypt, 2), Err(Refusal::VersionTooOld { version: 2, minimum: 3 }));
+    assert_eq!(
+        key.check_min_version(Operation::Decrypt, 2),
+        Err(Refusal::VersionTooOld { version: 2, minimum: 3 })
+    );
 }
 
 #[test]
@@ -91,8 +105,17 @@ fn an_extended_token_survives_a_restore_and_one_that_revoked_itself_does_not() {
     let record = |s: &ScriptedCluster| s.machine.state().token(token).unwrap();
     let mut lost = backup.clone();
     let (shown, ttl_ms) = (record(&lost).hash, 300 * DAY);
-    lost.by("app").send(Command::RenewToken(RenewToken { shown, hash: [0; 32], ttl_ms, keeps_secret: Some(true) })).unwrap();
-    assert!(record(&lost).hash == shown && record(&lost).expires_at_ms > record(&backup).expires_at_ms);
+    lost.by("app")
+        .send(Command::RenewToken(RenewToken {
+            shown,
+            hash: [0; 32],
+            ttl_ms,
+            keeps_secret: Some(true),
+        }))
+        .unwrap();
+    assert!(
+        record(&lost).hash == shown && record(&lost).expires_at_ms > record(&backup).expires_at_ms
+    );
     assert!(!record(&restored(&backup, Some(&lost)).0).revoked);
 
     let revoke = || Command::SignOut(SignOut { token, revokes_own_token: Some(true) });

@@ -92,6 +92,7 @@ pub fn set_rotation(alias: &str, rotation: RotationChange) -> Command {
         windows,
         usage_limit: None,
         extras: None,
+        transit: None,
     })
 }
 
@@ -102,6 +103,7 @@ pub fn set_windows(alias: &str, windows: DeletionPolicyChange) -> Command {
         windows,
         usage_limit: None,
         extras: None,
+        transit: None,
     })
 }
 

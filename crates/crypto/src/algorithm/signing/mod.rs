@@ -95,9 +95,15 @@ impl SigningKey {
                     (Padding::Pkcs1, Hash::Sha384) => &lc::RSA_PKCS1_SHA384,
                     (Padding::Pkcs1, Hash::Sha512) => &lc::RSA_PKCS1_SHA512,
                     (Padding::Pkcs1, _) => &lc::RSA_PKCS1_SHA256,
-                    (_, Hash::Sha384) if input.max_salt => &const { lc::RSA_PSS_SHA384.with_pss_salt_length(RsaPssSaltLength::Max) },
-                    (_, Hash::Sha512) if input.max_salt => &const { lc::RSA_PSS_SHA512.with_pss_salt_length(RsaPssSaltLength::Max) },
-                    _ if input.max_salt => &const { lc::RSA_PSS_SHA256.with_pss_salt_length(RsaPssSaltLength::Max) },
+                    (_, Hash::Sha384) if input.max_salt => {
+                        &const { lc::RSA_PSS_SHA384.with_pss_salt_length(RsaPssSaltLength::Max) }
+                    }
+                    (_, Hash::Sha512) if input.max_salt => {
+                        &const { lc::RSA_PSS_SHA512.with_pss_salt_length(RsaPssSaltLength::Max) }
+                    }
+                    _ if input.max_salt => {
+                        &const { lc::RSA_PSS_SHA256.with_pss_salt_length(RsaPssSaltLength::Max) }
+                    }
                     (_, Hash::Sha384) => &lc::RSA_PSS_SHA384,
                     (_, Hash::Sha512) => &lc::RSA_PSS_SHA512,
                     _ => &lc::RSA_PSS_SHA256,

@@ -101,7 +101,9 @@ pub fn unwrap_material(
     wrapped: &[u8],
 ) -> Result<KeyMaterial, WrapError> {
     check_generation(key, context.generation)?;
-    let material = |bytes| KeyMaterial::from_secret(context.algorithm, bytes).map_err(|_| WrapError::NotAuthentic);
+    let material = |bytes| {
+        KeyMaterial::from_secret(context.algorithm, bytes).map_err(|_| WrapError::NotAuthentic)
+    };
     if let Ok(bytes) = key.cipher().open(&context.encode(), wrapped) {
         return material(bytes);
     }

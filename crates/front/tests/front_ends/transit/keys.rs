@@ -25,26 +25,46 @@ async fn a_key_of_openbao_gives_its_results_also_under_a_new_wrapping_key() {
     api.0.cluster.rotate_wrapping_key(&api.0.admin, &shares).await;
     assert_eq!(api.0.cluster.generations(), [2]);
     let hello = json!({"plaintext": HELLO, "input": HELLO, "context": "YW5u"});
-    assert_eq!(api.data("PUT transit/encrypt/users.email", hello.clone()).await["ciphertext"], CIPHERTEXT);
+    assert_eq!(
+        api.data("PUT transit/encrypt/users.email", hello.clone()).await["ciphertext"],
+        CIPHERTEXT
+    );
     assert_eq!(api.data("PUT transit/hmac/users.email", hello).await["hmac"], HMAC);
-    assert_eq!(api.data("PUT transit/keys/users.email/rotate", Value::Null).await["latest_version"], 8);
+    assert_eq!(
+        api.data("PUT transit/keys/users.email/rotate", Value::Null).await["latest_version"],
+        8
+    );
     assert_eq!(api.data("LIST transit/keys", Value::Null).await["keys"], json!(["users.email"]));
 }
 
 #[tokio::test]
 async fn a_deleted_key_frees_its_name_and_can_be_brought_back() {
     let api = Api::new().await;
-    let (encrypted, id) = (api.encrypt("orders").await, api.0.admin.look("orders").await.unwrap().id);
-    api.send("DELETE transit/keys/orders", Value::Null).await.is(400).has("deletion is not allowed");
+    let (encrypted, id) =
+        (api.encrypt("orders").await, api.0.admin.look("orders").await.unwrap().id);
+    api.send("DELETE transit/keys/orders", Value::Null)
+        .await
+        .is(400)
+        .has("deletion is not allowed");
     api.data("PUT transit/keys/orders/config", json!({"deletion_allowed": "true"})).await;
     api.send("DELETE transit/keys/orders", Value::Null).await.is(204);
-    assert_eq!(api.send("GET transit/keys/orders", Value::Null).await.is(404).text(), r#"{"errors":[]}"#);
+    assert_eq!(
+        api.send("GET transit/keys/orders", Value::Null).await.is(404).text(),
+        r#"{"errors":[]}"#
+    );
     api.encrypt("orders").await;
-    api.send("PUT transit/decrypt/orders", encrypted.clone()).await.is(400).has("CIPHERTEXT_INVALID");
+    api.send("PUT transit/decrypt/orders", encrypted.clone())
+        .await
+        .is(400)
+        .has("CIPHERTEXT_INVALID");
 
     api.0.admin.cancel_deletion(TestCaller::of_key(&id)).await.unwrap();
     api.0.admin.enable_key(TestCaller::of_key(&id)).await.unwrap();
-    api.0.admin.add_alias(v1::AliasRequest { key: id, alias: "old".into(), ..Default::default() }).await.unwrap();
+    api.0
+        .admin
+        .add_alias(v1::AliasRequest { key: id, alias: "old".into(), ..Default::default() })
+        .await
+        .unwrap();
     assert_eq!(api.data("PUT transit/decrypt/old", encrypted).await["plaintext"], HELLO);
 }
 
@@ -54,7 +74,11 @@ async fn minimum_versions_also_bind_the_native_api() {
     api.encrypt("orders").await;
     let native = api.0.admin.encrypt_bytes("orders", b"hello").await.unwrap();
     api.data("PUT transit/keys/orders/rotate", Value::Null).await;
-    api.data("PUT transit/keys/orders/config", json!({"min_decryption_version": 2, "min_encryption_version": 2})).await;
+    api.data(
+        "PUT transit/keys/orders/config",
+        json!({"min_decryption_version": 2, "min_encryption_version": 2}),
+    )
+    .await;
     assert!(api.0.admin.decrypt_bytes(&native).await.unwrap_err().message().contains("too old"));
     api.data("PUT transit/keys/orders/trim", json!({"min_available_version": 2})).await;
     api.0.cluster.clock.advance_ms(34 * DAY);
@@ -67,9 +91,15 @@ async fn a_native_key_gains_nothing_through_transit() {
     let api = Api::new().await;
     api.0.admin.key("orders").await;
     api.0.admin.key_of("rsa-2048").await.unwrap();
-    api.send("PUT transit/keys/orders/config", json!({"exportable": true})).await.is(400).has("created through transit");
+    api.send("PUT transit/keys/orders/config", json!({"exportable": true}))
+        .await
+        .is(400)
+        .has("created through transit");
     api.send("PUT transit/hmac/orders", json!({"input": HELLO})).await.is(400).has("KEY_KIND");
-    api.send("PUT transit/encrypt/rsa-2048", json!({"plaintext": HELLO})).await.is(400).has("KEY_KIND");
+    api.send("PUT transit/encrypt/rsa-2048", json!({"plaintext": HELLO}))
+        .await
+        .is(400)
+        .has("KEY_KIND");
 
     api.send("PUT sys/mounts/shop", json!({"type": "transit"})).await.is(204);
     api.0.admin.in_instance("shop").key("till").await;

@@ -21,7 +21,10 @@ impl Api {
     /// Sends `line`, which is a method and a path below `/v1`.
     async fn send_with(&self, token: &str, line: &str, body: Value) -> Reply {
         let (method, path) = line.split_once(' ').unwrap();
-        let request = Request::builder().method(method).uri(format!("/v1/{path}")).header("x-vault-token", token);
+        let request = Request::builder()
+            .method(method)
+            .uri(format!("/v1/{path}"))
+            .header("x-vault-token", token);
         self.0.send(&self.0.nobody, request, &body.to_string()).await
     }
 

@@ -39,7 +39,9 @@ pub(super) enum CopyError {
 impl From<Error> for CopyError {
     fn from(error: Error) -> Self {
         match error.code {
-            Code::Unavailable | Code::Unauthenticated | Code::DeadlineExceeded => Self::Fatal(Box::new(error)),
+            Code::Unavailable | Code::Unauthenticated | Code::DeadlineExceeded => {
+                Self::Fatal(Box::new(error))
+            }
             _ => Self::Key(format!("{}; {}", error.message, error.next)),
         }
     }
@@ -82,18 +84,30 @@ impl Description {
     }
 
     fn portable(&self, name: &str) -> Result<PortableKey, String> {
-        let algorithm = portable::algorithm_of(&self.kind, self.key_size).map_err(|_| format!("Conclave has no key type {}; rewrap its data under a new key", self.kind.escape_debug()))?;
+        let algorithm = portable::algorithm_of(&self.kind, self.key_size).map_err(|_| {
+            format!(
+                "Conclave has no key type {}; rewrap its data under a new key",
+                self.kind.escape_debug()
+            )
+        })?;
         if self.soft_deleted {
             return Err("it is soft-deleted; restore it in the source first".to_owned());
         }
-        if self.derived && (self.kdf != "hkdf_sha256" || matches!(self.convergent_encryption_version, 1 | 2)) {
-            return Err("it uses a derivation of Vault before 0.11; rewrap its data under a new key".to_owned());
+        if self.derived
+            && (self.kdf != "hkdf_sha256" || matches!(self.convergent_encryption_version, 1 | 2))
+        {
+            return Err(
+                "it uses a derivation of Vault before 0.11; rewrap its data under a new key"
+                    .to_owned(),
+            );
         }
         if !self.exportable {
             return Err("it is not exportable; set exportable=true in its configuration, which is permanent".to_owned());
         }
         if self.versions().count() > VERSIONS_PER_KEY as usize {
-            return Err(format!("it has more than {VERSIONS_PER_KEY} usable versions; rewrap its data and raise min_decryption_version"));
+            return Err(format!(
+                "it has more than {VERSIONS_PER_KEY} usable versions; rewrap its data and raise min_decryption_version"
+            ));
         }
         Ok(PortableKey {
             name: name.to_owned(),
@@ -118,9 +132,22 @@ impl Description {
 
     fn notes(&self, key: &PortableKey) -> Vec<String> {
         let first = *self.versions().start();
-        let period = || format!("it rotates every {}, the nearest period that Conclave supports", duration::format(key.rotate_every_s));
-        let older = || format!("versions below {first} stay behind, because min_decryption_version forbids their export");
-        (key.rotate_every_s != self.auto_rotate_period).then(period).into_iter().chain((first > self.min_available_version.max(1)).then(older)).collect()
+        let period = || {
+            format!(
+                "it rotates every {}, the nearest period that Conclave supports",
+                duration::format(key.rotate_every_s)
+            )
+        };
+        let older = || {
+            format!(
+                "versions below {first} stay behind, because min_decryption_version forbids their export"
+            )
+        };
+        (key.rotate_every_s != self.auto_rotate_period)
+            .then(period)
+            .into_iter()
+            .chain((first > self.min_available_version.max(1)).then(older))
+            .collect()
     }
 }
 
@@ -128,8 +155,13 @@ impl KeyCopier<'_> {
     /// Returns what was done, and notes on what differs from the source.
     pub(super) async fn copy(&self, name: &str) -> Result<(CopyOutcome, Vec<String>), CopyError> {
         let alias = portable::alias_of(name).map_err(CopyError::Key)?;
-        let described: Description = self.source.get(&format!("keys/{name}")).await.map_err(|it| self.of_source("read it", it))?;
-        let (key, versions) = (described.portable(name).map_err(CopyError::Key)?, described.versions());
+        let described: Description = self
+            .source
+            .get(&format!("keys/{name}"))
+            .await
+            .map_err(|it| self.of_source("read it", it))?;
+        let (key, versions) =
+            (described.portable(name).map_err(CopyError::Key)?, described.versions());
         let present = match self.client.get_key(&alias).await {
             Err(error) if error.reason == Reason::NotFound => None,
             answer => answer?.key,
@@ -138,8 +170,12 @@ impl KeyCopier<'_> {
             None => (*versions.start(), CopyOutcome::Copied),
             Some(present) => {
                 check_extends(present, &key, &versions)?;
-                let is_complete = present.primary_version >= *versions.end() && key.policy_request(present).is_none();
-                (present.primary_version + 1, if is_complete { CopyOutcome::Unchanged } else { CopyOutcome::Updated })
+                let is_complete = present.primary_version >= *versions.end()
+                    && key.policy_request(present).is_none();
+                (
+                    present.primary_version + 1,
+                    if is_complete { CopyOutcome::Unchanged } else { CopyOutcome::Updated },
+                )
             }
         };
         if self.dry_run {
@@ -147,14 +183,23 @@ impl KeyCopier<'_> {
         }
         // A key of the same name must be the same key, before anything is added to it.
         if let Some(present) = &present {
-            verify::versions(self, &key, present, *versions.start()..=present.primary_version.min(*versions.end())).await?;
+            verify::versions(
+                self,
+                &key,
+                present,
+                *versions.start()..=present.primary_version.min(*versions.end()),
+            )
+            .await?;
         }
         let mut target = present;
         if next <= *versions.end() {
             for version in self.export(&key, next..=*versions.end()).await? {
                 let (number, request) = match &target {
                     None => (version.version, key.import_request(alias.clone(), version.version)),
-                    Some(target) => (version.version, v1::ImportKeyRequest { into: target.id.clone(), ..Default::default() }),
+                    Some(target) => (
+                        version.version,
+                        v1::ImportKeyRequest { into: target.id.clone(), ..Default::default() },
+                    ),
                 };
                 target = self.client.import_key(version.into_request(request)).await?.key;
                 if target.as_ref().is_none_or(|it| it.primary_version != number) {
@@ -162,7 +207,8 @@ impl KeyCopier<'_> {
                 }
             }
         }
-        let target = target.ok_or_else(|| CopyError::Key("the source reports no version of it".to_owned()))?;
+        let target = target
+            .ok_or_else(|| CopyError::Key("the source reports no version of it".to_owned()))?;
         if next <= *versions.end() {
             verify::versions(self, &key, &target, next..=*versions.end()).await?;
         }
@@ -173,9 +219,14 @@ impl KeyCopier<'_> {
         Ok((outcome, described.notes(&key)))
     }
 
-    async fn export(&self, key: &PortableKey, versions: RangeInclusive<u32>) -> Result<Vec<PortableVersion>, CopyError> {
+    async fn export(
+        &self,
+        key: &PortableKey,
+        versions: RangeInclusive<u32>,
+    ) -> Result<Vec<PortableVersion>, CopyError> {
         let part = async |part: &str| {
-            let export: Result<Export, _> = self.source.get(&format!("export/{part}/{}", key.name)).await;
+            let export: Result<Export, _> =
+                self.source.get(&format!("export/{part}/{}", key.name)).await;
             export.map(|it| it.keys).map_err(|error| self.of_source("export it", error))
         };
         let (materials, mac_keys) = match key.algorithm.spec().kind {
@@ -184,32 +235,54 @@ impl KeyCopier<'_> {
             _ => (part("signing-key").await?, part("hmac-key").await?),
         };
         let secrets = |version: u32| {
-            let material = material_of_text(key.algorithm, materials.get(&version)?).filter(|it| !it.is_empty())?;
-            let mac_key = BASE64.decode(mac_keys.get(&version).map_or("", String::as_str).as_bytes()).ok()?;
+            let material = material_of_text(key.algorithm, materials.get(&version)?)
+                .filter(|it| !it.is_empty())?;
+            let mac_key =
+                BASE64.decode(mac_keys.get(&version).map_or("", String::as_str).as_bytes()).ok()?;
             Some(PortableVersion { version, material, mac_key: Zeroizing::new(mac_key) })
         };
-        let lacking = |version| CopyError::Key(format!("the source exports no private key for version {version}"));
+        let lacking = |version| {
+            CopyError::Key(format!("the source exports no private key for version {version}"))
+        };
         versions.map(|version| secrets(version).ok_or_else(|| lacking(version))).collect()
     }
 
     pub(super) fn of_source(&self, action: &str, error: SourceError) -> CopyError {
         match error {
-            SourceError::Refused(status, message) => CopyError::Key(format!("the source refuses to {action}: {status}: {message}")),
-            SourceError::Unavailable(problem) => CopyError::Fatal(Box::new(unavailable(self.source, &problem))),
+            SourceError::Refused(status, message) => {
+                CopyError::Key(format!("the source refuses to {action}: {status}: {message}"))
+            }
+            SourceError::Unavailable(problem) => {
+                CopyError::Fatal(Box::new(unavailable(self.source, &problem)))
+            }
         }
     }
 }
 
 /// Checks that `present` can be an earlier copy of `key`.
-fn check_extends(present: &v1::Key, key: &PortableKey, versions: &RangeInclusive<u32>) -> Result<(), CopyError> {
+fn check_extends(
+    present: &v1::Key,
+    key: &PortableKey,
+    versions: &RangeInclusive<u32>,
+) -> Result<(), CopyError> {
     let features = present.transit.and_then(|it| it.features);
-    let is_alike = features.is_some_and(|it| (it.derived, it.convergent) == (key.features.derived, key.features.convergent));
+    let is_alike = features.is_some_and(|it| {
+        (it.derived, it.convergent) == (key.features.derived, key.features.convergent)
+    });
     let problem = if !is_alike || present.algorithm != key.algorithm.name() {
         verify::ANOTHER_KEY.to_owned()
     } else if present.primary_version < *versions.start() {
-        format!("its copy ends at version {}, which the source no longer exports; lower min_decryption_version there", present.primary_version)
-    } else if let Some(oldest) = present.versions.first().filter(|it| it.version > *versions.start()) {
-        format!("its copy starts at version {}, and older ones cannot be added; to get them, delete the copy and run again", oldest.version)
+        format!(
+            "its copy ends at version {}, which the source no longer exports; lower min_decryption_version there",
+            present.primary_version
+        )
+    } else if let Some(oldest) =
+        present.versions.first().filter(|it| it.version > *versions.start())
+    {
+        format!(
+            "its copy starts at version {}, and older ones cannot be added; to get them, delete the copy and run again",
+            oldest.version
+        )
     } else {
         return Ok(());
     };

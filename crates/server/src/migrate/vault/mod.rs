@@ -39,7 +39,12 @@ struct Report {
 }
 
 /// Copies the keys of `from` into the instance of `client`, or only reports what that would do.
-pub async fn run(from: &VaultSource, client: &Client, instance: &str, dry_run: bool) -> OfflineResult {
+pub async fn run(
+    from: &VaultSource,
+    client: &Client,
+    instance: &str,
+    dry_run: bool,
+) -> OfflineResult {
     let source = Source::new(from)?;
     client.get_instance(instance).await.map_err(|mut error| {
         if error.reason == Reason::NotFound {
@@ -48,7 +53,8 @@ pub async fn run(from: &VaultSource, client: &Client, instance: &str, dry_run: b
         error
     })?;
     let (copier, mut report) = (KeyCopier { source: &source, client, dry_run }, Report::default());
-    let style = ProgressStyle::with_template("{spinner} {pos} keys, {per_sec}").unwrap_or_else(|_| ProgressStyle::default_spinner());
+    let style = ProgressStyle::with_template("{spinner} {pos} keys, {per_sec}")
+        .unwrap_or_else(|_| ProgressStyle::default_spinner());
     let progress = ProgressBar::new_spinner().with_style(style);
     let mut after = String::new();
     loop {
@@ -56,12 +62,18 @@ pub async fn run(from: &VaultSource, client: &Client, instance: &str, dry_run: b
         let Some(last) = names.last().cloned() else { break };
         // OpenBao also lists the folder of its wrapping key.
         let keys = stream::iter(names).filter(|name| std::future::ready(!name.ends_with('/')));
-        let mut copies = keys.map(|name| async { (copier.copy(&name).await, name) }).buffer_unordered(CONCURRENT_KEYS);
+        let mut copies = keys
+            .map(|name| async { (copier.copy(&name).await, name) })
+            .buffer_unordered(CONCURRENT_KEYS);
         while let Some((outcome, name)) = copies.next().await {
             report.add(&name, outcome).inspect_err(|_| progress.finish_and_clear())?;
             progress.inc(1);
-            if progress.position().is_multiple_of(PROGRESS_KEYS) && !std::io::stderr().is_terminal() {
-                let _ = std::io::Write::write_all(&mut std::io::stderr(), format!("{} keys done\n", progress.position()).as_bytes());
+            if progress.position().is_multiple_of(PROGRESS_KEYS) && !std::io::stderr().is_terminal()
+            {
+                let _ = std::io::Write::write_all(
+                    &mut std::io::stderr(),
+                    format!("{} keys done\n", progress.position()).as_bytes(),
+                );
             }
         }
         after = last;
@@ -73,13 +85,26 @@ pub async fn run(from: &VaultSource, client: &Client, instance: &str, dry_run: b
 /// Returns the next names in ascending order; none at the end.
 async fn list(source: &Source, after: &str) -> Result<Vec<String>, Error> {
     let query: String = form_urlencoded::byte_serialize(after.as_bytes()).collect();
-    let mut names = match source.get::<KeyList>(&format!("keys?list=true&limit={PAGE_SIZE}&after={query}")).await {
+    let mut names = match source
+        .get::<KeyList>(&format!("keys?list=true&limit={PAGE_SIZE}&after={query}"))
+        .await
+    {
         Ok(list) => list.keys,
-        Err(SourceError::Refused(StatusCode::NOT_FOUND, message)) if message.is_empty() => Vec::new(),
+        Err(SourceError::Refused(StatusCode::NOT_FOUND, message)) if message.is_empty() => {
+            Vec::new()
+        }
         Err(SourceError::Refused(status, message)) => {
-            let reason = if status == StatusCode::FORBIDDEN { Reason::PermissionDenied } else { Reason::InvalidArgument };
+            let reason = if status == StatusCode::FORBIDDEN {
+                Reason::PermissionDenied
+            } else {
+                Reason::InvalidArgument
+            };
             let message = format!("cannot list the keys of {}: {status}: {message}", source.base);
-            return Err(Error::new(reason, message, "check --mount, and that the token is valid and may list keys"));
+            return Err(Error::new(
+                reason,
+                message,
+                "check --mount, and that the token is valid and may list keys",
+            ));
         }
         Err(SourceError::Unavailable(problem)) => return Err(unavailable(source, &problem)),
     };
@@ -89,12 +114,17 @@ async fn list(source: &Source, after: &str) -> Result<Vec<String>, Error> {
 }
 
 fn unavailable(source: &Source, problem: &str) -> Error {
-    let next = "check --from and --vault-ca-cert, then run the same command again; it will continue";
+    let next =
+        "check --from and --vault-ca-cert, then run the same command again; it will continue";
     Error::new(Reason::Unreachable, format!("cannot use {}: {problem}", source.base), next)
 }
 
 impl Report {
-    fn add(&mut self, name: &str, outcome: Result<(CopyOutcome, Vec<String>), CopyError>) -> Result<(), Error> {
+    fn add(
+        &mut self,
+        name: &str,
+        outcome: Result<(CopyOutcome, Vec<String>), CopyError>,
+    ) -> Result<(), Error> {
         let name = name.escape_debug().to_string();
         match outcome {
             Ok((outcome, notes)) => {
@@ -116,7 +146,9 @@ impl Report {
         self.notes.sort_unstable();
         let Self { copied, updated, unchanged, failed, notes } = &self;
         let mut text = String::new();
-        for (heading, lines) in [("Notes", notes), (if dry_run { "Cannot be copied" } else { "Not copied" }, failed)] {
+        for (heading, lines) in
+            [("Notes", notes), (if dry_run { "Cannot be copied" } else { "Not copied" }, failed)]
+        {
             if !lines.is_empty() {
                 let _ = writeln!(text, "{heading}:");
                 text.extend(lines.iter().map(|(name, line)| format!("  {name}: {line}\n")));
@@ -124,10 +156,21 @@ impl Report {
         }
         let failures = failed.len();
         let _ = match dry_run {
-            true => writeln!(text, "Dry run for instance {instance}: {copied} to copy, {updated} to update, {unchanged} present, {failures} cannot be copied."),
-            false => writeln!(text, "Keys in instance {instance}: {copied} copied, {updated} updated, {unchanged} unchanged, all of them verified; {failures} not copied."),
+            true => writeln!(
+                text,
+                "Dry run for instance {instance}: {copied} to copy, {updated} to update, {unchanged} present, {failures} cannot be copied."
+            ),
+            false => writeln!(
+                text,
+                "Keys in instance {instance}: {copied} copied, {updated} updated, {unchanged} unchanged, all of them verified; {failures} not copied."
+            ),
         };
-        let list = |lines: &[(String, String)]| lines.iter().map(|(key, reason)| json!({ "key": key, "reason": reason })).collect::<Value>();
+        let list = |lines: &[(String, String)]| {
+            lines
+                .iter()
+                .map(|(key, reason)| json!({ "key": key, "reason": reason }))
+                .collect::<Value>()
+        };
         let json = json!({
             "instance": instance, "dry_run": dry_run, "copied": copied, "updated": updated, "unchanged": unchanged,
             "failed": list(failed), "notes": list(notes),

@@ -53,18 +53,28 @@ impl Source {
     pub(super) fn new(source: &VaultSource) -> Result<Self, Error> {
         let address = address(&source.url)?;
         let mount = source.mount.trim_matches('/');
-        if mount.is_empty() || mount.contains("..") || !mount.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_./".contains(&it)) {
-            return Err(Error::new(Reason::InvalidArgument, "--mount is no path of a secrets engine", "see the paths: vault secrets list"));
+        if mount.is_empty()
+            || mount.contains("..")
+            || !mount.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_./".contains(&it))
+        {
+            return Err(Error::new(
+                Reason::InvalidArgument,
+                "--mount is no path of a secrets engine",
+                "see the paths: vault secrets list",
+            ));
         }
         let token = read(&source.token_file)?.parse(|text| {
             let [token] = text.split_whitespace().collect::<Vec<_>>()[..] else { return Err(()) };
             HeaderValue::from_str(token.trim_matches(['"', '\''])).map_err(drop)
         });
-        let mut token = token.map_err(|()| file_error(&source.token_file, &"expected one token and nothing else"))?;
+        let mut token = token
+            .map_err(|()| file_error(&source.token_file, &"expected one token and nothing else"))?;
         token.set_sensitive(true);
         let tls = tls(source.ca_cert.as_deref(), address.starts_with("https"))?;
-        let connector = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1();
-        let http = Client::builder(TokioExecutor::new()).build(connector.wrap_connector(service_fn(dial as fn(_) -> _)));
+        let connector =
+            HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1();
+        let http = Client::builder(TokioExecutor::new())
+            .build(connector.wrap_connector(service_fn(dial as fn(_) -> _)));
         Ok(Self { http, base: format!("{address}/v1/{mount}"), token })
     }
 
@@ -80,51 +90,100 @@ impl Source {
         self.send(Method::POST, &format!("verify/{name}"), body.to_string().into()).await
     }
 
-    async fn send<T: DeserializeOwned>(&self, method: Method, path: &str, body: Bytes) -> Result<T, SourceError> {
+    async fn send<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: Bytes,
+    ) -> Result<T, SourceError> {
         let mut pauses = PAUSES_MS.into_iter();
         let (status, body) = loop {
-            let answer = tokio::time::timeout(TIMEOUT, self.attempt(method.clone(), path, body.clone())).await;
+            let answer =
+                tokio::time::timeout(TIMEOUT, self.attempt(method.clone(), path, body.clone()))
+                    .await;
             let problem = match answer.unwrap_or_else(|_| Err("no response in time".to_owned())) {
-                Ok((status, body)) if matches!(status.as_u16(), 412 | 429 | 502..=504) => format!("{status}: {}", errors(&body)),
+                Ok((status, body)) if matches!(status.as_u16(), 412 | 429 | 502..=504) => {
+                    format!("{status}: {}", errors(&body))
+                }
                 Ok(answer) => break answer,
-                Err(problem) if problem.contains("certificate") => return Err(SourceError::Unavailable(problem)),
+                Err(problem) if problem.contains("certificate") => {
+                    return Err(SourceError::Unavailable(problem));
+                }
                 Err(problem) => problem,
             };
-            tokio::time::sleep(Duration::from_millis(pauses.next().ok_or(SourceError::Unavailable(problem))?)).await;
+            tokio::time::sleep(Duration::from_millis(
+                pauses.next().ok_or(SourceError::Unavailable(problem))?,
+            ))
+            .await;
         };
         match serde_json::from_slice::<Envelope<T>>(&body) {
             // A batch with a failed item has both an error status and data.
             Ok(envelope) => Ok(envelope.data),
-            Err(_) if status.is_redirection() => Err(SourceError::Unavailable("it redirects; name the active node".to_owned())),
-            Err(_) if status.is_success() => Err(SourceError::Unavailable("its response is not that of a transit engine".to_owned())),
+            Err(_) if status.is_redirection() => {
+                Err(SourceError::Unavailable("it redirects; name the active node".to_owned()))
+            }
+            Err(_) if status.is_success() => Err(SourceError::Unavailable(
+                "its response is not that of a transit engine".to_owned(),
+            )),
             Err(_) => Err(SourceError::Refused(status, errors(&body))),
         }
     }
 
-    async fn attempt(&self, method: Method, path: &str, body: Bytes) -> Result<(StatusCode, Bytes), String> {
+    async fn attempt(
+        &self,
+        method: Method,
+        path: &str,
+        body: Bytes,
+    ) -> Result<(StatusCode, Bytes), String> {
         let request = Request::builder().method(method).uri(format!("{}/{path}", self.base));
-        let request = request.header("x-vault-token", &self.token).header("x-vault-request", "true").body(Full::new(body));
+        let request = request
+            .header("x-vault-token", &self.token)
+            .header("x-vault-request", "true")
+            .body(Full::new(body));
         let response = self.http.request(request.map_err(|error| error.to_string())?).await;
-        let (head, body) = response.map_err(|error| with_causes(std::error::Error::source(&error).unwrap_or(&error)))?.into_parts();
-        Ok((head.status, Limited::new(body, MAX_RESPONSE).collect().await.map_err(|error| error.to_string())?.to_bytes()))
+        let (head, body) = response
+            .map_err(|error| with_causes(std::error::Error::source(&error).unwrap_or(&error)))?
+            .into_parts();
+        Ok((
+            head.status,
+            Limited::new(body, MAX_RESPONSE)
+                .collect()
+                .await
+                .map_err(|error| error.to_string())?
+                .to_bytes(),
+        ))
     }
 }
 
 /// Returns the messages of an error response as one line of limited length.
 fn errors(body: &[u8]) -> String {
     let body: Value = serde_json::from_slice(body).unwrap_or_default();
-    let Some(messages) = body["errors"].as_array() else { return "the response is not Vault's".to_owned() };
-    let words = messages.iter().filter_map(Value::as_str).flat_map(|it| it.trim_start_matches("1 error occurred:\n\t*").split_whitespace());
+    let Some(messages) = body["errors"].as_array() else {
+        return "the response is not Vault's".to_owned();
+    };
+    let words = messages
+        .iter()
+        .filter_map(Value::as_str)
+        .flat_map(|it| it.trim_start_matches("1 error occurred:\n\t*").split_whitespace());
     words.collect::<Vec<_>>().join(" ").chars().filter(|it| !it.is_control()).take(300).collect()
 }
 
 /// Returns the scheme and authority of a URL. Keys and the token may travel in the clear only on loopback.
 fn address(url: &str) -> Result<String, Error> {
-    let invalid = |problem: &str| Error::new(Reason::InvalidArgument, format!("--from: {problem}"), "pass the value of VAULT_ADDR, such as https://vault.example.org:8200");
+    let invalid = |problem: &str| {
+        Error::new(
+            Reason::InvalidArgument,
+            format!("--from: {problem}"),
+            "pass the value of VAULT_ADDR, such as https://vault.example.org:8200",
+        )
+    };
     let url: Uri = url.trim().parse().map_err(|_| invalid("expected a URL"))?;
-    let (Some(scheme), Some(authority)) = (url.scheme_str(), url.authority()) else { return Err(invalid("expected a URL")) };
+    let (Some(scheme), Some(authority)) = (url.scheme_str(), url.authority()) else {
+        return Err(invalid("expected a URL"));
+    };
     let host = authority.host().trim_matches(['[', ']']);
-    let is_loopback = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|it| it.is_loopback());
+    let is_loopback =
+        host == "localhost" || host.parse::<IpAddr>().is_ok_and(|it| it.is_loopback());
     if authority.as_str().contains('@') || !matches!(url.path(), "" | "/") {
         Err(invalid("the URL must have no user and no path; name the engine with --mount"))
     } else if scheme == "https" || (scheme == "http" && is_loopback) {
@@ -138,7 +197,9 @@ fn tls(ca_cert: Option<&Path>, is_used: bool) -> Result<ClientConfig, Error> {
     let mut roots = RootCertStore::empty();
     match ca_cert {
         None if is_used => {
-            let builder = with_system_roots().map_err(|problem| Error::new(Reason::LocalFile, problem, "pass --vault-ca-cert"))?;
+            let builder = with_system_roots().map_err(|problem| {
+                Error::new(Reason::LocalFile, problem, "pass --vault-ca-cert")
+            })?;
             return Ok(builder.with_no_client_auth());
         }
         None => {}
@@ -153,7 +214,13 @@ fn tls(ca_cert: Option<&Path>, is_used: bool) -> Result<ClientConfig, Error> {
 
 fn read(path: &Path) -> Result<InputText, Error> {
     // The path is left out, because it may be a token that was passed by mistake.
-    InputText::read(path).map_err(|_| Error::new(Reason::LocalFile, "cannot read --vault-token-file or --vault-ca-cert", "pass the path of a readable file, not its content"))
+    InputText::read(path).map_err(|_| {
+        Error::new(
+            Reason::LocalFile,
+            "cannot read --vault-token-file or --vault-ca-cert",
+            "pass the path of a readable file, not its content",
+        )
+    })
 }
 
 fn file_error(path: &Path, problem: &dyn std::fmt::Display) -> Error {

@@ -150,7 +150,9 @@ impl RealStateMachine {
                     imported: None,
                 })
             }
-            Action::Delete(_) => Command::DeleteKey(DeleteKey { key: KEY, force: false }),
+            Action::Delete(_) => {
+                Command::DeleteKey(DeleteKey { key: KEY, force: false, frees_aliases: None })
+            }
             Action::Cancel(_) => Command::CancelDeletion(CancelDeletion { key: KEY }),
             Action::Switch(_, version, enabled) => {
                 Command::SetVersionEnabled(SetVersionEnabled { key: KEY, version, enabled })

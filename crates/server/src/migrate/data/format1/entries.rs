@@ -157,7 +157,11 @@ fn command(from: &mut PostcardReader<'_>) -> PostcardResult<Command> {
             version: from.u32()?,
             enabled: from.bool()?,
         }),
-        19 => Command::DeleteKey(c::DeleteKey { key: key(from)?, force: from.bool()? }),
+        19 => Command::DeleteKey(c::DeleteKey {
+            key: key(from)?,
+            force: from.bool()?,
+            frees_aliases: None,
+        }),
         20 => Command::CancelDeletion(c::CancelDeletion { key: key(from)? }),
         21 => Command::DeleteNow(c::DeleteNow { key: key(from)? }),
         22 => Command::RestoreKey(c::RestoreKey { key: key(from)? }),
@@ -173,6 +177,7 @@ fn command(from: &mut PostcardReader<'_>) -> PostcardResult<Command> {
             windows: policy_change(from)?,
             usage_limit: None,
             extras: None,
+            transit: None,
         }),
         26 => Command::RegisterResource(c::RegisterResource {
             key: key(from)?,

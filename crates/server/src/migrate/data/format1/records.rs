@@ -98,6 +98,7 @@ pub fn key(from: &mut PostcardReader<'_>) -> PostcardResult<KeyRecord> {
         usage_limit: None,
         skipped_versions: None,
         annotations: None,
+        transit: None,
     })
 }
 
@@ -275,6 +276,7 @@ pub fn token(from: &mut PostcardReader<'_>) -> PostcardResult<TokenRecord> {
         former: None,
         session: None,
         inherited: None,
+        extended_from_ms: None,
     })
 }
 
