@@ -173,9 +173,7 @@ rules! { |client, world|
         let answer = client.use_transit_key(v1::TransitRequest { operation, items, ..of_orders!(TransitRequest) }).await?;
         match answer.results.into_iter().next().and_then(|it| it.result) {
             Some(v1::transit_result::Result::Refused(it)) => {
-                let known = [Reason::PermissionDenied, Reason::NotFound, Reason::Unauthenticated];
-                let reason = known.into_iter().find(|known| known.as_str() == it.reason);
-                Err(Error::new(reason.unwrap_or(Reason::InvalidArgument), it.message, it.next))
+                Err(Error::new(Reason::from(it.reason.as_str()), it.message, it.next))
             }
             _ => Ok(()),
         }

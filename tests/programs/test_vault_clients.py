@@ -68,7 +68,7 @@ def test_the_transit_tests_of_hvac_pass(site, kms):
     (source / "vault").chmod(0o755)
     environment = client_environment(site, kms) | {"PATH": f"{source}:{os.environ['PATH']}"}
     suite = "tests/integration_tests/api/secrets_engines/test_transit.py"
-    done = site.execute(sys.executable, "-m", "pytest", "-q", suite, cwd=source, env=environment)
+    done = site.execute(sys.executable, "-m", "pytest", "-q", "-n0", "--tb=short", suite, cwd=source, env=environment)
     assert re.search(r"^47 passed", done.stdout, re.MULTILINE), done.stdout
 
 

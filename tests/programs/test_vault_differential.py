@@ -31,6 +31,9 @@ def both(site):
 def test_keys_move_both_ways_as_backups_and_stay_interchangeable(both):
     for maker, user in (both, both[::-1]):
         for name, spec in KEYS.items():
+            # OpenBao 2.7.2 panics when it signs with a restored ML-DSA key, even from a backup of its own.
+            if name.startswith("mldsa") and user is both[0]:
+                continue
             maker.put(f"keys/{name}", exportable=True, allow_plaintext_backup=True, **spec)
             if not name.startswith("rsa"):
                 maker.put(f"keys/{name}/rotate")
@@ -189,6 +192,18 @@ def has_failed(status, answer):
     return status >= 400 or any("error" in it for it in results)
 
 
+def did_nothing(status, answer):
+    return status == 400 or all("error" in it for it in answer["data"].get("batch_results", [{}]))
+
+
+def remove_if_on_one_side(both, name):
+    """The servers notice a bad encryption at different points, before or after they have created its key."""
+    holders = [server for server in both if server.send("GET", f"transit/keys/{name}")[0] == 200]
+    if len(holders) == 1:
+        holders[0].put(f"keys/{name}/config", deletion_allowed=True)
+        holders[0].call("DELETE", f"keys/{name}")
+
+
 @pytest.mark.parametrize("seed", range(20 if FULL else 2))
 def test_generated_requests_get_the_same_status_and_shape(both, seed):
     generator, differences, successes = Generator(seed), [], 0
@@ -204,10 +219,14 @@ def test_generated_requests_get_the_same_status_and_shape(both, seed):
             if their_status == 500
             else (their_status, shape(theirs)) == (status, shape(ours))
         )
+        # A request with two faults, one of its own and one of each item, can be refused for either.
+        is_same |= {status, their_status} == {200, 400} and all(did_nothing(*answer) for answer in answers)
         if not is_same:
             differences.append(
-                f"{method} {path} {body}\n  OpenBao  {their_status} {theirs}\n  Conclave {status} {ours}"
+                f"{method} {path} {body}\n  OpenBao  {their_status} {theirs and (theirs.get('data') or theirs)}\n  Conclave {status} {ours and (ours.get('data') or ours)}"
             )
+        if path.startswith("encrypt") and (status, their_status) != (200, 200):
+            remove_if_on_one_side(both, name)
         if status == their_status == 200:
             successes += 1
             for field in ("ciphertext", "signature", "hmac"):

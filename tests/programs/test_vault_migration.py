@@ -99,7 +99,7 @@ def test_mistakes_in_the_source_options_are_named(site):
     (site.directory / "wrong.token").write_text("s.wrong")
     for options, expected in [
         (["--mount", "other"], "conclave instance create other"),
-        (["--mount", "other", "--instance", "default"], "no handler for route"),
+        (["--mount", "other", "--instance", "default"], "check --mount"),
         (["--vault-token-file", "wrong.token"], "permission denied"),
         (["--vault-token-file", "s.pasted"], "not its content"),
         (["--from", "http://vault.invalid:8200"], "only over HTTPS"),

@@ -95,8 +95,15 @@ def offline(site):
 def start_conclave(site, count=1):
     """Starts a cluster, and returns a client that reaches it through a proxy."""
     site.cluster(count)
+    # A node that was still joining has missed the unseal.
+    wait("all nodes are unsealed", lambda: is_unsealed(site) or site.unseal())
     start_proxy(site)
     return Server(site.host, 7400, (site.directory / "admin.token").read_text().strip(), site.directory / "pki/ca.pem")
+
+
+def is_unsealed(site):
+    nodes = [Server(site.ip(node), 7400, "none", site.directory / "pki/ca.pem") for node in site.nodes]
+    return not any(node.send("GET", "sys/health")[1]["sealed"] for node in nodes)
 
 
 def start_proxy(site):

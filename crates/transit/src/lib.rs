@@ -85,16 +85,25 @@ impl Transit {
             (_, ["auth", rest @ ..]) => Box::pin(auth::serve(request, rest, now_ms)).await,
             (_, ["sys", ..]) => Err(Failure::unsupported_path()),
             _ => {
-                let mount = path
-                    .iter()
-                    .skip(1)
-                    .position(|it| ENDPOINTS.contains(it))
-                    .ok_or_else(Failure::unsupported_path)?;
-                let (mount, endpoint) = path.split_at(mount + 1);
+                let mount = (1..path.len()).find(|at| is_endpoint(request.verb, &path[*at..]));
+                let (mount, endpoint) = path.split_at(mount.ok_or_else(Failure::unsupported_path)?);
                 request.select(mount)?;
                 route_in_mount(request, endpoint).await
             }
         }
+    }
+}
+
+/// Whether `path` is what follows a mount, whose own path may end in `keys`.
+fn is_endpoint(verb: Verb, path: &[&str]) -> bool {
+    match path {
+        ["keys", "keys"] => verb != Verb::List,
+        ["keys", next, rest @ ..] if ENDPOINTS.contains(next) => match rest {
+            [] => true,
+            [action] => keys::ACTIONS.contains(action),
+            _ => false,
+        },
+        _ => path.first().is_some_and(|it| ENDPOINTS.contains(it)),
     }
 }
 

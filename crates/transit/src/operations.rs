@@ -5,6 +5,7 @@ use crate::params::{Params, base64};
 use crate::portable::alias_of;
 use crate::request::TransitRequest;
 use crate::response::{Failure, Reply, TransitResult};
+use conclave_crypto::transit::hash::TransitHash;
 use conclave_formats::Reason;
 use conclave_proto::dispatch::MAX_ITEMS;
 use conclave_proto::v1::{self, TransitItem, TransitOperation as Operation, TransitOutput};
@@ -79,7 +80,8 @@ pub(crate) async fn signature(
         jws,
         ..batch.call
     };
-    conclave_crypto::transit::hash::TransitHash::named(&batch.call.hash).map_err(Failure::bad)?;
+    params.number("key_version")?;
+    TransitHash::named(&batch.call.hash).map_err(Failure::bad)?;
     batch.serve().await
 }
 
@@ -133,11 +135,11 @@ impl<'a> Batch<'a> {
     }
 
     fn item(&self, params: Params<'_>) -> TransitResult<TransitItem> {
-        let mut item = TransitItem {
-            context: params.bytes("context")?,
-            associated_data: params.bytes("associated_data")?,
-            ..Default::default()
-        };
+        let mut item = TransitItem::default();
+        if !matches!(self.call.operation(), Operation::Hmac | Operation::VerifyHmac) {
+            (item.context, item.associated_data) =
+                (params.bytes("context")?, params.bytes("associated_data")?);
+        }
         let version = || {
             Ok::<_, Failure>(
                 params
@@ -166,7 +168,7 @@ impl<'a> Batch<'a> {
             }
             Operation::VerifyHmac => {
                 ((item.version, item.signature), item.data) =
-                    (parse_versioned(params, "hmac", false)?, params.required_bytes("input")?)
+                    (parse_versioned(params, "hmac", false)?, input()?)
             }
             _ => {
                 let bits = Some(params.number("bits")?.unwrap_or(256))
@@ -195,12 +197,9 @@ impl<'a> Batch<'a> {
                 self.request.use_key(v1::TransitRequest { items, ..self.call.clone() }).await?
             }
         };
-        // A problem of the caller or of the whole key fails the request.
         if let Some(Err(first)) = results.first()
             && results.iter().all(|it| it.as_ref().is_err_and(|it| it.reason == first.reason))
-            && (first.is_missing_key
-                || first.status != StatusCode::BAD_REQUEST
-                || matches!(first.reason, Some(Reason::KeyState | Reason::KeyKind)))
+            && self.fails_request(first)
         {
             return Err(first.clone());
         }
@@ -208,6 +207,18 @@ impl<'a> Batch<'a> {
         let mut next =
             || results.next().unwrap_or_else(|| Err(Failure::internal("an item has no result")));
         Ok(parsed.into_iter().map(|item| item.and_then(|()| next())).collect())
+    }
+
+    /// Whether an error that all items have is the error of the request. Which are differs between Vault's endpoints.
+    fn fails_request(&self, failure: &Failure) -> bool {
+        match (failure.reason, self.call.operation()) {
+            (Some(Reason::KeyState), _)
+            | (Some(Reason::NotFound | Reason::VersionState), Operation::Hmac) => true,
+            (Some(Reason::KeyKind), operation) => {
+                !matches!(operation, Operation::Encrypt | Operation::Decrypt | Operation::Rewrap)
+            }
+            _ => failure.is_missing_key || failure.status != StatusCode::BAD_REQUEST,
+        }
     }
 
     async fn run(&self) -> TransitResult<Vec<TransitResult<TransitOutput>>> {

@@ -13,6 +13,9 @@ use conclave_proto::{rpc, v1};
 use http::StatusCode;
 use serde_json::json;
 
+/// What can follow a key's name in a path.
+pub(crate) const ACTIONS: [&str; 7] =
+    ["config", "trim", "rotate", "soft-delete", "soft-delete-restore", "import", "import_version"];
 const PAGE_SIZE: u32 = 1_000;
 
 /// A key's name in a request, and its alias.
@@ -51,12 +54,12 @@ pub(crate) async fn serve(request: &TransitRequest, path: &[&str]) -> TransitRes
         (Write, ["restore", name @ ..]) if name.len() < 2 => {
             transfer::restore(request, name.first().copied()).await
         }
-        (
-            _,
-            ["keys" | "wrapping_key" | "restore"]
-            | ["keys" | "backup", _]
-            | ["keys", _, "config" | "trim" | "rotate" | "import"],
-        ) => Err(Failure::unsupported_operation()),
+        (_, ["keys" | "wrapping_key" | "restore"] | ["keys" | "backup", _]) => {
+            Err(Failure::unsupported_operation())
+        }
+        (_, ["keys", _, action]) if ACTIONS.contains(action) => {
+            Err(Failure::unsupported_operation())
+        }
         _ => Err(Failure::unsupported_path()),
     };
     match answer {
