@@ -1,4 +1,4 @@
-"""OpenSSL, OpenSSH and `cryptography` accept our signatures and public keys, and we accept their keys and signatures."""
+"""OpenSSL, OpenSSH and `cryptography` accept our signatures and public keys, and we accept theirs."""
 
 import base64
 import hashlib

@@ -10,12 +10,11 @@ import time
 import hvac
 import jwt
 import pytest
-from cryptography.hazmat.primitives import hashes, keywrap, serialization
-from cryptography.hazmat.primitives.asymmetric import ec, padding
+from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from support import listens, read, wait
 from tink.integration import hcvault
-from vault_support import BAO, FULL, Server, b64, client_environment, kill_leader, start_conclave
+from vault_support import BAO, FULL, Server, b64, client_environment, kill_leader, start_conclave, wrap_for
 
 # Replaces the fixture of hvac's tests that starts a Vault. A new client for each test makes a new connection.
 HVAC_CONFTEST = """
@@ -94,7 +93,7 @@ def bao_command(site, kms):
     run = runner(site, kms)
     assert json.loads(run(BAO, "status", "-format=json"))["sealed"] is False
     run(BAO, "secrets", "enable", "-path=team/keys", "transit")
-    assert "team-keys/" in run(BAO, "secrets", "list")
+    assert "team/keys/" in run(BAO, "secrets", "list")
     ciphertext = run(BAO, "write", "-field=ciphertext", "team/keys/encrypt/a.b", f"plaintext={b64(b'hello')}")
     yield
     assert run(BAO, "write", "-field=plaintext", "team/keys/decrypt/a.b", f"ciphertext={ciphertext}") == b64(b"hello")
@@ -213,10 +212,8 @@ def test_logins_by_jwt_kubernetes_and_approle(site, kms):
 
 
 def test_a_wrapped_key_is_imported_and_its_use_audited(site):
-    kms, secret, ephemeral = start_conclave(site), os.urandom(32), os.urandom(32)
-    wrapping = serialization.load_pem_public_key(kms.get("wrapping_key")["public_key"].encode())
-    oaep = padding.OAEP(padding.MGF1(hashes.SHA256()), hashes.SHA256(), None)
-    wrapped = b64(wrapping.encrypt(ephemeral, oaep) + keywrap.aes_key_wrap_with_padding(ephemeral, secret))
+    kms, secret = start_conclave(site), os.urandom(32)
+    wrapped = wrap_for(kms, secret)
     kms.put("keys/mine/import", ciphertext=wrapped)
     kms.put("keys/mine/import_version", ciphertext=wrapped)
     assert kms.get("keys/mine")["imported_key"] and kms.send("PUT", "transit/keys/mine/rotate")[0] == 400

@@ -6,6 +6,7 @@ import pytest
 from vault_support import FULL, KEYS, assert_interchangeable, b64, start_conclave, start_openbao
 
 TYPES = ["aes256-gcm96", "chacha20-poly1305", "ed25519", "ecdsa-p256", "rsa-2048", "mldsa-44"]
+PARTS = ["encryption-key", "signing-key", "hmac-key", "public-key"]
 NAMES = ["k", "orders.eu", "Card_Numbers-2", "0a1b2c3d-0000-4000-8000-000000000000", "absent"]
 # Members that describe OpenBao's own bookkeeping.
 IGNORED = {"warnings", "backup_info", "restore_info"}
@@ -42,12 +43,31 @@ def test_keys_move_both_ways_as_backups_and_stay_interchangeable(both):
                 assert_interchangeable(maker, user, name, version)
                 assert_interchangeable(user, maker, name, version)
             assert shape(maker.get(f"keys/{name}")) == shape(user.get(f"keys/{name}")), name
-            for part in ("encryption-key", "signing-key", "hmac-key", "public-key"):
+            for part in PARTS:
                 exports = [server.send("GET", f"transit/export/{part}/{name}/1")[1].get("data") for server in both]
                 assert len({it and it["keys"]["1"].strip() for it in exports}) == 1, (name, part)
             for server in both:
                 server.put(f"keys/{name}/config", deletion_allowed=True)
                 server.call("DELETE", f"keys/{name}")
+
+
+def test_parameters_that_select_a_result_have_the_same_effect(both):
+    theirs, ours = both
+    theirs.put("keys/k", exportable=True, allow_plaintext_backup=True, derived=True, convergent_encryption=True)
+    theirs.put("keys/k/rotate")
+    ours.put("restore", **theirs.get("backup/k"))
+    item = {"input": "aGk=", "plaintext": "aG\nk=", "context": "tenant1="}
+    for path, body in [
+        ("hmac/k", item | {"hash_algorithm": "sha2-512"}),
+        ("hmac/k", item | {"algorithm": "sha2-512", "hash_algorithm": "sha2-256"}),
+        ("hmac/k/sha1", "input=aGk%3D&key_version=1"),
+        *((path, {"batch_input": [item], "key_version": 1}) for path in ("hmac/k", "encrypt/k")),
+        *((path, {"batch_input": [item | {"key_version": 1}]}) for path in ("hmac/k", "encrypt/k")),
+    ]:
+        assert (
+            theirs.send("PUT", f"transit/{path}", body)[1]["data"]
+            == ours.send("PUT", f"transit/{path}", body)[1]["data"]
+        ), body
 
 
 def shape(value, name=""):
@@ -129,7 +149,7 @@ class Generator:
             "delete": lambda: ("DELETE", f"keys/{name}", None),
             "export": lambda: (
                 "GET",
-                f"export/{pick(['encryption-key', 'signing-key', 'hmac-key', 'public-key'], ['x'])}/{name}{pick(['', '/latest', '/1'], ['/99'])}",
+                f"export/{pick(PARTS, ['x'])}/{name}{pick(['', '/latest', '/1'], ['/99'])}",
                 None,
             ),
             "encrypt": lambda: (
@@ -222,9 +242,7 @@ def test_generated_requests_get_the_same_status_and_shape(both, seed):
         # A request with two faults, one of its own and one of each item, can be refused for either.
         is_same |= {status, their_status} == {200, 400} and all(did_nothing(*answer) for answer in answers)
         if not is_same:
-            differences.append(
-                f"{method} {path} {body}\n  OpenBao  {their_status} {theirs and (theirs.get('data') or theirs)}\n  Conclave {status} {ours and (ours.get('data') or ours)}"
-            )
+            differences.append(f"{method} {path} {body}\n  OpenBao  {answers[0]}\n  Conclave {answers[1]}")
         if path.startswith("encrypt") and (status, their_status) != (200, 200):
             remove_if_on_one_side(both, name)
         if status == their_status == 200:

@@ -9,12 +9,13 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from support import CONCLAVE, wait
-from vault_support import BAO, FULL, KEYS, assert_interchangeable, b64, start_conclave, start_openbao
+from vault_support import BAO, FULL, KEYS, assert_interchangeable, b64, start_conclave, start_openbao, wrap_for
 
 # The token of a migration can do only this, so it cannot change the source.
 POLICY = """
 path "transit/keys" { capabilities = ["list"] }
 path "transit/keys/*" { capabilities = ["read", "list"] }
+path "transit/config/keys" { capabilities = ["read"] }
 path "transit/export/*" { capabilities = ["read"] }
 path "transit/decrypt/*" { capabilities = ["update"] }
 path "transit/verify/*" { capabilities = ["update"] }
@@ -62,6 +63,7 @@ def test_every_key_moves_with_its_versions_and_settings(site, program):
         auto_rotate_period="720h",
     )
     source.put("keys/locked")
+    source.put("config/keys", disable_upsert=True)
     source.put("keys/orders", exportable=True)
     migrate, before = command(site, source), {name: source.get(f"keys/{name}") for name in names}
 
@@ -75,7 +77,8 @@ def test_every_key_moves_with_its_versions_and_settings(site, program):
     reasons = {it["key"]: it["reason"] for it in report["failed"]}
     assert reasons.keys() == {"locked", "orders"}, reasons
     assert "not exportable" in reasons["locked"] and "another key has its name" in reasons["orders"]
-    assert counts(report) == [len(names), 0, 0] and [it["key"] for it in report["notes"]] == ["ed25519"]
+    assert counts(report) == [len(names), 0, 0] and [it["key"] for it in report["notes"]] == ["ed25519"] * 2
+    assert kms.get("config/keys")["disable_upsert"]
     for name in names:
         ours = kms.get(f"keys/{name}")
         assert source.get(f"keys/{name}") == before[name]
@@ -85,11 +88,23 @@ def test_every_key_moves_with_its_versions_and_settings(site, program):
             assert_interchangeable(kms, source, name, version)
 
     source.put("keys/hmac/rotate")
+    source.put("keys/ed25519/config", auto_rotate_period=0)
     for server in (source, kms):
         server.put("keys/aes256-gcm96/rotate")
     report = run()
-    assert counts(report) == [0, 1, len(names) - 2] and "rotated on both sides" in report["failed"][0]["reason"]
+    assert counts(report) == [0, 2, len(names) - 3] and "rotated on both sides" in report["failed"][0]["reason"]
     assert_interchangeable(source, kms, "hmac", 4)
+    assert kms.get("keys/ed25519")["auto_rotate_period"] == 0
+
+
+def test_a_derived_key_that_was_imported_into_openbao_moves(site):
+    source, kms = start_openbao(site), start_conclave(site)
+    for kind, size in (("aes128-gcm96", 16), ("aes256-gcm96", 32)):
+        wrapped = wrap_for(source, os.urandom(size))
+        source.put(f"keys/{kind}.derived/import", ciphertext=wrapped, type=kind, derived=True, exportable=True)
+        site.run(*command(site, source))
+        assert kms.get(f"keys/{kind}.derived")["kdf"] == "hmac-sha256-counter"
+        assert_interchangeable(source, kms, f"{kind}.derived")
 
 
 def test_mistakes_in_the_source_options_are_named(site):
@@ -98,8 +113,8 @@ def test_mistakes_in_the_source_options_are_named(site):
     migrate = command(site, source)
     (site.directory / "wrong.token").write_text("s.wrong")
     for options, expected in [
-        (["--mount", "other"], "conclave instance create other"),
-        (["--mount", "other", "--instance", "default"], "check --mount"),
+        (["--instance", "other"], "conclave instance create other"),
+        (["--mount", "other"], "check --mount"),
         (["--vault-token-file", "wrong.token"], "permission denied"),
         (["--vault-token-file", "s.pasted"], "not its content"),
         (["--from", "http://vault.invalid:8200"], "only over HTTPS"),

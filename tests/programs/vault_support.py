@@ -13,6 +13,8 @@ import sys
 import threading
 from pathlib import Path
 
+from cryptography.hazmat.primitives import hashes, keywrap, serialization
+from cryptography.hazmat.primitives.asymmetric import padding
 from support import ENVIRONMENT, listens, wait
 
 FULL = os.environ.get("CONCLAVE_TEST_SCALE") == "full"
@@ -43,13 +45,15 @@ class Server:
         self.tls = ca and ssl.create_default_context(cafile=ca)
         self.local = threading.local()
 
-    def send(self, method, path, body=None, token=None):
+    def send(self, method, path, body=None):
         if not hasattr(self.local, "connection"):
             options = {"context": self.tls} if self.tls else {}
             kind = http.client.HTTPSConnection if self.tls else http.client.HTTPConnection
             self.local.connection = kind(self.host, self.port, timeout=60, **options)
         text = body if body is None or isinstance(body, str) else json.dumps(body)
-        self.local.connection.request(method, f"/v1/{path}", text, {"X-Vault-Token": token or self.token})
+        # As curl does, whatever the body is.
+        headers = {"X-Vault-Token": self.token, "Content-Type": "application/x-www-form-urlencoded"}
+        self.local.connection.request(method, f"/v1/{path}", text, headers)
         response = self.local.connection.getresponse()
         return response.status, json.loads(response.read() or "null")
 
@@ -141,6 +145,16 @@ def kill_leader(site):
     leader = site.nodes[site.json("status")["cluster"]["leader"]]
     leader.kill()
     leader.wait()
+
+
+def wrap_for(server, secret):
+    """Wraps a key for an import."""
+    wrapping, ephemeral = (
+        serialization.load_pem_public_key(server.get("wrapping_key")["public_key"].encode()),
+        os.urandom(32),
+    )
+    oaep = padding.OAEP(padding.MGF1(hashes.SHA256()), hashes.SHA256(), None)
+    return b64(wrapping.encrypt(ephemeral, oaep) + keywrap.aes_key_wrap_with_padding(ephemeral, secret))
 
 
 def assert_interchangeable(maker, user, name, version=0):

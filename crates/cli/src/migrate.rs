@@ -38,20 +38,20 @@ pub enum MigrateSubcommand {
     /// Copy the transit keys of a Vault or OpenBao server into this cluster
     ///
     /// Copies each exportable key with its versions and settings, and checks it against the source, which is not modified.
-    /// Run it again after an interruption, or to add versions that the source got since. The exit code is 1 if a key
+    /// Run it again after an interruption, or to take over newer versions and settings. The exit code is 1 if a key
     /// could not be copied.
     Vault {
         /// The source's address, such as `https://vault.example.org:8200`
         #[arg(long, value_name = "URL")]
         from: String,
-        /// File with a token for the source; it needs to list, read and export keys, and to decrypt and verify
+        /// File with a token for the source; it needs to list, read and export keys, to read config/keys, and to decrypt and verify
         #[arg(long, value_name = "FILE")]
         vault_token_file: PathBuf,
         /// CA certificate for verifying the source [default: the system's CAs]
         #[arg(long, value_name = "FILE")]
         vault_ca_cert: Option<PathBuf>,
         /// The path of the transit engine, after its namespace if it has one. The keys go to the mount with the same
-        /// path, unless --instance is given
+        /// path, unless --instance or its variable is set
         #[arg(long, value_name = "PATH", default_value = "transit")]
         mount: String,
         /// Show what would be copied, without exporting or changing anything

@@ -116,6 +116,9 @@ pub struct TransitFeatures {
     /// The length of an HMAC key in bytes, as Vault clients see it.
     #[prost(uint32, tag = "4")]
     pub key_size: u32,
+    /// Whether a derived cipher uses HMAC-SHA256 in counter mode instead of HKDF, as keys imported into OpenBao do.
+    #[prost(bool, tag = "5")]
+    pub counter_kdf: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NewTransitKey {
@@ -413,7 +416,7 @@ pub struct CreateKeyRequest {
     /// Optional rotation period in seconds, from 1 to 730 days.
     #[prost(uint64, tag = "8")]
     pub rotate_every_s: u64,
-    /// Whether `ExportKey` can return the key material. Cannot be changed later.
+    /// Whether `ExportKey` can return the key material. Cannot be changed later, except for a transit key.
     #[prost(bool, tag = "9")]
     pub exportable: bool,
     #[prost(message, optional, tag = "10")]
@@ -459,6 +462,9 @@ pub struct ImportKeyRequest {
     /// For a transit key with `plain` material: the key of this version's HMACs. Default: derived from the material.
     #[prost(bytes = "vec", tag = "14")]
     pub mac_key: ::prost::alloc::vec::Vec<u8>,
+    /// With `into`: the number that the new version must get. Default: any.
+    #[prost(uint32, tag = "15")]
+    pub version: u32,
     #[prost(oneof = "import_key_request::Material", tags = "10, 11")]
     pub material: ::core::option::Option<import_key_request::Material>,
 }
@@ -559,6 +565,9 @@ pub struct DeleteKeyRequest {
     /// Also remove the key's aliases, so that other keys can have them.
     #[prost(bool, tag = "4")]
     pub free_aliases: bool,
+    /// Instead, move them to the key with this ID, which must be usable and in the same instance.
+    #[prost(string, tag = "5")]
+    pub move_aliases_to: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AliasRequest {

@@ -22,6 +22,9 @@ pub(crate) async fn serve(
         (Verb::Write, ["token", "renew-self"]) => renew(request, now_ms).await,
         (Verb::Write, ["token", "revoke-self"]) => revoke(request).await,
         (Verb::Write, [_, .., "login"]) => login(request, now_ms).await,
+        (Verb::Write, [_, .., "login", _]) => {
+            Err(Failure::bad("unsupported login method; use a JWT, Kubernetes or AppRole"))
+        }
         _ => Err(Failure::unsupported_path()),
     }
 }

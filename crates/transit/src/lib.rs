@@ -66,7 +66,9 @@ impl Transit {
     ) -> TransitResult {
         let is_public = matches!(
             path,
-            ["sys", "health" | "seal-status" | "leader" | "init"] | ["auth", .., "login"]
+            ["sys", "health" | "seal-status" | "leader" | "init"]
+                | ["auth", .., "login"]
+                | ["auth", .., "login", _]
         );
         // A browser adds a client certificate by itself, but no token, so this also stops forged cross-site requests.
         if !is_public && !request.has_token() {
@@ -80,6 +82,9 @@ impl Transit {
             }
             (Verb::Read, ["sys", name @ ("seal-status" | "leader" | "init")]) => {
                 Box::pin(status::seal(request, name, (self.health)().await)).await
+            }
+            (Verb::Delete, ["sys", "mounts", mount @ ..]) => {
+                Box::pin(keys::unmount(request, mount)).await
             }
             (_, ["sys", "mounts", mount @ ..]) => Box::pin(mounts::serve(request, mount)).await,
             (_, ["auth", rest @ ..]) => Box::pin(auth::serve(request, rest, now_ms)).await,

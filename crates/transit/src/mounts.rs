@@ -1,30 +1,17 @@
 //! Mounts, each of which is an instance.
 
-use crate::keys;
+use crate::portable::DISABLE_UPSERT;
 use crate::request::{TransitRequest, Verb};
 use crate::response::{Failure, Reply, TransitResult};
-use conclave_formats::Reason;
-use conclave_formats::names::instance_of_mount;
 use conclave_proto::{rpc, v1};
 use http::StatusCode;
 use serde_json::{Map, Value, json};
 
 const DEFAULT_INSTANCE: &str = "default";
 /// The annotation of an instance that was unmounted while it still held deleted keys.
-const UNMOUNTED: &str = "transit.unmounted";
-const DISABLE_UPSERT: &str = "transit.disable-upsert";
-
-/// Returns the name of the instance of a mount in a namespace.
-pub(crate) fn instance_of(namespace: &str, mount: &[&str]) -> TransitResult<String> {
-    let path = if namespace.is_empty() {
-        mount.join("/")
-    } else {
-        format!("{namespace}/{}", mount.join("/"))
-    };
-    instance_of_mount(&path).map_err(|problem| {
-        Failure::new(StatusCode::NOT_FOUND, format!("no handler for route: {problem}"))
-    })
-}
+pub(crate) const UNMOUNTED: &str = "transit.unmounted";
+/// The annotation with the path at which an instance was mounted.
+const PATH: &str = "transit.path";
 
 pub(crate) async fn serve(request: &mut TransitRequest, mount: &[&str]) -> TransitResult {
     if mount.is_empty() {
@@ -43,14 +30,19 @@ pub(crate) async fn serve(request: &mut TransitRequest, mount: &[&str]) -> Trans
             Some(instance) => Ok(flattened(describe(&instance))),
             None => Err(Failure::bad(format!("no secret engine mount at {}/", mount.join("/")))),
         },
-        Verb::Write => enable(request).await,
-        Verb::Delete => disable(request).await,
-        Verb::List => Err(Failure::unsupported_operation()),
+        Verb::Write => enable(request, &request.mount_path(mount)).await,
+        Verb::Delete | Verb::List => Err(Failure::unsupported_operation()),
     }
 }
 
 fn is_set(instance: &v1::Instance, annotation: &str) -> bool {
     instance.annotations.get(annotation).is_some_and(|it| it.value == "true")
+}
+
+/// Returns the path under which an instance is listed.
+pub(crate) fn path_of(instance: &v1::Instance) -> &str {
+    let by_name = if instance.name == DEFAULT_INSTANCE { "transit" } else { &instance.name };
+    instance.annotations.get(PATH).map_or(by_name, |it| &it.value)
 }
 
 async fn get(request: &TransitRequest) -> TransitResult<Option<v1::Instance>> {
@@ -63,7 +55,7 @@ async fn get(request: &TransitRequest) -> TransitResult<Option<v1::Instance>> {
     }
 }
 
-async fn find(request: &TransitRequest) -> TransitResult<Option<v1::Instance>> {
+pub(crate) async fn find(request: &TransitRequest) -> TransitResult<Option<v1::Instance>> {
     Ok(get(request).await?.filter(|it| !is_set(it, UNMOUNTED)))
 }
 
@@ -81,9 +73,15 @@ pub(crate) async fn require(request: &TransitRequest) -> TransitResult<bool> {
     Ok(!is_set(&find(request).await?.ok_or_else(missing)?, DISABLE_UPSERT))
 }
 
-async fn annotate(request: &TransitRequest, name: &str, value: bool) -> TransitResult<()> {
+pub(crate) async fn annotate(
+    request: &TransitRequest,
+    values: &[(&str, &str)],
+) -> TransitResult<()> {
     let extras = v1::PolicyExtras {
-        annotations: [(name.to_owned(), value.to_string())].into(),
+        annotations: values
+            .iter()
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+            .collect(),
         dual_auth: None,
     };
     let change = v1::SetInstancePolicyRequest {
@@ -99,7 +97,7 @@ pub(crate) async fn key_config(request: &TransitRequest) -> TransitResult {
     let mut is_disabled = !require(request).await?;
     match (request.verb, request.params().optional_flag("disable_upsert")?) {
         (Verb::Write, Some(wanted)) if wanted != is_disabled => {
-            annotate(request, DISABLE_UPSERT, wanted).await?;
+            annotate(request, &[(DISABLE_UPSERT, &wanted.to_string())]).await?;
             is_disabled = wanted;
         }
         (Verb::Read | Verb::Write, _) => {}
@@ -111,11 +109,10 @@ pub(crate) async fn key_config(request: &TransitRequest) -> TransitResult {
 async fn list(request: &TransitRequest) -> TransitResult {
     let instances =
         request.call::<rpc::ListInstances>(v1::ListInstancesRequest::default()).await?.instances;
-    let path = |it: &v1::Instance| {
-        if it.name == DEFAULT_INSTANCE { "transit/".to_owned() } else { format!("{}/", it.name) }
-    };
     let mounted = instances.iter().filter(|it| !is_set(it, UNMOUNTED) && it.name != "transit");
-    Ok(flattened(mounted.map(|it| (path(it), describe(it))).collect::<Map<_, _>>().into()))
+    Ok(flattened(
+        mounted.map(|it| (format!("{}/", path_of(it)), describe(it))).collect::<Map<_, _>>().into(),
+    ))
 }
 
 /// These responses repeat their data at the top level, where older clients read it.
@@ -139,57 +136,27 @@ fn describe(instance: &v1::Instance) -> Value {
     })
 }
 
-async fn enable(request: &TransitRequest) -> TransitResult {
+async fn enable(request: &TransitRequest, path: &str) -> TransitResult {
     if request.params().text("type")? != "transit" {
         return Err(Failure::bad("type: Conclave has only the secrets engine transit"));
     }
     match get(request).await? {
         Some(instance) if is_set(&instance, UNMOUNTED) => {
-            annotate(request, UNMOUNTED, false).await?
+            annotate(request, &[(UNMOUNTED, "false"), (PATH, path)]).await?
         }
         // This mount exists from the start, and setup scripts enable it anyway.
         Some(instance) if instance.name == DEFAULT_INSTANCE => {}
         Some(instance) => {
-            return Err(Failure::bad(format!("path is already in use at {}/", instance.name)));
+            return Err(Failure::bad(format!("path is already in use at {}/", path_of(&instance))));
         }
         None => {
-            let instance =
-                v1::CreateInstanceRequest { name: request.instance.clone(), ..Default::default() };
+            let instance = v1::CreateInstanceRequest {
+                name: request.instance.clone(),
+                annotations: [(PATH.to_owned(), path.to_owned())].into(),
+                ..Default::default()
+            };
             request.change::<rpc::CreateInstance>(instance).await?;
         }
     }
     Ok(Reply::Empty)
-}
-
-/// Deletes an empty instance. Otherwise requests the deletion of its keys, and hides it.
-async fn disable(request: &TransitRequest) -> TransitResult {
-    if find(request).await?.is_none() {
-        return Ok(Reply::Empty);
-    }
-    let instance = v1::InstanceRequest { instance: request.instance.clone(), ..Default::default() };
-    match request.change::<rpc::DeleteInstance>(instance).await {
-        Err(failure) if failure.reason == Some(Reason::NotEmpty) => {}
-        done => return done.map(|_| Reply::Empty),
-    }
-    let mut ids = Vec::new();
-    let mut obstacle = None;
-    keys::for_each(request, &mut |key| {
-        if key.transit.is_none_or(|it| it.features.is_none())
-            || !key.registrations.is_empty()
-            || key.dual_auth
-        {
-            obstacle = Some(key.id.clone());
-        }
-        ids.push(key.id);
-    })
-    .await?;
-    if let Some(id) = obstacle {
-        return Err(Failure::bad(format!(
-            "key {id} is no transit key, has registrations, or needs approval to be deleted; delete it first"
-        )));
-    }
-    for id in ids {
-        keys::request_deletion(request, id).await?;
-    }
-    annotate(request, UNMOUNTED, true).await.map(|()| Reply::Empty)
 }

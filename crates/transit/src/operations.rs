@@ -30,9 +30,6 @@ pub(crate) async fn cipher(request: &TransitRequest, operation: &str, name: &str
         "decrypt" => Operation::Decrypt,
         _ => Operation::Rewrap,
     };
-    if !matches!(&*request.params().text("padding_scheme")?, "" | "oaep") {
-        return Err(Failure::bad("padding_scheme: RSA encryption is supported only with oaep"));
-    }
     let batch = Batch::new(request, name, operation)?;
     let has_context = |item: &Params<'_>| item.get("context").is_some_and(|it| it != "");
     if batch.items.iter().any(|item| has_context(item) != has_context(&batch.items[0])) {
@@ -58,7 +55,7 @@ pub(crate) async fn signature(
     };
     let names = [
         hash.unwrap_or_default().into(),
-        params.text("hash_algorithm")?,
+        if operation == Operation::Hmac { "".into() } else { params.text("hash_algorithm")? },
         params.text("algorithm")?,
     ];
     let jws = match &*params.text("marshaling_algorithm")? {
@@ -135,19 +132,28 @@ impl<'a> Batch<'a> {
     }
 
     fn item(&self, params: Params<'_>) -> TransitResult<TransitItem> {
+        for name in ["padding_scheme", "encrypt_padding_scheme", "decrypt_padding_scheme"] {
+            if [params, self.request.params()]
+                .iter()
+                .any(|it| it.get(name).is_some_and(|it| it != "" && it != "oaep"))
+            {
+                return Err(Failure::bad(format!(
+                    "{name}: RSA encryption is supported only with oaep"
+                )));
+            }
+        }
         let mut item = TransitItem::default();
         if !matches!(self.call.operation(), Operation::Hmac | Operation::VerifyHmac) {
             (item.context, item.associated_data) =
                 (params.bytes("context")?, params.bytes("associated_data")?);
         }
-        let version = || {
-            Ok::<_, Failure>(
-                params
-                    .number("key_version")?
-                    .or(self.request.params().number("key_version")?)
-                    .unwrap_or_default(),
-            )
+        // Vault reads the version of an encryption from the item, and that of a signature from the request.
+        let holder = if self.call.operation() == Operation::Encrypt {
+            params
+        } else {
+            self.request.params()
         };
+        let version = || holder.number("key_version").map(Option::unwrap_or_default);
         // Vault signs an absent input as an empty one, except in a batch.
         let input =
             || if self.is_batch { params.required_bytes("input") } else { params.bytes("input") };

@@ -72,10 +72,11 @@ impl<'a> Params<'a> {
     }
 }
 
-/// Decodes base64, which may have line breaks, as from the `base64` command.
+/// Decodes base64 as Go does: it may have line breaks, and its unused last bits may be set.
 pub(crate) fn base64(text: &str) -> Option<Vec<u8>> {
-    BASE64
-        .decode(text.as_bytes())
-        .or_else(|_| BASE64.decode(text.replace(['\r', '\n'], "").as_bytes()))
-        .ok()
+    BASE64.decode(text.as_bytes()).ok().or_else(|| {
+        let mut lenient = BASE64.specification();
+        (lenient.check_trailing_bits, lenient.ignore) = (false, "\r\n".to_owned());
+        lenient.encoding().ok()?.decode(text.as_bytes()).ok()
+    })
 }

@@ -1,9 +1,9 @@
 //! A request of a Vault client, and the API calls that are made on its behalf.
 
-use crate::mounts;
 use crate::params::Params;
 use crate::response::{Failure, TransitResult};
 use conclave_formats::limits::MAX_MESSAGE;
+use conclave_formats::names::instance_of_mount;
 use conclave_formats::token::find_bearer;
 use conclave_formats::{Reason, approval_reason};
 use conclave_front::InProcessClient;
@@ -46,7 +46,7 @@ pub(crate) struct TransitRequest {
     /// The name of the instance, once a mount is selected.
     pub(crate) instance: String,
     /// The header `X-Vault-Namespace`, which continues to the mount's path.
-    pub(crate) namespace: String,
+    namespace: String,
     /// The body of a write; otherwise the query.
     params: Map<String, Value>,
     client: InProcessClient,
@@ -62,6 +62,10 @@ pub(crate) async fn read_body(body: Body) -> TransitResult<Bytes> {
     Ok(Limited::new(body, MAX_MESSAGE).collect().await.map_err(too_large)?.to_bytes())
 }
 
+fn of_form(encoded: &[u8]) -> Map<String, Value> {
+    fields(encoded).into_iter().map(|(name, value)| (name, value.into())).collect()
+}
+
 impl TransitRequest {
     pub(crate) fn new(parts: &Parts, mut client: InProcessClient) -> TransitResult<Self> {
         let header = |name: &str| {
@@ -72,9 +76,7 @@ impl TransitRequest {
                 "response wrapping is not supported; send the request without X-Vault-Wrap-TTL",
             ));
         }
-        let query = fields(parts.uri.query().unwrap_or_default().as_bytes());
-        let params: Map<String, Value> =
-            query.into_iter().map(|(name, value)| (name, value.into())).collect();
+        let params = of_form(parts.uri.query().unwrap_or_default().as_bytes());
         let verb = match parts.method.as_str() {
             "GET" if Params(&params).flag("list")? => Verb::List,
             "GET" | "HEAD" => Verb::Read,
@@ -107,6 +109,12 @@ impl TransitRequest {
         if self.verb != Verb::Write {
             return Ok(());
         }
+        // `curl -d name=value` sends a form.
+        if body.first().is_some_and(u8::is_ascii_lowercase) && body.contains(&b'=') {
+            Box::pin(self.caller()).await?;
+            self.params = of_form(body);
+            return Ok(());
+        }
         if json_values(body) > MAX_ANONYMOUS_JSON_VALUES {
             Box::pin(self.caller()).await?;
         }
@@ -129,9 +137,17 @@ impl TransitRequest {
         Params(&self.params)
     }
 
+    pub(crate) fn mount_path(&self, mount: &[&str]) -> String {
+        let path = mount.join("/");
+        if self.namespace.is_empty() { path } else { format!("{}/{path}", self.namespace) }
+    }
+
     /// Directs further calls to the instance of a mount.
     pub(crate) fn select(&mut self, mount: &[&str]) -> TransitResult<()> {
-        self.instance = mounts::instance_of(&self.namespace, mount)?;
+        let no_route = |problem| {
+            Failure::new(StatusCode::NOT_FOUND, format!("no handler for route: {problem}"))
+        };
+        self.instance = instance_of_mount(&self.mount_path(mount)).map_err(no_route)?;
         let instance =
             HeaderValue::try_from(&self.instance).map_err(|_| Failure::unsupported_path())?;
         self.client.set("x-conclave-instance", instance);

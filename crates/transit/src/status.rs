@@ -45,6 +45,7 @@ pub(crate) fn health(request: &TransitRequest, health: NodeHealth, now_ms: u64) 
         "initialized": health != NodeHealth::NotInitialized,
         "sealed": health.is_sealed(),
         "standby": false,
+        "performance_standby": false,
         "replication_performance_mode": "disabled",
         "replication_dr_mode": "disabled",
         "server_time_utc": now_ms / 1_000,

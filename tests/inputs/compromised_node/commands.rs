@@ -302,9 +302,9 @@ fn deletion(loot: &AttackerKnowledge) -> [Command; 7] {
     let key = loot.key.id;
     [
         Command::SetDeletionFloor(SetDeletionFloor { floor_ms: 0 }),
-        Command::DeleteKey(DeleteKey { key, force: true, frees_aliases: None }),
+        Command::DeleteKey(DeleteKey { key, force: true, aliases: None }),
         Command::CancelDeletion(CancelDeletion { key }),
-        Command::DeleteKey(DeleteKey { key, force: true, frees_aliases: None }),
+        Command::DeleteKey(DeleteKey { key, force: true, aliases: None }),
         Command::DeleteNow(DeleteNow { key }),
         Command::PurgeKey(PurgeKey { key }),
         Command::RestoreKey(RestoreKey { key }),
@@ -464,7 +464,7 @@ fn farewell(loot: &AttackerKnowledge) -> [Command; 5] {
 }
 
 /// Rekey and recovery commands. They need a command key, so they cannot be dry-run on a state without one.
-fn renewal(loot: &AttackerKnowledge) -> [Command; 13] {
+fn renewal(loot: &AttackerKnowledge) -> [Command; 14] {
     let (ceremony, key) = (CeremonyId(id(70)), KeyId(id(71)));
     let command_key = conclave_core::seal::command_signing_key::CommandKey {
         public: [7; 32],
@@ -506,6 +506,7 @@ fn renewal(loot: &AttackerKnowledge) -> [Command; 13] {
             runs: vec![RemovedRun::at(1, &[0; 32])],
         })),
         Command::SyncKey(SyncKey { key }),
+        Command::TrimKey(TrimKey { key, min_available_version: 1 }),
         Command::ReserveUses(ReserveUses { key, version: 1, set_at: 1, left: 1 }),
         Command::RotateAtLimit(RotateAtLimit(RotateKey {
             key,

@@ -102,7 +102,7 @@ impl KeysService {
         request: v1::KeyRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<rpc::RotateKey>(&request)?;
-        self.rotate(call, asked, &validate::key(&request.key)?, None).await
+        self.rotate(call, asked, &validate::key(&request.key)?, None, None).await
     }
 
     /// Creates a key version from generated material, or from imported material if `given` is set.
@@ -112,6 +112,7 @@ impl KeysService {
         asked: IdempotencyKey,
         selector: &KeySelector,
         given: Option<ImportedMaterial>,
+        expected: Option<u32>,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let (action, on) = (Action::RotateKey, AccessTarget::Key(selector));
         let given = self.opened(call, given, action, on).await?;
@@ -122,6 +123,12 @@ impl KeysService {
                 &|basis, material| {
                     let key = basis.key(selector)?;
                     let (key, version, algorithm) = (key.id, key.next_version(), key.algorithm);
+                    if expected.is_some_and(|it| it != version) {
+                        return Err(ApiError::field(
+                            "version",
+                            format!("the key's next version is {version}"),
+                        ));
+                    }
                     let material =
                         self.key_use.wrap(basis.point, key, version, &material(algorithm)?)?;
                     let imported = given.is_some().then_some(true);

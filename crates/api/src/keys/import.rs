@@ -64,8 +64,13 @@ impl KeysService {
                 ));
             }
         };
+        if mac_key.is_some() {
+            // Older members could not unwrap the material.
+            self.ctx.local().check_level(conclave_core::feature_levels::TRANSIT)?;
+        }
         let given = ImportedMaterial { form, is_literal: request.literal, mac_key };
         let asked = call.asked::<rpc::ImportKey>(&request)?;
+        let request_version = Some(request.version).filter(|it| *it > 0);
         let Some(into) = validate::optional_key(&request.into)? else {
             let new = v1::CreateKeyRequest {
                 alias: request.alias,
@@ -85,13 +90,14 @@ impl KeysService {
             into: String::new(),
             material: None,
             literal: false,
+            version: 0,
             ..request
         }) != v1::ImportKeyRequest::default()
         {
             let sentence = "a new version inherits the properties of its key; do not specify any";
             return Err(ApiError::field("into", sentence));
         }
-        self.rotate(call, asked, &into, Some(given)).await
+        self.rotate(call, asked, &into, Some(given), request_version).await
     }
 
     /// Returns the plaintext material to import. Wrapped material is unwrapped only after the caller is authorized.

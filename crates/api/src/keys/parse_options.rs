@@ -33,10 +33,10 @@ pub(super) fn key_options(
 }
 
 fn new_transit_key(given: v1::NewTransitKey) -> Result<NewTransitKey, ApiError> {
-    let v1::TransitFeatures { derived, convergent, rotatable, key_size } =
+    let v1::TransitFeatures { derived, convergent, rotatable, key_size, counter_kdf } =
         given.features.unwrap_or_default();
     Ok(NewTransitKey {
-        features: TransitFeatures { derived, convergent, rotatable, key_size },
+        features: TransitFeatures { derived, convergent, rotatable, key_size, counter_kdf },
         first_version: validate::number(
             "first_version",
             given.first_version,
@@ -50,7 +50,7 @@ fn new_transit_key(given: v1::NewTransitKey) -> Result<NewTransitKey, ApiError> 
 /// Checks that a key of `algorithm` can be a transit key with these features.
 pub(super) fn check_transit_key(key: NewTransitKey, algorithm: Algorithm) -> Result<(), ApiError> {
     use conclave_formats::KeyKind::{Aead, Mac, Signing};
-    let TransitFeatures { derived, convergent, .. } = key.features;
+    let TransitFeatures { derived, convergent, counter_kdf, .. } = key.features;
     let is_cipher = matches!(
         algorithm,
         Algorithm::Aes128Gcm | Algorithm::Aes256Gcm | Algorithm::ChaCha20Poly1305
@@ -61,6 +61,9 @@ pub(super) fn check_transit_key(key: NewTransitKey, algorithm: Algorithm) -> Res
         }
         _ if convergent && !(derived && is_cipher) => {
             ("convergent_encryption", "requires a derived cipher")
+        }
+        _ if counter_kdf && (convergent || !is_cipher) => {
+            ("counter_kdf", "requires a cipher that is not convergent")
         }
         Aead | Mac | Signing => return Ok(()),
         _ => ("algorithm", "a transit key must encrypt, sign or make MACs"),

@@ -4,7 +4,7 @@ use super::{KeysService, parse_deletion_policy, parse_options};
 use conclave_core::access::roles::Action;
 use conclave_core::ids::KeyId;
 use conclave_core::machine::command::{
-    CancelDeletion, Command, DeleteKey, DeleteNow, DisableKey, EnableKey, PurgeKey,
+    AliasRelease, CancelDeletion, Command, DeleteKey, DeleteNow, DisableKey, EnableKey, PurgeKey,
     RegisterResource, RestoreKey, RotationChange, SetAlias, SetKeyPolicy, SetVersionEnabled,
     SyncKey, TrimKey, UnregisterResource, UpdateKey, UsageLimitChange,
 };
@@ -129,11 +129,18 @@ impl KeysService {
     ) -> Result<v1::KeyAnswer, ApiError> {
         let asked = call.asked::<rpc::DeleteKey>(&request)?;
         let key = validate::key(&request.key)?;
-        let (force, frees_aliases) = (request.force, request.free_aliases.then_some(true));
+        let force = request.force;
+        let aliases = match validate::optional_key(&request.move_aliases_to)? {
+            None => request.free_aliases.then_some(AliasRelease::Free),
+            Some(KeySelector::Id(id)) => Some(AliasRelease::MoveTo(id)),
+            Some(KeySelector::Alias(_)) => {
+                return Err(ApiError::field("move_aliases_to", "expected a key ID (UUID)"));
+            }
+        };
         let action = Action::DeleteKey;
         let change = KeyChangeRequest { asked, key: &key, action };
         self.change_key(call, change, &|_, key| {
-            Ok(Command::DeleteKey(DeleteKey { key, force, frees_aliases }))
+            Ok(Command::DeleteKey(DeleteKey { key, force, aliases }))
         })
         .await
     }

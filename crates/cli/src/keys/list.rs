@@ -65,7 +65,12 @@ fn list_text(page: &v1::ListKeysAnswer) -> String {
     let rows = page.keys.iter().map(|key| {
         [
             key.id.clone(),
-            key.aliases.join(","),
+            // A transit key loses its alias when it is deleted.
+            if key.aliases.is_empty() && key.transit.is_some() {
+                format!("({})", key.description)
+            } else {
+                key.aliases.join(",")
+            },
             text::state(key),
             key.ring.clone(),
             key.algorithm.clone(),

@@ -63,6 +63,10 @@ pub(super) fn next(key: &v1::Key) -> String {
         ("rotation", rotation.and_then(|rotation| rotation.next_at)),
         ("destruction", deletion.destroys_at.filter(|_| state == v1::KeyState::PendingDeletion)),
         ("material erasure", deletion.material_erases_at.filter(|_| destroyed && !erased)),
+        (
+            "erasure of trimmed versions",
+            key.transit.and_then(|it| it.trim_erases_at).filter(|_| !destroyed),
+        ),
         ("purge", deletion.purge_at.filter(|_| destroyed)),
     ];
     let coming = coming.into_iter().filter_map(|(what, at)| Some((at?, what)));

@@ -1,7 +1,7 @@
 //! The privilege impact of a command: how it could weaken or bypass approval policies.
 
 use crate::access::grant::{Scope, Subject};
-use crate::access::roles::Role;
+use crate::access::roles::{Action, Role};
 use minicbor::{Decode, Encode};
 
 /// A command's privilege impact: why it can need approval even if no policy covers its action.
@@ -34,4 +34,7 @@ pub enum PrivilegeImpact {
     /// The command frees an alias, which could then direct applications to a key without the policy.
     #[n(8)]
     Alias,
+    /// The command has the effect of this other action.
+    #[n(9)]
+    Like(#[n(0)] Action),
 }

@@ -67,6 +67,7 @@ pub(super) fn needs(state: &State<'_>, command: ApprovalCheckInput<'_>) -> Vec<P
         PrivilegeImpact::Nothing
         | PrivilegeImpact::Material
         | PrivilegeImpact::Alias
+        | PrivilegeImpact::Like(_)
         | PrivilegeImpact::Promise => {}
         PrivilegeImpact::Role(role, scope) => needs.extend(counting(*role, *scope)),
         PrivilegeImpact::As(subject) => {
@@ -95,6 +96,7 @@ pub(super) fn needs(state: &State<'_>, command: ApprovalCheckInput<'_>) -> Vec<P
 /// Whether a command on a key would bypass a policy that does not cover the command's own action.
 fn evades(stake: &PrivilegeImpact, need: &PolicyInForce) -> bool {
     match stake {
+        PrivilegeImpact::Like(action) => need.policy.covers(*action),
         PrivilegeImpact::Material => need.policy.needs_secret_material(),
         // The cluster's policy also covers the key that gets the alias next, but that key's material may be known.
         PrivilegeImpact::Alias => {

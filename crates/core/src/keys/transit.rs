@@ -49,6 +49,9 @@ pub struct TransitFeatures {
     /// The length of an HMAC key in bytes, as clients see it; otherwise 0.
     #[n(3)]
     pub key_size: u32,
+    /// Whether keys are derived by HMAC in counter mode instead of HKDF.
+    #[n(4)]
+    pub counter_kdf: bool,
 }
 
 /// What makes a new key a transit key.

@@ -28,7 +28,7 @@ fn cluster(level: u32) -> ScriptedCluster {
 
 fn deletion(script: &mut ScriptedCluster, reason: Option<&str>) -> Proposal {
     let command =
-        Command::DeleteKey(DeleteKey { key: key_id("orders"), force: false, frees_aliases: None });
+        Command::DeleteKey(DeleteKey { key: key_id("orders"), force: false, aliases: None });
     Proposal { reason: reason.map(str::to_owned), ..script.by("mary").proposal(command) }
 }
 

@@ -13,6 +13,7 @@ use conclave_core::instances::rules::{InstanceRules, KeyAdmission};
 use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset};
 use conclave_core::machine::command::{
     AttestErasure, Command, DropHistory, RaiseFeatureLevel, Scope, SetInstancePolicy, SyncKey,
+    TrimKey,
 };
 use conclave_core::machine::entry::Entry;
 use conclave_core::machine::outcome::{Applied, Refusal};
@@ -90,7 +91,12 @@ pub fn log() -> Vec<(Entry, Applied)> {
     };
     s.admin().send(create_key("cards")).unwrap();
     let sync = || Command::SyncKey(SyncKey { key: key_id("cards") });
+    let trim = |min_available_version| {
+        Command::TrimKey(TrimKey { key: key_id("cards"), min_available_version })
+    };
     for command in [
+        trim(1),
+        trim(2),
         attest(1, index),
         removal,
         bind(grant_in(Scope::Key(key_id("bills")), Role::Reader, "bob"), None),

@@ -246,6 +246,7 @@ fn the_random_log_reaches_what_can_be_reached() {
         "FeatureLevel { needed: 2, level: 1 }",
         "NotAccepted { what: Role(Manager) }",
         "VersionDisabled { version: 2 }",
+        "VersionTooOld { version: 1, minimum: 2 }",
         "VersionLimit",
     ];
     assert_eq!(missing, expected);

@@ -80,11 +80,23 @@ impl CipherOptions<'_> {
     fn derive(self, key: &AeadKey) -> Option<(AeadKey, SecretBytes)> {
         self.features.derived.then(|| {
             let mut both = SecretBytes::zeroed(key.key.len() + NONCE_KEY_LEN);
-            kdf::derive("", key.key.expose(), self.context, both.expose_mut());
+            match self.features.counter_kdf {
+                true => derive_by_counter(key.key.expose(), self.context, both.expose_mut()),
+                false => kdf::derive("", key.key.expose(), self.context, both.expose_mut()),
+            }
             let (cipher, nonce_key) = both.expose().split_at(key.key.len());
             (AeadKey::load(key.algorithm, cipher), SecretBytes::copy_from(nonce_key))
         })
     }
+}
+
+/// Writes the one block of Vault's variant of NIST SP 800-108, whose counter starts at 0, to the start of `output`.
+fn derive_by_counter(key: &[u8], context: &[u8], output: &mut [u8]) {
+    let input = [&0_u32.to_be_bytes(), context, &256_u32.to_be_bytes()].concat();
+    wiping_stack(|| {
+        let block = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), &input);
+        output[..block.as_ref().len()].copy_from_slice(block.as_ref());
+    });
 }
 
 /// Decrypts with an RSA key.

@@ -71,10 +71,13 @@ fn dev_json(
 /// Vault's clients take one address, and their token from a variable or a file of their own.
 fn vault_env(folder: &DevClusterFolder, layout: &DevPortLayout) -> String {
     let address = layout.nodes.first().map(DevNodePorts::api).unwrap_or_default();
-    format!(
-        "export VAULT_ADDR=https://{address}\nexport VAULT_CACERT={}\n",
-        quoted(&folder.pki().join("ca.pem"))
-    )
+    let ca = quoted(&folder.pki().join("ca.pem"));
+    // OpenBao's clients prefer their own variables.
+    ["VAULT", "BAO"]
+        .map(|prefix| {
+            format!("export {prefix}_ADDR=https://{address}\nexport {prefix}_CACERT={ca}\n")
+        })
+        .concat()
 }
 
 fn env(folder: &DevClusterFolder, layout: &DevPortLayout) -> String {
@@ -101,6 +104,7 @@ fn readme(folder: &DevClusterFolder) -> String {
          Not for real keys: this directory holds the root key shares and an administrator's token.\n\
          \n\
          env            shell variables:  . {root}/env\n\
+         env.vault      the same for Vault's clients, without the token\n\
          dev.json       addresses, process IDs and paths, for scripts\n\
          pki/           the CA, and certificates for the nodes, operator and admin\n\
          shares/        the {SHARES} shares of the root key; any {THRESHOLD} unseal the cluster\n\

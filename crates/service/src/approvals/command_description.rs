@@ -57,7 +57,7 @@ impl NameResolver for DisplayNameResolver<'_> {
     fn key(&self, id: KeyId) -> String {
         let Some(key) = self.state.key(id) else { return id.to_string() };
         let name = key.aliases.first().cloned().unwrap_or_else(|| id.to_string());
-        let versions = counted(key.primary_version.into(), "version");
+        let versions = counted(key.version_count().into(), "version");
         let resources = counted(key.registrations.into(), "resource");
         let instance = self.instance(key.instance);
         format!("{name} ({versions}, protects {resources}) of instance {instance}")

@@ -354,14 +354,8 @@ impl KeyUseAuthorizer {
         };
         let permit = permit(&version)?;
         purpose.check(&key)?;
-        // Uses are reserved for the primary version, so an older one that has reached the limit must stay there.
-        if let Some(limit) = key.usage_limit.filter(|_| is_counted && newest.is_none())
-            && version.version != key.primary_version
-            && version.uses_left(limit) == 0
-        {
-            let message =
-                format!("version {} of the key has reached its usage limit", version.version);
-            return Err(ApiError::new(Reason::UsageLimit, message, "use the latest version").into());
+        if is_counted && newest.is_none() && version.version != key.primary_version {
+            self.check_limit_of_older(&key, version.version)?;
         }
         // Take the reserved use last, so that a refused call does not consume one.
         if is_counted && !self.blocks.take(&key) {

@@ -70,6 +70,24 @@ impl UsageReservations {
 }
 
 impl KeyUseAuthorizer {
+    /// Checks that a version before the primary one is within the key's limit. Its later uses were reserved for whichever
+    /// version was primary, so all of those count.
+    pub(super) fn check_limit_of_older(
+        &self,
+        key: &KeyRecord,
+        version: u32,
+    ) -> Result<(), ApiError> {
+        let Some(limit) = key.usage_limit else { return Ok(()) };
+        let versions = State(&*self.ctx.replica().state()).versions(key.id);
+        let reserved =
+            versions.iter().filter(|it| it.version >= version).filter_map(|it| it.reserved);
+        if reserved.fold(0, u64::saturating_add) <= limit.uses {
+            return Ok(());
+        }
+        let message = format!("version {version} of the key may have reached its usage limit");
+        Err(ApiError::new(Reason::UsageLimit, message, "use the latest version"))
+    }
+
     /// Reserves the next block of uses, or rotates the key if it rotates at its limit. The caller then reauthorizes.
     pub(super) async fn reserve(&self, call: &CallContext, id: KeyId) -> Result<(), ApiError> {
         let late = || ApiError::no_quorum("the node could not reserve a use of the key in time");

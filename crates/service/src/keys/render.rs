@@ -114,8 +114,8 @@ fn key_of(
 
 fn transit(key: &KeyRecord) -> Option<v1::TransitSettings> {
     let settings = key.transit?;
-    let features = |TransitFeatures { derived, convergent, rotatable, key_size }| {
-        v1::TransitFeatures { derived, convergent, rotatable, key_size }
+    let features = |TransitFeatures { derived, convergent, rotatable, key_size, counter_kdf }| {
+        v1::TransitFeatures { derived, convergent, rotatable, key_size, counter_kdf }
     };
     Some(v1::TransitSettings {
         features: settings.features.map(features),

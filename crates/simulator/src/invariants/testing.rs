@@ -428,11 +428,9 @@ impl ScriptedRun {
                 remove_labels: Vec::new(),
                 ring: None,
             }),
-            Action::Delete(key) => Command::DeleteKey(DeleteKey {
-                key: key_id(key),
-                force: false,
-                frees_aliases: None,
-            }),
+            Action::Delete(key) => {
+                Command::DeleteKey(DeleteKey { key: key_id(key), force: false, aliases: None })
+            }
             Action::Cancel(key) => Command::CancelDeletion(CancelDeletion { key: key_id(key) }),
             Action::Switch(key, version, enabled) => {
                 Command::SetVersionEnabled(SetVersionEnabled { key: key_id(key), version, enabled })
@@ -513,7 +511,7 @@ fn command_of_short(number: KeyNo, what: ShortLivedKeyAction) -> Command {
             Command::UnregisterResource(UnregisterResource { key, resource })
         }
         ShortLivedKeyAction::Delete(force) => {
-            Command::DeleteKey(DeleteKey { key, force, frees_aliases: None })
+            Command::DeleteKey(DeleteKey { key, force, aliases: None })
         }
         ShortLivedKeyAction::Cancel => Command::CancelDeletion(CancelDeletion { key }),
         ShortLivedKeyAction::DeleteNow => Command::DeleteNow(DeleteNow { key }),

@@ -1,7 +1,7 @@
 //! Describes a key as Vault does.
 
 use super::NamedKey;
-use crate::portable::{IMPORTED, PortableKey, type_of};
+use crate::portable::{COUNTER_KDF, IMPORTED, PortableKey, type_of};
 use crate::response::{Failure, Reply, TransitResult, time_text};
 use conclave_crypto::transit::encoding::public_key_text;
 use conclave_formats::{Algorithm, KeyKind, Reason};
@@ -105,7 +105,7 @@ impl NamedKey<'_> {
 
 fn describe(key: &v1::Key, shown: &PortableKey, public_keys: &[String]) -> Reply {
     let PortableKey { algorithm, features, config, .. } = *shown;
-    let is_transit_key = key.transit.is_some_and(|it| it.features.is_some());
+    let is_transit_key = super::is_transit_key(key);
     let encrypts = algorithm.is_cipher() || (is_transit_key && algorithm.rsa_bits().is_some());
     let mut data = json!({
         "name": shown.name,
@@ -130,8 +130,8 @@ fn describe(key: &v1::Key, shown: &PortableKey, public_keys: &[String]) -> Reply
         data["imported_key_allow_rotation"] = features.rotatable.into();
     }
     if features.derived {
-        (data["kdf"], data["convergent_encryption"]) =
-            ("hkdf_sha256".into(), features.convergent.into());
+        let kdf = if features.counter_kdf { COUNTER_KDF } else { "hkdf_sha256" };
+        (data["kdf"], data["convergent_encryption"]) = (kdf.into(), features.convergent.into());
     }
     if features.convergent {
         data["convergent_encryption_version"] = (-1).into();

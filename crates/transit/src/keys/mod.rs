@@ -2,6 +2,9 @@
 
 mod describe;
 mod transfer;
+mod unmount;
+
+pub(crate) use unmount::unmount;
 
 use crate::mounts;
 use crate::params::Params;
@@ -71,8 +74,13 @@ pub(crate) async fn serve(request: &TransitRequest, path: &[&str]) -> TransitRes
     }
 }
 
+/// Whether the key was created through transit. Only such keys are replaced by a restore, or deleted with their mount.
+fn is_transit_key(key: &v1::Key) -> bool {
+    key.transit.is_some_and(|it| it.features.is_some())
+}
+
 /// Visits the keys of the mount that are not deleted.
-pub(crate) async fn for_each(
+async fn for_each(
     request: &TransitRequest,
     visit: &mut (dyn FnMut(v1::Key) + Send),
 ) -> TransitResult<()> {
@@ -108,7 +116,7 @@ async fn list(request: &TransitRequest) -> TransitResult {
 }
 
 /// Requests a key's deletion, which follows its deletion policy. Its name is free at once, as in Vault.
-pub(crate) async fn request_deletion(request: &TransitRequest, key: String) -> TransitResult<()> {
+async fn request_deletion(request: &TransitRequest, key: String) -> TransitResult<()> {
     request
         .change::<rpc::DeleteKey>(v1::DeleteKeyRequest {
             key,

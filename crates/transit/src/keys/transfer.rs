@@ -1,7 +1,7 @@
 //! The endpoints through which key material comes and goes: import, export, backup and restore.
 
 use super::describe::listed_versions;
-use super::{NamedKey, request_deletion};
+use super::{NamedKey, is_transit_key, request_deletion};
 use crate::mounts;
 use crate::portable::{PortableKey, PortableVersion, backup, type_of};
 use crate::request::TransitRequest;
@@ -94,6 +94,11 @@ impl NamedKey<'_> {
                 "version: an existing version cannot be changed; omit it to add a new one",
             ));
         }
+        if !self.portable(&self.get().await?)?.is_imported {
+            return Err(Failure::bad(
+                "import_version can only be used with an imported key; rotate this one",
+            ));
+        }
         let material = Some(Material::Wrapped(self.wrapped_material()?));
         let import = v1::ImportKeyRequest {
             into: self.alias.clone(),
@@ -112,11 +117,10 @@ impl NamedKey<'_> {
         }
         let key = self.get().await?;
         let algorithm = self.portable(&key)?.algorithm;
-        let is_transit_key = key.transit.is_some_and(|it| it.features.is_some());
         let has_part = match part {
             "encryption-key" => algorithm.is_cipher() || algorithm.rsa_bits().is_some(),
             "signing-key" => algorithm.spec().kind == KeyKind::Signing,
-            "hmac-key" => is_transit_key || algorithm.spec().kind == KeyKind::Mac,
+            "hmac-key" => is_transit_key(&key) || algorithm.spec().kind == KeyKind::Mac,
             _ => algorithm.is_key_pair(),
         };
         if !has_part {
@@ -239,6 +243,15 @@ fn exported_text(
 
 pub(super) async fn restore(request: &TransitRequest, name: Option<&str>) -> TransitResult {
     mounts::require(request).await?;
+    // The last steps need a Manager, who can also remove what the first ones have left.
+    let scope = format!("instance:{}", request.instance);
+    let permissions = request
+        .call::<rpc::ListPermissions>(v1::ListPermissionsRequest { scope })
+        .await?
+        .permissions;
+    if !permissions.iter().any(|it| it.action == "SetKeyPolicy") {
+        return Err(Failure::denied("restoring a key requires the Manager role in the instance"));
+    }
     let (mut key, versions) =
         backup::read(&request.params().text("backup")?).map_err(Failure::bad)?;
     let in_body = request.params().text("name")?;
@@ -253,24 +266,47 @@ pub(super) async fn restore(request: &TransitRequest, name: Option<&str>) -> Tra
             key.name
         )));
     }
-    let mut id = String::new();
+    if replaced.as_ref().is_some_and(|it| !is_transit_key(it)) {
+        return Err(Failure::bad(format!(
+            "key {} is no transit key; restore under another name",
+            key.name
+        )));
+    }
+    let (mut id, mut is_complete) = (String::new(), false);
     let restored = async {
         named.import_all(&key, versions, &mut id).await?;
-        if let Some(replaced) = replaced {
-            request_deletion(request, replaced.id).await?;
+        is_complete = true;
+        match replaced {
+            Some(replaced) => {
+                let deletion = v1::DeleteKeyRequest {
+                    key: replaced.id,
+                    move_aliases_to: id.clone(),
+                    ..Default::default()
+                };
+                request.change::<rpc::DeleteKey>(deletion).await
+            }
+            None => {
+                request
+                    .change::<rpc::AddAlias>(v1::AliasRequest {
+                        key: id.clone(),
+                        alias: named.alias.clone(),
+                        ..Default::default()
+                    })
+                    .await
+            }
         }
-        request
-            .change::<rpc::AddAlias>(v1::AliasRequest {
-                key: id.clone(),
-                alias: named.alias.clone(),
-                ..Default::default()
-            })
-            .await
     };
     let failure = match restored.await {
         Ok(_) => return Ok(Reply::Empty),
         Err(failure) => failure,
     };
+    if is_complete && failure.reason == Some(Reason::ApprovalRequired) {
+        let message = format!(
+            "{}; do not repeat this request, since the approval completes the restore",
+            failure.message
+        );
+        return Err(Failure { message, ..failure });
+    }
     // Without a quorum, the last step may still take effect.
     if id.is_empty()
         || (failure.status.is_client_error() && request_deletion(request, id.clone()).await.is_ok())

@@ -113,7 +113,7 @@ pub(crate) fn write(
         kind: row_of(key.algorithm)?.2,
         key_size: key.features.key_size,
         derived: key.features.derived,
-        kdf: if key.features.derived { HKDF } else { 0 },
+        kdf: if key.features.derived && !key.features.counter_kdf { HKDF } else { 0 },
         convergent_encryption: key.features.convergent,
         // A negative number refers to that of each version.
         convergent_version: -i32::from(key.features.convergent),
@@ -122,7 +122,12 @@ pub(crate) fn write(
         allow_plaintext_backup: key.config.allow_plaintext_backup,
         latest_version: latest,
         min_decryption_version,
-        min_encryption_version: key.config.min_encryption_version(),
+        // Vault refuses any change to a trimmed key without this minimum.
+        min_encryption_version: key.config.min_encryption_version().max(if first > 1 {
+            min_decryption_version
+        } else {
+            0
+        }),
         min_available_version: archive_min_version,
         archive_version: latest,
         archive_min_version,
@@ -206,10 +211,10 @@ pub(crate) fn read(text: &str) -> Result<(PortableKey, Vec<PortableVersion>), St
             && entry.convergent_version != CONVERGENT
             && policy.convergent_version != CONVERGENT
     };
-    if policy.derived && policy.kdf != HKDF || algorithm.is_cipher() && entries.values().any(is_old)
-    {
+    if algorithm.is_cipher() && entries.values().any(is_old) {
         return Err(
-            "the key uses a derivation of Vault before 0.11, which is not supported".to_owned()
+            "the key uses the convergent encryption of Vault before 0.11, which is not supported"
+                .to_owned(),
         );
     }
     if policy.soft_deleted {
@@ -228,6 +233,7 @@ pub(crate) fn read(text: &str) -> Result<(PortableKey, Vec<PortableVersion>), St
             convergent: policy.convergent_encryption && algorithm.is_cipher(),
             rotatable: !policy.imported || policy.allow_rotation,
             key_size: policy.key_size,
+            counter_kdf: policy.derived && policy.kdf != HKDF,
         },
         config: v1::TransitChange {
             deletion_allowed: Some(policy.deletion_allowed),

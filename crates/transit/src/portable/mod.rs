@@ -14,6 +14,11 @@ use zeroize::Zeroizing;
 /// The annotation of a key that clients see as imported. Restored and migrated keys are imported too, but not to them.
 pub(crate) const IMPORTED: &str = "transit.imported";
 
+/// Vault's name for [`v1::TransitFeatures::counter_kdf`].
+pub const COUNTER_KDF: &str = "hmac-sha256-counter";
+/// The annotation of an instance in which an encryption creates no key.
+pub const DISABLE_UPSERT: &str = "transit.disable-upsert";
+
 /// Vault's key types: the name, our algorithm, and the number in OpenBao's backups.
 const TYPES: [(&str, Algorithm, u8); 14] = [
     ("aes256-gcm96", Algorithm::Aes256Gcm, 0),
@@ -98,7 +103,12 @@ impl PortableKey {
 
     /// A deleted key loses its alias, so its description tells which one it was.
     fn description(&self) -> String {
-        format!("Transit key {}", self.name)
+        match alias_of(&self.name) {
+            Ok(alias) if alias != self.name => {
+                format!("Transit key {:.120}, alias {alias}", self.name)
+            }
+            _ => format!("Transit key {}", self.name),
+        }
     }
 
     /// Returns the request that generates the key.
@@ -143,8 +153,8 @@ impl PortableKey {
                 .min_decryption_version
                 .filter(|it| *it > present.min_decryption_version.max(1)),
         };
-        let rotate_every_s = Some(self.rotate_every_s)
-            .filter(|it| *it > 0 && key.rotation.is_none_or(|now| now.every_s != *it));
+        let rotate_every_s =
+            Some(self.rotate_every_s).filter(|it| *it != key.rotation.map_or(0, |now| now.every_s));
         let transit = Some(transit).filter(|it| *it != v1::TransitChange::default());
         (transit.is_some() || rotate_every_s.is_some()).then(|| v1::SetKeyPolicyRequest {
             key: key.id.clone(),

@@ -7,7 +7,7 @@ use data_encoding::HEXLOWER;
 
 /// The annotation with the name of a key whose alias differs.
 const NAME: &str = "transit.name";
-/// The longest key name, which has to fit into a description.
+/// The longest key name, which has to fit into an annotation.
 const MAX_NAME: usize = 200;
 /// How much of a name its substitute alias keeps, so that people recognize it.
 const KEPT: usize = 50;

@@ -16,6 +16,11 @@ impl CommandRules for RenewToken {
         self.keeps_secret.map_or(1, |_| feature_levels::TRANSIT)
     }
 
+    fn facts(&self) -> AuditFacts {
+        self.keeps_secret
+            .map_or_else(AuditFacts::default, |keeps| AuditFacts::one("same_secret", keeps))
+    }
+
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let Caller::Principal { credential: CredentialRef::Token(id), .. } = who.caller() else {
             return Err(Refusal::CredentialInvalid);

@@ -59,9 +59,13 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
             let verb = if *enabled { "enable" } else { "disable" };
             format!("{verb} version {version} of {}", words.key(key))
         }
-        Command::DeleteKey(DeleteKey { key, force, frees_aliases }) => {
+        Command::DeleteKey(DeleteKey { key, force, aliases }) => {
             let despite = if *force { ", even if resources are registered" } else { "" };
-            let aliases = if *frees_aliases == Some(true) { ", and free its aliases" } else { "" };
+            let aliases = match aliases {
+                None => String::new(),
+                Some(AliasRelease::Free) => ", and free its aliases".to_owned(),
+                Some(AliasRelease::MoveTo(to)) => format!(", and move its aliases to {}", words.key(to)),
+            };
             format!("delete {}{despite}{aliases}", words.key(key))
         }
         Command::TrimKey(TrimKey { key, min_available_version }) => {

@@ -27,7 +27,9 @@ impl CommandRules for CreateKey {
     fn since(&self) -> u32 {
         let of_origin = if self.origin.is_some() { feature_levels::IMPORTS } else { 1 };
         let of_options = self.options.as_ref().map_or(1, |_| feature_levels::INSTANCE_RULES);
-        of_origin.max(of_options).max(self.algorithm.spec().since)
+        let of_transit =
+            self.options.as_ref().and_then(|it| it.transit).map_or(1, |_| feature_levels::TRANSIT);
+        of_origin.max(of_options).max(of_transit).max(self.algorithm.spec().since)
     }
 
     fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {

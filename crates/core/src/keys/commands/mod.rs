@@ -160,9 +160,20 @@ pub struct DeleteKey {
     /// Whether to delete the key even if resources are registered. This does not override retention.
     #[n(1)]
     pub force: bool,
-    /// Whether the key gives up its aliases.
+    /// What happens to the key's aliases, unless it keeps them.
     #[n(2)]
-    pub frees_aliases: Option<bool>,
+    pub aliases: Option<AliasRelease>,
+}
+
+/// How a deleted key gives up its aliases.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum AliasRelease {
+    /// Any key can get them.
+    #[n(0)]
+    Free,
+    /// They move to this key of the same instance, so that they never lead to no key.
+    #[n(1)]
+    MoveTo(#[n(0)] KeyId),
 }
 
 /// Cancels the pending deletion of a key.

@@ -8,6 +8,7 @@ use crate::keys::{decide, on_key, rotation};
 use crate::machine::outcome::KeyKindProblem;
 use crate::machine::prelude::*;
 use crate::{annotations, feature_levels};
+use std::cmp::Ordering;
 
 impl CommandRules for SetKeyPolicy {
     fn about(&self) -> CommandSpec {
@@ -41,7 +42,14 @@ impl CommandRules for SetKeyPolicy {
         } else if self.extras.as_ref().is_some_and(|extras| extras.changes(present)) {
             PrivilegeImpact::Policy(Scope::Key(self.key))
         } else {
-            PrivilegeImpact::Nothing
+            // A minimum version disables the older ones.
+            let present = step.key.as_ref().map(|key| key.transit().min_decryption_version.max(1));
+            match self.transit.and_then(|it| Some(it.min_decryption_version?.max(1).cmp(&present?)))
+            {
+                Some(Ordering::Greater) => PrivilegeImpact::Like(Action::DisableKey),
+                Some(Ordering::Less) => PrivilegeImpact::Like(Action::EnableKey),
+                _ => PrivilegeImpact::Nothing,
+            }
         }
     }
 

@@ -32,6 +32,12 @@ impl CommandRules for TrimKey {
                 settings.trimmed_at_ms = None;
             } else if version > settings.min_available_version {
                 unprotected(key, true)?;
+                let registrations = step.read().registrations(key.id).into_iter();
+                if let registrations @ 1.. =
+                    registrations.map(|it| u32::from(it.version < version)).sum()
+                {
+                    return Err(Refusal::Registered { registrations });
+                }
                 step.check_clock_confirmed()?;
                 settings.trimmed_at_ms = Some(step.now_ms);
             }

@@ -310,7 +310,7 @@ impl Episode {
                 Command::SetVersionEnabled(SetVersionEnabled { key, version, enabled })
             }
             ModelCommand::DeleteKey { force, .. } => {
-                Command::DeleteKey(DeleteKey { key, force, frees_aliases: None })
+                Command::DeleteKey(DeleteKey { key, force, aliases: None })
             }
             ModelCommand::CancelDeletion { .. } => Command::CancelDeletion(CancelDeletion { key }),
             ModelCommand::DeleteNow { .. } => Command::DeleteNow(DeleteNow { key }),

@@ -330,19 +330,11 @@ impl ScriptedCaller<'_> {
     }
 
     pub fn delete(self, alias: &str) -> CommandResult {
-        self.send(Command::DeleteKey(DeleteKey {
-            key: key_id(alias),
-            force: false,
-            frees_aliases: None,
-        }))
+        self.send(Command::DeleteKey(DeleteKey { key: key_id(alias), force: false, aliases: None }))
     }
 
     pub fn force_delete(self, alias: &str) -> CommandResult {
-        self.send(Command::DeleteKey(DeleteKey {
-            key: key_id(alias),
-            force: true,
-            frees_aliases: None,
-        }))
+        self.send(Command::DeleteKey(DeleteKey { key: key_id(alias), force: true, aliases: None }))
     }
 
     pub fn cancel(self, alias: &str) -> CommandResult {

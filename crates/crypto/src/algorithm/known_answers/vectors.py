@@ -9,7 +9,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from cryptography.hazmat.primitives.ciphers import aead
+from cryptography.hazmat.primitives.ciphers import aead  # type: ignore[import-not-found]
 
 MESSAGE, NONCE, ASSOCIATED_DATA = b"known answer", b"twelve bytes", b"associated data"
 RSA = "RSA -pkeyopt rsa_keygen_bits:2048"

@@ -1,8 +1,7 @@
 //! Roles, tenants, approvals, tokens and the audit log apply as they do over gRPC.
 
 use super::*;
-use conclave_api::testing::{DAY, request_id};
-use conclave_proto::v1;
+use conclave_api::testing::DAY;
 use std::fmt::Write;
 
 /// Each cell is the status for one role. Every caller works on keys of its own, which the Administrator has prepared.
@@ -128,18 +127,7 @@ async fn a_call_that_needs_approval_waits_and_then_runs_once() {
         .await
         .is(403)
         .has("APPROVAL_REQUIRED");
-    let id = second
-        .list_approvals(v1::ListApprovalsRequest::default())
-        .await
-        .unwrap()
-        .approvals
-        .remove(0)
-        .id;
-    waiting.has(&id);
-    second
-        .approve(v1::ApproveRequest { request_id: request_id(), id, signature: None })
-        .await
-        .unwrap();
+    waiting.has(&api.approve_as(&second).await);
     api.send("PUT transit/decrypt/orders", other).await.is(403);
     assert_eq!(api.data("PUT transit/decrypt/orders", encrypted.clone()).await["plaintext"], HELLO);
     api.send("PUT transit/decrypt/orders", encrypted).await.is(403);

@@ -2,7 +2,6 @@
 
 use super::*;
 use conclave_api::testing::{DAY, FakeCluster};
-use conclave_proto::v1;
 use data_encoding::BASE64;
 
 /// A convergent key of OpenBao 2.7.2, with a ciphertext and an HMAC that it made of "hello".
@@ -105,6 +104,63 @@ async fn a_native_key_gains_nothing_through_transit() {
     api.0.admin.in_instance("shop").key("till").await;
     api.data("PUT shop/keys/stock", Value::Null).await;
     api.send("DELETE sys/mounts/shop", Value::Null).await.is(400).has("is no transit key");
+    api.send("DELETE sys/mounts/Shop", Value::Null).await.is(400).has("is mounted at shop/");
     api.send("DELETE sys/mounts/transit", Value::Null).await.is(400);
     assert_eq!(api.data("LIST shop/keys", Value::Null).await["keys"], json!(["stock", "till"]));
+}
+
+#[tokio::test]
+async fn a_forced_restore_replaces_the_key_in_one_step_also_after_an_approval() {
+    let api = Api::new().await;
+    let (mut restore, old) = (openbao_backup(), api.encrypt("users.email").await);
+    restore["force"] = true.into();
+    let second = api.0.admin.colleague("mary", "Manager").await;
+    api.0.admin.guard("DeleteKey").await;
+    api.send("PUT transit/restore", restore.clone())
+        .await
+        .is(403)
+        .has("the approval completes the restore");
+    assert_eq!(api.data("PUT transit/decrypt/users.email", old).await["plaintext"], HELLO);
+    api.approve_as(&second).await;
+    let theirs = json!({"ciphertext": CIPHERTEXT, "context": "YW5u"});
+    assert_eq!(api.data("PUT transit/decrypt/users.email", theirs).await["plaintext"], HELLO);
+
+    api.0.admin.key("native").await;
+    api.send("PUT transit/restore/native", restore).await.is(400).has("is no transit key");
+}
+
+#[tokio::test]
+async fn old_versions_stay_under_registrations_approvals_and_usage_limits() {
+    let api = Api::new().await;
+    api.data("PUT transit/keys/orders", Value::Null).await;
+    api.0.admin.register("orders", "bucket", false).await.unwrap();
+    let usage_limit = Some(v1::UsageLimit { uses: 3, refuses: true });
+    api.0
+        .admin
+        .set_key_policy(v1::SetKeyPolicyRequest {
+            key: "orders".into(),
+            usage_limit,
+            ..Default::default()
+        })
+        .await
+        .unwrap();
+    let mut uses = 0;
+    for _ in 0..12 {
+        let reply = api
+            .send("PUT transit/encrypt/orders", json!({"plaintext": HELLO, "key_version": 1}))
+            .await;
+        uses += u32::from(reply.0.status() == 200);
+        api.data("PUT transit/keys/orders/rotate", Value::Null).await;
+    }
+    assert!((1..=3).contains(&uses), "{uses}");
+
+    let second = api.0.admin.colleague("mary", "Manager").await;
+    api.0.admin.guard("DisableKey").await;
+    let minimums = json!({"min_decryption_version": 2, "min_encryption_version": 2});
+    api.send("PUT transit/keys/orders/config", minimums).await.is(403).has("APPROVAL_REQUIRED");
+    api.approve_as(&second).await;
+    api.send("PUT transit/keys/orders/trim", json!({"min_available_version": 2}))
+        .await
+        .is(400)
+        .has("REGISTERED");
 }

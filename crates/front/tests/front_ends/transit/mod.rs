@@ -5,6 +5,7 @@ mod keys;
 
 use crate::fixture::{Node, Reply};
 use conclave_api::testing::TestCaller;
+use conclave_proto::v1;
 use http::Request;
 use serde_json::{Value, json};
 
@@ -39,6 +40,19 @@ impl Api {
     /// Returns the data of a request that must succeed.
     async fn data(&self, line: &str, body: Value) -> Value {
         self.send(line, body).await.is(200).json()["data"].take()
+    }
+
+    /// Approves the only open approval request, and returns its ID.
+    async fn approve_as(&self, who: &TestCaller) -> String {
+        let id = who
+            .list_approvals(v1::ListApprovalsRequest::default())
+            .await
+            .unwrap()
+            .approvals
+            .remove(0)
+            .id;
+        who.approve(v1::ApproveRequest { id: id.clone(), ..Default::default() }).await.unwrap();
+        id
     }
 
     async fn encrypt(&self, key: &str) -> Value {

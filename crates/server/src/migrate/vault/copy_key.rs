@@ -93,11 +93,9 @@ impl Description {
         if self.soft_deleted {
             return Err("it is soft-deleted; restore it in the source first".to_owned());
         }
-        if self.derived
-            && (self.kdf != "hkdf_sha256" || matches!(self.convergent_encryption_version, 1 | 2))
-        {
+        if self.convergent_encryption && matches!(self.convergent_encryption_version, 1 | 2) {
             return Err(
-                "it uses a derivation of Vault before 0.11; rewrap its data under a new key"
+                "it uses the convergent encryption of Vault before 0.11; rewrap its data under a new key"
                     .to_owned(),
             );
         }
@@ -117,6 +115,7 @@ impl Description {
                 convergent: self.convergent_encryption && algorithm.is_cipher(),
                 rotatable: !self.imported_key || self.imported_key_allow_rotation,
                 key_size: self.key_size,
+                counter_kdf: self.derived && self.kdf == portable::COUNTER_KDF,
             },
             config: v1::TransitChange {
                 deletion_allowed: Some(self.deletion_allowed),
@@ -130,30 +129,27 @@ impl Description {
         })
     }
 
-    fn notes(&self, key: &PortableKey) -> Vec<String> {
-        let first = *self.versions().start();
-        let period = || {
-            format!(
-                "it rotates every {}, the nearest period that Conclave supports",
-                duration::format(key.rotate_every_s)
-            )
-        };
-        let older = || {
-            format!(
-                "versions below {first} stay behind, because min_decryption_version forbids their export"
-            )
-        };
-        (key.rotate_every_s != self.auto_rotate_period)
-            .then(period)
-            .into_iter()
-            .chain((first > self.min_available_version.max(1)).then(older))
-            .collect()
+    fn notes(&self, key: &PortableKey, outcome: &CopyOutcome) -> Vec<String> {
+        let (first, mut notes) = (*self.versions().start(), Vec::new());
+        if matches!(outcome, CopyOutcome::Updated) {
+            notes.push(
+                "the copy takes the source's newer versions and its present settings".to_owned(),
+            );
+        }
+        if key.rotate_every_s > 0 {
+            let period = duration::format(key.rotate_every_s);
+            notes.push(format!("the copy rotates every {period}; turn rotation off in the source, or the two will differ"));
+        }
+        if first > self.min_available_version.max(1) {
+            notes.push(format!("versions below {first} exist only in the source, because min_decryption_version forbids their export"));
+        }
+        notes
     }
 }
 
 impl KeyCopier<'_> {
-    /// Returns what was done, and notes on what differs from the source.
-    pub(super) async fn copy(&self, name: &str) -> Result<(CopyOutcome, Vec<String>), CopyError> {
+    /// Returns notes for the user, and what was done.
+    pub(super) async fn copy(&self, name: &str) -> Result<(Vec<String>, CopyOutcome), CopyError> {
         let alias = portable::alias_of(name).map_err(CopyError::Key)?;
         let described: Description = self
             .source
@@ -179,7 +175,7 @@ impl KeyCopier<'_> {
             }
         };
         if self.dry_run {
-            return Ok((outcome, described.notes(&key)));
+            return Ok((described.notes(&key, &outcome), outcome));
         }
         // A key of the same name must be the same key, before anything is added to it.
         if let Some(present) = &present {
@@ -194,29 +190,34 @@ impl KeyCopier<'_> {
         let mut target = present;
         if next <= *versions.end() {
             for version in self.export(&key, next..=*versions.end()).await? {
-                let (number, request) = match &target {
-                    None => (version.version, key.import_request(alias.clone(), version.version)),
-                    Some(target) => (
-                        version.version,
-                        v1::ImportKeyRequest { into: target.id.clone(), ..Default::default() },
-                    ),
+                let request = match &target {
+                    None => key.import_request(alias.clone(), version.version),
+                    Some(target) => v1::ImportKeyRequest {
+                        into: target.id.clone(),
+                        version: version.version,
+                        ..Default::default()
+                    },
                 };
                 target = self.client.import_key(version.into_request(request)).await?.key;
-                if target.as_ref().is_none_or(|it| it.primary_version != number) {
-                    return Err(CopyError::Key("something else changed it in Conclave during the copy; delete it there, and run again".to_owned()));
-                }
             }
         }
         let target = target
             .ok_or_else(|| CopyError::Key("the source reports no version of it".to_owned()))?;
         if next <= *versions.end() {
-            verify::versions(self, &key, &target, next..=*versions.end()).await?;
+            verify::versions(self, &key, &target, next..=*versions.end()).await.map_err(
+                |error| match error {
+                    CopyError::Key(reason) => CopyError::Key(format!(
+                        "it was copied, but neither verified nor configured: {reason}"
+                    )),
+                    fatal @ CopyError::Fatal(_) => fatal,
+                },
+            )?;
         }
         // Last, because a minimum version would prevent the verification of older ones.
         if let Some(policy) = key.policy_request(&target) {
             self.client.set_key_policy(policy).await?;
         }
-        Ok((outcome, described.notes(&key)))
+        Ok((described.notes(&key, &outcome), outcome))
     }
 
     async fn export(
@@ -267,7 +268,7 @@ fn check_extends(
 ) -> Result<(), CopyError> {
     let features = present.transit.and_then(|it| it.features);
     let is_alike = features.is_some_and(|it| {
-        (it.derived, it.convergent) == (key.features.derived, key.features.convergent)
+        v1::TransitFeatures { rotatable: key.features.rotatable, ..it } == key.features
     });
     let problem = if !is_alike || present.algorithm != key.algorithm.name() {
         verify::ANOTHER_KEY.to_owned()
@@ -280,7 +281,7 @@ fn check_extends(
         present.versions.first().filter(|it| it.version > *versions.start())
     {
         format!(
-            "its copy starts at version {}, and older ones cannot be added; to get them, delete the copy and run again",
+            "its copy starts at version {}, and older ones cannot be added; to get them, remove the copy's alias and run again",
             oldest.version
         )
     } else {

@@ -6,6 +6,8 @@ mod verify;
 
 use conclave_cli::offline::{OfflineResult, VaultSource};
 use conclave_client::{Client, Error, Reason};
+use conclave_proto::v1;
+use conclave_transit::portable::DISABLE_UPSERT;
 use copy_key::{CopyError, CopyOutcome, KeyCopier};
 use futures::stream::{self, StreamExt};
 use http::StatusCode;
@@ -46,6 +48,7 @@ pub async fn run(
     dry_run: bool,
 ) -> OfflineResult {
     let source = Source::new(from)?;
+    let mut names = list(&source, "").await?;
     client.get_instance(instance).await.map_err(|mut error| {
         if error.reason == Reason::NotFound {
             error.next = format!("create it, and give yourself the role Manager in it: conclave instance create {instance}").into();
@@ -56,10 +59,7 @@ pub async fn run(
     let style = ProgressStyle::with_template("{spinner} {pos} keys, {per_sec}")
         .unwrap_or_else(|_| ProgressStyle::default_spinner());
     let progress = ProgressBar::new_spinner().with_style(style);
-    let mut after = String::new();
-    loop {
-        let names = list(&source, &after).await?;
-        let Some(last) = names.last().cloned() else { break };
+    while let Some(last) = names.last().cloned() {
         // OpenBao also lists the folder of its wrapping key.
         let keys = stream::iter(names).filter(|name| std::future::ready(!name.ends_with('/')));
         let mut copies = keys
@@ -76,10 +76,40 @@ pub async fn run(
                 );
             }
         }
-        after = last;
+        names = list(&source, &last).await?;
     }
     progress.finish_and_clear();
+    if let Err(problem) = copy_upsert_setting(&source, client, instance, dry_run).await {
+        report
+            .notes
+            .push(("config/keys".to_owned(), format!("disable_upsert was not copied: {problem}")));
+    }
     Ok(report.render(instance, dry_run))
+}
+
+async fn copy_upsert_setting(
+    source: &Source,
+    client: &Client,
+    instance: &str,
+    dry_run: bool,
+) -> Result<(), String> {
+    match source.get::<Value>("config/keys").await {
+        Ok(config) if config["disable_upsert"] == true && !dry_run => {
+            let extras = v1::PolicyExtras {
+                annotations: [(DISABLE_UPSERT.to_owned(), "true".to_owned())].into(),
+                dual_auth: None,
+            };
+            let change = v1::SetInstancePolicyRequest {
+                instance: instance.to_owned(),
+                extras: Some(extras),
+                ..Default::default()
+            };
+            client.set_instance_policy(change).await.map(drop).map_err(|error| error.message)
+        }
+        // Vault before 1.13 has no such setting.
+        Ok(_) | Err(SourceError::Refused(StatusCode::NOT_FOUND, _)) => Ok(()),
+        Err(SourceError::Refused(_, problem) | SourceError::Unavailable(problem)) => Err(problem),
+    }
 }
 
 /// Returns the next names in ascending order; none at the end.
@@ -103,7 +133,7 @@ async fn list(source: &Source, after: &str) -> Result<Vec<String>, Error> {
             return Err(Error::new(
                 reason,
                 message,
-                "check --mount, and that the token is valid and may list keys",
+                "check --mount, the scheme of --from, and that the token is valid and may list keys",
             ));
         }
         Err(SourceError::Unavailable(problem)) => return Err(unavailable(source, &problem)),
@@ -114,8 +144,7 @@ async fn list(source: &Source, after: &str) -> Result<Vec<String>, Error> {
 }
 
 fn unavailable(source: &Source, problem: &str) -> Error {
-    let next =
-        "check --from and --vault-ca-cert, then run the same command again; it will continue";
+    let next = "check the scheme and address in --from, and --vault-ca-cert, then run the same command again; it will continue";
     Error::new(Reason::Unreachable, format!("cannot use {}: {problem}", source.base), next)
 }
 
@@ -123,11 +152,11 @@ impl Report {
     fn add(
         &mut self,
         name: &str,
-        outcome: Result<(CopyOutcome, Vec<String>), CopyError>,
+        outcome: Result<(Vec<String>, CopyOutcome), CopyError>,
     ) -> Result<(), Error> {
         let name = name.escape_debug().to_string();
         match outcome {
-            Ok((outcome, notes)) => {
+            Ok((notes, outcome)) => {
                 *match outcome {
                     CopyOutcome::Copied => &mut self.copied,
                     CopyOutcome::Updated => &mut self.updated,
@@ -147,7 +176,7 @@ impl Report {
         let Self { copied, updated, unchanged, failed, notes } = &self;
         let mut text = String::new();
         for (heading, lines) in
-            [("Notes", notes), (if dry_run { "Cannot be copied" } else { "Not copied" }, failed)]
+            [("Notes", notes), (if dry_run { "Cannot be copied" } else { "Failed" }, failed)]
         {
             if !lines.is_empty() {
                 let _ = writeln!(text, "{heading}:");
@@ -162,7 +191,7 @@ impl Report {
             ),
             false => writeln!(
                 text,
-                "Keys in instance {instance}: {copied} copied, {updated} updated, {unchanged} unchanged, all of them verified; {failures} not copied."
+                "Keys in instance {instance}: {copied} copied, {updated} updated, {unchanged} unchanged, all verified; {failures} failed."
             ),
         };
         let list = |lines: &[(String, String)]| {

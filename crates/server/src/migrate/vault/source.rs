@@ -63,7 +63,7 @@ impl Source {
                 "see the paths: vault secrets list",
             ));
         }
-        let token = read(&source.token_file)?.parse(|text| {
+        let token = read("--vault-token-file", &source.token_file)?.parse(|text| {
             let [token] = text.split_whitespace().collect::<Vec<_>>()[..] else { return Err(()) };
             HeaderValue::from_str(token.trim_matches(['"', '\''])).map_err(drop)
         });
@@ -204,7 +204,10 @@ fn tls(ca_cert: Option<&Path>, is_used: bool) -> Result<ClientConfig, Error> {
         }
         None => {}
         Some(path) => {
-            for der in read(path)?.certificates().map_err(|error| file_error(path, &error))? {
+            for der in read("--vault-ca-cert", path)?
+                .certificates()
+                .map_err(|error| file_error(path, &error))?
+            {
                 roots.add(der.into()).map_err(|error| file_error(path, &error))?;
             }
         }
@@ -212,12 +215,12 @@ fn tls(ca_cert: Option<&Path>, is_used: bool) -> Result<ClientConfig, Error> {
     Ok(ClientConfig::builder().with_root_certificates(roots).with_no_client_auth())
 }
 
-fn read(path: &Path) -> Result<InputText, Error> {
+fn read(option: &str, path: &Path) -> Result<InputText, Error> {
     // The path is left out, because it may be a token that was passed by mistake.
     InputText::read(path).map_err(|_| {
         Error::new(
             Reason::LocalFile,
-            "cannot read --vault-token-file or --vault-ca-cert",
+            format!("{option} is missing, unreadable or too large"),
             "pass the path of a readable file, not its content",
         )
     })

@@ -12,8 +12,7 @@ use std::ops::RangeInclusive;
 /// The plaintext, the message and the context of a verification.
 const PROBE: &[u8] = b"conclave migrate vault";
 
-pub(super) const ANOTHER_KEY: &str =
-    "another key has its name in Conclave; rename or delete that key, and run again";
+pub(super) const ANOTHER_KEY: &str = "another key has its name in Conclave; keep that key, since data may need it, but give it another alias and run again";
 
 /// Verifies these versions of `target`. Those that may no longer protect data were verified before that was set.
 pub(super) async fn versions(

@@ -151,7 +151,7 @@ impl RealStateMachine {
                 })
             }
             Action::Delete(_) => {
-                Command::DeleteKey(DeleteKey { key: KEY, force: false, frees_aliases: None })
+                Command::DeleteKey(DeleteKey { key: KEY, force: false, aliases: None })
             }
             Action::Cancel(_) => Command::CancelDeletion(CancelDeletion { key: KEY }),
             Action::Switch(_, version, enabled) => {

@@ -589,7 +589,7 @@ fn command(action: &str) -> Option<Vec<Command>> {
         "Update" => vec![update()],
         "Alias" => vec![add_alias(1, "more"), remove_alias("orders")],
         "SetPolicy" => vec![lengthen([Some(80 * HOUR), None, None, None]), set_rotation(None)],
-        "Move" | "Rewrap" | "Export" => return None,
+        "Move" | "Rewrap" | "Export" | "TrimDue" => return None,
         "SwitchVersion" => vec![switch(1, false)],
         "Register" => vec![register(7, "urn:b", false)],
         "Unregister" => vec![unregister(7, "urn:a")],

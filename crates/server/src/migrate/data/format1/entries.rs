@@ -157,11 +157,9 @@ fn command(from: &mut PostcardReader<'_>) -> PostcardResult<Command> {
             version: from.u32()?,
             enabled: from.bool()?,
         }),
-        19 => Command::DeleteKey(c::DeleteKey {
-            key: key(from)?,
-            force: from.bool()?,
-            frees_aliases: None,
-        }),
+        19 => {
+            Command::DeleteKey(c::DeleteKey { key: key(from)?, force: from.bool()?, aliases: None })
+        }
         20 => Command::CancelDeletion(c::CancelDeletion { key: key(from)? }),
         21 => Command::DeleteNow(c::DeleteNow { key: key(from)? }),
         22 => Command::RestoreKey(c::RestoreKey { key: key(from)? }),
