@@ -99,8 +99,8 @@ def test_every_key_moves_with_its_versions_and_settings(site, program):
 
 def test_a_derived_key_that_was_imported_into_openbao_moves(site):
     source, kms = start_openbao(site), start_conclave(site)
-    for kind, size in (("aes128-gcm96", 16), ("aes256-gcm96", 32)):
-        wrapped = wrap_for(source, os.urandom(size))
+    for kind in ("aes256-gcm96", "chacha20-poly1305"):
+        wrapped = wrap_for(source, os.urandom(32))
         source.put(f"keys/{kind}.derived/import", ciphertext=wrapped, type=kind, derived=True, exportable=True)
         site.run(*command(site, source))
         assert kms.get(f"keys/{kind}.derived")["kdf"] == "hmac-sha256-counter"

@@ -127,7 +127,7 @@ impl RollingUpgrade<'_> {
 
     fn new_cli(&self, id: u32) -> CliRunner {
         let cli =
-            CliRunner::new(self.new.clone(), self.cluster.dir()).addr(&self.cluster.address(id));
+            CliRunner::new(self.new.clone(), self.cluster.dir()).addr(self.cluster.address(id));
         cli.ca(&self.cluster.pki().cert("ca")).token(&self.cluster.token_file()).stdin(b"data")
     }
 

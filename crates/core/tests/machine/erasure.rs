@@ -11,9 +11,10 @@ use conclave_core::erasure::status::Erasure;
 use conclave_core::feature_levels;
 use conclave_core::instances::rules::{InstanceRules, KeyAdmission};
 use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset};
+use conclave_core::keys::transit::TransitChange;
 use conclave_core::machine::command::{
-    AttestErasure, Command, DropHistory, RaiseFeatureLevel, Scope, SetInstancePolicy, SyncKey,
-    TrimKey,
+    AttestErasure, Command, DropHistory, RaiseFeatureLevel, Scope, SetInstancePolicy, SetKeyPolicy,
+    SyncKey, TrimKey,
 };
 use conclave_core::machine::entry::Entry;
 use conclave_core::machine::outcome::{Applied, Refusal};
@@ -91,10 +92,20 @@ pub fn log() -> Vec<(Entry, Applied)> {
     };
     s.admin().send(create_key("cards")).unwrap();
     let sync = || Command::SyncKey(SyncKey { key: key_id("cards") });
+    let transit = Some(TransitChange { min_encryption_version: Some(1), ..Default::default() });
+    let minimum = SetKeyPolicy {
+        key: key_id("cards"),
+        rotation: None,
+        windows: Default::default(),
+        usage_limit: None,
+        extras: None,
+        transit,
+    };
     let trim = |min_available_version| {
         Command::TrimKey(TrimKey { key: key_id("cards"), min_available_version })
     };
     for command in [
+        Command::SetKeyPolicy(minimum),
         trim(1),
         trim(2),
         attest(1, index),
