@@ -134,6 +134,10 @@ def key_pairs(s: Session) -> None:
     s.ok("encapsulate ml-kem-768 --wrapped-out secret.kem")
     s.ok("decapsulate ml-kem-768 secret.kem")
     s.ok("data-key orders --algorithm ed25519 --wrapped-out pair.enc --public-out pair.pem")
+    s.ok("key public-key rsa-oaep-2048 --out rsa.pem")
+    oaep = "-pkeyopt rsa_padding_mode:oaep -pkeyopt rsa_oaep_md:sha256"
+    output(f"openssl pkeyutl -encrypt -pubin -inkey rsa.pem {oaep} -in random.key -out random.oaep".split(), s.work)
+    s.ok("decrypt-asymmetric rsa-oaep-2048 random.oaep")
     s.fails("CIPHERTEXT_INVALID", "decrypt-asymmetric rsa-oaep-2048 secret.kem")
 
 
