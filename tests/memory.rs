@@ -98,7 +98,7 @@ fn private_keys_leave_the_memory_of_every_node() -> Result<()> {
         ("rsa-2048", 600, "sign KEY"),
         ("ml-dsa-65", 22, "sign KEY"),
         ("x25519", 16, "shared-secret KEY public.pem"),
-        ("ml-kem-768", 100, "encapsulate KEY --wrapped-out kem"),
+        ("ml-kem-768", 100, "encapsulate KEY --wrapped-out KEY.kem"),
     ] {
         run(&cli, &format!("key create {key} --algorithm {key} --exportable"))?;
         run(&cli, &format!("key export {key} --out exported"))?;
