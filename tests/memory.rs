@@ -98,7 +98,7 @@ fn private_keys_leave_the_memory_of_every_node() -> Result<()> {
         ("rsa-2048", 600, "sign KEY"),
         ("ml-dsa-65", 22, "sign KEY"),
         ("x25519", 16, "shared-secret KEY public.pem"),
-        ("ml-kem-768", 100, "encapsulate KEY --wrapped-out KEY.kem"),
+        ("ml-kem-768", 100, "encapsulate KEY --wrapped-out NODE.kem"),
     ] {
         run(&cli, &format!("key create {key} --algorithm {key} --exportable"))?;
         run(&cli, &format!("key export {key} --out exported"))?;
@@ -110,7 +110,8 @@ fn private_keys_leave_the_memory_of_every_node() -> Result<()> {
         needles.add(&format!("{key} reversed"), &secret)?;
         cli.run(&["key", "public-key", key, "--out", "public.pem"])?;
         for id in cluster.ids() {
-            run(&cluster.cli_at(id).stdin(b"data"), &using.replace("KEY", key))?;
+            let line = using.replace("KEY", key).replace("NODE", &id.to_string());
+            run(&cluster.cli_at(id).stdin(b"data"), &line)?;
         }
     }
     let serving = MemoryDump::of(&mut cluster)?;

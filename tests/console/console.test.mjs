@@ -122,7 +122,7 @@ test("a signing key is created, signs, verifies and shows its public key", async
     await press(page, "Sign or verify…");
     const message = ` ${scripts[1]} `;
     await page.getByLabel("Message").fill(message);
-    await press(page, "Sign");
+    await page.getByRole("button", { name: "Sign", exact: true }).click();
     const signature = (await page.getByLabel("Signature").inputValue()).split(":").pop();
     assert.ok(verify("sha256", Buffer.from(message), pem, Buffer.from(signature, "base64url")));
     await press(page, "Verify");

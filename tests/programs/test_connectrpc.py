@@ -67,4 +67,7 @@ def test_no_call_that_carries_a_secret_invites_get(site):
     assert len(invited) > 20
     for method in invited:
         assert method.containing_service.name != "Crypto"
-        assert not secrets & {*method.input_type.fields_by_name, *method.output_type.fields_by_name}, method.name
+        fields = [*method.input_type.fields, *method.output_type.fields]
+        # A message with such a name may be a mere description, so its own fields decide.
+        fields += [inner for it in fields if it.name in secrets and it.message_type for inner in it.message_type.fields]
+        assert not secrets & {it.name for it in fields if not it.message_type}, method.name
