@@ -224,7 +224,7 @@ def remove_if_on_one_side(both, name):
         holders[0].call("DELETE", f"keys/{name}")
 
 
-@pytest.mark.parametrize("seed", range(20 if FULL else 2))
+@pytest.mark.parametrize("seed", range(20) if FULL else [5, 16])
 def test_generated_requests_get_the_same_status_and_shape(both, seed):
     generator, differences, successes = Generator(seed), [], 0
     for server in both:

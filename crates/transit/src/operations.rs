@@ -269,7 +269,8 @@ impl<'a> Batch<'a> {
         if let Some((_, key)) =
             output.public_key.split_last_chunk::<32>().filter(|_| operation == Operation::Sign)
         {
-            let _ = write!(json, r#","public_key":"{}""#, BASE64.encode(key));
+            let name = if self.is_batch { "publickey" } else { "public_key" };
+            let _ = write!(json, r#","{name}":"{}""#, BASE64.encode(key));
         }
         Ok(())
     }

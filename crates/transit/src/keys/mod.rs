@@ -140,8 +140,10 @@ pub(crate) async fn create_on_first_use(
         )));
     };
     let named = NamedKey::new(request, name)?;
-    let mut key =
-        named.settings(&request.params().text("type")?, !item.bytes("context")?.is_empty())?;
+    let mut key = named.settings(
+        &request.params().text("type")?,
+        item.get("context").is_some_and(|it| it != ""),
+    )?;
     if !key.algorithm.is_cipher() {
         return Err(Failure::bad(
             "type: only a symmetric cipher is created on first use; create the key first",
