@@ -390,6 +390,7 @@ rules! { |client, world|
             .expect("the cluster can be unsealed");
         Ok(sealed)
     };
+    DisableAutoUnseal => client.disable_auto_unseal(v1::DisableAutoUnsealRequest::default());
     Status => client.status(None);
     AddMember => client.add_member(v1::AddMemberRequest { node: 1, ..Default::default() });
     InviteMember => client.invite_member(v1::InviteMemberRequest { node: 1, ..Default::default() });

@@ -5,6 +5,7 @@ import json
 import os
 import subprocess
 import sys
+import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -29,6 +30,8 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python3 -m tests.manual", description="Runs the commands of the manual.")
     parser.add_argument("--bin", required=True, type=Path, help="the conclave binary")
     parser.add_argument("--examples", type=Path, default=CLONE / "target/debug/examples", help="built SDK examples")
+    parser.add_argument("--packages", type=Path, default=CLONE / "target/dist", help="from deploy/package/build.py")
+    parser.add_argument("--systemd", type=Path, metavar="ROOT", help="boot the hosts from this Debian root")
     parser.add_argument("--jobs", type=int, default=3, help="pages that run at the same time")
     parser.add_argument("--verbose", action="store_true", help="print every command and its output")
     parser.add_argument("pages", nargs="*", type=Path, help="default: every tracked page with commands")
@@ -56,11 +59,24 @@ def tracked_pages() -> list[Path]:
     """Returns the tracked pages that have commands. Online pages are the slowest, so they come first."""
     names = subprocess.check_output(["git", "ls-files", "-z", "*.md"], cwd=CLONE, text=True).split("\0")
     paths = [CLONE / name for name in names if (CLONE / name).is_file()]
-    return sorted((path for path in paths if page.has_commands(path.read_text())), key=lambda it: not is_online(it))
+    pages = [path for path in paths if page.has_commands(path.read_text()) and not needs_more(path)]
+    return sorted(pages, key=lambda it: not is_online(it))
+
+
+def needs_more(path: Path) -> bool:
+    """Whether a page needs Kubernetes or real systemd. `.ci/run kubernetes systemd` runs those."""
+    return page.environment(path.read_text())[0] == "kubernetes" or path.is_relative_to(CLONE / "tests/systemd")
 
 
 def is_online(path: Path) -> bool:
     return page.environment(path.read_text())[0] == "online"
+
+
+def new_cgroup() -> Path:
+    """Creates a control group for the machines of one page, below that of this process."""
+    mount = subprocess.check_output(["findmnt", "-fn", "--types=cgroup2", "--output=TARGET"], text=True).strip()
+    own = Path("/proc/self/cgroup").read_text().split("0::")[-1].strip()
+    return Path(tempfile.mkdtemp(prefix="conclave-manual-", dir=mount + own))
 
 
 def run_page(path: Path, options: argparse.Namespace) -> Result:
@@ -69,7 +85,10 @@ def run_page(path: Path, options: argparse.Namespace) -> Result:
     command = ["setpriv", "--pdeathsig", "KILL", "unshare", "--mount", "--pid", "--kill-child", "--mount-proc"]
     command += [] if is_online(path) else ["--net"]
     command += [str(CLONE / "tests/manual/sandbox.sh"), str(options.bin.resolve()), str(options.examples.resolve())]
-    command += [sys.executable, "-B", "-m", "tests.manual.runner", name, *(["--verbose"] if options.verbose else [])]
+    command += [str(options.packages.resolve()), sys.executable, "-B", "-m", "tests.manual.runner", name]
+    command += ["--verbose"] if options.verbose else []
+    cgroup = new_cgroup() if options.systemd else None
+    command += ["--systemd", str(options.systemd.resolve()), str(cgroup)] if cgroup else []
     started = time.monotonic()
     try:
         done = subprocess.run(
@@ -78,6 +97,9 @@ def run_page(path: Path, options: argparse.Namespace) -> Result:
         result, report = Result(done.returncode == 0, **json.loads(done.stdout or "{}")), done.stderr
     except subprocess.TimeoutExpired:
         result, report = Result(False), f"{name}: not finished after {PAGE_TIMEOUT_S} s\n"
+    finally:
+        if cgroup:
+            subprocess.run(["find", cgroup, "-depth", "-type", "d", "-delete"], check=False)
     counts = f"{result.ran} ran, {result.substituted} substituted, {time.monotonic() - started:.1f} s"
     print(f"{report}{'ok    ' if result.passed else 'FAILED'} {name} ({counts})\n", end="", flush=True)
     return result

@@ -23,10 +23,13 @@ for folder in /mnt /srv /var/lib; do
 done
 if [ -n "$address" ]; then
     empty /root 700
+    overlay /usr
+    mkdir -p /run/conclave
+    empty /run/conclave
     for folder in /home /opt /usr/local; do
         empty $folder
     done
-    mkdir /usr/local/bin
+    mkdir /usr/local/{bin,sbin}
     echo "$name" >/proc/sys/kernel/hostname
     ip link add name eth0 type veth peer name "$name" netns 1
     ip address add "$address/24" dev eth0

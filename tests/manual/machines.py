@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+import time
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -9,8 +10,9 @@ STAGE = Path("/run/manual")
 CLONE = STAGE / "clone"
 TOOLS = CLONE / "tests/manual"
 WORKSTATION = "admin"
+BOOT_TIMEOUT_S = 60
 ADDRESSES = {WORKSTATION: "192.0.2.100"} | {f"kms-{node}": f"192.0.2.{node}" for node in range(1, 5)}
-HOST_PATH = f"{TOOLS}/bin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+HOST_PATH = f"{TOOLS}/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 COMMON_VARIABLES = {"LANG": "C.UTF-8", "TERM": "xterm", "HOME": "/root", "USER": "root"}
 # Packages run no scripts while they are installed. Node.js 18 warns about servers that have an address but no name.
 NODE_VARIABLES = {"npm_config_ignore_scripts": "true", "NODE_NO_WARNINGS": "1"}
@@ -34,15 +36,47 @@ def workstation(is_online: bool) -> dict[str, Machine]:
     return {WORKSTATION: Machine(entrance(boot([], WORKSTATION), "/tmp/manual"), variables)}
 
 
-def hosts() -> dict[str, Machine]:
-    """Creates the workstation and four bare hosts, connected by a bridge."""
+def connect_hosts() -> None:
+    """Creates the bridge and the names of the hosts."""
     ip("link add name bridge0 up type bridge")
     names = "".join(f"{address} {name}.example.org {name}\n" for name, address in ADDRESSES.items())
     (STAGE / "hosts").write_text(f"127.0.0.1 localhost\n{names}")
     (STAGE / "resolv.conf").write_text("")
+
+
+def hosts() -> dict[str, Machine]:
+    """Creates the workstation and four bare hosts, connected by a bridge."""
+    connect_hosts()
     booting = {name: boot(["--net", "--uts"], name, address) for name, address in ADDRESSES.items()}
     variables = COMMON_VARIABLES | {"PATH": HOST_PATH}
     return {name: Machine(entrance(process, "/root"), variables) for name, process in booting.items()}
+
+
+def systemd_hosts(root: str, cgroup: str) -> dict[str, Machine]:
+    """Like `hosts`, but each machine boots a copy of the Debian root `root`, and no program is substituted."""
+    connect_hosts()
+    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", STAGE / "ssh-key"], check=True)
+    # Created once, because `ip netns add` makes it a mount point.
+    ip("netns add unused")
+    booting = {
+        name: subprocess.Popen(["unshare", "--mount", f"{TOOLS}/boot.sh", name, address, root, cgroup], stdout=2)
+        for name, address in ADDRESSES.items()
+    }
+    variables = COMMON_VARIABLES | {"PATH": HOST_PATH.removeprefix(f"{TOOLS}/bin:")}
+    return {name: Machine(systemd_entrance(process), variables) for name, process in booting.items()}
+
+
+def systemd_entrance(machine: subprocess.Popen[bytes]) -> list[str]:
+    """Waits until the machine's SSH server runs, and returns the prefix that runs a command there."""
+    deadline = time.monotonic() + BOOT_TIMEOUT_S
+    while machine.poll() is None and time.monotonic() < deadline:
+        found = subprocess.run(["pgrep", "--parent", str(machine.pid), "--exact", "systemd"], capture_output=True)
+        enter = ["nsenter", f"--target={found.stdout.decode().strip()}", "--all", "env", "--chdir=/root"]
+        is_active = [*enter, "systemctl", "is-active", "ssh"]
+        if found.returncode == 0 and subprocess.run(is_active, capture_output=True).returncode == 0:
+            return enter
+        time.sleep(0.1)
+    raise RuntimeError(f"cannot boot a machine: {machine.args!r}")
 
 
 def boot(namespaces: list[str], *arguments: str) -> subprocess.Popen[bytes]:

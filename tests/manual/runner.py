@@ -23,7 +23,12 @@ def main(name: str, *flags: str) -> int:
     text = sys.stdin.read()
     kind, arguments = page.environment(text)
     is_online = kind == "online"
-    available = machines.hosts() if kind == "hosts" else machines.workstation(is_online)
+    if kind != "hosts":
+        available = machines.workstation(is_online)
+    elif "--systemd" in flags:
+        available = machines.systemd_hosts(*flags[flags.index("--systemd") + 1 :])
+    else:
+        available = machines.hosts()
     session = Session(available, ONLINE_TIMEOUT_S if is_online else COMMAND_TIMEOUT_S, "--verbose" in flags)
     try:
         elements = list(page.parse(text))
@@ -47,6 +52,10 @@ def set_up(session: Session, kind: str, arguments: str) -> None:
             session.check(1, f"provide-workspace; start-dev --base-port 0 {arguments}")
             # The first address refuses connections, so the example clients have to fail over.
             session.check(1, f"CONCLAVE_ADDR=localhost:{closed_port()},$CONCLAVE_ADDR")
+        case "kubernetes", [] | ["dev"]:
+            session.check(1, "provide-workspace; start-api-server")
+            if arguments:
+                session.check(1, "start-dev")
         case "hosts", []:
             pass
         case "hosts", ["installed"]:

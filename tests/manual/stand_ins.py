@@ -18,7 +18,8 @@ class StandIn:
 
 
 STAND_INS = [
-    StandIn(rf"apt-get (update|install){ARGUMENTS}", ".ci/run installs the packages that the pages use"),
+    StandIn(r"deploy/package/build\.py", ".ci/run deploy", "provide-packages"),
+    StandIn(rf"apt-get (update|install)(?!.*\.deb){ARGUMENTS}", ".ci/run installs the packages that the pages use"),
     StandIn(rf"curl [^|]*https://sh\.rustup\.rs \| sh{ARGUMENTS}", "the toolchain that runs CI"),
     StandIn(rf"rustup{ARGUMENTS}|(\.|source) \S*/\.cargo/env", "the toolchain that runs CI"),
     StandIn(r"git clone \S+/conclave(\.git)?", "the checkout under test", "copy-clone conclave"),

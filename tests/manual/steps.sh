@@ -77,13 +77,12 @@ _set-value() {
     sed -i -e "/^\[$1\]/,/^\[/{/^$2 *=/d}" -e "/^\[$1\]/a $2 = $3" $file
 }
 
-# prepare-host HOST: installs the binary, the user, the unit and ca.pem, and the node's certificate if pki/ has it.
+# prepare-host HOST: installs the package and ca.pem, and the node's certificate if pki/ has it.
 # The page provides the configuration and starts the node.
 prepare-host() {
     local node=pki/node-${1#kms-}
-    scp /usr/local/bin/conclave "$1:/usr/local/bin/"
-    scp deploy/systemd/conclave.service "$1:/etc/systemd/system/"
-    on "$1" systemd-sysusers - <deploy/systemd/conclave.sysusers
+    scp target/dist/conclave_*.deb "$1:/tmp/conclave.deb"
+    on "$1" apt-get install -y /tmp/conclave.deb
     on "$1" install -D -m 0644 /dev/stdin /etc/conclave/ca.pem <pki/ca.pem
     if [ -e "$node.pem" ]; then
         on "$1" install -m 0644 /dev/stdin /etc/conclave/node.pem <"$node.pem"
@@ -116,6 +115,12 @@ start-dev() {
     . conclave-dev/env
 }
 
+# start-api-server [ENCRYPTION_CONFIG]: starts or restarts Kubernetes' API server, and points kubectl and helm to it.
+start-api-server() {
+    python3 -B /run/manual/clone/tests/kubernetes/api_server.py /tmp/kubernetes "$@"
+    export KUBECONFIG=/tmp/kubernetes/kubeconfig
+}
+
 # The remaining functions serve the environments and stand_ins.py.
 
 # Creates a checkout in which deploy/ and proto/ are writable.
@@ -123,6 +128,11 @@ copy-clone() {
     mkdir -p "$1"
     cp -r /run/manual/clone/{deploy,proto} "$1"
     ln -s /run/manual/clone/{Cargo.toml,crates,docs,tests} "$1"
+}
+
+provide-packages() {
+    mkdir -p target
+    ln -s /run/manual/packages target/dist
 }
 
 provide-release() {

@@ -1,35 +1,49 @@
-//! Tests that the configurations in `deploy/` are valid, and that the key is accepted where the unit puts it.
+//! Tests that generated and example configurations are valid, and that the key is accepted where the unit puts it.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use conclave_harness::cluster::pki::Pki;
 use conclave_harness::{CliRunner, Result, ensure};
 use tempfile::TempDir;
 
 use crate::common::binary;
 
+const HOSTS: [&str; 3] = ["kms-1.example.org", "192.0.2.2", "2001:db8::3"];
+const GENERATE: [&str; 6] = ["pki", "cluster", "--cluster", "example", "--operator", "alice"];
+
 #[test]
-fn the_example_for_three_hosts_is_valid_and_one_cluster() -> Result<()> {
+fn each_generated_host_directory_is_a_valid_node() -> Result<()> {
     let desk = DeploymentFixture::new()?;
-    let mut clusters = Vec::new();
-    for id in 1..=3 {
-        let text = fs::read_to_string(deploy(&format!("three-hosts/conclave-{id}.toml")))?;
+    for (id, host) in (1..).zip(HOSTS) {
+        let etc = desk.path(&format!("pki/hosts/{host}"));
+        let text = fs::read_to_string(format!("{etc}/conclave.toml"))?;
         ensure(text.contains(&format!("\nid = {id}\n")), || format!("node {id}: {text}"))?;
-        let fields = text.lines().skip_while(|line| *line != "[cluster]").map(str::to_owned);
-        clusters.push(fields.collect::<Vec<_>>());
-        // Replace the paths used on a production host with those of the test directory.
-        let here = text.replace("/etc/conclave/node", &desk.path(&format!("pki/node-{id}")));
-        let here = here.replace("/etc/conclave/ca", &desk.path("pki/ca"));
-        desk.check(&desk.cli, &here)?.done()?;
-    }
-    for other in &clusters[1..] {
-        let differs = clusters[0].iter().zip(other).filter(|(a, b)| a != b).count();
-        let same_length = clusters[0].len() == other.len();
-        ensure(same_length && differs == 1, || format!("more than node.id differs: {other:?}"))?;
+        let out = desk.check(&desk.cli, &text.replace("/etc/conclave", &etc))?.done()?;
+        ensure(out.stderr.is_empty(), || out.describe())?;
+        ensure(fs::read_dir(&etc)?.count() == 4, || format!("{etc} has other files"))?;
     }
     Ok(())
+}
+
+#[test]
+fn a_refused_cluster_leaves_no_file() -> Result<()> {
+    let desk = DeploymentFixture::new()?;
+    let ca = fs::read(desk.path("pki/ca.key"))?;
+    for (arguments, problem) in [
+        ("--dir pki a b c", "is not empty"),
+        ("--dir new a b A", "named twice"),
+        ("--dir new a b ../c", "neither a DNS name"),
+        ("--dir new a b c:7400", "neither a DNS name"),
+        ("--dir new a --shared-name x\"y", "neither a DNS name"),
+        ("--dir new a,b,c,d,e,f,g,h,i,j", "at most 9"),
+    ] {
+        let out =
+            desk.cli.run(&GENERATE.into_iter().chain(arguments.split(' ')).collect::<Vec<_>>())?;
+        ensure(out.code == 2 && out.stderr.contains(problem), || out.describe())?;
+        ensure(fs::read_dir(desk.dir.path())?.count() == 1, || format!("{arguments} left files"))?;
+    }
+    ensure(fs::read(desk.path("pki/ca.key"))? == ca, || "the CA was replaced".to_owned())
 }
 
 #[test]
@@ -45,7 +59,7 @@ fn the_annotated_example_is_valid() -> Result<()> {
 fn a_key_is_taken_from_the_credentials_of_the_service() -> Result<()> {
     let desk = DeploymentFixture::new()?;
     let key = desk.path("pki/node-1.key");
-    let text = fs::read_to_string(deploy("three-hosts/conclave-1.toml"))?;
+    let text = fs::read_to_string(desk.path("pki/hosts/kms-1.example.org/conclave.toml"))?;
     for (mode, credentials, code) in [
         (0o400, None, 0),
         (0o440, Some(desk.path("pki")), 0),
@@ -66,7 +80,7 @@ fn a_key_is_taken_from_the_credentials_of_the_service() -> Result<()> {
     Ok(())
 }
 
-/// A directory with certificates for the three hosts of the examples.
+/// A directory with certificates and configurations for three hosts.
 struct DeploymentFixture {
     dir: TempDir,
     cli: CliRunner,
@@ -76,10 +90,7 @@ impl DeploymentFixture {
     fn new() -> Result<DeploymentFixture> {
         let dir = tempfile::tempdir()?;
         let cli = CliRunner::new(binary()?, dir.path());
-        let pki = Pki::init(cli.clone(), &dir.path().join("pki"), "example")?;
-        for id in 1..=3 {
-            pki.issue_node(id, &format!("kms-{id}.example.org"))?;
-        }
+        cli.ok(&[&GENERATE[..], &["--dir", "pki"], &HOSTS].concat())?;
         Ok(DeploymentFixture { dir, cli })
     }
 

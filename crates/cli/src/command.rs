@@ -2,8 +2,9 @@
 
 use crate::access::{issuer, principal, role, token};
 use crate::approvals::{self, policy};
+use crate::command_line::{completions, man_pages};
 use crate::instances::{self, key_ring};
-use crate::{audit, completions, crypto, erasure, events, keys, migrate, operator, pki, status};
+use crate::{audit, crypto, erasure, events, keys, migrate, operator, pki, status};
 use clap::Subcommand;
 
 /// A verb and its arguments.
@@ -63,4 +64,6 @@ pub enum CliCommand {
     Migrate(migrate::MigrateSubcommand),
     /// Print the completion script for a shell
     Completions(completions::CompletionsArgs),
+    /// Write a man page for each command
+    ManPages(man_pages::ManPagesArgs),
 }

@@ -102,6 +102,14 @@ impl GlobalArgs {
         Ok(self.made.get_or_init(|| client).clone())
     }
 
+    /// Returns the client configured by the global options, for a subcommand outside this crate.
+    ///
+    /// # Errors
+    /// An option is invalid, or a file that it names cannot be used.
+    pub fn connect(&self) -> Result<Client, Error> {
+        self.client().map_err(|failure| failure.error().clone())
+    }
+
     /// Returns a client that lists keys and resolves names in `instance`.
     pub(crate) fn client_in(&self, instance: &str) -> Result<Client, CliError> {
         Self { instance: Some(instance.to_owned()), ..self.clone() }.client_to(self.addrs())

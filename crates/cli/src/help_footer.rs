@@ -91,11 +91,14 @@ pub const EXAMPLES: &[&str] = &[
     "conclave key purge invoices",
     "conclave erasure list",
     "conclave erasure node-keys",
+    "conclave pki cluster --dir example --cluster example --operator alice kms-1 kms-2 kms-3",
     "conclave pki init --dir pki --cluster example",
     "conclave pki issue --dir pki --node 1 --host kms-1.example.org",
     "conclave pki issue --operator alice --dir pki",
     "conclave bench --dir conclave-dev --seconds 1 --only cipher",
     "conclave completions bash",
+    "conclave man-pages --dir man1",
+    "conclave operator auto-unseal status",
 ];
 
 /// Maximum number of examples in the help of one command.

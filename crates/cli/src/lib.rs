@@ -9,7 +9,6 @@ mod access;
 mod approvals;
 mod command;
 mod command_line;
-mod completions;
 mod erasure;
 mod error;
 pub mod error_advice;

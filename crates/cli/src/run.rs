@@ -4,13 +4,13 @@ use crate::access::{issuer, principal, role, token};
 use crate::approvals::{self, policy};
 use crate::command::CliCommand;
 use crate::command_line::own_input::names_stream;
+use crate::command_line::{completions, man_pages};
 use crate::globals::GlobalArgs;
 use crate::instances::{self, key_ring};
 use crate::io::output::{self, CliResult, CommandOutput, OutputFormat};
 use crate::offline::OfflineRunner;
 use crate::{
-    audit, bench, completions, crypto, error_advice, events, exit, keys, migrate, operator, pki,
-    status,
+    audit, bench, crypto, error_advice, events, exit, keys, migrate, operator, pki, status,
 };
 use conclave_client::{Error, Reason, RequestId};
 use conclave_formats::text::redact;
@@ -119,6 +119,7 @@ pub(crate) async fn dispatch(
         CliCommand::Bench(args) => bench::run(args, globals).await,
         CliCommand::Migrate(verb) => migrate::run(verb, globals, offline).await,
         CliCommand::Completions(args) => Ok(completions::run(&args, command.clone())),
+        CliCommand::ManPages(args) => man_pages::run(&args, command.clone()),
     }
 }
 

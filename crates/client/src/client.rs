@@ -21,12 +21,12 @@ pub struct Client {
     pub(crate) approval_reason: Option<HeaderValue>,
     /// The context from which keys are derived; empty for none.
     pub(crate) context: Vec<u8>,
+    pub(crate) timeout: Duration,
 }
 
 pub(crate) struct ClientState {
     pub(crate) nodes: Vec<NodeEndpoint>,
     pub(crate) caller: AttemptSender,
-    pub(crate) timeout: Duration,
     /// Index in `nodes` of the node that last responded successfully; it is tried first.
     preferred: AtomicUsize,
 }
@@ -41,7 +41,8 @@ impl Client {
     pub(crate) fn new(nodes: Vec<NodeEndpoint>, caller: AttemptSender, timeout: Duration) -> Self {
         let preferred = AtomicUsize::new(0);
         Client {
-            inner: Arc::new(ClientState { nodes, caller, timeout, preferred }),
+            inner: Arc::new(ClientState { nodes, caller, preferred }),
+            timeout,
             approval_reason: None,
             context: Vec::new(),
         }
@@ -58,6 +59,13 @@ impl Client {
         })?;
         let value = HeaderValue::try_from(value).expect("an encoded reason is printable ASCII");
         Ok(Client { approval_reason: Some(value), ..self.clone() })
+    }
+
+    /// Returns a client whose calls may each take `timeout`, all attempts together. It shares the connections of this
+    /// client.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Client {
+        Client { timeout, ..self.clone() }
     }
 
     /// Returns the highest log index seen in any response. Later calls by this client require a state at least this

@@ -61,6 +61,12 @@ impl Client {
         /// Only the [common errors](crate#common-errors).
         fn seal(SealRequest) -> SealAnswer = change(Seal);
 
+        /// Disables auto-unseal: every node erases its stored keys, and needs custodians after its next restart.
+        ///
+        /// # Errors
+        /// Only the [common errors](crate#common-errors).
+        fn disable_auto_unseal(DisableAutoUnsealRequest) -> DisableAutoUnsealAnswer = change(DisableAutoUnseal);
+
         /// Admits a node that is waiting with an empty data directory as a cluster member.
         ///
         /// # Errors

@@ -71,3 +71,6 @@ pub const SIGNING: u32 = 12;
 
 /// From this level on, keys can have the settings of Vault's transit engine, and callers can extend or revoke their own token.
 pub const TRANSIT: u32 = 12;
+
+/// From this level on, custodians can allow nodes to unseal themselves with a hardware device.
+pub const AUTO_UNSEAL: u32 = 12;

@@ -113,3 +113,7 @@ pub const MAX_RESOURCE: usize = 512;
 
 /// Longest mail address, bytes: what fits into the path of an SMTP command (RFC 5321, 4.5.3.1.3).
 pub const MAX_MAIL: usize = 254;
+
+/// The maximum number of initial members. Each additional voter slows every write, and nine members already tolerate
+/// four failures.
+pub const MAX_INITIAL_MEMBERS: usize = 9;

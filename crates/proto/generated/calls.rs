@@ -741,6 +741,15 @@ type Answer = crate::v1::SealAnswer;
 const PATH: &'static str = "/conclave.v1.Operator/Seal";
 const EFFECT: Effect = Effect::Change;
 }
+/// `conclave.v1.Operator/DisableAutoUnseal`.
+#[derive(Clone, Copy, Debug)]
+pub struct DisableAutoUnseal;
+impl Rpc for DisableAutoUnseal {
+type Request = crate::v1::DisableAutoUnsealRequest;
+type Answer = crate::v1::DisableAutoUnsealAnswer;
+const PATH: &'static str = "/conclave.v1.Operator/DisableAutoUnseal";
+const EFFECT: Effect = Effect::Change;
+}
 /// `conclave.v1.Operator/Status`.
 #[derive(Clone, Copy, Debug)]
 pub struct Status;
@@ -880,6 +889,7 @@ rotate_wrapping_key(RotateWrappingKeyRequest) -> CeremonyAnswer: RotateWrappingK
 end_renewal(EndRenewalRequest) -> CeremonyAnswer: EndRenewal;
 stop_recovery(StopRecoveryRequest) -> CeremonyAnswer: StopRecovery;
 seal(SealRequest) -> SealAnswer: Seal;
+disable_auto_unseal(DisableAutoUnsealRequest) -> DisableAutoUnsealAnswer: DisableAutoUnseal;
 status(StatusRequest) -> StatusAnswer: Status;
 add_member(AddMemberRequest) -> AddMemberAnswer: AddMember;
 invite_member(InviteMemberRequest) -> InviteMemberAnswer: InviteMember;
@@ -1412,6 +1422,9 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 impl Change for crate::v1::DeleteKeyRingRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
+impl Change for crate::v1::DisableAutoUnsealRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
 impl Change for crate::v1::EndRenewalRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
@@ -1594,6 +1607,7 @@ rotate_wrapping_key(RotateWrappingKeyRequest) -> CeremonyAnswer: RotateWrappingK
 end_renewal(EndRenewalRequest) -> CeremonyAnswer: EndRenewal;
 stop_recovery(StopRecoveryRequest) -> CeremonyAnswer: StopRecovery;
 seal(SealRequest) -> SealAnswer: Seal;
+disable_auto_unseal(DisableAutoUnsealRequest) -> DisableAutoUnsealAnswer: DisableAutoUnseal;
 status(StatusRequest) -> StatusAnswer: Status;
 add_member(AddMemberRequest) -> AddMemberAnswer: AddMember;
 invite_member(InviteMemberRequest) -> InviteMemberAnswer: InviteMember;

@@ -7497,7 +7497,7 @@ pub struct SubmitProofRequest {
     /// The same proof as in a drill, except that the signature also covers the intent.
     #[prost(message, optional, tag = "1")]
     pub proof: ::core::option::Option<DrillRequest>,
-    #[prost(oneof = "submit_proof_request::Intent", tags = "2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "submit_proof_request::Intent", tags = "2, 3, 4, 5, 6, 7, 8")]
     pub intent: ::core::option::Option<submit_proof_request::Intent>,
 }
 /// Nested message and enum types in `SubmitProofRequest`.
@@ -7522,7 +7522,38 @@ pub mod submit_proof_request {
         /// Signs against the recovery with this ID.
         #[prost(string, tag = "7")]
         StopRecovery(::prost::alloc::string::String),
+        /// Votes to enable auto-unseal with this device. A threshold of shares must vote for it within an hour.
+        #[prost(message, tag = "8")]
+        EnableAutoUnseal(super::UnsealDevice),
     }
+}
+/// The hardware under which each node stores the wrapping keys. Set either `tpm_pcrs` or both labels.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UnsealDevice {
+    /// The TPM registers (0 to 23) whose values must be unchanged.
+    #[prost(uint32, repeated, tag = "1")]
+    pub tpm_pcrs: ::prost::alloc::vec::Vec<u32>,
+    /// The label of a PKCS #11 token.
+    #[prost(string, tag = "2")]
+    pub pkcs11_token_label: ::prost::alloc::string::String,
+    /// The label of an AES key on that token.
+    #[prost(string, tag = "3")]
+    pub pkcs11_key_label: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DisableAutoUnsealRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DisableAutoUnsealAnswer {
+    #[prost(uint64, tag = "1")]
+    pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
+    #[prost(bool, tag = "2")]
+    pub replayed: bool,
 }
 /// A token that the caller generated and keeps. See `docs/reference/formats.md` for the format.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7913,7 +7944,7 @@ pub struct StatusAnswer {
     pub nodes: ::prost::alloc::vec::Vec<NodeStatus>,
     /// True if the caller is unauthenticated or has no role. Then only these fields are set: `cluster.initialized`,
     /// `cluster.sealed`, `cluster.quorum`, `cluster.waits_for`, `seal.epoch`, `seal.threshold`, `seal.ceremony`,
-    /// `seal.renewal`, `seal.recoveries` and `seal.sealed_nodes`.
+    /// `seal.renewal`, `seal.recoveries`, `seal.sealed_nodes`, `seal.auto_unseal` and `seal.auto_unseal_votes`.
     #[prost(bool, tag = "4")]
     pub short_form: bool,
 }
@@ -8008,6 +8039,23 @@ pub struct SealStatus {
     /// The number of reachable nodes that are sealed.
     #[prost(uint32, tag = "10")]
     pub sealed_nodes: u32,
+    /// The device with which nodes unseal themselves. Unset if auto-unseal is disabled.
+    #[prost(message, optional, tag = "11")]
+    pub auto_unseal: ::core::option::Option<UnsealDevice>,
+    /// The votes for devices that have not reached the threshold.
+    #[prost(message, repeated, tag = "12")]
+    pub auto_unseal_votes: ::prost::alloc::vec::Vec<AutoUnsealVote>,
+}
+/// A custodian's vote to enable auto-unseal.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AutoUnsealVote {
+    /// Index of the share.
+    #[prost(uint32, tag = "1")]
+    pub index: u32,
+    #[prost(message, optional, tag = "2")]
+    pub device: ::core::option::Option<UnsealDevice>,
+    #[prost(message, optional, tag = "3")]
+    pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
 }
 /// A rekey or wrapping key rotation in progress.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -8137,6 +8185,9 @@ pub struct NodeStatus {
     pub member_id: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "14")]
     pub certificate_expires_at: ::core::option::Option<::prost_types::Timestamp>,
+    /// Whether the node has stored the current wrapping keys under a device that works.
+    #[prost(bool, optional, tag = "15")]
+    pub can_auto_unseal: ::core::option::Option<bool>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -8556,6 +8607,31 @@ pub mod operator_client {
             );
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("conclave.v1.Operator", "Seal"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Disables auto-unseal: every node erases its stored keys. Custodians enable it with `SubmitProof`.
+        pub async fn disable_auto_unseal(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DisableAutoUnsealRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DisableAutoUnsealAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Operator/DisableAutoUnseal",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Operator", "DisableAutoUnseal"));
             self.inner.unary(req, path, codec).await
         }
         /// Returns the status of the cluster. Unauthenticated clients get a subset; see `StatusAnswer.short_form`.
@@ -8984,6 +9060,14 @@ pub mod operator_server {
             &self,
             request: tonic::Request<super::SealRequest>,
         ) -> std::result::Result<tonic::Response<super::SealAnswer>, tonic::Status>;
+        /// Disables auto-unseal: every node erases its stored keys. Custodians enable it with `SubmitProof`.
+        async fn disable_auto_unseal(
+            &self,
+            request: tonic::Request<super::DisableAutoUnsealRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DisableAutoUnsealAnswer>,
+            tonic::Status,
+        >;
         /// Returns the status of the cluster. Unauthenticated clients get a subset; see `StatusAnswer.short_form`.
         async fn status(
             &self,
@@ -9596,6 +9680,51 @@ pub mod operator_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SealSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Operator/DisableAutoUnseal" => {
+                    #[allow(non_camel_case_types)]
+                    struct DisableAutoUnsealSvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::DisableAutoUnsealRequest>
+                    for DisableAutoUnsealSvc<T> {
+                        type Response = super::DisableAutoUnsealAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DisableAutoUnsealRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::disable_auto_unseal(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DisableAutoUnsealSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

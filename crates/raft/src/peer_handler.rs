@@ -269,6 +269,7 @@ fn may_be_forwarded(proposal: &Proposal) -> bool {
         proposal.command,
         Command::ScheduledRotation(_)
             | Command::ReadmitMember(_)
+            | Command::RecordAutoUnseal(_)
             | Command::CountUses(_)
             | Command::ReserveUses(_)
             | Command::RotateAtLimit(_)

@@ -1,4 +1,5 @@
-//! The `conclave` program: a node (`server`), a development cluster (`dev`), and the subcommands of `conclave-cli`.
+//! The `conclave` program: a node (`server`), a development cluster (`dev`), the Kubernetes plugin (`kms-plugin`), and
+//! the subcommands of `conclave-cli`.
 //!
 //! Start reading at [`node`], which has the startup and shutdown sequence. Only [`process`] reads the clock, draws entropy
 //! and contains `unsafe` code.
@@ -8,6 +9,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
 mod audit;
+mod auto_unseal;
 mod backup;
 mod config;
 mod dev;
@@ -15,6 +17,7 @@ mod events;
 mod exit;
 mod exit_error;
 mod health;
+mod kms_plugin;
 mod limits;
 mod listen;
 mod migrate;
@@ -54,6 +57,11 @@ enum TopLevelCommand {
     Server(ServerArgs),
     /// Run a development cluster on this machine
     Dev(DevArgs),
+    /// Serve the Kubernetes KMS v2 API on a Unix socket, so that an API server encrypts its Secrets with a key
+    KmsPlugin(kms_plugin::KmsPluginArgs),
+    /// Use the auto-unseal device on behalf of a node
+    #[command(hide = true)]
+    UnsealHelper(auto_unseal::helper::HelperArgs),
     #[command(flatten)]
     Verb(CliCommand),
 }
@@ -74,6 +82,10 @@ fn run(globals: GlobalArgs, command: TopLevelCommand, arguments: clap::ArgMatche
     let outcome = match command {
         TopLevelCommand::Server(args) => command::run(&args),
         TopLevelCommand::Dev(args) => block_on(dev::run(args)).and_then(|code| code),
+        TopLevelCommand::KmsPlugin(args) => {
+            block_on(kms_plugin::run(args, &globals)).and_then(|code| code)
+        }
+        TopLevelCommand::UnsealHelper(args) => auto_unseal::helper::run(&args),
         TopLevelCommand::Verb(verb) => block_on(conclave_cli::run(
             verb,
             globals,

@@ -488,6 +488,8 @@ fn renewal(loot: &AttackerKnowledge) -> [Command; 14] {
         Command::StopRecovery(StopRecovery { recovery }),
         Command::ConfirmRestore(ConfirmRestore),
         Command::NoteBackup(NoteBackup),
+        Command::DisableAutoUnseal(DisableAutoUnseal),
+        Command::RecordAutoUnseal(RecordAutoUnseal { node: loot.honest.node_id }),
         Command::AttestErasure(AttestErasure(Box::new(SignedErasureReceipt {
             receipt: ErasureReceipt {
                 keyspace: loot.seal.keyspace,

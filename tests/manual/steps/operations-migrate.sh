@@ -1,18 +1,21 @@
 # shellcheck shell=bash
 # Hidden steps of docs/operations/migrate.md.
 
-# Puts the stopped cluster of release 05cb57e on the hosts, with the new binary and unit in /root.
+# Puts the stopped cluster of release 05cb57e on the hosts, with the new package in /root.
 provide-old-cluster() {
-    local fixture=/run/manual/clone/tests/fixtures/releases/05cb57e/clean node
+    local fixture=/run/manual/clone/tests/fixtures/releases/05cb57e/clean node shifted
     tar -xzf $fixture.tar.gz
     shift-clock $(($(jq .clock_s $fixture.json) - EPOCHSECONDS))
     # The fixture's certificates name loopback addresses.
     rm pki/node-*
+    conclave pki cluster --dir generated --cluster example --operator alice kms-{1,2,3}.example.org
     for node in 1 2 3; do
         conclave pki issue --dir pki --node $node --host kms-$node.example.org
         prepare-host kms-$node
-        scp /usr/local/bin/conclave deploy/systemd/conclave.service kms-$node:
-        scp deploy/three-hosts/conclave-$node.toml kms-$node:/etc/conclave/conclave.toml
+        scp target/dist/conclave_*.deb kms-$node:
+        scp generated/hosts/kms-$node.example.org/conclave.toml kms-$node:/etc/conclave/
+        on kms-$node install -D /dev/stdin /etc/systemd/system/conclave.service.d/clock.conf <<<"Environment=$shifted"
+        on kms-$node install /dev/stdin /usr/local/sbin/conclave </usr/local/bin/conclave
         on kms-$node install -d -m 0700 /var/lib/conclave
         scp -rp node-$node/data kms-$node:/var/lib/conclave/
         on kms-$node chown -R conclave:conclave /var/lib/conclave
@@ -21,13 +24,15 @@ provide-old-cluster() {
     export CONCLAVE_CA_CERT=pki/ca.pem CONCLAVE_TOKEN_FILE=admin.token
 }
 
-# shift-clock SECONDS: wraps the binary so that it runs at the fixture's time, when its tokens and CA are valid.
+# shift-clock SECONDS: wraps the binary so that it runs at the fixture's time, when its tokens and CA are valid. Sets
+# `shifted` to the variables that do so.
 shift-clock() {
     local library=/run/manual/shifted_clock.so
     cc -shared -fPIC -o $library /run/manual/clone/tests/compatibility/shifted_clock.c -ldl
+    shifted="LD_PRELOAD=$library FIXTURE_CLOCK_SHIFT_S=$1"
     install -m 0755 /dev/stdin /usr/local/bin/conclave <<END
 #!/bin/sh
-LD_PRELOAD=$library FIXTURE_CLOCK_SHIFT_S=$1 exec /run/manual/bin/conclave "\$@"
+$shifted exec /run/manual/bin/conclave "\$@"
 END
 }
 

@@ -16,7 +16,9 @@ AREAS = ("exit-codes", "http", "json", "metrics")
 # Commands that no step runs to success, with the reason. Recording a release fails for any other such command.
 NOT_EXERCISED = {
     "conclave dev": "prints no JSON",
+    "conclave kms-plugin": "prints no JSON",
     "conclave server": "prints no JSON",
+    "conclave unseal-helper": "only a node runs it",
 }
 
 
@@ -43,6 +45,7 @@ def observe(programs: dict[str, Path], commands: Facts, work: Path) -> Session:
             operations.interruption(session)
             monitoring.observe(session, nodes)
             operations.sealing(session, nodes)
+            operations.auto_unseal(session)
             operations.renewals(session)
             operations.recovery(session)
             survivor = operations.membership(session, nodes)

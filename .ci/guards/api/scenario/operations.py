@@ -34,6 +34,8 @@ def share(number: int, directory: str = "dev/shares") -> str:
 def first_start(s: Session) -> None:
     """Sets up a cluster of one node by hand."""
     s.ok("completions bash")
+    s.ok("man-pages --dir man")
+    s.ok("pki cluster --dir example --cluster example --operator alice kms-1 kms-2 kms-3")
     s.ok("pki init --dir pki --cluster example")
     s.ok("pki issue --dir pki --node 1 --host 127.0.0.1 --days 90")
     s.ok("pki issue --dir pki --operator alice")
@@ -113,6 +115,14 @@ def sealing(s: Session, nodes: list[Node]) -> None:
     s.ok(f"operator unseal {share(2)}")
     s.ok(f"operator unseal {share(3)}")
     monitoring.observe(s, nodes)
+
+
+def auto_unseal(s: Session) -> None:
+    """Collects too few votes to use this machine's devices, and discards them."""
+    s.ok(f"operator auto-unseal enable --tpm {share(1)}")
+    s.ok(f"operator auto-unseal enable --pkcs11 hsm --key-label conclave {share(2)}")
+    s.ok("operator auto-unseal status")
+    s.ok("operator auto-unseal disable --yes")
 
 
 def renewals(s: Session) -> None:

@@ -106,6 +106,14 @@ impl OperatorService {
         self.ceremonies.stop_recovery(call, &request).await
     }
 
+    async fn disable_auto_unseal(
+        &self,
+        call: &CallContext,
+        request: v1::DisableAutoUnsealRequest,
+    ) -> Result<v1::DisableAutoUnsealAnswer, ApiError> {
+        self.ceremonies.disable_auto_unseal(call, &request).await
+    }
+
     async fn seal(
         &self,
         call: &CallContext,

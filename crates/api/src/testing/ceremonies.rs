@@ -10,6 +10,7 @@ use conclave_crypto::seal::commitment::sign;
 use conclave_crypto::seal::share::Share;
 use conclave_formats::share_text::ShareText;
 use conclave_proto::v1;
+use conclave_service::seal::auto_unseal::render_device;
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::Status;
@@ -57,7 +58,10 @@ impl FakeCluster {
     /// Submits a proof for `intent` from each share, a moment apart.
     pub async fn sign(&self, shares: &[String], intent: CustodianIntent) -> Result<(), Status> {
         use v1::submit_proof_request::Intent as Wire;
-        let wire = match intent {
+        let wire = match intent.clone() {
+            CustodianIntent::EnableAutoUnseal(device) => {
+                Wire::EnableAutoUnseal(render_device(&device))
+            }
             CustodianIntent::Cancel(id) => Wire::Cancel(id.to_string()),
             CustodianIntent::NewShare(id) => Wire::NewShare(id.to_string()),
             CustodianIntent::Recover(id) => Wire::SignRecovery(id.to_string()),
@@ -75,7 +79,7 @@ impl FakeCluster {
         let nobody = TestCaller::nobody(&self.nodes[0]);
         for share in shares {
             self.clock.advance_ms(1);
-            let proof = Some(nobody.signed(share, Some(intent)).await?);
+            let proof = Some(nobody.signed(share, Some(intent.clone())).await?);
             nobody
                 .submit_proof(v1::SubmitProofRequest { proof, intent: Some(wire.clone()) })
                 .await?;

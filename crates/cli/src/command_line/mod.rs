@@ -1,6 +1,8 @@
 //! Parses the command line of the process, and applies the checks that span all commands.
 
+pub(crate) mod completions;
 mod hints;
+pub(crate) mod man_pages;
 pub(crate) mod own_input;
 
 use clap::error::ErrorKind;

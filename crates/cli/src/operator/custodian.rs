@@ -11,6 +11,7 @@ use conclave_client::v1::submit_proof_request::Intent as Wire;
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_core::ids::{CeremonyId, KeyspaceId};
 use conclave_core::machine::command::{CustodianIntent, ProveShare, ShareProofChallenge};
+use conclave_core::seal::auto_unseal::UnsealDevice;
 use conclave_core::seal::recovery_model::RecoveryGoal;
 use conclave_formats::share_text::ShareText;
 use data_encoding::BASE64;
@@ -43,7 +44,7 @@ impl CustodianClient {
     ) -> Result<v1::DrillAnswer, CliError> {
         let share = Rc::new(share);
         for _ in 1..ATTEMPTS {
-            match self.sign_once(&share, intent).await {
+            match self.sign_once(&share, intent.clone()).await {
                 Err(failure) if failure.error().reason == Reason::CeremonyExpired => {}
                 answer => return answer,
             }
@@ -73,7 +74,7 @@ impl CustodianClient {
             challenge: asked.challenge,
             signature: signature.unwrap_or_default(),
         };
-        Ok(match intent.map(wire) {
+        Ok(match unsigned.intent.map(wire) {
             None => self.client.drill(proof).await?,
             intent => {
                 self.client
@@ -138,6 +139,17 @@ fn wire(intent: CustodianIntent) -> Wire {
         CustodianIntent::NewShare(id) => Wire::NewShare(id.to_string()),
         CustodianIntent::Recover(id) => Wire::SignRecovery(id.to_string()),
         CustodianIntent::StopRecovery(id) => Wire::StopRecovery(id.to_string()),
+        CustodianIntent::EnableAutoUnseal(UnsealDevice::Tpm { pcrs }) => {
+            let tpm_pcrs = pcrs.into_iter().map(u32::from).collect();
+            Wire::EnableAutoUnseal(v1::UnsealDevice { tpm_pcrs, ..Default::default() })
+        }
+        CustodianIntent::EnableAutoUnseal(UnsealDevice::Pkcs11 { token, key }) => {
+            Wire::EnableAutoUnseal(v1::UnsealDevice {
+                pkcs11_token_label: token,
+                pkcs11_key_label: key,
+                ..Default::default()
+            })
+        }
         CustodianIntent::StartRecovery(RecoveryGoal::Approval(id)) => {
             Wire::RecoverApproval(id.to_string())
         }

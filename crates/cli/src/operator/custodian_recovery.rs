@@ -177,7 +177,7 @@ async fn sign(
     };
     output::note(&format!("You are signing {word} {}", seal::goal(&recovery)));
     for share in args.given.read().await?.into_iter().take(needed.saturating_sub(have).max(1)) {
-        let index = custodian.sign(share, Some(intent)).await?.index;
+        let index = custodian.sign(share, Some(intent.clone())).await?.index;
         output::note(&format!("signed with share {index}; the share did not leave this machine"));
     }
     Ok(recovery.id)

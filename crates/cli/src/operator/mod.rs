@@ -1,6 +1,7 @@
 //! `conclave operator …`.
 
 mod accept_clock_jump;
+mod auto_unseal;
 mod certificates;
 mod confirm_restore;
 mod custodian;
@@ -35,6 +36,9 @@ pub enum OperatorSubcommand {
     Init(init::InitArgs),
     /// Submit shares of the root key until the cluster is unsealed
     Unseal(unseal::UnsealArgs),
+    /// Let nodes unseal themselves with a TPM or a PKCS #11 token
+    #[command(subcommand)]
+    AutoUnseal(auto_unseal::AutoUnsealSubcommand),
     /// Check that a share is intact and valid, without sending it to the cluster
     Drill {
         /// File containing the share, or `-` for stdin [default: prompt for the share, with input hidden]
@@ -92,6 +96,7 @@ pub(crate) async fn run(
     match verb {
         OperatorSubcommand::Init(args) => init::run(args, globals).await,
         OperatorSubcommand::Unseal(args) => unseal::run(&args, globals, offline).await,
+        OperatorSubcommand::AutoUnseal(verb) => auto_unseal::run(verb, globals, offline).await,
         OperatorSubcommand::Drill { share_file } => {
             share_drill::run(share_file, globals, offline).await
         }
@@ -128,7 +133,8 @@ pub(crate) fn interruption(verb: &OperatorSubcommand) -> Option<Error> {
             "interrupted; the data directory may be only partly recovered",
             "run `conclave operator recover-quorum` again before starting the node",
         ),
-        OperatorSubcommand::Rekey(_)
+        OperatorSubcommand::AutoUnseal(auto_unseal::AutoUnsealSubcommand::Enable(_))
+        | OperatorSubcommand::Rekey(_)
         | OperatorSubcommand::RotateWrappingKey(_)
         | OperatorSubcommand::Recover(_) => (
             "interrupted; the ceremony continues, and a share that was already used may have been counted",
@@ -139,6 +145,7 @@ pub(crate) fn interruption(verb: &OperatorSubcommand) -> Option<Error> {
             "run `conclave operator drill` again",
         ),
         OperatorSubcommand::Seal { .. }
+        | OperatorSubcommand::AutoUnseal(_)
         | OperatorSubcommand::Snapshot(_)
         | OperatorSubcommand::Members(_)
         | OperatorSubcommand::Diagnose

@@ -231,7 +231,7 @@ impl RenewalCeremonyRunner<'_> {
         let intent = CustodianIntent::NewShare(custodian::id(&self.proving().await?.id)?);
         let mut proven = Vec::new();
         for share in given.read().await? {
-            let index = self.custodian.sign(share, Some(intent)).await?.index;
+            let index = self.custodian.sign(share, Some(intent.clone())).await?.index;
             output::note(&format!(
                 "new share {index} verified; the share did not leave this machine"
             ));

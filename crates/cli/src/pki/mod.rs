@@ -4,6 +4,7 @@
 //! An existing PKI works just as well: the nodes only require the SANs.
 
 mod authority;
+mod cluster;
 pub mod issue;
 
 use crate::access::certificate;
@@ -29,6 +30,8 @@ pub const DEFAULT_DAYS: u32 = 365;
 /// Verbs of `pki`.
 #[derive(Debug, Subcommand)]
 pub enum PkiSubcommand {
+    /// Create the CA, all certificates and each host's configuration for a new cluster
+    Cluster(cluster::ClusterArgs),
     /// Create a cluster's certificate authority (CA): ca.pem and ca.key
     Init {
         /// Directory to write the files to (mode 0700; the files get mode 0600)
@@ -83,6 +86,7 @@ pub struct CertFiles {
 
 pub(crate) fn run(verb: PkiSubcommand) -> CliResult {
     match verb {
+        PkiSubcommand::Cluster(args) => cluster::run(&args),
         PkiSubcommand::Init { dir, cluster } => {
             let files = init(&dir, &cluster).map_err(CliError::of_local_work)?;
             let json = json!({

@@ -259,7 +259,7 @@ fn scopes_are_passed_through() {
 fn completions_know_the_verbs() {
     use clap_complete::Shell;
     for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
-        let script = crate::completions::script(shell, &mut ScenarioCli::command());
+        let script = crate::command_line::completions::script(shell, &mut ScenarioCli::command());
         for word in ["conclave", "unseal", "data-key", "cancel-deletion", "--token-file"] {
             // The fish completion script lists options without their leading dashes.
             assert!(script.contains(word.trim_start_matches('-')), "{shell} {word}");

@@ -1,5 +1,6 @@
 //! `conclave status`.
 
+pub(crate) mod auto_unseal;
 mod json;
 pub(crate) mod seal;
 mod text;

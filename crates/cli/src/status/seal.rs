@@ -23,6 +23,9 @@ pub(crate) fn seal_text(seal: &v1::SealStatus) -> String {
     if let Some(ceremony) = &seal.ceremony {
         text.push_str(&format!("; {}", ceremony_text(ceremony)));
     }
+    if let Some(setting) = super::auto_unseal::text(seal) {
+        text.push_str(&format!("\n{setting}"));
+    }
     if let Some(it) = &seal.renewal {
         text.push_str(&format!("\n{}\n  {}\n  next: {}", plan(it), progress(seal, it), next(it)));
     }
@@ -170,6 +173,7 @@ pub(super) fn seal_json(seal: &v1::SealStatus, full: bool) -> Value {
         "wrapping_generation": full.then_some(seal.wrapping_generation),
         "ceremony": seal.ceremony.as_ref().map(ceremony_json),
         "custodians": seal.custodians.iter().map(custodian).collect::<Vec<_>>(),
+        "auto_unseal": super::auto_unseal::json(seal),
         "rewrap": seal.rewrap.map(|it| json!({"done": it.done, "total": it.total})),
         "renewal": seal.renewal.as_ref().map(renewal_json),
         "recoveries": seal.recoveries.iter().map(recovery_json).collect::<Vec<_>>(),

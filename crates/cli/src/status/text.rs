@@ -222,10 +222,7 @@ pub(super) mod tests {
                     collector_lost: Default::default(),
                 }),
                 custodians: vec![v1::Custodian { index: 1, last_proven_at: None }],
-                recoveries: Default::default(),
-                renewal: Default::default(),
-                rewrap: None,
-                sealed_nodes: Default::default(),
+                ..Default::default()
             }),
             nodes: vec![
                 node(1, v1::NodeState::Unreachable),

@@ -135,7 +135,7 @@ impl Client {
         call: &EncodedCall,
         is_good: &(dyn Fn(&AnyResponse) -> bool + Sync),
     ) -> Result<AnyResponse, Error> {
-        let mut end = Instant::now() + self.inner.timeout;
+        let mut end = Instant::now() + self.timeout;
         let mut poor = None;
         let is_repeat = kind.request_id().is_some_and(|id| id.seen_index.is_some());
         let mut kind = kind;

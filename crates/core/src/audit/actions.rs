@@ -7,18 +7,19 @@ use crate::keys::operation::Operation;
 /// check every new record against this list.
 const CHANGES: &str = "\
     AcceptApprovers AcceptTime AddAlias AddCredential AddIssuer AddMember AddSubscription AdmitMember AnchorAudit \
-    Approve AttestErasure BindRole CancelCeremony CancelDeletion CancelRenewal CloseInstance CompleteRecovery CompleteUnseal \
-    ConfirmRestore CountUses CreateImportParams CreateInstance CreateKey CreatePrincipal CreateRing CreateToken \
-    DeleteInstance DeleteKey DeleteNow DeleteRing DisableKey DisablePrincipal DropHistory EnableKey ExpireRenewal FinishRekey \
-    HoldTime ImportKey ImportVersion InitializeSeal InviteMember MigrateData NoteBackup NoteDeliveries \
-    ObjectToRecovery PromoteMember ProveNewShare ProveShare PurgeClosed PurgeKey RaiseFeatureLevel ReadmitMember \
-    RecordShare RecoverQuorum RegisterResource RejectApproval Rekey RemoveAlias RemoveIssuer RemoveMember \
-    RemoveSubscription RenewToken ReopenInstance ReserveUses RestoreBackup RestoreKey RetireWrappingKey \
-    RevokeCertificate RevokeCredential RevokeToken RewrapSecrets RotateAtLimit RotateKey RotateWrappingKey \
-    ScheduleBackups ScheduledRotation Seal SetApprovalPolicy SetDeletionFloor SetGroupMember SetInstancePolicy \
-    SetKeyPolicy SetMail SetQuota SetVersionEnabled SettleMember SettleTime SignIn SignOut SignRecovery StageRenewal \
-    StartRecovery StopRecovery SwitchShares SyncKey TakeImportParams TellAlarms Tick TransferLeadership \
-    TrimKey UnbindRole UnregisterResource UpdateKey UseKey UseWrappingKey WithdrawApproval";
+    Approve AttestErasure BindRole CancelCeremony CancelDeletion CancelRenewal CloseInstance CompleteRecovery \
+    CompleteUnseal ConfirmRestore CountUses CreateImportParams CreateInstance CreateKey CreatePrincipal CreateRing \
+    CreateToken DeleteInstance DeleteKey DeleteNow DeleteRing DisableAutoUnseal DisableKey DisablePrincipal \
+    DropHistory EnableAutoUnseal EnableKey ExpireRenewal FinishRekey HoldTime ImportKey ImportVersion InitializeSeal \
+    InviteMember MigrateData NoteBackup NoteDeliveries ObjectToRecovery PromoteMember ProveNewShare ProveShare \
+    PurgeClosed PurgeKey RaiseFeatureLevel ReadmitMember RecordAutoUnseal RecordShare RecoverQuorum RegisterResource \
+    RejectApproval Rekey RemoveAlias RemoveIssuer RemoveMember RemoveSubscription RenewToken ReopenInstance \
+    ReserveUses RestoreBackup RestoreKey RetireWrappingKey RevokeCertificate RevokeCredential RevokeToken \
+    RewrapSecrets RotateAtLimit RotateKey RotateWrappingKey ScheduleBackups ScheduledRotation Seal SetApprovalPolicy \
+    SetDeletionFloor SetGroupMember SetInstancePolicy SetKeyPolicy SetMail SetQuota SetVersionEnabled SettleMember \
+    SettleTime SignAutoUnseal SignIn SignOut SignRecovery StageRenewal StartRecovery StopRecovery SwitchShares \
+    SyncKey TakeImportParams TellAlarms Tick TransferLeadership TrimKey UnbindRole UnregisterResource UpdateKey \
+    UseKey UseWrappingKey WithdrawApproval";
 
 /// Returns the action names of uses and changes. A refused call is recorded under the name of its RPC instead.
 pub fn names() -> impl Iterator<Item = &'static str> {

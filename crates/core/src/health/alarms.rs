@@ -100,6 +100,9 @@ crate::named_enum::named_enum! {
     /// A member has not attested an erasure in time. Derived from the state, not reported by a node.
     #[n(25)]
     ErasureOverdue => "erasure_overdue",
+    /// Auto-unseal is enabled, but the node cannot store or recover the wrapping keys with its device.
+    #[n(26)]
+    AutoUnsealFails => "auto_unseal_fails",
 }
 
 /// A problem on one node that needs an operator's attention.

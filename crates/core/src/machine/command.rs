@@ -135,6 +135,8 @@ commands! {
     82 = DropHistory since 12,
     83 = SyncKey since 12,
     84 = TrimKey since 12,
+    85 = DisableAutoUnseal since 12,
+    86 = RecordAutoUnseal since 12,
 }
 
 impl Encodable for Command {}

@@ -134,6 +134,11 @@ pub trait PeerSealHandler: Send + Sync + 'static {
     /// Whether this node is sealed and therefore cannot use keys.
     fn is_sealed(&self) -> bool;
 
+    /// Whether this node has stored the current wrapping keys under a device that works.
+    fn can_auto_unseal(&self) -> bool {
+        false
+    }
+
     /// Adds a command signature to a proposal if the cluster requires one. Returns `None` if this node is sealed.
     fn prove(&self, proposal: Proposal) -> BoxFuture<'_, Option<Proposal>>;
 
@@ -233,6 +238,9 @@ pub struct NodeReport {
     /// How far the node has written its audit files; `None` below feature level 7.
     #[n(15)]
     pub audit: Option<AuditFileProgress>,
+    /// Whether the node would unseal itself after a restart; `None` from a release without auto-unseal.
+    #[n(16)]
+    pub can_auto_unseal: Option<bool>,
 }
 
 impl NodeReport {

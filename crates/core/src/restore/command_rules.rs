@@ -93,10 +93,11 @@ impl Command {
             Self::RevokeCertificate(_) => Holds(&[R::RevokedCertificates]),
 
             // The seal. The restored cluster starts sealed, and no backup is older than the first unseal.
-            Self::InitializeSeal(_) => Lost,
+            Self::InitializeSeal(_) | Self::RecordAutoUnseal(_) => Lost,
             Self::RecordShare(_)
             | Self::CompleteUnseal(_)
             | Self::Seal(_)
+            | Self::DisableAutoUnseal(_)
             | Self::StartRenewal(_)
             | Self::StopRecovery(_) => Voided,
             Self::StageRenewal(_)

@@ -34,6 +34,8 @@ impl ForceNewClusterParams {
                 // Pending renewals and recoveries may have been cancelled after this state was saved.
                 seal.renewal.take_if(|renewal| renewal.waits_for_custodians());
                 seal.recoveries = None;
+                // Likewise auto-unseal may have been disabled, and the custodians have not agreed to the new hosts.
+                seal.auto_unseal = None;
                 seal.generation += 1;
                 seal.lineage = Some(self.lineage);
                 step.machine.lineage = seal.lineage;

@@ -1,5 +1,6 @@
 //! Records of the seal and of the running ceremony.
 
+use super::auto_unseal::AutoUnsealRecord;
 use super::command_signing_key::CommandKey;
 use super::recovery_model::Recovery;
 use super::renewal_model::{Renewal, RenewalPhase, RewrapState};
@@ -63,6 +64,9 @@ pub struct SealRecord {
     /// Open break-glass recoveries: at most one per initiating share, and only one once the threshold has signed it.
     #[n(16)]
     pub recoveries: Option<Vec<Recovery>>,
+    /// The auto-unseal setting and the votes for it. `None` if it is disabled and nobody has voted.
+    #[n(17)]
+    pub auto_unseal: Option<AutoUnsealRecord>,
 }
 
 impl Encodable for SealRecord {}

@@ -65,9 +65,12 @@ pub(crate) fn switch(step: &mut ApplyContext, seal: &mut SealRecord) -> Result<(
     seal.last_proven_ms =
         (1..=plan.shares).map(|at| proven.contains(&at).then_some(now_ms)).collect();
     seal.drills = Some(ShareDrillRecord::since(now_ms));
-    // Abort the ceremonies and recoveries that the old shares started.
+    // Abort the ceremonies, recoveries and votes that the old shares started.
     seal.ceremony = None;
     custodian_recovery::stop(step, seal, |_| true);
+    if let Some(auto_unseal) = &mut seal.auto_unseal {
+        auto_unseal.votes.clear();
+    }
     seal.enter(RenewalPhase::Distributing(key), now_ms);
     step.announce(None, EventKind::Rekey { epoch: Some(seal.epoch) });
     let (index, principal, request) = (step.index, step.principal, step.request);

@@ -5,8 +5,8 @@ use conclave_core::access::roles::{Action, Role};
 use conclave_core::access::{Resource, authenticate, authorize};
 use conclave_core::keys::lifecycle::{DeletionPolicyChange, DeletionPreset};
 use conclave_core::machine::command::{
-    CancelDeletion, Command, ConfirmRestore, CreateKey, DeleteKey, DeleteNow, DisableKey,
-    EnableKey, PurgeKey, RestoreKey, RotationChange, ScheduleBackups, Scope, Seal,
+    CancelDeletion, Command, ConfirmRestore, CreateKey, DeleteKey, DeleteNow, DisableAutoUnseal,
+    DisableKey, EnableKey, PurgeKey, RestoreKey, RotationChange, ScheduleBackups, Scope, Seal,
     SetDeletionFloor, Tick,
 };
 use conclave_core::machine::entry::{Caller, CredentialRef};
@@ -216,6 +216,7 @@ fn commands() -> Vec<(&'static str, Command, CommandSetupFn)> {
         ("", Command::Tick(Tick), nothing),
         ("", scheduled_rotation("orders", 2), nothing),
         ("", Command::Seal(Seal), nothing),
+        ("", Command::DisableAutoUnseal(DisableAutoUnseal), nothing),
         ("", Command::CreateKey(create_in("shop", "new")), nothing),
         (", in the ring", Command::CreateKey(in_ring), nothing),
         ("", rotate("orders", 2, 1), nothing),

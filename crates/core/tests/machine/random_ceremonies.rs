@@ -236,7 +236,7 @@ impl RandomCeremonyRun {
             index,
             challenge,
             signature: [0; 64],
-            intent: is_honest.then_some(intent),
+            intent: is_honest.then_some(intent.clone()),
         };
         let signed = proof_by(share(epoch, index), self.script.seal().keyspace, asked);
         Command::ProveShare(ProveShare { intent: Some(intent), ..signed })

@@ -8,3 +8,4 @@ pub mod root_key_shares;
 pub mod shamir;
 pub mod share;
 pub mod share_encryption;
+pub mod storage_key;

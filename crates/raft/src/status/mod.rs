@@ -44,6 +44,7 @@ impl StatusReporter {
             leader: local.leader().map(|(_, node)| node.node_id),
             term: metrics.as_ref().map_or(0, |metrics| metrics.current_term),
             sealed: local.deps.seal.is_sealed(),
+            can_auto_unseal: Some(local.deps.seal.can_auto_unseal()),
             version: local.config.version.clone(),
             last_log_index: last_log.unwrap_or(0),
             commit_index: metrics

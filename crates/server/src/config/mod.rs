@@ -58,6 +58,8 @@ settings! {
         pub log: LoggingConfig,
         /// How a node that has restarted is unsealed.
         pub seal: UnsealConfig,
+        /// How this host reaches its TPM or PKCS #11 token.
+        pub auto_unseal: AutoUnsealConfig,
         /// Request rate limits.
         pub limits: RateLimitConfig,
         /// Audit log retention, durability and sinks.
@@ -198,6 +200,21 @@ settings! {
         pub readmission: bool = false => Flag,
         /// The maximum number of peer-assisted unseals per node and day; 1 to 10 000. Default: 3.
         pub readmissions_per_day: u32 = 3 => Number(1, 10_000),
+    }
+
+    /// The `[auto_unseal]` configuration section. It has no effect until custodians enable auto-unseal.
+    pub struct AutoUnsealConfig {
+        /// The socket of the helper that uses the device. If it does not exist, the node runs the helper as a child
+        /// process. Default: `/run/conclave/unseal.sock`.
+        pub helper_socket: PathBuf = "/run/conclave/unseal.sock".into() => Path,
+        /// How long one use of the device may take, in seconds; 1 to 120. Default: 20.
+        pub timeout_s: u64 = 20 => Number(1, 120),
+        /// The TPM, as `systemd-creds --tpm2-device` takes it. Default: `auto`.
+        pub tpm_device: String = "auto".to_owned() => Text,
+        /// The shared library of the PKCS #11 module. Default: none.
+        pub pkcs11_module: Option<PathBuf> = None => Path,
+        /// The file that holds the token's user PIN. Default: none.
+        pub pkcs11_pin_file: Option<PathBuf> = None => Path,
     }
 
     /// The `[erasure]` configuration section: how purged keys are erased from the node's files.
@@ -460,6 +477,11 @@ impl Config {
     /// As for [`Config::load`].
     pub fn read_again(&self) -> Result<Config, ConfigErrors> {
         Config::load(&self.file)
+    }
+
+    /// The path of the file that this configuration was loaded from.
+    pub fn file(&self) -> &Path {
+        &self.file
     }
 
     fn parse(

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use conclave_formats::limits::MAX_INITIAL_MEMBERS;
 use conclave_formats::values::duration;
 
 use conclave_formats::{names, nearest};
@@ -16,9 +17,6 @@ use super::{
     AllowedDestination, AuditSinkAddress, AuditSinkConfig, Config, InitialMember, IpNetwork,
 };
 
-/// The maximum number of initial members. Each additional voter slows every write, and nine members already tolerate
-/// four failures.
-pub const MAX_INITIAL_MEMBERS: usize = 9;
 /// An example element of `cluster.initial_members`, for error messages.
 const MEMBER_FORM: &str = "{id = 1, peer = \"HOST:PORT\", api = \"HOST:PORT\"}";
 /// An example element of `audit.sinks`, for error messages.

@@ -1,5 +1,6 @@
 //! The last step of an erasure pass: backups, and the files in the data directory that the node no longer uses.
 
+use crate::auto_unseal::HostHardware;
 use crate::backup::BackupWriter;
 use crate::config::Config;
 use conclave_core::erasure::receipt::KeptFile;
@@ -15,11 +16,13 @@ pub(super) struct NodeFiles<'a> {
     pub(super) config: &'a Config,
     pub(super) writer: &'a BackupWriter<'a>,
     pub(super) services: &'a Services,
+    pub(super) hardware: &'a HostHardware,
 }
 
 impl OtherFiles for NodeFiles<'_> {
     fn erase(&self) -> BoxFuture<'_, io::Result<OtherFilesReport>> {
         Box::pin(async move {
+            self.services.prune_stored_keys(self.hardware).await?;
             let data_dir = self.config.node.data_dir.clone();
             let strays = tokio::task::spawn_blocking(move || strays(&data_dir)).await??;
             let backups = self.writer.erase(self.services.backups(), self.config.erasure.backups);

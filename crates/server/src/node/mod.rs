@@ -12,6 +12,7 @@ mod seal_observer;
 
 use crate::audit::log_files::NodeAuditLogs;
 use crate::audit::sinks::AuditSinks;
+use crate::auto_unseal::HostHardware;
 use crate::backup::BackupWriter;
 use crate::config::{self, Config};
 use crate::events::{self, NotifierThread};
@@ -126,6 +127,11 @@ async fn live(
     let drain_signal = Arc::new(DrainSignal::new());
     let alarms = Arc::new(Alarms::default());
     let identity = directory.identity.clone();
+    let hardware = HostHardware {
+        config: config.clone(),
+        disk: directory.disk.clone(),
+        rejected_pin: files.rejected_pin.clone(),
+    };
     let StartedNodeParts { member, services, journals, ledger, _lock } =
         start(files, directory, sockets.peer, &drain_signal, alarms.clone())?;
     let sinks =
@@ -151,7 +157,8 @@ async fn live(
     let data_dir = &config.node.data_dir;
     let current = tokio::sync::Mutex::default();
     let writer = BackupWriter { alarms: alarms.clone(), identity, data_dir, current };
-    let other_files = erasure::NodeFiles { config, writer: &writer, services: &services };
+    let other_files =
+        erasure::NodeFiles { config, writer: &writer, services: &services, hardware: &hardware };
     let check =
         CertAndDiskMonitor { alarms: alarms.clone(), tls, data_dir, member: member.node().clone() };
     let failed = tokio::select! {
@@ -163,6 +170,7 @@ async fn live(
         () = sinks.keep_watching(&alarms) => None,
         () = ledger.keep_marking(member.node()) => None,
         () = services.run_peer_assisted_unseal() => None,
+        () = services.run_auto_unseal(&hardware, &alarms) => None,
         () = services.keep_advancing_ceremonies() => None,
         () = writer.keep_writing(&services) => None,
         () = services.keep_erasing(&other_files, &alarms) => None,

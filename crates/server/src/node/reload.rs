@@ -7,6 +7,7 @@ use arc_swap::ArcSwap;
 use conclave_service::config::BlockedNodeIds;
 use tokio::signal::unix::Signal;
 
+use crate::auto_unseal::RejectedPin;
 use crate::config::{Config, ConfigErrors};
 use crate::health::self_check::CertAndDiskMonitor;
 use crate::process::clock_and_entropy::SystemClock;
@@ -18,16 +19,17 @@ pub struct ReloadableConfig {
     pub config: Arc<Config>,
     pub tls: Arc<NodeTls>,
     pub refused: BlockedNodeIds,
+    pub rejected_pin: RejectedPin,
 }
 
 impl ReloadableConfig {
     /// Creates the reloadable state from the configuration and TLS files loaded at startup.
     pub fn new(config: Arc<Config>, tls: Arc<NodeTls>) -> Self {
         let refused = BlockedNodeIds::new(ArcSwap::from_pointee(config.peer.refuse.clone()));
-        Self { config, tls, refused }
+        Self { config, tls, refused, rejected_pin: RejectedPin::default() }
     }
 
-    /// Reloads the TLS files and `peer.refuse`.
+    /// Reloads the TLS files and `peer.refuse`, and permits another attempt with the PKCS #11 PIN.
     ///
     /// # Errors
     /// Fails if a file is invalid, in which case nothing is changed.
@@ -35,6 +37,7 @@ impl ReloadableConfig {
         let now = self.config.read_again()?;
         self.tls.reload(&self.config, &SystemClock)?;
         self.refused.store(Arc::new(now.peer.refuse));
+        self.rejected_pin.lock().take();
         Ok(())
     }
 

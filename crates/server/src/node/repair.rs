@@ -59,10 +59,9 @@ pub fn restart_for_repair(config: &Config, lost: DataLossKind, reason: &str) -> 
         return error;
     }
     tracing::error!(reason, "restarting the node to recover");
-    let program = match std::env::current_exe() {
-        Ok(program) => program,
-        Err(error) => return error,
-    };
+    // A package upgrade unlinks the running program's file.
+    let program = std::env::current_exe().ok().filter(|program| program.exists());
+    let program = program.unwrap_or_else(|| "/proc/self/exe".into());
     crate::process::logging::flush();
     Command::new(program).args(std::env::args_os().skip(1)).exec()
 }

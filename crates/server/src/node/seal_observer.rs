@@ -120,6 +120,7 @@ mod tests {
             drills: None,
             dealt_epoch: None,
             recoveries: None,
+            auto_unseal: None,
             renewal: None,
         });
         records

@@ -11,17 +11,22 @@ use rustix::process::{
 /// Disables core dumps and ptrace by the same user's processes, locks memory against swapping, and raises the open file
 /// limit to the hard limit. Failures are logged and do not stop the node.
 pub fn harden() {
+    forbid_memory_dumps();
+    lock_memory();
+    let files = getrlimit(Resource::Nofile);
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files }) {
+        tracing::warn!(%error, "cannot raise the open file limit");
+    }
+}
+
+/// Disables core dumps, and ptrace by the same user's processes. Failures are logged.
+pub fn forbid_memory_dumps() {
     let none = Rlimit { current: Some(0), maximum: Some(0) };
     if let Err(error) = setrlimit(Resource::Core, none) {
         tracing::warn!(%error, "core dumps cannot be disabled; set LimitCORE=0");
     }
     if let Err(error) = set_dumpable_behavior(DumpableBehavior::NotDumpable) {
         tracing::warn!(%error, "cannot block ptrace by this user's other processes");
-    }
-    lock_memory();
-    let files = getrlimit(Resource::Nofile);
-    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files }) {
-        tracing::warn!(%error, "cannot raise the open file limit");
     }
 }
 

@@ -58,7 +58,8 @@ fn level_of(kind: AlarmKind) -> v1::FindingLevel {
         | AlarmKind::NodeSealed
         | AlarmKind::OldData
         | AlarmKind::TimeHeld => v1::FindingLevel::Error,
-        AlarmKind::BackupFails
+        AlarmKind::AutoUnsealFails
+        | AlarmKind::BackupFails
         | AlarmKind::BackupMissing
         | AlarmKind::CertificateExpires
         | AlarmKind::ClockDiffers

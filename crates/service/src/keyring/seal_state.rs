@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use tokio::sync::watch;
 use zeroize::Zeroizing;
 
 /// The newest seal generation this node has applied; 0 before init.
@@ -35,6 +36,7 @@ impl SealGeneration {
 pub(crate) struct WrappingKeyStore {
     generation: Arc<SealGeneration>,
     held: RwLock<WrappingKeyState>,
+    changed: watch::Sender<()>,
 }
 
 #[derive(Default)]
@@ -82,6 +84,11 @@ impl WrappingKeyStore {
         self.generation.clone()
     }
 
+    /// Returns a receiver that is notified whenever the seal record or the keys that this node holds have changed.
+    pub(crate) fn changes(&self) -> watch::Receiver<()> {
+        self.changed.subscribe()
+    }
+
     /// Unseals the node. Refused if a later seal or wrapping key has been applied since the keys were recovered.
     pub(crate) fn open(
         &self,
@@ -101,6 +108,7 @@ impl WrappingKeyStore {
         }
         opened.next = held.opened.take().map(|before| before.next).unwrap_or_default();
         held.opened = Some(opened);
+        self.changed.send_replace(());
         Ok(())
     }
 
@@ -108,6 +116,7 @@ impl WrappingKeyStore {
     pub(crate) fn keep_next(&self, which: &NextWrappingKey, key: WrappingKey) {
         if let Some(opened) = &mut self.held.write().opened {
             opened.next.insert(which.command_key.public, key);
+            self.changed.send_replace(());
         }
     }
 
@@ -133,6 +142,7 @@ impl WrappingKeyStore {
             !opened.narrow_to(&in_use)
         });
         held.in_use = Some(in_use);
+        self.changed.send_replace(());
         missed.is_some()
     }
 

@@ -50,10 +50,7 @@ impl NodeApplyObserver {
         let Some(seal) = view.seal() else { return };
         if self.key_use.seal.raise(seal.generation) {
             self.key_use.unwrapped.clear(view.index());
-            tracing::info!(
-                generation = seal.generation,
-                "this node is sealed until custodians unseal it"
-            );
+            tracing::info!(generation = seal.generation, "this node is sealed");
         }
         if self.key_use.seal.follow(seal) {
             self.key_use.unwrapped.clear(view.index());

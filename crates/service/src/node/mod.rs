@@ -19,6 +19,7 @@ use crate::request::mutation::MutationPipeline;
 use crate::request::node_context::NodeContext;
 use crate::request::proposal_signer::ProposalSigner;
 use crate::seal::CeremonyCoordinator;
+use crate::seal::auto_unseal::{AutoUnsealJob, UnsealHardware};
 use apply_observer::NodeApplyObserver;
 use conclave_core::audit::journal::search::AuditSearchRecord;
 use conclave_core::health::alarms::Alarms;
@@ -154,6 +155,26 @@ impl Services {
     /// peer-assisted unseal. The future never completes.
     pub fn run_peer_assisted_unseal(&self) -> BoxFuture<'_, ()> {
         Box::pin(async { self.0.ceremonies.run_peer_assisted_unseal().await })
+    }
+
+    /// While auto-unseal is enabled, stores the wrapping keys under `hardware` and unseals this node with them. Raises
+    /// an alarm in `alarms` if that fails. The future never completes.
+    pub fn run_auto_unseal<'a>(
+        &'a self,
+        hardware: &'a dyn UnsealHardware,
+        alarms: &'a Alarms,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(
+            async move { AutoUnsealJob { node: &self.0.ceremonies, hardware }.run(alarms).await },
+        )
+    }
+
+    /// Erases retired wrapping keys from the auto-unseal file, for an erasure pass.
+    pub fn prune_stored_keys<'a>(
+        &'a self,
+        hardware: &'a dyn UnsealHardware,
+    ) -> BoxFuture<'a, std::io::Result<()>> {
+        Box::pin(async move { AutoUnsealJob { node: &self.0.ceremonies, hardware }.prune().await })
     }
 
     /// Advances renewals and recoveries after custodians have acted. The future never completes.

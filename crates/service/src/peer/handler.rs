@@ -29,6 +29,10 @@ impl PeerSealHandler for SealAndAuditHandler {
         !self.0.key_use.seal.is_open()
     }
 
+    fn can_auto_unseal(&self) -> bool {
+        self.0.can_auto_unseal()
+    }
+
     fn prove(&self, proposal: Proposal) -> BoxFuture<'_, Option<Proposal>> {
         Box::pin(self.0.mutations.prover.prove(proposal))
     }

@@ -96,6 +96,7 @@ impl CeremonyCoordinator {
                 return self.fetch_next_key(seal).await;
             }
             RenewalPhase::Collecting | RenewalPhase::Proving { .. } => return Ok(()),
+            _ if self.is_storing_next_key(seal) => return Ok(()),
             _ if !drove && waited_ms < self.ctx.stagger_delay_ms().await => return Ok(()),
             RenewalPhase::Distributing(_) => match self.ready().await {
                 NextKeyReadiness::Majority if waited_ms < KEY_DISTRIBUTION_TIMEOUT_MS => {

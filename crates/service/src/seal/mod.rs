@@ -3,6 +3,7 @@
 //! Shares are held only in [`CollectedShares`], in the memory of the single node that collects them. By design, a restart
 //! loses all ceremony state in this module, and custodians must then submit their shares again.
 
+pub mod auto_unseal;
 pub mod background_steps;
 #[cfg(debug_assertions)]
 mod byzantine_handover;
@@ -63,6 +64,7 @@ pub struct CeremonyCoordinator {
     has_work: tokio::sync::Notify,
     /// The cached result of the last collector check: ceremony id, whether it was lost, and the monotonic time.
     collector_lost: tokio::sync::Mutex<Option<(CeremonyId, bool, u64)>>,
+    auto_unseal: auto_unseal::AutoUnsealProgress,
     /// Fault injection: whether this node hands over forged wrapping keys.
     #[cfg(debug_assertions)]
     pub(crate) lies: std::sync::atomic::AtomicBool,
@@ -117,6 +119,7 @@ impl CeremonyCoordinator {
             offered: Mutex::default(),
             has_work: tokio::sync::Notify::new(),
             collector_lost: tokio::sync::Mutex::default(),
+            auto_unseal: Default::default(),
             #[cfg(debug_assertions)]
             lies: false.into(),
         }

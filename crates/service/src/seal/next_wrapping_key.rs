@@ -92,10 +92,11 @@ impl CeremonyCoordinator {
         }
     }
 
-    /// Serves a peer's `LacksNextKey` query: whether this node is unsealed but lacks the next wrapping key.
+    /// Serves a peer's `LacksNextKey` query: whether this node is unsealed but is not ready for the next wrapping key.
     pub(crate) async fn lacks_next_key(&self) -> Result<bool, ApiError> {
         let point = self.ctx.barrier(CATCH_UP_TIMEOUT).await?.point;
-        Ok(point.view.seal().is_some_and(|seal| self.key_use.seal.lacks_next(seal)))
+        let lacks = |seal| self.key_use.seal.lacks_next(seal) || self.is_storing_next_key(seal);
+        Ok(point.view.seal().is_some_and(|seal| lacks(seal)))
     }
 
     fn ask_others(

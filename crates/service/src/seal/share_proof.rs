@@ -139,6 +139,9 @@ fn intent(given: Option<v1::submit_proof_request::Intent>) -> Result<CustodianIn
             Given::StopRecovery(id) => {
                 CustodianIntent::StopRecovery(validate::ceremony("stop_recovery", &id)?)
             }
+            Given::EnableAutoUnseal(device) => {
+                CustodianIntent::EnableAutoUnseal(super::auto_unseal::parse_device(device)?)
+            }
             Given::RecoverApproval(id) => {
                 CustodianIntent::StartRecovery(RecoveryGoal::Approval(validate::approval_id(&id)?))
             }

@@ -185,8 +185,13 @@ impl RenewalDriver {
         };
         let challenge =
             ShareProofChallenge::from_bytes(&answer.challenge).expect("the node has made it");
-        let proof =
-            ProveShare { epoch, index, challenge, signature: [0; 64], intent: Some(intent) };
+        let proof = ProveShare {
+            epoch,
+            index,
+            challenge,
+            signature: [0; 64],
+            intent: Some(intent.clone()),
+        };
         let share = Share::from_text(&text).expect("the cluster has dealt it");
         let signature =
             sign(seal.keyspace.0, epoch, &share, &proof.message(seal.keyspace)).to_vec();

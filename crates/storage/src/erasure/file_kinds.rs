@@ -8,6 +8,9 @@ use crate::snapshot::SNAPSHOT_DIRECTORY;
 use std::path::Path;
 use std::{fs, io};
 
+/// The file in which a node stores the wrapping keys for auto-unseal.
+pub const AUTO_UNSEAL_FILE: &str = "auto-unseal";
+
 /// A kind of file in a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DataFileKind {
@@ -21,6 +24,8 @@ pub enum DataFileKind {
     Snapshot,
     /// A file that a repair has put aside. It is overwritten once the node has rejoined.
     Quarantined,
+    /// The wrapping keys under a hardware device. A pass waits until retired keys have been overwritten.
+    AutoUnseal,
     /// A file of the audit logs.
     Audit,
     /// An audit file that was put aside as evidence. A pass does not remove records from it.
@@ -50,6 +55,7 @@ impl DataFileKind {
             Some(_) => return None,
             None => match path {
                 "state.redb" => Self::State,
+                name if name.trim_end_matches(".tmp") == AUTO_UNSEAL_FILE => Self::AutoUnseal,
                 "state.redb.new" | "state.rewritten.new" => Self::StagedState,
                 name => {
                     let name =
@@ -64,7 +70,7 @@ impl DataFileKind {
     pub fn can_hold_material(self) -> bool {
         match self {
             Self::State | Self::StagedState | Self::LogSegment | Self::Snapshot => true,
-            Self::Quarantined => true,
+            Self::Quarantined | Self::AutoUnseal => true,
             Self::Audit | Self::AuditEvidence | Self::Bookkeeping => false,
         }
     }

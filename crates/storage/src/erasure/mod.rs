@@ -4,5 +4,5 @@
 mod file_kinds;
 pub(crate) mod overwrite;
 
-pub use file_kinds::{DataFileKind, files_in};
+pub use file_kinds::{AUTO_UNSEAL_FILE, DataFileKind, files_in};
 pub use overwrite::{DoomedFile, overwrite_and_remove};

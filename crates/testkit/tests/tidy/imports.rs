@@ -20,6 +20,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("transit", &["core", "crypto", "formats", "front", "proto"]),
     ("console", &["core", "formats", "front", "proto"]),
     ("client", &["proto", "formats"]),
+    ("kms-plugin", &["client", "proto"]),
     ("bench", &["client", "formats", "proto"]),
     // Signed approvals are verified without a cluster.
     ("cli", &["bench", "client", "proto", "formats", "core"]),
@@ -38,6 +39,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "key-protect",
             "transit",
             "console",
+            "kms-plugin",
             "client",
             "cli",
         ],

@@ -251,6 +251,9 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         }
 
         Command::Seal(Seal) => "seal the cluster".to_owned(),
+        Command::DisableAutoUnseal(_) => {
+            "disable auto-unseal: custodians will have to unseal restarted nodes".to_owned()
+        }
         Command::StartRenewal(StartRenewal { shares }) => match shares {
             Some(shares) => format_values::rekey(shares),
             None => "start a wrapping key rotation".to_owned(),
@@ -302,6 +305,7 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         | Command::SettleMember(_)
         | Command::AdmitMember(_)
         | Command::ReadmitMember(_)
+        | Command::RecordAutoUnseal(_)
         | Command::SettleTime(_)
         | Command::AnchorAudit(_)
         | Command::CountUses(_)

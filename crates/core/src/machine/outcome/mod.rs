@@ -260,6 +260,9 @@ pub enum Effect {
     /// The removal of a purged key's audit records was documented.
     #[n(31)]
     HistoryDropped,
+    /// Auto-unseal was disabled, or its use was recorded.
+    #[n(32)]
+    AutoUnseal,
     /// The feature level of the cluster was raised.
     #[n(13)]
     FeatureLevel {

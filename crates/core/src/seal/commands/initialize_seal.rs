@@ -59,6 +59,7 @@ impl CommandRules for InitializeSeal {
             renewal: None,
             dealt_epoch: None,
             recoveries: None,
+            auto_unseal: None,
         });
         step.machine.command_key = self.command_key.as_ref().map(|key| key.public);
         Ok(Effect::SealInitialized { admin_expires_at_ms })

@@ -2,6 +2,7 @@
 
 mod advance_renewal;
 mod authorize_peer_unseal;
+mod auto_unseal;
 mod cancel_or_force_renewal;
 mod complete_recovery;
 mod complete_unseal;
@@ -12,6 +13,7 @@ mod seal;
 mod stage_renewal;
 mod start_renewal;
 mod veto_recovery;
+use super::auto_unseal::UnsealDevice;
 use super::command_signing_key::CommandKey;
 use super::recovery_model::RecoveryGoal;
 use super::renewal_model::{NextRootKeyMetadata, NextWrappingKey, RekeyParams};
@@ -171,7 +173,7 @@ pub struct ProveShare {
 }
 
 /// The action that a custodian authorizes by signing with a share.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum CustodianIntent {
     /// Cancel this unseal, rekey or wrapping-key rotation.
     #[n(0)]
@@ -188,6 +190,21 @@ pub enum CustodianIntent {
     /// Vote to stop this recovery.
     #[n(4)]
     StopRecovery(#[n(0)] CeremonyId),
+    /// Vote to enable auto-unseal with this device.
+    #[n(5)]
+    EnableAutoUnseal(#[n(0)] UnsealDevice),
+}
+
+/// Disables auto-unseal and discards the votes for it. Every node then erases its stored wrapping keys.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct DisableAutoUnseal;
+
+/// Writes an audit record that a node has unsealed itself with its device.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RecordAutoUnseal {
+    /// The node's ID.
+    #[n(0)]
+    pub node: u32,
 }
 
 /// An unpredictable value that a node issues for a share to sign, so that the signature is fresh.

@@ -8,18 +8,19 @@ use crate::machine::prelude::*;
 use crate::mutants::Mutant;
 use crate::seal::model::{SealRecord, ShareDrillRecord};
 use crate::seal::renewal_model::{Renewal, RenewalPhase};
-use crate::seal::{self, custodian_recovery, renewal};
+use crate::seal::{self, auto_unseal, custodian_recovery, renewal};
 use crate::{feature_levels, limits};
 
 impl CustodianIntent {
     /// Returns the intent's name, which is signed and audited, and the id of its ceremony.
-    fn parts(self) -> (&'static str, CeremonyId) {
-        match self {
+    fn parts(&self) -> (&'static str, CeremonyId) {
+        match *self {
             Self::Cancel(id) => ("CancelCeremony", id),
             Self::NewShare(id) => ("ProveNewShare", id),
             Self::StartRecovery(goal) => ("StartRecovery", goal.id()),
             Self::Recover(id) => ("SignRecovery", id),
             Self::StopRecovery(id) => ("ObjectToRecovery", id),
+            Self::EnableAutoUnseal(ref device) => ("SignAutoUnseal", device.id()),
         }
     }
 }
@@ -47,8 +48,11 @@ impl ProveShare {
         let mut form = CanonicalHasher::new("conclave drill v1");
         form.bytes(keyspace.bytes()).number(self.epoch.into()).number(self.index.into());
         form.number(self.challenge.at_ms).bytes(&self.challenge.secret);
-        if let Some((name, id)) =
-            self.intent.map(CustodianIntent::parts).filter(|_| !Mutant::IntentUnsigned.active())
+        if let Some((name, id)) = self
+            .intent
+            .as_ref()
+            .map(CustodianIntent::parts)
+            .filter(|_| !Mutant::IntentUnsigned.active())
         {
             form.text(name).bytes(id.bytes());
         }
@@ -61,7 +65,7 @@ impl ProveShare {
     /// The share belongs to the wrong epoch, or [`Refusal::NotProven`].
     pub fn check_signature(&self, seal: &SealRecord) -> Result<(), Refusal> {
         let next = seal.renewal.as_ref().and_then(Renewal::next_epoch);
-        let commitments = match (self.intent, next.filter(|next| next.epoch == self.epoch)) {
+        let commitments = match (&self.intent, next.filter(|next| next.epoch == self.epoch)) {
             (Some(CustodianIntent::NewShare(_)), Some(next)) => &next.commitments,
             (Some(CustodianIntent::NewShare(_)), None) => {
                 return Err(CeremonyProblem::NoNewShare.into());
@@ -90,18 +94,28 @@ impl ProveShare {
 
 impl CommandRules for ProveShare {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_custodian(self.intent.map_or("ProveShare", |intent| intent.parts().0))
+        CommandSpec::of_custodian(
+            self.intent.as_ref().map_or("ProveShare", |intent| intent.parts().0),
+        )
     }
 
     fn since(&self) -> u32 {
-        self.intent.map_or(1, |_| feature_levels::CEREMONIES)
+        match self.intent {
+            None => 1,
+            Some(CustodianIntent::EnableAutoUnseal(_)) => feature_levels::AUTO_UNSEAL,
+            Some(_) => feature_levels::CEREMONIES,
+        }
     }
 
     fn facts(&self) -> AuditFacts {
-        let facts = |intent: CustodianIntent| {
-            AuditFacts::one("ceremony", intent.parts().1).and("share", self.index)
+        let subject = match &self.intent {
+            None => return AuditFacts::default(),
+            Some(CustodianIntent::EnableAutoUnseal(device)) if device.check().is_ok() => {
+                AuditFacts::one("device", device)
+            }
+            Some(intent) => AuditFacts::one("ceremony", intent.parts().1),
         };
-        self.intent.map(facts).unwrap_or_default()
+        subject.and("share", self.index)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
@@ -129,6 +143,9 @@ impl CommandRules for ProveShare {
             }
             Some(CustodianIntent::StopRecovery(id)) => {
                 custodian_recovery::object(step, &mut seal, id, index)?
+            }
+            Some(CustodianIntent::EnableAutoUnseal(ref device)) => {
+                auto_unseal::vote(step, &mut seal, device, index)?
             }
         }
         step.state.put_seal(&seal);

@@ -239,6 +239,8 @@ pub fn commands() -> Vec<Command> {
         })),
         Command::SyncKey(SyncKey { key: key_id("orders") }),
         Command::TrimKey(TrimKey { key: key_id("orders"), min_available_version: 2 }),
+        Command::DisableAutoUnseal(DisableAutoUnseal),
+        Command::RecordAutoUnseal(RecordAutoUnseal { node: 2 }),
     ]
 }
 
@@ -364,6 +366,8 @@ pub fn position_of_command(command: &Command) -> usize {
         Command::DropHistory(_) => 82,
         Command::SyncKey(SyncKey { .. }) => 83,
         Command::TrimKey(_) => 84,
+        Command::DisableAutoUnseal(_) => 85,
+        Command::RecordAutoUnseal(_) => 86,
     }
 }
 

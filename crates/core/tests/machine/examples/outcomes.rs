@@ -56,6 +56,7 @@ pub fn effects() -> Vec<Effect> {
         Effect::UsesReserved { uses: 625 },
         Effect::RestoreConfirmed,
         Effect::HistoryDropped,
+        Effect::AutoUnseal,
     ]
 }
 
@@ -89,6 +90,7 @@ pub fn place_of_effect(effect: &Effect) -> usize {
         Effect::BackupsScheduled => 25,
         Effect::RestoreConfirmed => 30,
         Effect::HistoryDropped => 31,
+        Effect::AutoUnseal => 32,
         Effect::Subscription(_) => 26,
         Effect::ShareProven { .. } => 27,
         Effect::Ceremony(_) => 28,

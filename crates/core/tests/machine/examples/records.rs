@@ -44,6 +44,7 @@ use conclave_core::machine::model::{
 use conclave_core::membership::{
     JoinTokenRecord, MembersRecord, PastMembershipChange, ReadmissionHistory, RevokedCertificate,
 };
+use conclave_core::seal::auto_unseal::{AutoUnsealRecord, AutoUnsealVote, UnsealDevice};
 use conclave_core::seal::command_signing_key::CommandKey;
 use conclave_core::seal::model::{CeremonyRecord, SealRecord, ShareDrillRecord};
 use conclave_core::seal::recovery_model::{Recovery, RecoveryGoal};
@@ -423,6 +424,16 @@ pub fn seal_record() -> SealRecord {
             cancels: Some(vec![(2, START_MS)]),
         }),
         dealt_epoch: Some(3),
+        auto_unseal: Some(AutoUnsealRecord {
+            device: Some(UnsealDevice::Tpm { pcrs: [0, 7].into() }),
+            votes: BTreeMap::from([(
+                2,
+                AutoUnsealVote {
+                    device: UnsealDevice::Pkcs11 { token: "hsm".into(), key: "conclave".into() },
+                    expires_at_ms: START_MS + HOUR,
+                },
+            )]),
+        }),
         recoveries: Some(vec![Recovery {
             goal: RecoveryGoal::Admin { token: token_id("new"), hash: [0x53; 32] },
             started_by: 2,

@@ -166,6 +166,7 @@ fn node(member: &Member, report: Option<&NodeReport>, now_ms: u64) -> v1::NodeSt
         voter: member.voter,
         state: state.into(),
         sealed: report.map(|report| report.sealed),
+        can_auto_unseal: report.and_then(|report| report.can_auto_unseal),
         version: report.map(|report| report.version.clone()),
         last_log_index: report.map(|report| report.last_log_index),
         commit_index: report.map(|report| report.commit_index),

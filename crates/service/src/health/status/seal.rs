@@ -2,6 +2,7 @@
 
 use crate::health::member_reports::{MemberReports, answers};
 use crate::request::read_point::ViewAndTime;
+use crate::seal::auto_unseal::render_device;
 use crate::time::timestamp;
 use conclave_core::seal::model::{CeremonyRecord, SealRecord};
 use conclave_core::seal::recovery_model::{Recovery, RecoveryGoal};
@@ -23,8 +24,22 @@ pub(super) fn public(
         renewal: seal.renewal_at(now_ms).map(renewal),
         recoveries: seal.recoveries_at(now_ms).map(recovery).collect(),
         sealed_nodes: answers(reports).map(|(_, report)| u32::from(report.sealed)).sum(),
+        auto_unseal: seal.unseal_device().map(render_device),
+        auto_unseal_votes: auto_unseal_votes(seal, now_ms),
         ..Default::default()
     }
+}
+
+fn auto_unseal_votes(seal: &SealRecord, now_ms: u64) -> Vec<v1::AutoUnsealVote> {
+    let votes = seal.auto_unseal.iter().flat_map(|record| &record.votes);
+    votes
+        .filter(|(_, vote)| now_ms < vote.expires_at_ms)
+        .map(|(index, vote)| v1::AutoUnsealVote {
+            index: (*index).into(),
+            device: Some(render_device(&vote.device)),
+            expires_at: Some(timestamp(vote.expires_at_ms)),
+        })
+        .collect()
 }
 
 pub(super) fn full(

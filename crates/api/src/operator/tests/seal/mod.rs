@@ -24,6 +24,7 @@ fn seal_request() -> v1::SealRequest {
     v1::SealRequest { request_id: request_id() }
 }
 
+mod auto_unseal;
 mod ceremony;
 mod drills;
 mod handing_over;

@@ -36,6 +36,7 @@ pub fn seal(from: &mut PostcardReader<'_>) -> PostcardResult<SealRecord> {
         renewal: None,
         dealt_epoch: None,
         recoveries: None,
+        auto_unseal: None,
     })
 }
 

@@ -1,0 +1,25 @@
+//! `conclave man-pages`.
+
+use crate::io::output::{CliResult, CommandOutput};
+use clap::Args;
+use conclave_client::{Error, Reason};
+use std::path::PathBuf;
+
+/// Arguments of `man-pages`.
+#[derive(Debug, Args)]
+pub struct ManPagesArgs {
+    /// Directory to write the pages to, such as /usr/local/share/man/man1
+    #[arg(long)]
+    dir: PathBuf,
+}
+
+pub(crate) fn run(ManPagesArgs { dir }: &ManPagesArgs, command: clap::Command) -> CliResult {
+    let written =
+        std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(command, dir));
+    let dir = dir.display().to_string();
+    written.map_err(|error| {
+        let problem = format!("cannot write to {dir}: {error}");
+        Error::new(Reason::LocalFile, problem, "choose another directory")
+    })?;
+    Ok(CommandOutput::new(serde_json::json!({"dir": dir}), format!("wrote the man pages to {dir}")))
+}

@@ -1,0 +1,182 @@
+//! `conclave pki cluster`: the CA, the certificates and the configuration of a new cluster, from its host names.
+
+use super::{CertificateSubject, DEFAULT_DAYS, init, issue};
+use crate::error::CliError;
+use crate::io::output::{CliResult, CommandOutput};
+use crate::io::table;
+use clap::Args;
+use conclave_client::{Error, Reason};
+use conclave_formats::limits::MAX_INITIAL_MEMBERS;
+use serde_json::json;
+use std::fs::{self, Permissions};
+use std::io;
+use std::net::Ipv6Addr;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+const API_PORT: u16 = 7400;
+const PEER_PORT: u16 = 7401;
+
+/// Arguments of `pki cluster`.
+#[derive(Debug, Args)]
+pub struct ClusterArgs {
+    /// New directory to write the files to (mode 0700)
+    #[arg(long)]
+    dir: PathBuf,
+    /// Name of the cluster
+    #[arg(long, value_name = "NAME")]
+    cluster: String,
+    /// Name of the operator who may initialize the cluster
+    #[arg(long, value_name = "NAME")]
+    operator: String,
+    /// Further names for every node's certificate, such as that of a load balancer
+    #[arg(long = "shared-name", value_name = "HOST[,…]", value_delimiter = ',')]
+    shared_names: Vec<String>,
+    /// Validity of the certificates in days
+    #[arg(long, default_value_t = DEFAULT_DAYS, value_parser = clap::value_parser!(u32).range(1..=3650))]
+    days: u32,
+    /// DNS name or IP address of each node; the first becomes node 1
+    #[arg(value_name = "HOST", required = true, value_delimiter = ',')]
+    hosts: Vec<String>,
+}
+
+pub(super) fn run(args: &ClusterArgs) -> CliResult {
+    let hosts: Vec<String> = args.hosts.iter().map(|host| host.to_ascii_lowercase()).collect();
+    check(args, &hosts)?;
+    let dir = std::path::absolute(&args.dir).map_err(|error| unwritable(&args.dir, &error))?;
+    // Everything is written beside the directory first, so that an error leaves nothing half done.
+    let parent = dir.parent().unwrap_or(&dir);
+    let staging = fs::create_dir_all(parent)
+        .and_then(|()| {
+            tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir_in(parent)
+        })
+        .map_err(|error| unwritable(parent, &error))?;
+    issue_all(staging.path(), args, &hosts).map_err(CliError::of_local_work)?;
+    write_files(staging.path(), &dir, args, &hosts)
+        .and_then(|()| fs::rename(staging.path(), &dir))
+        .map_err(|error| unwritable(&dir, &error))?;
+    Ok(report(args, &hosts))
+}
+
+fn check(args: &ClusterArgs, hosts: &[String]) -> Result<(), CliError> {
+    if hosts.len() > MAX_INITIAL_MEMBERS {
+        let problem = format!("a cluster starts with at most {MAX_INITIAL_MEMBERS} nodes");
+        return Err(CliError::usage(&problem, "name three or five hosts"));
+    }
+    if let Some((_, host)) = hosts.iter().enumerate().find(|(at, host)| hosts[..*at].contains(host))
+    {
+        return Err(CliError::usage(
+            &format!("{host} is named twice"),
+            "give each node its own host",
+        ));
+    }
+    if fs::read_dir(&args.dir).is_ok_and(|mut entries| entries.next().is_some()) {
+        return Err(CliError::usage(
+            &format!("{} is not empty", args.dir.display()),
+            "choose a new directory; to add a certificate to a cluster, use: conclave pki issue",
+        ));
+    }
+    Ok(())
+}
+
+fn issue_all(dir: &Path, args: &ClusterArgs, hosts: &[String]) -> Result<(), Error> {
+    init(dir, &args.cluster)?;
+    issue(dir, &CertificateSubject::Operator(args.operator.clone()), args.days)?;
+    for (id, host) in (1..).zip(hosts) {
+        let hosts = [host].into_iter().chain(&args.shared_names).cloned().collect();
+        issue(dir, &CertificateSubject::Node { id, hosts }, args.days)?;
+    }
+    Ok(())
+}
+
+/// Writes each host's `/etc/conclave`, and the clients' variables. `staging` will be renamed to `dir`.
+fn write_files(staging: &Path, dir: &Path, args: &ClusterArgs, hosts: &[String]) -> io::Result<()> {
+    for (id, host) in (1..).zip(hosts) {
+        let etc = staging.join("hosts").join(host);
+        fs::create_dir_all(&etc)?;
+        fs::write(etc.join("conclave.toml"), configuration(args, hosts, id))?;
+        fs::copy(staging.join("ca.pem"), etc.join("ca.pem"))?;
+        fs::copy(staging.join(format!("node-{id}.pem")), etc.join("node.pem"))?;
+        fs::copy(staging.join(format!("node-{id}.key")), etc.join("node.key"))?;
+        // scp keeps these modes, and the node's user must be able to read the files.
+        for public in ["conclave.toml", "ca.pem", "node.pem"] {
+            fs::set_permissions(etc.join(public), Permissions::from_mode(0o644))?;
+        }
+    }
+    let addresses: Vec<String> = hosts.iter().map(|host| address(host, API_PORT)).collect();
+    let ca = dir.join("ca.pem").display().to_string().replace('\'', r"'\''");
+    let variables =
+        format!("export CONCLAVE_ADDR='{}'\nexport CONCLAVE_CA_CERT='{ca}'\n", addresses.join(","));
+    fs::write(staging.join("env"), variables)
+}
+
+/// Returns a node's configuration file. The certificates were issued first, so no name needs escaping.
+fn configuration(args: &ClusterArgs, hosts: &[String], id: usize) -> String {
+    let ClusterArgs { cluster, operator, .. } = args;
+    let member = |(id, host): (usize, &String)| {
+        let (peer, api) = (address(host, PEER_PORT), address(host, API_PORT));
+        format!("  {{ id = {id}, peer = \"{peer}\", api = \"{api}\" }},\n")
+    };
+    let members: String = (1..).zip(hosts).map(member).collect();
+    let listeners = match is_ipv6(&hosts[id - 1]) {
+        true => format!(
+            "\n[api]\nlisten = \"[::]:{API_PORT}\"\n\n[peer]\nlisten = \"[::]:{PEER_PORT}\"\n"
+        ),
+        false => String::new(),
+    };
+    format!(
+        r#"# /usr/share/conclave/conclave.example.toml describes all settings.
+
+[cluster]
+name = "{cluster}"
+initial_members = [
+{members}]
+# Only this operator may initialize the cluster.
+operators = ["{operator}"]
+
+[node]
+id = {id}
+data_dir = "/var/lib/conclave/data"
+
+[tls]
+cert = "/etc/conclave/node.pem"
+key = "/etc/conclave/node.key"
+ca = "/etc/conclave/ca.pem"
+{listeners}"#
+    )
+}
+
+fn is_ipv6(host: &str) -> bool {
+    host.parse::<Ipv6Addr>().is_ok()
+}
+
+fn address(host: &str, port: u16) -> String {
+    if is_ipv6(host) { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}
+
+fn report(args: &ClusterArgs, hosts: &[String]) -> CommandOutput {
+    let path = |name: &str| args.dir.join(name).display().to_string();
+    let (cert, key) =
+        (path(&format!("{}.pem", args.operator)), path(&format!("{}.key", args.operator)));
+    let node = |(id, host): (u32, &String)| json!({"id": id, "host": host, "dir": path(&format!("hosts/{host}"))});
+    let json = json!({
+        "cluster": args.cluster,
+        "ca_cert": path("ca.pem"),
+        "ca_key": path("ca.key"),
+        "operator": {"cert": cert, "key": key},
+        "env": path("env"),
+        "nodes": (1..).zip(hosts).map(node).collect::<Vec<_>>(),
+    });
+    let text = table::fields(&[
+        ("CA", format!("{}; keep {} off the hosts", path("ca.pem"), path("ca.key"))),
+        ("operator", format!("{cert}, {key}")),
+        ("hosts", format!("{}, for each host's /etc/conclave", path("hosts/HOST"))),
+        ("clients", format!("{}, to source in a shell", path("env"))),
+    ]);
+    CommandOutput::new(json, text)
+}
+
+fn unwritable(path: &Path, error: &io::Error) -> CliError {
+    let problem = format!("cannot write {}: {error}", path.display());
+    Error::new(Reason::LocalFile, problem, "choose another directory").into()
+}

@@ -1,0 +1,39 @@
+//! Formats the auto-unseal setting as text and as JSON.
+
+use crate::io::value_formats::time_json;
+use conclave_client::v1;
+use conclave_core::seal::auto_unseal::UnsealDevice;
+use serde_json::{Value, json};
+
+/// Converts a device from its form in the API.
+pub(crate) fn device_of(device: &v1::UnsealDevice) -> UnsealDevice {
+    let v1::UnsealDevice { tpm_pcrs, pkcs11_token_label: token, pkcs11_key_label: key } =
+        device.clone();
+    match tpm_pcrs.is_empty() {
+        true => UnsealDevice::Pkcs11 { token, key },
+        false => UnsealDevice::Tpm { pcrs: tpm_pcrs.into_iter().flat_map(u8::try_from).collect() },
+    }
+}
+
+/// Describes the setting, if auto-unseal is enabled.
+pub(crate) fn text(seal: &v1::SealStatus) -> Option<String> {
+    seal.auto_unseal.as_ref().map(|device| format!("auto-unseal is enabled: {}", device_of(device)))
+}
+
+pub(crate) fn json(seal: &v1::SealStatus) -> Value {
+    let device = |device: &v1::UnsealDevice| match device_of(device) {
+        UnsealDevice::Tpm { pcrs } => json!({"kind": "tpm", "pcrs": pcrs}),
+        UnsealDevice::Pkcs11 { token, key } => {
+            json!({"kind": "pkcs11", "token_label": token, "key_label": key})
+        }
+    };
+    let vote = |vote: &v1::AutoUnsealVote| {
+        let expires_at = time_json(vote.expires_at);
+        json!({"index": vote.index, "device": vote.device.as_ref().map(device), "expires_at": expires_at})
+    };
+    json!({
+        "enabled": seal.auto_unseal.is_some(),
+        "device": seal.auto_unseal.as_ref().map(device),
+        "votes": seal.auto_unseal_votes.iter().map(vote).collect::<Vec<_>>(),
+    })
+}

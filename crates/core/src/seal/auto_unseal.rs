@@ -1,0 +1,155 @@
+//! Whether nodes may store the wrapping keys under a hardware device, and the custodians' votes to allow it.
+
+use super::model::SealRecord;
+use crate::audit::attributes::AuditFacts;
+use crate::audit::{self, AuditRecordDraft};
+use crate::codec::canonical_hash::CanonicalHasher;
+use crate::ids::CeremonyId;
+use crate::limits;
+use crate::machine::context::ApplyContext;
+use crate::machine::outcome::{CeremonyProblem, Refusal};
+use conclave_formats::names;
+use minicbor::{Decode, Encode};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+/// The highest platform configuration register (PCR) of a TPM.
+const MAX_PCR: u8 = 23;
+/// PKCS #11 fixes the size of a token's label.
+const MAX_TOKEN_LABEL_BYTES: usize = 32;
+const MAX_KEY_LABEL_BYTES: usize = 128;
+
+/// The kind of hardware that protects each node's stored wrapping keys.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum UnsealDevice {
+    /// The host's TPM.
+    #[n(0)]
+    Tpm {
+        /// The registers whose values must be unchanged.
+        #[n(0)]
+        pcrs: BTreeSet<u8>,
+    },
+    /// An AES key on a PKCS #11 token.
+    #[n(1)]
+    Pkcs11 {
+        /// The label of the token.
+        #[n(0)]
+        token: String,
+        /// The label of the key.
+        #[n(1)]
+        key: String,
+    },
+}
+
+/// The auto-unseal setting of the cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct AutoUnsealRecord {
+    /// The device that a threshold of custodians has allowed; `None` while votes are still missing.
+    #[n(0)]
+    pub device: Option<UnsealDevice>,
+    /// Each share's latest vote, by share index. A share cannot displace the vote of another.
+    #[n(1)]
+    pub votes: BTreeMap<u8, AutoUnsealVote>,
+}
+
+/// A custodian's vote for a device.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AutoUnsealVote {
+    /// The device that the custodian allows.
+    #[n(0)]
+    pub device: UnsealDevice,
+    /// When the vote expires, in milliseconds since the Unix epoch.
+    #[n(1)]
+    pub expires_at_ms: u64,
+}
+
+impl UnsealDevice {
+    /// Checks the registers or labels.
+    ///
+    /// # Errors
+    /// The rule that they break.
+    pub fn check(&self) -> Result<(), String> {
+        let check_label = |what: &str, label: &str, max: usize| {
+            let is_visible = !label.contains(|c: char| c.is_control() || names::is_hidden(c));
+            match is_visible && (1..=max).contains(&label.len()) && label.trim() == label {
+                true => Ok(()),
+                false => Err(format!(
+                    "a {what} label has 1 to {max} bytes of visible text, without spaces around it"
+                )),
+            }
+        };
+        match self {
+            Self::Tpm { pcrs } if pcrs.last().is_some_and(|last| *last <= MAX_PCR) => Ok(()),
+            Self::Tpm { .. } => Err(format!("name at least one PCR, each from 0 to {MAX_PCR}")),
+            Self::Pkcs11 { token, key } => check_label("token", token, MAX_TOKEN_LABEL_BYTES)
+                .and(check_label("key", key, MAX_KEY_LABEL_BYTES)),
+        }
+    }
+
+    /// Returns the hash of the device's description, which a share signs.
+    pub(crate) fn id(&self) -> CeremonyId {
+        let mut form = CanonicalHasher::new("conclave auto-unseal v1");
+        match self {
+            Self::Tpm { pcrs } => form.text("tpm").bytes(&Vec::from_iter(pcrs.iter().copied())),
+            Self::Pkcs11 { token, key } => form.text("pkcs11").text(token).text(key),
+        };
+        CeremonyId(form.id())
+    }
+}
+
+impl fmt::Display for UnsealDevice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Tpm { pcrs } => {
+                let pcrs: Vec<String> = pcrs.iter().map(u8::to_string).collect();
+                write!(f, "TPM, PCR {}", pcrs.join(","))
+            }
+            Self::Pkcs11 { token, key } => write!(f, "PKCS #11 token {token:?}, key {key:?}"),
+        }
+    }
+}
+
+impl SealRecord {
+    /// Returns the device under which nodes store the wrapping keys, if auto-unseal is enabled.
+    pub fn unseal_device(&self) -> Option<&UnsealDevice> {
+        self.auto_unseal.as_ref()?.device.as_ref()
+    }
+}
+
+/// Counts the vote of share `index`. The vote that reaches the threshold enables `device`, in place of any other.
+pub(crate) fn vote(
+    step: &mut ApplyContext,
+    seal: &mut SealRecord,
+    device: &UnsealDevice,
+    index: u8,
+) -> Result<(), Refusal> {
+    // Nodes verify their stored keys with the command key.
+    if seal.command_key.is_none() {
+        return Err(CeremonyProblem::NoCommandKey.into());
+    }
+    seal.admit(index)?;
+    // No honest node proposes such a vote.
+    device.check().map_err(|_| Refusal::NotProven)?;
+    let (now_ms, needed) = (step.time.rights_ms(), usize::from(seal.threshold));
+    let record = seal.auto_unseal.get_or_insert_default();
+    record.votes.retain(|by, vote| *by != index && now_ms < vote.expires_at_ms);
+    if record.device.as_ref() == Some(device) {
+        return Ok(());
+    }
+    let expires_at_ms = now_ms.saturating_add(limits::CEREMONY_MS);
+    record.votes.insert(index, AutoUnsealVote { device: device.clone(), expires_at_ms });
+    if record.votes.values().filter(|vote| vote.device == *device).count() < needed {
+        return Ok(());
+    }
+    *record = AutoUnsealRecord { device: Some(device.clone()), votes: BTreeMap::new() };
+    let draft = AuditRecordDraft {
+        index: step.index,
+        principal: step.principal,
+        action: "EnableAutoUnseal",
+        key: None,
+        refused: None,
+        request: step.request,
+    };
+    audit::append_with(step.state, step.machine, draft, None, AuditFacts::one("device", device));
+    Ok(())
+}

@@ -1,0 +1,59 @@
+//! The messages between a node and its helper: one line each way, CBOR in base64.
+//!
+//! After a package upgrade a running node talks to the helper of a newer release, so fields may only be added.
+
+use conclave_core::seal::auto_unseal::UnsealDevice;
+use conclave_service::seal::auto_unseal::{DeviceError, DeviceOperation};
+use data_encoding::BASE64;
+use minicbor::{Decode, Encode};
+use zeroize::Zeroizing;
+
+/// The most that either side reads.
+pub(super) const MAX_MESSAGE_BYTES: u64 = 1 << 20;
+const PREFIX: &str = "conclave-unseal-v1 ";
+
+#[derive(Encode, Decode)]
+pub(super) struct HelperRequest {
+    #[n(0)]
+    pub(super) device: UnsealDevice,
+    #[n(1)]
+    pub(super) operation: DeviceOperation,
+    #[cbor(n(2), with = "minicbor::bytes")]
+    pub(super) input: Vec<u8>,
+    #[n(3)]
+    pub(super) timeout_s: u64,
+}
+
+#[derive(Encode, Decode)]
+pub(super) enum HelperResponse {
+    #[n(0)]
+    Done(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
+    #[n(1)]
+    Failed(#[n(0)] DeviceError),
+    /// A failure that must not be retried automatically.
+    #[n(2)]
+    PinRejected(#[n(0)] DeviceError),
+}
+
+impl From<DeviceError> for HelperResponse {
+    fn from(error: DeviceError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+pub(super) fn encode(message: &impl Encode<()>) -> Zeroizing<String> {
+    let bytes = Zeroizing::new(minicbor::to_vec(message).expect("writing to a vector cannot fail"));
+    Zeroizing::new(format!("{PREFIX}{}\n", BASE64.encode(&bytes)))
+}
+
+pub(super) fn decode<T: for<'a> Decode<'a, ()>>(line: &[u8]) -> Option<T> {
+    let bytes = BASE64.decode(line.strip_prefix(PREFIX.as_bytes())?.trim_ascii_end()).ok()?;
+    minicbor::decode(&Zeroizing::new(bytes)).ok()
+}
+
+pub(super) fn timed_out(timeout_s: u64) -> DeviceError {
+    DeviceError::new(
+        format!("the device did not respond within {timeout_s} s"),
+        "check the device, or raise auto_unseal.timeout_s; custodians can still unseal the node",
+    )
+}

@@ -1,0 +1,75 @@
+//! The `conclave kms-plugin` command: the socket, the log and the signals around [`conclave_kms_plugin`].
+
+use crate::config::{LogFormat, LoggingConfig};
+use crate::exit;
+use crate::exit_error::ExitError;
+use crate::process::signals::StopSignals;
+use crate::process::{hardening, logging};
+use clap::Args;
+use conclave_cli::GlobalArgs;
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, FileTypeExt};
+use std::path::{Path, PathBuf};
+use tokio::net::UnixListener;
+
+/// Arguments of `kms-plugin`.
+#[derive(Debug, Args)]
+pub struct KmsPluginArgs {
+    /// Unix socket to listen on, as in the API server's `endpoint`. Only this user and root can connect
+    #[arg(long, value_name = "PATH")]
+    socket: PathBuf,
+    /// ID or alias of the key that encrypts new data
+    #[arg(long, value_name = "KEY")]
+    key: String,
+}
+
+/// Serves until a stop signal arrives, and returns the exit code. The cluster need not be available at the start.
+///
+/// # Errors
+/// Fails if the client options are invalid, or the socket cannot be created.
+pub async fn run(args: KmsPluginArgs, globals: &GlobalArgs) -> Result<u8, ExitError> {
+    let client = globals.connect()?;
+    let url = args.socket.to_str().and_then(|text| text.strip_prefix("unix://"));
+    let path = url.map_or(args.socket.as_path(), Path::new);
+    let mut stop = StopSignals::new()?;
+    let listener = bind(path).map_err(|error| {
+        ExitError::refused(format!("--socket {}: {error}", path.display()), "choose another path")
+    })?;
+    logging::start(&LoggingConfig { format: LogFormat::Json, level: "info".to_owned() }).map_err(
+        |error| {
+            ExitError::refused(format!("cannot start logging: {error}"), "free memory or threads")
+        },
+    )?;
+    hardening::forbid_memory_dumps();
+    tracing::info!(socket = %path.display(), "ready");
+    tokio::select! {
+        () = conclave_kms_plugin::serve(listener, client, args.key, globals.timeout) => {}
+        () = stop.asked() => {}
+    }
+    Ok(exit::DONE)
+}
+
+/// Creates the socket, in place of one that an earlier plugin has left.
+fn bind(path: &Path) -> io::Result<UnixListener> {
+    if path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"@")) {
+        return Err(io::Error::other(
+            "abstract sockets are not supported, because any user can connect to one",
+        ));
+    }
+    match path.symlink_metadata() {
+        Ok(found) if !found.file_type().is_socket() => {
+            return Err(io::Error::other("the path exists and is not a socket"));
+        }
+        Ok(_) if std::os::unix::net::UnixStream::connect(path).is_ok() => {
+            return Err(io::Error::other("another process is listening there"));
+        }
+        Ok(_) => fs::remove_file(path)?,
+        Err(_) => {
+            DirBuilder::new().recursive(true).mode(0o700).create(path.parent().unwrap_or(path))?
+        }
+    }
+    // The mask applies from the moment the socket exists, which a later chmod would not.
+    rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o177));
+    UnixListener::bind(path)
+}

@@ -1,0 +1,143 @@
+//! Auto-unseal: an unsealed node stores the wrapping keys in a file under a hardware device, and recovers them after a
+//! restart. The root key and the shares are not involved, so the shares always still unseal.
+
+mod job;
+mod stored_keys;
+
+pub(crate) use job::AutoUnsealJob;
+
+use super::CeremonyCoordinator;
+use crate::error::ApiError;
+use crate::request::call_context::CallContext;
+use crate::request::mutation::Mutation;
+use crate::request::read_point::AccessTarget;
+use conclave_core::access::roles::Action;
+use conclave_core::machine::command::{Command, DisableAutoUnseal};
+use conclave_core::ports::BoxFuture;
+use conclave_core::seal::auto_unseal::UnsealDevice;
+use conclave_core::seal::model::SealRecord;
+use conclave_core::seal::renewal_model::Renewal;
+use conclave_proto::{rpc, v1};
+use minicbor::{Decode, Encode};
+use parking_lot::Mutex;
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use zeroize::Zeroizing;
+
+/// The node's hardware device, and the file with the keys that it protects.
+pub trait UnsealHardware: Sync {
+    /// Has the device process `input`. Returns within a bounded time, even if the device hangs.
+    fn call<'a>(
+        &'a self,
+        device: &'a UnsealDevice,
+        operation: DeviceOperation,
+        input: &'a [u8],
+    ) -> BoxFuture<'a, Result<Zeroizing<Vec<u8>>, DeviceError>>;
+
+    /// Reads the file, if it exists.
+    fn read(&self) -> BoxFuture<'_, io::Result<Option<Vec<u8>>>>;
+
+    /// Durably replaces or removes the file, and overwrites its old contents.
+    fn replace(&self, contents: Option<Vec<u8>>) -> BoxFuture<'_, io::Result<()>>;
+}
+
+/// What a device does with its input.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum DeviceOperation {
+    /// Encrypts a secret so that only this device can decrypt it.
+    #[n(0)]
+    Encrypt,
+    /// Decrypts the result of `Encrypt`.
+    #[n(1)]
+    Decrypt,
+}
+
+/// Why the keys could not be stored or recovered.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct DeviceError {
+    /// The cause.
+    #[n(0)]
+    pub problem: String,
+    /// What the operator should do.
+    #[n(1)]
+    pub next: String,
+}
+
+impl DeviceError {
+    /// Creates an error from its cause and the next step.
+    pub fn new(problem: impl ToString, next: impl ToString) -> Self {
+        Self { problem: problem.to_string(), next: next.to_string() }
+    }
+}
+
+/// What the auto-unseal job tells the rest of the node.
+#[derive(Default)]
+pub(crate) struct AutoUnsealProgress {
+    /// Held from reading the file until it has been replaced.
+    file_lock: tokio::sync::Mutex<()>,
+    is_running: AtomicBool,
+    is_ready: AtomicBool,
+    /// The command key of the last pending wrapping key that the job has stored, or has failed to store.
+    handled_next_key: Mutex<Option<[u8; 32]>>,
+}
+
+impl CeremonyCoordinator {
+    /// Whether this node has stored the current wrapping keys under a device that works.
+    pub(crate) fn can_auto_unseal(&self) -> bool {
+        self.auto_unseal.is_ready.load(Ordering::SeqCst)
+    }
+
+    /// Whether this node has yet to try storing the next wrapping key. Activating that key earlier would leave the node
+    /// sealed after a crash.
+    pub(super) fn is_storing_next_key(&self, seal: &SealRecord) -> bool {
+        let Some(next) = seal.renewal.as_ref().and_then(Renewal::next_key) else { return false };
+        self.auto_unseal.is_running.load(Ordering::SeqCst)
+            && seal.unseal_device().is_some()
+            && self.key_use.seal.is_open()
+            && *self.auto_unseal.handled_next_key.lock() != Some(next.command_key.public)
+    }
+
+    /// Disables auto-unseal. Each node erases its file when it applies the command.
+    pub async fn disable_auto_unseal(
+        &self,
+        call: &CallContext,
+        request: &v1::DisableAutoUnsealRequest,
+    ) -> Result<v1::DisableAutoUnsealAnswer, ApiError> {
+        let asked = call.asked::<rpc::DisableAutoUnseal>(request)?;
+        let mutation = Mutation { call, asked, action: Action::Seal, on: AccessTarget::Cluster };
+        let command = Command::DisableAutoUnseal(DisableAutoUnseal);
+        let done = self.mutations.run(mutation, &mut |_| Ok(command.clone())).await?;
+        Ok(v1::DisableAutoUnsealAnswer { log_index: done.index, replayed: done.replayed })
+    }
+}
+
+/// Validates the device that a custodian votes for.
+pub(super) fn parse_device(given: v1::UnsealDevice) -> Result<UnsealDevice, ApiError> {
+    let invalid = |rule: String| ApiError::field("enable_auto_unseal", rule);
+    let v1::UnsealDevice { tpm_pcrs, pkcs11_token_label: token, pkcs11_key_label: key } = given;
+    let device = match (tpm_pcrs.is_empty(), token.is_empty() && key.is_empty()) {
+        (true, false) => UnsealDevice::Pkcs11 { token, key },
+        (false, true) => {
+            let pcrs = tpm_pcrs.into_iter().map(|pcr| u8::try_from(pcr).unwrap_or(u8::MAX));
+            UnsealDevice::Tpm { pcrs: pcrs.collect() }
+        }
+        _ => return Err(invalid("name either PCRs or a PKCS #11 token and key".to_owned())),
+    };
+    device.check().map_err(invalid)?;
+    Ok(device)
+}
+
+/// Renders a device for the API.
+pub fn render_device(device: &UnsealDevice) -> v1::UnsealDevice {
+    match device.clone() {
+        UnsealDevice::Tpm { pcrs } => v1::UnsealDevice {
+            tpm_pcrs: pcrs.into_iter().map(u32::from).collect(),
+            ..Default::default()
+        },
+        UnsealDevice::Pkcs11 { token, key } => v1::UnsealDevice {
+            pkcs11_token_label: token,
+            pkcs11_key_label: key,
+            ..Default::default()
+        },
+    }
+}

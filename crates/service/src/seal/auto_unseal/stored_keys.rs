@@ -1,0 +1,86 @@
+//! The contents of a node's auto-unseal file, and which of them the seal record still permits.
+
+use conclave_core::ids::KeyspaceId;
+use conclave_core::seal::auto_unseal::UnsealDevice;
+use conclave_core::seal::command_signing_key::CommandKey;
+use conclave_core::seal::model::SealRecord;
+use conclave_core::seal::renewal_model::Renewal;
+use conclave_crypto::seal::storage_key::StoredKeyContext;
+use minicbor::{Decode, Encode};
+
+/// The wrapping keys under a storage key, and the storage key under a device.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(super) struct StoredKeys {
+    #[n(0)]
+    pub(super) keyspace: KeyspaceId,
+    #[n(1)]
+    pub(super) seal_generation: u64,
+    #[n(2)]
+    pub(super) device: UnsealDevice,
+    /// The storage key, as the device encrypted it.
+    #[cbor(n(3), with = "minicbor::bytes")]
+    pub(super) storage_key: Vec<u8>,
+    /// Wrapped one by one, so that a retired key can be dropped without the device.
+    #[n(4)]
+    pub(super) keys: Vec<StoredKey>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(super) struct StoredKey {
+    #[n(0)]
+    pub(super) name: KeyName,
+    #[cbor(n(1), with = "minicbor::bytes")]
+    pub(super) wrapped: Vec<u8>,
+}
+
+/// Identifies a wrapping key. The generation is not enough, because that of a cancelled rekey is used again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(super) struct KeyName {
+    #[n(0)]
+    pub(super) generation: u32,
+    /// The public command key that was generated with the wrapping key.
+    #[cbor(n(1), with = "minicbor::bytes")]
+    pub(super) command_key: [u8; 32],
+}
+
+impl StoredKeys {
+    /// Drops the keys that `seal` no longer permits this node to store. Returns `None` if none remain.
+    pub(super) fn pruned(mut self, seal: &SealRecord) -> Option<Self> {
+        let is_permitted = self.keyspace == seal.keyspace
+            && self.seal_generation == seal.generation
+            && seal.unseal_device() == Some(&self.device);
+        let wanted: Vec<KeyName> = keys_in_use(seal).chain(next_key(seal)).collect();
+        self.keys.retain(|key| wanted.contains(&key.name));
+        (is_permitted && !self.keys.is_empty()).then_some(self)
+    }
+
+    pub(super) fn get(&self, name: KeyName) -> Option<&StoredKey> {
+        self.keys.iter().find(|key| key.name == name)
+    }
+
+    /// Whether these keys are enough to unseal.
+    pub(super) fn can_unseal(&self, seal: &SealRecord) -> bool {
+        keys_in_use(seal).all(|name| self.get(name).is_some())
+    }
+}
+
+pub(super) fn context(seal: &SealRecord) -> StoredKeyContext {
+    StoredKeyContext { keyspace_id: seal.keyspace.0, seal_generation: seal.generation }
+}
+
+/// Names the wrapping keys that an unsealed node holds, oldest first.
+pub(super) fn keys_in_use(seal: &SealRecord) -> impl Iterator<Item = KeyName> {
+    seal.wrapping_keys.iter().map(|key| {
+        let rewrap = seal.rewrap().filter(|_| key.generation < seal.wrapping_generation());
+        let former = rewrap.map(|rewrap| &rewrap.former_command_key);
+        let command_key = former.or(seal.command_key.as_ref());
+        let command_key = command_key.map_or([0; 32], |it: &CommandKey| it.public);
+        KeyName { generation: key.generation, command_key }
+    })
+}
+
+/// Names the wrapping key that a rekey or rotation is about to activate.
+pub(super) fn next_key(seal: &SealRecord) -> Option<KeyName> {
+    let next = seal.renewal.as_ref().and_then(Renewal::next_key)?;
+    Some(KeyName { generation: next.wrapped.generation, command_key: next.command_key.public })
+}

@@ -1,0 +1,42 @@
+"""The Debian package."""
+
+import hashlib
+from pathlib import Path
+
+from dependencies import license_text
+from release import DESCRIPTION, SUMMARY, Release, run, script, write
+
+# Each maintainer script, the argument for which it acts, and its commands.
+SCRIPTS = [
+    ("postinst", "configure", "after-install"),
+    ("prerm", "remove", "before-remove"),
+    ("postrm", "remove", "after-remove"),
+]
+
+
+def build(release: Release, work: Path) -> Path:
+    """Builds the package."""
+    root, version = work / "root", f"{release.version}-{release.revision}"
+    release.install(root / "usr", "/usr", license_text())
+    files = sorted(path for path in root.rglob("*") if path.is_file())
+    sums = (f"{hashlib.md5(path.read_bytes()).hexdigest()}  {path.relative_to(root)}\n" for path in files)
+    write(root / "DEBIAN/md5sums", "".join(sums))
+    fields = {
+        "Package": "conclave",
+        "Version": version,
+        "Architecture": release.architecture,
+        "Maintainer": "The Conclave project <conclave@example.org>",
+        "Installed-Size": sum(path.stat().st_size for path in files) // 1024,
+        "Depends": f"libc6 (>= {release.glibc}), libgcc-s1, procps, systemd (>= 250)",
+        "Recommends": "ca-certificates",
+        "Section": "admin",
+        "Priority": "optional",
+        "Homepage": release.homepage,
+        "Description": f"{SUMMARY}\n {DESCRIPTION}",
+    }
+    write(root / "DEBIAN/control", "".join(f"{name}: {value}\n" for name, value in fields.items()))
+    for name, argument, step in SCRIPTS:
+        write(root / "DEBIAN" / name, f'#!/bin/sh\nset -e\n[ "$1" = {argument} ] || exit 0\n{script(step)}', 0o755)
+    out = work / f"conclave_{version}_{release.architecture}.deb"
+    run("dpkg-deb", "--root-owner-group", "-Zzstd", "-z9", "--build", root, out)
+    return out
