@@ -10,7 +10,7 @@ if [ -d /run/systemd/system ]; then
         echo "conclave: the node still runs the previous release. Restart one node at a time: systemctl restart conclave"
     fi
 fi
-for file in /usr/local/bin/conclave /etc/systemd/system/conclave.service; do
+for file in /usr/local/bin/conclave /usr/local/lib/systemd/system/conclave* /etc/systemd/system/conclave.service; do
     if [ -f "$file" ]; then
         echo "conclave: $file takes precedence over the package's file. Remove it before you restart the node."
     fi

@@ -6,6 +6,8 @@ from pathlib import Path
 from dependencies import license_text
 from release import DESCRIPTION, SUMMARY, Release, run, script, write
 
+# Ubuntu restarts services after each upgrade of a library, unless they are listed here.
+NEEDRESTART = "etc/needrestart/conf.d/conclave.conf"
 # Each maintainer script, the argument for which it acts, and its commands.
 SCRIPTS = [
     ("postinst", "configure", "after-install"),
@@ -18,9 +20,11 @@ def build(release: Release, work: Path) -> Path:
     """Builds the package."""
     root, version = work / "root", f"{release.version}-{release.revision}"
     release.install(root / "usr", "/usr", license_text())
+    write(root / NEEDRESTART, "# A restart seals the node.\n$nrconf{override_rc}{qr(^conclave\\.service$)} = 0;\n")
     files = sorted(path for path in root.rglob("*") if path.is_file())
     sums = (f"{hashlib.md5(path.read_bytes()).hexdigest()}  {path.relative_to(root)}\n" for path in files)
     write(root / "DEBIAN/md5sums", "".join(sums))
+    write(root / "DEBIAN/conffiles", f"/{NEEDRESTART}\n")
     fields = {
         "Package": "conclave",
         "Version": version,

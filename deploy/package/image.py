@@ -59,7 +59,8 @@ def fill(release: Release, root: Path) -> None:
     write(root / "usr/share/doc/conclave/copyright", license_text())
     # The packages' notices refer to the texts in common-licenses.
     notices = [Path("/usr/share/doc", package, "copyright") for package in IMAGE_PACKAGES]
-    for path in notices + [Path("/usr/share/common-licenses", name) for name in ("GPL-2", "GPL-3", "LGPL-2.1", "MPL-2.0")]:
+    texts = [Path("/usr/share/common-licenses", name) for name in ("GPL-2", "GPL-3", "LGPL-2.1", "MPL-2.0")]
+    for path in notices + texts:
         write(root / path.relative_to("/"), path.read_bytes())
     (root / "etc/conclave").mkdir()
     (root / STATE).mkdir(mode=0o700, parents=True)

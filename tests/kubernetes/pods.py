@@ -92,12 +92,14 @@ def command(template, number, claims=()):
         project(volume, directory / volume["name"], security["fsGroup"])
     for name in claims:
         claim(directory / name, security["fsGroup"])
-    # The only field that the chart asks for is the pod's index.
-    variables = {it["name"]: it.get("value", str(number)) for it in first["env"]}
+    variables = {}
 
     def expand(text):
         return re.sub(r"\$\((\w+)\)", lambda found: variables[found[1]], text)
 
+    for it in first["env"]:
+        # The only field that the chart asks for is the pod's index.
+        variables[it["name"]] = expand(it.get("value", str(number)))
     mounts = [(WORK / "hosts", "/etc/hosts", True)]
     for it in first["volumeMounts"]:
         source = directory / it["name"] / expand(it.get("subPath") or it.get("subPathExpr", ""))

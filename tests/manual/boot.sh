@@ -18,10 +18,14 @@ ip netns add "$name"
 ip link add name "$name" master bridge0 up type veth peer name eth0 netns "$name"
 ip -n "$name" address add "$address/24" dev eth0
 ip -n "$name" link set dev eth0 up
+ip -n "$name" link set dev lo up
 
 mkdir "$4/$name"
 echo $$ >"$4/$name/cgroup.procs"
-# systemd-nspawn is shown only this control group, in the unified hierarchy, whatever the machine uses.
-exec unshare --cgroup sh -ec 'umount --recursive /sys/fs/cgroup; mount -t cgroup2 none /sys/fs/cgroup; exec "$@"' - \
+# systemd-nspawn is shown only this control group, in the unified hierarchy, whatever the machine uses. It takes
+# the root of the hierarchy from process 1, so it must be that process.
+exec unshare --cgroup --pid --fork --mount-proc \
+    sh -ec 'umount --recursive /sys/fs/cgroup; mount -t cgroup2 none /sys/fs/cgroup; exec "$@"' - \
     systemd-nspawn --quiet --boot --register=no --keep-unit --console=passive --link-journal=no --resolv-conf=off \
+    --capability=CAP_IPC_LOCK \
     --directory="$root" --machine="$name" --network-namespace-path="/run/netns/$name" --bind=/run/manual

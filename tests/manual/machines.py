@@ -70,13 +70,17 @@ def systemd_entrance(machine: subprocess.Popen[bytes]) -> list[str]:
     """Waits until the machine's SSH server runs, and returns the prefix that runs a command there."""
     deadline = time.monotonic() + BOOT_TIMEOUT_S
     while machine.poll() is None and time.monotonic() < deadline:
-        found = subprocess.run(["pgrep", "--parent", str(machine.pid), "--exact", "systemd"], capture_output=True)
-        enter = ["nsenter", f"--target={found.stdout.decode().strip()}", "--all", "env", "--chdir=/root"]
-        is_active = [*enter, "systemctl", "is-active", "ssh"]
-        if found.returncode == 0 and subprocess.run(is_active, capture_output=True).returncode == 0:
+        init = child(child(str(machine.pid), "systemd-nspawn"), "systemd")
+        enter = ["nsenter", f"--target={init}", "--all", "env", "--chdir=/root"]
+        if init and subprocess.run([*enter, "systemctl", "is-active", "ssh"], capture_output=True).returncode == 0:
             return enter
         time.sleep(0.1)
     raise RuntimeError(f"cannot boot a machine: {machine.args!r}")
+
+
+def child(parent: str, name: str) -> str:
+    """Returns the ID of the process `name` below `parent`, or nothing."""
+    return subprocess.run(["pgrep", "--parent", parent, "--exact", name], capture_output=True, text=True).stdout.strip()
 
 
 def boot(namespaces: list[str], *arguments: str) -> subprocess.Popen[bytes]:

@@ -61,7 +61,9 @@ kill-node() {
         kill -KILL "$(cat "conclave-dev/node-$1/pid")"
     else
         on "kms-$1" systemctl kill --signal KILL conclave
-        wait-prints '^failed' on "kms-$1" systemctl is-active conclave
+        # Real systemd would restart it.
+        on "kms-$1" systemctl stop conclave
+        wait-prints '^(failed|inactive)' on "kms-$1" systemctl is-active conclave
     fi
 }
 

@@ -10,11 +10,12 @@ import container
 import pytest
 from cyclonedx.schema import SchemaVersion
 from cyclonedx.validation.json import JsonStrictValidator
-from support import CONCLAVE, listens, read, wait
+from support import CONCLAVE, ENVIRONMENT, listens, read, wait
 
 ROOT = Path(__file__).parents[2]
 DIST = ROOT / "target/dist"
 CHART = ROOT / "deploy/helm/conclave"
+UTF_8 = ENVIRONMENT | {"LANG": "C.UTF-8"}
 
 
 def artifact(pattern):
@@ -43,7 +44,7 @@ def test_a_package_has_the_program_and_what_belongs_to_it(site, pattern, unpack,
         assert f"ExecStart=/{prefix}/bin/conclave " in read(root / f"lib/systemd/system/{unit}.service")
     assert "u conclave" in read(root / "lib/sysusers.d/conclave.conf")
     assert "[auto_unseal]" in read(root / "share/conclave/conclave.example.toml")
-    page = site.execute("man", "--local-file", root / "share/man/man1/conclave-key-create.1.gz")
+    page = site.execute("man", "--local-file", root / "share/man/man1/conclave-key-create.1.gz", env=UTF_8)
     assert "--algorithm" in page.stdout and not page.stderr
     script = f". {root}/share/bash-completion/completions/conclave; complete -p conclave"
     assert "_conclave" in site.execute("bash", "-ec", script).stdout
@@ -106,5 +107,6 @@ def test_the_chart_passes_helm_lint_and_refuses_a_misspelled_value(site):
         site.execute("helm", "lint", "--strict", CHART, "--set", values, **options)
     assert "replicas" in site.execute("helm", "template", CHART, "--set", "replicas=5", check=False, **options).stderr
     version = site.run("--version").stdout.split()[-1]
-    for image in site.execute("helm", "template", CHART, **options).stdout, read(ROOT / "deploy/kubernetes/kms-plugin.yaml"):
-        assert f"localhost/conclave:{version}" in image
+    rendered = site.execute("helm", "template", CHART, **options).stdout
+    for manifest in rendered, read(ROOT / "deploy/kubernetes/kms-plugin.yaml"):
+        assert f"localhost/conclave:{version}" in manifest

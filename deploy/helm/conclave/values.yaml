@@ -8,7 +8,7 @@ image:
 
 # The cluster's name, as in its certificates. Default: the name of the release.
 clusterName: ""
-# The number of nodes that the cluster starts with. Never change it afterwards.
+# The number of nodes that the cluster starts with. Change it only for a restore.
 initialNodes: 3
 # Nodes that join later, with the IDs that follow. Each reads join-N.token from the Secret RELEASE-join.
 addedNodes: 0
@@ -20,6 +20,7 @@ tlsSecret: ""
 # TOML to append to each node's configuration, in sections other than [cluster], [node] and [tls].
 extraConfig: ""
 
+# Kubernetes cannot change the volumes after the installation: their sizes, their classes, and backups.enabled.
 data:
   size: 20Gi
   # Default: the cluster's default class.

@@ -464,7 +464,7 @@ fn farewell(loot: &AttackerKnowledge) -> [Command; 5] {
 }
 
 /// Rekey and recovery commands. They need a command key, so they cannot be dry-run on a state without one.
-fn renewal(loot: &AttackerKnowledge) -> [Command; 14] {
+fn renewal(loot: &AttackerKnowledge) -> [Command; 16] {
     let (ceremony, key) = (CeremonyId(id(70)), KeyId(id(71)));
     let command_key = conclave_core::seal::command_signing_key::CommandKey {
         public: [7; 32],

@@ -40,8 +40,8 @@ add-pod() {
         --dry-run=client -o yaml | kubectl replace -f -
     kubectl -n kms create secret generic conclave-join --from-file=join-4.token
     helm upgrade conclave deploy/helm/conclave -n kms --reuse-values --set addedNodes=1,backups.keep=5 \
-        --set-string 'extraConfig=[seal]
-readmission = true'
+        --set-string 'extraConfig=[api]
+workers = 1'
     pods start 4
     wait-for conclave --token-file olga.token operator members promote 4
     unseal

@@ -40,6 +40,7 @@ impl EventKind {
             Self::UsageLimit { .. } => Topic::UsageLimit,
             Self::Recovery { .. } => Topic::Recovery,
             Self::Rekey { .. } => Topic::Rekey,
+            Self::AutoUnseal { .. } => Topic::AutoUnseal,
         }
     }
 }

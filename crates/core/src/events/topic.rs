@@ -57,6 +57,9 @@ crate::named_enum::named_enum! {
     /// The shares are being replaced.
     #[n(14)]
     Rekey => "cluster.rekey",
+    /// Auto-unseal was enabled or disabled.
+    #[n(15)]
+    AutoUnseal => "cluster.auto_unseal",
 }
 
 impl Topic {
@@ -69,6 +72,7 @@ impl Topic {
     pub(crate) fn since(self) -> u32 {
         match self {
             Self::UsageLimit | Self::Recovery | Self::Rekey => feature_levels::CEREMONIES,
+            Self::AutoUnseal => feature_levels::AUTO_UNSEAL,
             _ => feature_levels::NOTICES,
         }
     }
@@ -89,9 +93,12 @@ impl Topic {
             Self::Recovery => &[Action::Status],
             // The recipients depend on the approval request; see `approvals::awaits`.
             Self::ApprovalWaits => &[],
-            Self::Rekey | Self::Sealed | Self::Unsealed | Self::AlarmRaised | Self::AlarmOver => {
-                &[Action::ManageMembers, Action::Seal]
-            }
+            Self::AutoUnseal
+            | Self::Rekey
+            | Self::Sealed
+            | Self::Unsealed
+            | Self::AlarmRaised
+            | Self::AlarmOver => &[Action::ManageMembers, Action::Seal],
         }
     }
 }

@@ -222,6 +222,13 @@ pub enum EventKind {
         #[n(0)]
         epoch: Option<u32>,
     },
+    /// Auto-unseal was enabled, changed to another device, or disabled.
+    #[n(15)]
+    AutoUnseal {
+        /// Whether it is enabled now.
+        #[n(0)]
+        enabled: bool,
+    },
 }
 
 /// The status of a break-glass recovery, as reported in an event.

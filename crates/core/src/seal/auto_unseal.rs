@@ -5,6 +5,7 @@ use crate::audit::attributes::AuditFacts;
 use crate::audit::{self, AuditRecordDraft};
 use crate::codec::canonical_hash::CanonicalHasher;
 use crate::ids::CeremonyId;
+use crate::keys::history::EventKind;
 use crate::limits;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::{CeremonyProblem, Refusal};
@@ -142,6 +143,7 @@ pub(crate) fn vote(
         return Ok(());
     }
     *record = AutoUnsealRecord { device: Some(device.clone()), votes: BTreeMap::new() };
+    step.announce(None, EventKind::AutoUnseal { enabled: true });
     let draft = AuditRecordDraft {
         index: step.index,
         principal: step.principal,
@@ -152,4 +154,17 @@ pub(crate) fn vote(
     };
     audit::append_with(step.state, step.machine, draft, None, AuditFacts::one("device", device));
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_signed_ids_of_devices_are_stable() {
+        let token = UnsealDevice::Pkcs11 { token: "hsm".to_owned(), key: "conclave".to_owned() };
+        let ids = [UnsealDevice::Tpm { pcrs: [0, 7].into() }, token]
+            .map(|device| device.id().to_string());
+        assert_eq!(ids, ["ID1", "ID2"]);
+    }
 }

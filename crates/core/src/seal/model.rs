@@ -3,7 +3,7 @@
 use super::auto_unseal::AutoUnsealRecord;
 use super::command_signing_key::CommandKey;
 use super::recovery_model::Recovery;
-use super::renewal_model::{Renewal, RenewalPhase, RewrapState};
+use super::renewal_model::{NextWrappingKey, Renewal, RenewalPhase, RewrapState};
 use crate::codec::Encodable;
 use crate::ids::{CeremonyId, KeyspaceId, MemberId, PrincipalId, TokenId};
 use crate::keys::wrapped::WrappedWrappingKey;
@@ -90,6 +90,11 @@ impl SealRecord {
     /// The renewal that is under way, unless it has expired.
     pub fn renewal_at(&self, now_ms: u64) -> Option<&Renewal> {
         self.renewal.as_ref().filter(|it| !it.waits_for_custodians() || now_ms < it.expires_at_ms)
+    }
+
+    /// The wrapping key that a rekey or rotation has generated, but not activated yet.
+    pub fn next_key(&self) -> Option<&NextWrappingKey> {
+        self.renewal.as_ref()?.next_key()
     }
 
     /// The rewrap that is under way.

@@ -98,6 +98,7 @@ fn whoever_can_do_something_is_told_of_what_is_to_be_done() {
         (&key, EventKind::DeletionHeld, keepers),
         (&cluster, EventKind::Sealed, operators),
         (&cluster, EventKind::Unsealed, operators),
+        (&cluster, EventKind::AutoUnseal { enabled: true }, operators),
         (&cluster, EventKind::AlarmRaised { alarm: standing_alarm() }, operators),
         (&cluster, EventKind::AlarmOver { alarm: standing_alarm() }, operators),
     ] {

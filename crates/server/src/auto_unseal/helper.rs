@@ -44,7 +44,7 @@ pub fn run(args: &HelperArgs) -> Result<u8, ExitError> {
 fn serve(args: &HelperArgs, request: &HelperRequest) -> Result<Vec<u8>, HelperResponse> {
     let config = Config::load(&args.config).map_err(|_| {
         DeviceError::new(
-            format!("{} is no longer valid", args.config.display()),
+            format!("{} is not a complete and valid configuration", args.config.display()),
             "see the errors with: conclave server --config FILE --check-config",
         )
     })?;

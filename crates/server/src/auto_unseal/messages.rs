@@ -57,3 +57,28 @@ pub(super) fn timed_out(timeout_s: u64) -> DeviceError {
         "check the device, or raise auto_unseal.timeout_s; custodians can still unseal the node",
     )
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_messages_are_stable() {
+        let device = UnsealDevice::Pkcs11 { token: "t".to_owned(), key: "k".to_owned() };
+        let request = HelperRequest {
+            device,
+            operation: DeviceOperation::Decrypt,
+            input: vec![1],
+            timeout_s: 20,
+        };
+        let error = DeviceError::new("p", "n");
+        let responses = [
+            HelperResponse::Done(vec![2]),
+            error.clone().into(),
+            HelperResponse::PinRejected(error),
+        ];
+        let lines =
+            responses.iter().fold(encode(&request).to_string(), |all, it| all + &encode(it));
+        insta::assert_snapshot!("messages", lines);
+    }
+}

@@ -139,7 +139,8 @@ fn read_file(disk: &dyn Disk) -> io::Result<Option<Vec<u8>>> {
 }
 
 fn replace_file(disk: &dyn Disk, contents: Option<&[u8]>) -> io::Result<()> {
-    let old = DoomedFile::open(disk, AUTO_UNSEAL_FILE)?;
+    // A file that cannot be opened is still replaced.
+    let old = DoomedFile::open(disk, AUTO_UNSEAL_FILE).unwrap_or_default();
     match contents {
         Some(contents) => write_small_file_atomically(disk, AUTO_UNSEAL_FILE, contents)?,
         None => disk.remove(AUTO_UNSEAL_FILE).and_then(|()| disk.sync_dir(""))?,

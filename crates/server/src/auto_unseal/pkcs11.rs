@@ -46,7 +46,7 @@ pub(super) fn call(
                     "the key {key_label:?} cannot decrypt the stored keys: {}",
                     describe(&error)
                 ),
-                "if that key was replaced, have the custodians unseal the node",
+                "if that key was replaced, restart the node if it is unsealed, and have the custodians unseal it",
             )
         })?,
     })

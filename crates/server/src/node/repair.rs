@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use conclave_core::ports::replica::{NodeRole, Replica};
 use conclave_raft::RaftNode;
+use conclave_storage::erasure::AUTO_UNSEAL_FILE;
 use conclave_storage::erasure::overwrite_and_remove;
 use conclave_storage::{
     DataLossKind, FsDisk, LOG_DIRECTORY, SNAPSHOT_DIRECTORY, STATE_FILE,
@@ -36,11 +37,18 @@ fn files(lost: DataLossKind) -> &'static [&'static str] {
     match lost {
         DataLossKind::State => &[STATE_FILE],
         // Move the identity file last, so that its absence means that all files were moved.
-        DataLossKind::Word => {
-            &[STATE_FILE, SNAPSHOT_DIRECTORY, LOG_DIRECTORY, KEY_FILE, IDENTITY_FILE]
-        }
+        DataLossKind::Word => &[
+            AUTO_UNSEAL_FILE,
+            STATE_FILE,
+            SNAPSHOT_DIRECTORY,
+            LOG_DIRECTORY,
+            KEY_FILE,
+            IDENTITY_FILE,
+        ],
         // Keep the node key, because the other members identify the new member by it.
-        DataLossKind::Place(_) => &[STATE_FILE, SNAPSHOT_DIRECTORY, LOG_DIRECTORY, IDENTITY_FILE],
+        DataLossKind::Place(_) => {
+            &[AUTO_UNSEAL_FILE, STATE_FILE, SNAPSHOT_DIRECTORY, LOG_DIRECTORY, IDENTITY_FILE]
+        }
         DataLossKind::Trust => &[],
     }
 }

@@ -343,6 +343,13 @@ fn of_cluster(state: &State<'_>, event: &EventRecord, by: &str) -> EventDescript
             .meaning("No keys can be used until the custodians unseal the cluster.")
             .command("conclave operator unseal"),
         EventKind::Unsealed => said("custodians have unsealed the cluster".to_owned()),
+        EventKind::AutoUnseal { enabled: true } => {
+            said("custodians have enabled auto-unseal".to_owned())
+                .meaning("Each node's host can now open the keys without custodians.")
+                .command("conclave operator auto-unseal status")
+        }
+        EventKind::AutoUnseal { enabled: false } => said("auto-unseal was disabled".to_owned())
+            .meaning("Custodians must unseal the nodes after a restart."),
         EventKind::AlarmRaised { alarm } => said(format!("alarm raised for {}", about(alarm)))
             .meaning("The cluster status shows the cause and the next step.")
             .command("conclave status")

@@ -3,7 +3,7 @@
 
 use conclave_core::ids::KeyspaceId;
 use conclave_core::seal::model::SealRecord;
-use conclave_core::seal::renewal_model::{NextWrappingKey, Renewal};
+use conclave_core::seal::renewal_model::NextWrappingKey;
 use conclave_crypto::WrappingKey;
 use conclave_crypto::hierarchy::wrapping_keys_codec;
 use conclave_crypto::identity::command_signing_key::CommandSigner;
@@ -122,7 +122,7 @@ impl WrappingKeyStore {
 
     /// Returns whether this node is unsealed but lacks the pending wrapping key of `seal`.
     pub(crate) fn lacks_next(&self, seal: &SealRecord) -> bool {
-        let next = seal.renewal.as_ref().and_then(Renewal::next_key);
+        let next = seal.next_key();
         self.with_all(seal.generation, seal.keyspace, |opened| Some(opened.next(next?).is_none()))
             == Some(true)
     }

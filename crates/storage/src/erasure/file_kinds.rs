@@ -65,15 +65,6 @@ impl DataFileKind {
             },
         })
     }
-
-    /// Whether files of this kind can hold wrapped key material.
-    pub fn can_hold_material(self) -> bool {
-        match self {
-            Self::State | Self::StagedState | Self::LogSegment | Self::Snapshot => true,
-            Self::Quarantined | Self::AutoUnseal => true,
-            Self::Audit | Self::AuditEvidence | Self::Bookkeeping => false,
-        }
-    }
 }
 
 /// Lists the files below `directory`, as sorted relative paths. Links are listed, not followed.

@@ -8,10 +8,6 @@ data:
   {{- range $index := until (include "conclave.nodes" . | int) }}
   {{- $id := add1 $index }}
   node-{{ $id }}.toml: |
-    {{- if ge $index $initial }}
-    api.advertise = "{{ include "conclave.host" (list $ $id) }}:7400"
-    peer.advertise = "{{ include "conclave.host" (list $ $id) }}:7401"
-    {{- end }}
     [cluster]
     name = {{ $.Values.clusterName | default $.Release.Name | toJson }}
     operators = {{ toJson $.Values.operators }}

@@ -9,8 +9,11 @@ spec:
   # A pod's number is its node ID.
   ordinals:
     start: 1
-  # No node is ready until all are running and unsealed. An update still waits for each node in turn.
+  # No node is ready until all are running and unsealed.
   podManagementPolicy: Parallel
+  # A rolling update ignores the disruption budget, and could restart the last unsealed node.
+  updateStrategy:
+    type: OnDelete
   persistentVolumeClaimRetentionPolicy:
     whenDeleted: Retain
     whenScaled: Retain
@@ -19,7 +22,6 @@ spec:
   template:
     metadata:
       labels: {{- include "conclave.selector" . | nindent 8 }}
-      # There is no checksum of the configuration here, because a restart seals the node.
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
       {{- include "conclave.pod" . | nindent 6 }}
@@ -47,6 +49,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            {{- $host := include "conclave.host" (list . "$(NODE_ID)") }}
+            - {name: CONCLAVE__API__ADVERTISE, value: "{{ $host }}:7400"}
+            - {name: CONCLAVE__PEER__ADVERTISE, value: "{{ $host }}:7401"}
           ports:
             - {name: api, containerPort: 7400}
             - {name: peer, containerPort: 7401}

@@ -1,6 +1,7 @@
 //! Disabling auto-unseal, and recording its use. Custodians enable it with a `ProveShare`.
 
 use super::{DisableAutoUnseal, RecordAutoUnseal};
+use crate::keys::history::EventKind;
 use crate::machine::prelude::*;
 use crate::seal;
 
@@ -11,7 +12,9 @@ impl CommandRules for DisableAutoUnseal {
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let mut seal = seal::confirmed(step.state)?;
-        seal.auto_unseal = None;
+        if seal.auto_unseal.take().is_some_and(|record| record.device.is_some()) {
+            step.announce(None, EventKind::AutoUnseal { enabled: false });
+        }
         step.state.put_seal(&seal);
         Ok(Effect::AutoUnseal)
     }

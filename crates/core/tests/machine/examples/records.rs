@@ -207,6 +207,7 @@ pub fn event_records() -> Vec<EventRecord> {
         EventKind::ApprovalWaits { approval: approval_id("a") },
         EventKind::Sealed,
         EventKind::Unsealed,
+        EventKind::AutoUnseal { enabled: true },
         EventKind::AlarmRaised { alarm: standing_alarm() },
         EventKind::AlarmOver { alarm: standing_alarm() },
         EventKind::UsageLimit { version: 2, limit: 100, left: 10, rotates: true },

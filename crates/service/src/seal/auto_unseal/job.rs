@@ -8,19 +8,22 @@ use crate::seal::wrapping_key_handover::check_keys;
 use conclave_core::health::alarms::{AlarmKind, Alarms};
 use conclave_core::machine::command::{Command, RecordAutoUnseal};
 use conclave_core::machine::entry::Caller;
+use conclave_core::machine::outcome::Outcome;
 use conclave_core::seal::auto_unseal::UnsealDevice;
 use conclave_core::seal::model::SealRecord;
-use conclave_core::seal::renewal_model::Renewal;
 use conclave_core::state::State;
 use conclave_crypto::seal::storage_key::StorageKey;
 use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 /// The delay after a failure. It doubles up to the maximum.
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
+
+/// How often an unsealed node checks that its device still decrypts the file.
+const CHECK_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
 /// Stores and recovers this node's wrapping keys.
 pub(crate) struct AutoUnsealJob<'a> {
@@ -31,7 +34,9 @@ pub(crate) struct AutoUnsealJob<'a> {
 impl AutoUnsealJob<'_> {
     /// Runs the job, and raises an alarm in `alarms` while it fails. Never returns.
     pub(crate) async fn run(&self, alarms: &Alarms) {
-        self.node.auto_unseal.is_running.store(true, Ordering::SeqCst);
+        let progress = &self.node.auto_unseal;
+        progress.is_running.store(true, Ordering::SeqCst);
+        progress.is_starting.store(true, Ordering::SeqCst);
         // After a restart the local state can be older than the file, which would then look invalid.
         if !matches!(self.hardware.read().await, Ok(None)) {
             self.catch_up().await;
@@ -40,8 +45,8 @@ impl AutoUnsealJob<'_> {
         tokio::join!(self.keep_pruning(), self.keep_current(alarms));
     }
 
-    /// Removes from the file what the seal record no longer permits. The state must have passed a read barrier
-    /// since the node started.
+    /// Removes from the file what the seal record no longer permits. The state must have passed a read barrier since
+    /// the node started.
     pub(crate) async fn prune(&self) -> io::Result<()> {
         self.update(None).await.map(drop)
     }
@@ -58,19 +63,26 @@ impl AutoUnsealJob<'_> {
 
     /// Writes the permitted part of `new`, or else of the file. Returns what the file then holds.
     async fn update(&self, new: Option<StoredKeys>) -> io::Result<Option<StoredKeys>> {
-        let _guard = self.node.auto_unseal.file_lock.lock().await;
-        let before = self.hardware.read().await?;
+        let progress = &self.node.auto_unseal;
+        let _guard = progress.file_lock.lock().await;
+        let old = self
+            .hardware
+            .read()
+            .await
+            .and_then(|bytes| bytes.as_deref().map(StoredKeys::decode).transpose());
         let Some(seal) = self.seal() else { return Ok(None) };
-        let old = before.as_deref().and_then(|bytes| minicbor::decode::<StoredKeys>(bytes).ok());
-        if before.is_some() && old.is_none() {
-            tracing::warn!(
-                "the auto-unseal file is damaged, and will be replaced after the next unseal"
-            );
+        // A file that cannot be read now may be readable later, so it stays until it is certainly not needed.
+        if old.is_err() && new.is_none() && seal.unseal_device().is_some() {
+            return old;
         }
-        let kept = [new, old].into_iter().flatten().find_map(|keys| keys.pruned(&seal));
-        let after = kept.as_ref().map(minicbor::to_vec).transpose().map_err(io::Error::other)?;
-        if after != before {
-            self.hardware.replace(after).await?;
+        let old = old.ok();
+        let kept =
+            [new, old.clone().flatten()].into_iter().flatten().find_map(|keys| keys.pruned(&seal));
+        if !kept.as_ref().is_some_and(|kept| kept.can_unseal(&seal)) {
+            progress.is_ready.store(false, Ordering::SeqCst);
+        }
+        if old.as_ref() != Some(&kept) {
+            self.hardware.replace(kept.as_ref().map(StoredKeys::encode)).await?;
             let keys = kept.as_ref().map_or(0, |kept| kept.keys.len());
             tracing::info!(keys, "the auto-unseal file was updated");
         }
@@ -87,21 +99,19 @@ impl AutoUnsealJob<'_> {
 
     async fn keep_current(&self, alarms: &Alarms) {
         let (mut changes, progress) = (self.node.key_use.seal.changes(), &self.node.auto_unseal);
-        let (mut is_verified, mut delay) = (false, FIRST_RETRY_DELAY);
+        let (mut verified_at, mut delay) = (None, FIRST_RETRY_DELAY);
         loop {
             changes.mark_unchanged();
-            let result = self.step(&mut is_verified).await;
+            let result = self.step(&mut verified_at).await;
             progress.is_ready.store(result == Ok(true), Ordering::SeqCst);
+            progress.is_starting.store(false, Ordering::SeqCst);
             let Err(DeviceError { problem, next }) = result else {
                 alarms.clear(AlarmKind::AutoUnsealFails);
                 delay = FIRST_RETRY_DELAY;
-                changes.changed().await.ok();
+                timeout(CHECK_INTERVAL, changes.changed()).await.ok();
                 continue;
             };
-            let text = match self.node.key_use.seal.is_open() {
-                true => format!("the node cannot store its keys for auto-unseal: {problem}"),
-                false => format!("the node cannot unseal itself: {problem}"),
-            };
+            let text = format!("the node's auto-unseal fails: {problem}");
             if !alarms.list().iter().any(|alarm| alarm.text == text) {
                 tracing::warn!(next, "{text}");
             }
@@ -111,9 +121,9 @@ impl AutoUnsealJob<'_> {
         }
     }
 
-    /// Unseals the node or stores its keys, if either is due. Returns whether it would unseal itself after a restart.
-    /// `is_verified` is whether this process has seen the device decrypt the file.
-    async fn step(&self, is_verified: &mut bool) -> Result<bool, DeviceError> {
+    /// Unseals the node, stores its keys or checks the device, if one is due. Returns whether the node would unseal
+    /// itself after a restart. `verified_at` is when this process last saw the device decrypt the file.
+    async fn step(&self, verified_at: &mut Option<Instant>) -> Result<bool, DeviceError> {
         let stored = self.update(None).await;
         let Some(seal) = self.seal() else { return Ok(false) };
         let Some(device) = seal.unseal_device() else {
@@ -122,23 +132,37 @@ impl AutoUnsealJob<'_> {
         if !self.node.key_use.seal.is_open() {
             let stored = stored.map_err(file_error)?.filter(|stored| stored.can_unseal(&seal));
             let Some(stored) = stored else { return Ok(false) };
-            *is_verified = false;
-            *is_verified = self.unseal(&stored).await?;
-            return Ok(*is_verified);
+            *verified_at = None;
+            *verified_at = self.unseal(&stored).await?.then(Instant::now);
+            return Ok(verified_at.is_some());
         }
         let storage_key = StorageKey::generate(&*self.node.entropy);
         let Some(keys) = self.wrap_keys(&seal, &storage_key) else { return Ok(false) };
         let next =
             stored_keys::next_key(&seal).filter(|next| keys.iter().any(|it| it.name == *next));
-        let result = match stored {
-            Ok(Some(it)) if *is_verified && keys.iter().all(|key| it.get(key.name).is_some()) => {
-                Ok(true)
+        let complete =
+            stored.ok().flatten().filter(|it| keys.iter().all(|key| it.get(key.name).is_some()));
+        let result = match complete.zip(*verified_at) {
+            Some((_, at)) if at.elapsed() < CHECK_INTERVAL => Ok(true),
+            // A failed check does not replace the file, which would accept a changed PCR without any custodian.
+            Some((stored, _)) => self
+                .decrypt(&stored)
+                .await
+                .map(|_| true)
+                .inspect(|_| *verified_at = Some(Instant::now())),
+            None => {
+                let result = self.store(&seal, device, &storage_key, keys).await;
+                result.inspect(|is_stored| *verified_at = is_stored.then(Instant::now))
             }
-            _ => self.store(&seal, device, &storage_key, keys).await,
         };
-        *is_verified |= result == Ok(true);
         *self.node.auto_unseal.handled_next_key.lock() = next.map(|next| next.command_key);
         result
+    }
+
+    async fn decrypt(&self, stored: &StoredKeys) -> Result<StorageKey, DeviceError> {
+        let decrypt =
+            self.hardware.call(&stored.device, DeviceOperation::Decrypt, &stored.storage_key);
+        StorageKey::from_bytes(&decrypt.await?).map_err(damaged)
     }
 
     /// Wraps the keys in use, and the next one if this node has it. Returns `None` if the seal has changed meanwhile.
@@ -148,7 +172,7 @@ impl AutoUnsealJob<'_> {
                 let wrapped = storage_key.wrap(stored_keys::context(seal), key);
                 StoredKey { name, wrapped }
             };
-            let next = seal.renewal.as_ref().and_then(Renewal::next_key);
+            let next = seal.next_key();
             let next = stored_keys::next_key(seal).zip(next.and_then(|next| held.next(next)));
             stored_keys::keys_in_use(seal)
                 .map(|name| Some(wrap(name, held.key(name.generation)?)))
@@ -183,9 +207,7 @@ impl AutoUnsealJob<'_> {
 
     /// Unseals the node. Returns false if the seal record has changed so that the keys are no longer usable.
     async fn unseal(&self, stored: &StoredKeys) -> Result<bool, DeviceError> {
-        let decrypt =
-            self.hardware.call(&stored.device, DeviceOperation::Decrypt, &stored.storage_key);
-        let storage_key = StorageKey::from_bytes(&decrypt.await?).map_err(damaged)?;
+        let storage_key = self.decrypt(stored).await?;
         // The device may have taken long, during which the cluster may have been sealed.
         self.catch_up().await;
         let Some(seal) = self.seal() else { return Ok(false) };
@@ -202,7 +224,7 @@ impl AutoUnsealJob<'_> {
         if held.open(seal.generation, seal.keyspace, keys).is_err() {
             return Ok(false);
         }
-        if let Some((which, key)) = seal.renewal.as_ref().and_then(Renewal::next_key).zip(next) {
+        if let Some((which, key)) = seal.next_key().zip(next) {
             held.keep_next(which, key);
         }
         tracing::info!(device = %stored.device, generation = seal.generation, "unsealed automatically");
@@ -214,20 +236,22 @@ impl AutoUnsealJob<'_> {
     async fn record(&self) {
         let Self { node, .. } = self;
         let command = Command::RecordAutoUnseal(RecordAutoUnseal { node: node.ctx.config.node_id });
-        while node.key_use.seal.is_open()
-            && node
-                .mutations
-                .propose_own(Caller::Cluster, command.clone(), RECORD_TIMEOUT)
-                .await
-                .is_err()
-        {
+        while node.key_use.seal.is_open() {
+            let applied =
+                node.mutations.propose_own(Caller::Cluster, command.clone(), RECORD_TIMEOUT).await;
+            if applied.is_ok_and(|applied| matches!(applied.outcome, Outcome::Done(_))) {
+                return;
+            }
             sleep(FIRST_RETRY_DELAY).await;
         }
     }
 }
 
 fn file_error(error: io::Error) -> DeviceError {
-    DeviceError::new(format!("its file cannot be used: {error}"), "check the node's disk")
+    DeviceError::new(
+        format!("its file cannot be used: {error}"),
+        "check the node's disk; an unseal with shares replaces the file",
+    )
 }
 
 fn damaged(_: impl std::error::Error) -> DeviceError {

@@ -16,7 +16,6 @@ use conclave_core::machine::command::{Command, DisableAutoUnseal};
 use conclave_core::ports::BoxFuture;
 use conclave_core::seal::auto_unseal::UnsealDevice;
 use conclave_core::seal::model::SealRecord;
-use conclave_core::seal::renewal_model::Renewal;
 use conclave_proto::{rpc, v1};
 use minicbor::{Decode, Encode};
 use parking_lot::Mutex;
@@ -76,6 +75,8 @@ pub(crate) struct AutoUnsealProgress {
     /// Held from reading the file until it has been replaced.
     file_lock: tokio::sync::Mutex<()>,
     is_running: AtomicBool,
+    /// Whether the first attempt to unseal is still in progress.
+    is_starting: AtomicBool,
     is_ready: AtomicBool,
     /// The command key of the last pending wrapping key that the job has stored, or has failed to store.
     handled_next_key: Mutex<Option<[u8; 32]>>,
@@ -87,14 +88,20 @@ impl CeremonyCoordinator {
         self.auto_unseal.is_ready.load(Ordering::SeqCst)
     }
 
-    /// Whether this node has yet to try storing the next wrapping key. Activating that key earlier would leave the node
-    /// sealed after a crash.
+    /// Whether this node has yet to try storing the next wrapping key, or is about to unseal itself without it.
+    /// Activating that key now could leave the node sealed.
     pub(super) fn is_storing_next_key(&self, seal: &SealRecord) -> bool {
-        let Some(next) = seal.renewal.as_ref().and_then(Renewal::next_key) else { return false };
-        self.auto_unseal.is_running.load(Ordering::SeqCst)
-            && seal.unseal_device().is_some()
-            && self.key_use.seal.is_open()
-            && *self.auto_unseal.handled_next_key.lock() != Some(next.command_key.public)
+        let Some(next) = seal.next_key().filter(|_| seal.unseal_device().is_some()) else {
+            return false;
+        };
+        let progress = &self.auto_unseal;
+        match self.key_use.seal.is_open() {
+            true => {
+                progress.is_running.load(Ordering::SeqCst)
+                    && *progress.handled_next_key.lock() != Some(next.command_key.public)
+            }
+            false => progress.is_starting.load(Ordering::SeqCst),
+        }
     }
 
     /// Disables auto-unseal. Each node erases its file when it applies the command.

@@ -4,9 +4,9 @@ use conclave_core::ids::KeyspaceId;
 use conclave_core::seal::auto_unseal::UnsealDevice;
 use conclave_core::seal::command_signing_key::CommandKey;
 use conclave_core::seal::model::SealRecord;
-use conclave_core::seal::renewal_model::Renewal;
 use conclave_crypto::seal::storage_key::StoredKeyContext;
 use minicbor::{Decode, Encode};
+use std::io;
 
 /// The wrapping keys under a storage key, and the storage key under a device.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -44,6 +44,16 @@ pub(super) struct KeyName {
 }
 
 impl StoredKeys {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        minicbor::to_vec(self).expect("writing to a vector cannot fail")
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> io::Result<Self> {
+        minicbor::decode(bytes).map_err(|_| {
+            io::Error::new(io::ErrorKind::InvalidData, "the auto-unseal file is damaged")
+        })
+    }
+
     /// Drops the keys that `seal` no longer permits this node to store. Returns `None` if none remain.
     pub(super) fn pruned(mut self, seal: &SealRecord) -> Option<Self> {
         let is_permitted = self.keyspace == seal.keyspace
@@ -81,6 +91,33 @@ pub(super) fn keys_in_use(seal: &SealRecord) -> impl Iterator<Item = KeyName> {
 
 /// Names the wrapping key that a rekey or rotation is about to activate.
 pub(super) fn next_key(seal: &SealRecord) -> Option<KeyName> {
-    let next = seal.renewal.as_ref().and_then(Renewal::next_key)?;
+    let next = seal.next_key()?;
     Some(KeyName { generation: next.wrapped.generation, command_key: next.command_key.public })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use conclave_crypto::seal::storage_key::StorageKey;
+    use data_encoding::HEXLOWER;
+
+    #[test]
+    fn the_file_format_is_stable() {
+        let (keyspace_id, storage_key) =
+            (uuid::Uuid::from_u128(1), StorageKey::from_bytes(&[1; 32]).unwrap());
+        let key = conclave_crypto::WrappingKey::generate(&crate::testing::SeededEntropy::new(1), 3);
+        let wrapped = storage_key.wrap(StoredKeyContext { keyspace_id, seal_generation: 2 }, &key);
+        let file = StoredKeys {
+            keyspace: KeyspaceId(keyspace_id),
+            seal_generation: 2,
+            device: UnsealDevice::Tpm { pcrs: [7].into() },
+            storage_key: vec![4; 4],
+            keys: vec![StoredKey {
+                name: KeyName { generation: 3, command_key: [5; 32] },
+                wrapped,
+            }],
+        };
+        assert_eq!(StoredKeys::decode(&file.encode()).unwrap(), file);
+        insta::assert_snapshot!("file", HEXLOWER.encode(&file.encode()));
+    }
 }

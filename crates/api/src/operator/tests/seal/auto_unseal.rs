@@ -22,6 +22,7 @@ const ENOUGH_MS: u64 = 50_000;
 struct FakeHardware {
     file: Mutex<Option<Vec<u8>>>,
     is_broken: AtomicBool,
+    delay: Duration,
 }
 
 impl UnsealHardware for FakeHardware {
@@ -32,7 +33,7 @@ impl UnsealHardware for FakeHardware {
         input: &'a [u8],
     ) -> BoxFuture<'a, Result<Zeroizing<Vec<u8>>, DeviceError>> {
         Box::pin(async move {
-            tokio::time::sleep(Duration::from_secs(1)).await;
+            tokio::time::sleep(self.delay).await;
             match self.is_broken.load(Ordering::SeqCst) {
                 true => Err(DeviceError::new("broken", "repair it")),
                 false => Ok(Zeroizing::new(input.iter().map(|byte| !byte).collect())),
@@ -66,7 +67,8 @@ impl Hosts {
     async fn new() -> Self {
         let (cluster, admin, shares) = FakeCluster::current(3).await;
         let ciphertext = admin.encrypt_bytes(&admin.key("orders").await, b"data").await.unwrap();
-        Self { cluster, admin, shares, ciphertext, hardware: Default::default() }
+        let slow = |ms| FakeHardware { delay: Duration::from_millis(ms), ..Default::default() };
+        Self { cluster, admin, shares, ciphertext, hardware: [100, 1_000, 1_500].map(slow) }
     }
 
     async fn enabled() -> Self {
@@ -77,13 +79,18 @@ impl Hosts {
         hosts
     }
 
-    /// Runs the background jobs of the live nodes for a while.
+    /// Runs the background jobs of the live nodes for a while, or until the quorum is lost.
     async fn work(&self) {
         let up = self.cluster.nodes.iter().zip(&self.hardware).filter(|(node, _)| node.is_up());
         let jobs =
             up.map(async |(node, it)| node.services().run_auto_unseal(it, &node.alarms).await);
         tokio::select! {
             biased;
+            () = async {
+                while self.cluster.has_quorum() {
+                    tokio::time::sleep(Duration::from_millis(20)).await;
+                }
+            } => {}
             _ = futures::future::join_all(jobs) => unreachable!("the job never ends"),
             () = self.cluster.work_for_ms(ENOUGH_MS) => {}
         }
@@ -228,4 +235,28 @@ async fn no_damaged_byte_gives_a_node_a_wrong_key_and_shares_repair_the_file() {
     assert!(hosts.cluster.nodes[0].is_sealed());
     hosts.unseal().await;
     assert_eq!(hosts.serving_after_restart().await, [true; 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_device_that_breaks_is_noticed_before_a_restart_needs_it() {
+    let hosts = Hosts::enabled().await;
+    let (node, hardware) = (&hosts.cluster.nodes[0], &hosts.hardware[0]);
+    let services = node.services();
+    let scenario = async {
+        tokio::time::sleep(Duration::from_secs(60)).await;
+        let file = hardware.file.lock().clone();
+        for (is_broken, alarms) in [(true, 1), (false, 0)] {
+            hardware.is_broken.store(is_broken, Ordering::SeqCst);
+            tokio::time::sleep(Duration::from_secs(3_700)).await;
+            assert_eq!(
+                (node.alarms.list().len(), node.peer_seal().can_auto_unseal()),
+                (alarms, !is_broken)
+            );
+        }
+        assert_eq!(*hardware.file.lock(), file);
+    };
+    tokio::select! {
+        () = services.run_auto_unseal(hardware, &node.alarms) => unreachable!("the job never ends"),
+        () = scenario => {}
+    }
 }
