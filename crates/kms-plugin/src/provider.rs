@@ -86,7 +86,7 @@ impl Provider {
         if std::mem::replace(&mut *self.last_status.lock(), text.clone()) != *text {
             match &result {
                 Ok(key_id) => tracing::info!(key_id, "the key is usable"),
-                Err(error) => tracing::warn!(error, "the key is not usable"),
+                Err(error) => tracing::warn!(key = self.key, error, "the key is not usable"),
             }
         }
         // An API server that gets a key ID keeps writing with its cached seed, even if the status is unhealthy.
@@ -143,7 +143,7 @@ fn parse_timeout(text: &str) -> Option<Duration> {
 }
 
 fn describe(error: &Error) -> String {
-    format!("{}: {}", error.reason, error.message)
+    format!("{}: {}; {}", error.reason, error.message, error.next)
 }
 
 fn failed(call: &str, uid: &str, error: &Error) -> Status {

@@ -1,5 +1,5 @@
 image:
-  # Where you have pushed the image that deploy/package/build.py makes.
+  # Where you have pushed the image that deploy/package/build.py makes, without a tag.
   repository: localhost/conclave
   # Default: the chart's appVersion.
   tag: ""
@@ -18,6 +18,7 @@ operators: []
 # The Secret with ca.pem, and node-N.pem and node-N.key for each node. Default: RELEASE-tls.
 tlsSecret: ""
 # TOML to append to each node's configuration, in sections other than [cluster], [node] and [tls].
+# It starts with a section header, for example: "[seal]\nreadmission = true".
 extraConfig: ""
 
 # Kubernetes cannot change the volumes after the installation: their sizes, their classes, and backups.enabled.

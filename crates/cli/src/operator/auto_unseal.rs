@@ -88,6 +88,14 @@ async fn enable(args: EnableArgs, globals: &GlobalArgs, offline: OfflineRunner) 
         "You are voting for auto-unseal by {device}. Whoever controls a node's host and that device will be able \
          to open every key without custodians."
     ));
+    if let Some(present) = custodian.seal().await?.auto_unseal.as_ref().map(device_of)
+        && present != device
+    {
+        output::note(&format!(
+            "This replaces {present}: the deciding vote erases the keys that the nodes have stored under it. Restart no \
+             node until `conclave operator auto-unseal status` shows it as ready."
+        ));
+    }
     for share in args.given.read().await? {
         let intent = CustodianIntent::EnableAutoUnseal(device.clone());
         let index = custodian.sign(share, Some(intent)).await?.index;
@@ -139,8 +147,9 @@ fn pending_votes(seal: &v1::SealStatus) -> Vec<String> {
     let describe = |votes: &[&v1::AutoUnsealVote]| {
         let (have, needed) = (votes.len() as u64, u64::from(seal.threshold));
         format!(
-            "{have} of {needed} votes for {}\n  next: {} must run the same command by {}",
+            "{have} of {needed} votes for {} (shares: {})\n  next: {} must run the same command by {}",
             device(votes[0]).unwrap_or_default(),
+            votes.iter().map(|vote| vote.index.to_string()).collect::<Vec<_>>().join(", "),
             counted(needed.saturating_sub(have), "more custodian"),
             time_or_empty(votes[0].expires_at),
         )
@@ -162,7 +171,7 @@ fn node_state(status: &v1::StatusAnswer, node: &v1::NodeStatus) -> (&'static str
         (Some(false), _) => ("storing", None),
         (Some(true), _) => {
             let why = "sealed. Unless it is still starting, it has no current keys: it is new, was sealed by an \
-                 Administrator, or missed a new wrapping key\n  next: conclave operator unseal";
+                 Administrator, missed a new wrapping key, or could not store its keys before the restart\n  next: conclave operator unseal";
             ("sealed", Some(why.to_owned()))
         }
     }

@@ -43,8 +43,16 @@ pub(super) async fn run(
         return cancel(&custodian, &args.given).await;
     }
     let mut last = None;
-    for share in args.given.read().await? {
-        let answer = client.submit_share(share.encode().to_string()).await?;
+    let mut shares = args.given.read().await?.into_iter().peekable();
+    while let Some(share) = shares.next() {
+        let answer = match client.submit_share(share.encode().to_string()).await {
+            // A command that is run again must still submit its other shares.
+            Err(error) if error.reason == Reason::ShareRepeated && shares.peek().is_some() => {
+                output::note(&error.message);
+                continue;
+            }
+            answer => answer?,
+        };
         report(&answer);
         let done = !answer.accepted || answer.have >= answer.needed;
         last = Some(answer);

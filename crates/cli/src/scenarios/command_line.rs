@@ -49,7 +49,8 @@ fn help_names_what_exists_and_nothing_else() {
             "pki",
             "bench",
             "migrate",
-            "completions"
+            "completions",
+            "man-pages"
         ]
     );
     assert_eq!(
@@ -57,6 +58,7 @@ fn help_names_what_exists_and_nothing_else() {
         [
             "init",
             "unseal",
+            "auto-unseal",
             "drill",
             "rekey",
             "rotate-wrapping-key",
@@ -122,7 +124,7 @@ fn help_names_what_exists_and_nothing_else() {
     );
     assert_eq!(noun("token"), ["create", "renew", "list", "revoke"]);
     assert_eq!(noun("role"), ["bind", "unbind", "list", "check"]);
-    assert_eq!(noun("pki"), ["init", "issue"]);
+    assert_eq!(noun("pki"), ["cluster", "init", "issue"]);
 }
 
 #[test]

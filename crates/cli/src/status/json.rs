@@ -101,7 +101,8 @@ mod tests {
                 "ceremony": {"id": "e1", "kind": "unseal", "collector": 2, "accepted": [1, 4],
                     "needed": 3, "expires_at": "2026-11-21T10:00:00Z", "collector_lost": false},
                 "custodians": [{"index": 1, "last_proven_at": null}], "rewrap": null,
-                "renewal": null, "recoveries": []},
+                "renewal": null, "recoveries": [],
+                "auto_unseal": {"enabled": false, "device": null, "votes": []}},
             "nodes": [
                 {"id": 1, "api": "h1:7400", "peer": "h1:7401", "role": "voter",
                  "state": "unreachable", "sealed": null, "version": null, "last_log_index": null,
@@ -142,7 +143,8 @@ mod tests {
                 "alarms": [], "feature_level": null},
             "seal": {"epoch": 1, "shares": null, "threshold": 3, "wrapping_generation": null,
                 "ceremony": null, "custodians": [], "rewrap": null,
-                "renewal": null, "recoveries": []},
+                "renewal": null, "recoveries": [],
+                "auto_unseal": {"enabled": false, "device": null, "votes": []}},
             "nodes": [],
         });
         assert_eq!(status(&short), expected);

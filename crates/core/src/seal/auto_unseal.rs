@@ -165,6 +165,6 @@ mod tests {
         let token = UnsealDevice::Pkcs11 { token: "hsm".to_owned(), key: "conclave".to_owned() };
         let ids = [UnsealDevice::Tpm { pcrs: [0, 7].into() }, token]
             .map(|device| device.id().to_string());
-        assert_eq!(ids, ["ID1", "ID2"]);
+        assert_eq!(ids, ["b90c4862-410a-88eb-8be8-be91d008ec29", "0f73ff58-eafc-8c7b-b9c6-c0ba1bda6a38"]);
     }
 }

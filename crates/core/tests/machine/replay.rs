@@ -203,12 +203,18 @@ fn the_random_log_reaches_what_can_be_reached() {
             seen.note(&entry, &answer);
         }
     }
-    // `NoteBackup` has no parameters to vary, so it is submitted directly.
+    // These have no parameters to vary, so they are submitted directly.
     let mut script = crate::script::ScriptedCluster::unsealed();
-    let note = || Command::NoteBackup(conclave_core::machine::command::NoteBackup);
-    for proposal in [script.cluster().proposal(note()), script.admin().proposal(note())] {
-        let answer = script.apply(proposal.clone());
-        seen.note(&Entry { stamp: script.machine.state().machine().time(), proposal }, &answer);
+    for command in crate::examples::commands().into_iter().filter(|command| {
+        ["NoteBackup", "DisableAutoUnseal", "RecordAutoUnseal"].contains(&command.name())
+    }) {
+        for proposal in
+            [script.cluster().proposal(command.clone()), script.admin().proposal(command)]
+        {
+            let answer = script.apply(proposal.clone());
+            let stamp = script.machine.state().machine().time();
+            seen.note(&Entry { stamp, proposal }, &answer);
+        }
     }
     for (entry, answer) in crate::erasure::log() {
         seen.note(&entry, &answer);

@@ -199,6 +199,7 @@ fn the_cluster_itself_does_only_what_is_due() {
             Command::ReadmitMember(ReadmitMember { member, .. }) => {
                 assert_eq!(answer, Ok(Effect::Readmitted { member }));
             }
+            Command::RecordAutoUnseal(_) => assert_eq!(answer, Ok(Effect::AutoUnseal)),
             other => assert_eq!(answer, Err(Refusal::WrongCaller), "{other}"),
         }
     }

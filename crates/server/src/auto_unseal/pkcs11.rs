@@ -92,7 +92,7 @@ fn find_token(library: &Pkcs11, label: &str) -> Result<(Slot, TokenInfo), Device
         )),
         (None, _) => Err(DeviceError::new(
             format!("no PKCS #11 token has the label {label:?}"),
-            "connect the token; the node retries automatically, and custodians can still unseal it",
+            "connect the token, and the node retries; if the label is wrong, have the custodians vote again",
         )),
     }
 }
@@ -131,7 +131,7 @@ fn find_key(session: &Session, label: &str) -> Result<ObjectHandle, DeviceError>
         [only] => Ok(only),
         ref found => Err(DeviceError::new(
             format!("the token has {} AES keys with the label {label:?}", found.len()),
-            "give exactly one AES key that label",
+            "give exactly one AES key that label, or have the custodians vote for another label",
         )),
     }
 }

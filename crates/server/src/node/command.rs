@@ -15,7 +15,7 @@ use clap::Args;
 /// Arguments of `server`.
 #[derive(Debug, Args)]
 pub struct ServerArgs {
-    /// Configuration file (TOML); deploy/conclave.example.toml describes every field
+    /// Configuration file (TOML); /usr/share/conclave/conclave.example.toml (in the source: deploy/) describes every field
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
     /// Check the configuration and the certificates without starting the node
@@ -51,6 +51,7 @@ pub fn run(args: &ServerArgs) -> Result<u8, ExitError> {
     super::preflight::refuse_sinks_on_own_files(&config)?;
     super::preflight::warn_of_mismatched_addresses(&config);
     if args.check_config {
+        super::preflight::warn_of_missing_unseal_files(&config);
         NodeTls::load(&config, &SystemClock)?.check_chain(&SystemClock)?;
         crate::audit::sinks::check(&config)?;
         // A failed write does not matter: the exit code carries the result too.

@@ -15,7 +15,8 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use zeroize::Zeroizing;
 
-const ENOUGH_MS: u64 = 50_000;
+/// With this span, `work_for_ms` advances the cluster's clock as fast as the devices' delays pass.
+const ENOUGH_MS: u64 = 25_000;
 
 /// A slow device that inverts bits, and a file in memory.
 #[derive(Default)]
