@@ -295,6 +295,9 @@ rules! { |client, world|
     CreateToken => client.create_token(v1::CreateTokenRequest {
         principal: "spare".into(), ttl_s: 60, ..Default::default()
     });
+    CreateAccessKey => client.create_access_key(v1::CreateAccessKeyRequest {
+        principal: "spare".into(), ttl_s: 60, ..Default::default()
+    });
     ListTokens => client.list_tokens(Some("spare"));
     RevokeToken => async {
         let create = v1::CreateTokenRequest {

@@ -50,7 +50,7 @@ class Site:
 
     def execute(self, *command, check=True, **options):
         options = {"cwd": self.directory, "env": self.environment, "capture_output": True, "text": True} | options
-        done = subprocess.run([str(word) for word in command], timeout=120, **options)
+        done = subprocess.run([str(word) for word in command], **{"timeout": 120} | options)
         assert not check or done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
         return done
 

@@ -88,8 +88,8 @@ impl GrpcServiceFactory<'_> {
     }
 
     pub(crate) fn access(&self) -> AccessService {
-        let NodeComponents { ctx, entropy, mutations, .. } = self.0.clone();
-        AccessService { ctx, entropy, mutations }
+        let NodeComponents { ctx, entropy, mutations, key_use, .. } = self.0.clone();
+        AccessService { ctx, entropy, mutations, key_use }
     }
 
     pub(crate) fn instances(&self) -> InstancesService {

@@ -10,14 +10,25 @@ use tower::{Service, ServiceExt};
 
 /// POSTs a JSON body and returns the response body.
 pub(crate) async fn post(
-    mut channel: Channel,
+    channel: Channel,
     path: &str,
     credential: (&'static str, HeaderValue),
     body: String,
 ) -> Result<Bytes, Error> {
-    let request = http::Request::post(path)
-        .header("content-type", "application/json")
-        .header(credential.0, credential.1)
+    post_with(channel, path, &[credential], body).await
+}
+
+/// Like [`post`], with several headers.
+pub(crate) async fn post_with(
+    mut channel: Channel,
+    path: &str,
+    headers: &[(&'static str, HeaderValue)],
+    body: String,
+) -> Result<Bytes, Error> {
+    let request = http::Request::post(path).header("content-type", "application/json");
+    let request = headers
+        .iter()
+        .fold(request, |request, (name, value)| request.header(*name, value))
         .body(Body::new(Full::from(body)))
         .map_err(|error| failed(path, &error))?;
     let ready = channel.ready().await.map_err(|error| failed(path, &error))?;

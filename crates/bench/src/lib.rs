@@ -11,6 +11,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
 mod args;
+mod aws;
 pub mod baseline;
 mod json;
 pub mod key_count_scaling;

@@ -26,6 +26,8 @@ pub(crate) enum WorkloadKind {
     EncryptJson,
     /// Encrypt of 64 bytes in Vault's protocol, on the leader.
     EncryptTransit,
+    /// Encrypt of 64 bytes in the protocol of AWS KMS, on the leader.
+    EncryptAws,
     /// Encrypt of 64 bytes on the leader, while it generates one RSA-4096 key after another.
     EncryptBesideKeyGeneration,
     /// Encrypt of 64 bytes by OpenBao.
@@ -135,7 +137,7 @@ const ETCD: &str = "etcd_put_64";
 const FSYNC: &str = "fsync";
 
 /// All measurements in the order that a round runs them. Each is placed close to its baseline.
-pub const MEASUREMENTS: [MeasurementSpec; 31] = [
+pub const MEASUREMENTS: [MeasurementSpec; 32] = [
     measure("idle", WorkloadKind::Idle, 0),
     measure("cipher", WorkloadKind::Cipher, 1),
     measure(ECHO, WorkloadKind::Echo(EchoDepth::Bare), 64),
@@ -147,6 +149,7 @@ pub const MEASUREMENTS: [MeasurementSpec; 31] = [
     measure(ENCRYPT, WorkloadKind::Encrypt(NodeSelector::Leader), 64),
     measure(JSON, WorkloadKind::EncryptJson, 64),
     measure("encrypt_transit", WorkloadKind::EncryptTransit, 64),
+    measure("encrypt_aws", WorkloadKind::EncryptAws, 64),
     measure(BAO, WorkloadKind::BaoEncrypt, 64),
     measure(BAO_ONE, WorkloadKind::BaoEncrypt, 1),
     measure("encrypt_json_1", WorkloadKind::EncryptJson, 1),
@@ -170,7 +173,7 @@ pub const MEASUREMENTS: [MeasurementSpec; 31] = [
 ];
 
 /// All rows of the report.
-pub const ROWS: [ReportRowSpec; 38] = [
+pub const ROWS: [ReportRowSpec; 39] = [
     row("echo", ECHO, RowMetric::Rate),
     row("echo_authenticated", "echo_authenticated", RowMetric::Rate).beside(ECHO),
     row("echo_barrier", "echo_barrier", RowMetric::Rate).beside(ECHO),
@@ -185,6 +188,7 @@ pub const ROWS: [ReportRowSpec; 38] = [
     row("encrypt_json_1_bao", "encrypt_json_1", RowMetric::Median).beside(BAO_ONE).most(1.0),
     row("encrypt_transit_bao", "encrypt_transit", RowMetric::PerCpuSecond).beside(BAO).least(8.0),
     row("encrypt_transit_p99", "encrypt_transit", RowMetric::P99).beside(BAO).most(1.0),
+    row("encrypt_aws_bao", "encrypt_aws", RowMetric::PerCpuSecond).beside(BAO).least(8.0),
     row("encrypt_follower_64", "encrypt_follower_64", RowMetric::Rate).beside(ECHO),
     row("encrypt_follower_64_cpu", "encrypt_follower_64", RowMetric::Cpu).beside(ECHO).most(2.0),
     row("encrypt_all_64", "encrypt_all_64", RowMetric::PerCpuSecond).beside(ENCRYPT).least(0.85),

@@ -108,6 +108,7 @@ impl<'a> BenchRunner<'a> {
             WorkloadKind::Encrypt(place) => self.wires.has(place),
             WorkloadKind::EncryptJson
             | WorkloadKind::EncryptTransit
+            | WorkloadKind::EncryptAws
             | WorkloadKind::EncryptBesideKeyGeneration
             | WorkloadKind::Sign(_) => true,
             WorkloadKind::Lifecycle => self.lifecycle.is_some(),
@@ -143,6 +144,11 @@ impl<'a> BenchRunner<'a> {
             }
             WorkloadKind::EncryptTransit => {
                 load::measure(&workloads::EncryptTransitWorkload(wires), pace, span, pids).await
+            }
+            WorkloadKind::EncryptAws => {
+                let workload =
+                    crate::aws::EncryptAwsWorkload::new(wires, &self.target.leader).await?;
+                load::measure(&workload, pace, span, pids).await
             }
             WorkloadKind::Lifecycle => {
                 let keys = self.lifecycle.as_ref().expect(POSSIBLE);

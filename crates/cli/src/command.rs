@@ -1,6 +1,6 @@
 //! The top-level CLI commands that this crate implements.
 
-use crate::access::{issuer, principal, role, token};
+use crate::access::{access_key, issuer, principal, role, token};
 use crate::approvals::{self, policy};
 use crate::command_line::{completions, man_pages};
 use crate::instances::{self, key_ring};
@@ -36,6 +36,9 @@ pub enum CliCommand {
     /// Create, renew, list and revoke tokens
     #[command(subcommand)]
     Token(token::TokenSubcommand),
+    /// Create, list and revoke access keys for the AWS KMS API
+    #[command(subcommand)]
+    AccessKey(access_key::AccessKeySubcommand),
     /// Bind roles to principals and groups
     #[command(subcommand)]
     Role(role::RoleSubcommand),

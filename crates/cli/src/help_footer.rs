@@ -79,6 +79,8 @@ pub const EXAMPLES: &[&str] = &[
     "conclave role unbind Reader --principal app --scope ring:billing",
     "conclave token create app --ttl 90d --token-out app.token",
     "conclave token list app",
+    "conclave access-key create app --out app.credentials",
+    "conclave access-key list",
     "conclave policy list",
     "conclave policy show instance:default",
     "conclave approval list",

@@ -1,6 +1,6 @@
 //! Runs one command and turns its result into output and an exit code.
 
-use crate::access::{issuer, principal, role, token};
+use crate::access::{access_key, issuer, principal, role, token};
 use crate::approvals::{self, policy};
 use crate::command::CliCommand;
 use crate::command_line::own_input::names_stream;
@@ -112,6 +112,7 @@ pub(crate) async fn dispatch(
         CliCommand::Notify(verb) => events::run(verb, globals).await,
         CliCommand::Issuer(verb) => issuer::run(verb, globals).await,
         CliCommand::Token(verb) => token::run(verb, globals).await,
+        CliCommand::AccessKey(verb) => access_key::run(verb, globals).await,
         CliCommand::Role(verb) => role::run(verb, globals).await,
         CliCommand::Policy(verb) => policy::run(verb, globals).await,
         CliCommand::Approval(verb) => approvals::run(verb, globals).await,

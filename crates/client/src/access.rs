@@ -79,6 +79,12 @@ impl Client {
         /// `NOT_FOUND`, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn create_token(CreateTokenRequest) -> CreateTokenAnswer = change(CreateToken);
 
+        /// Creates an access key for the AWS KMS API. Only the first response contains the secret.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `FEATURE_LEVEL`, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
+        fn create_access_key(CreateAccessKeyRequest) -> CreateAccessKeyAnswer = change(CreateAccessKey);
+
         /// Renews this client's token with a new secret and a later expiry. Only the first response contains the
         /// secret. The old secret stays valid for another hour.
         ///

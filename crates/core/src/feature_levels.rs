@@ -74,3 +74,6 @@ pub const TRANSIT: u32 = 12;
 
 /// From this level on, custodians can allow nodes to unseal themselves with a hardware device.
 pub const AUTO_UNSEAL: u32 = 12;
+
+/// From this level on there are access keys, keys that wait for an import, and the other additions for the AWS KMS API.
+pub const AWS_KMS: u32 = 12;

@@ -86,6 +86,8 @@ algorithms! {
     HmacSha384 = 31 => mac("hmac-sha384", 48),
     /// HMAC with SHA-512.
     HmacSha512 = 32 => mac("hmac-sha512", 64),
+    /// HMAC with SHA-224.
+    HmacSha224 = 33 => mac("hmac-sha224", 28),
     /// RSA-OAEP with 2048 bits.
     RsaOaep2048 = 40 => key_pair("rsa-oaep-2048", KeyKind::Decryption),
     /// RSA-OAEP with 3072 bits.

@@ -14,6 +14,7 @@ mod share_header;
 mod share_line_checksum;
 mod stack_wipe;
 
+pub mod access_key;
 pub mod approval_reason;
 pub mod ciphertext;
 pub mod form;

@@ -71,6 +71,9 @@ pub const MIN_ALIAS: usize = 2;
 /// Maximum length of an alias, in characters, as in IBM Key Protect.
 pub const MAX_ALIAS: usize = 90;
 
+/// Maximum length of the alias that stands for an AWS alias name, whose 250 characters may all need escaping.
+pub const MAX_ESCAPED_ALIAS: usize = 755;
+
 /// Maximum size of a message that a node signs, verifies or authenticates. In JSON it must still fit into a request.
 pub const MAX_SIGNED_MESSAGE: usize = 512 * 1024;
 

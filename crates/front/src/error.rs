@@ -73,6 +73,11 @@ impl CallError {
         states.into_iter().find(|state| format!("{state:?}") == name)
     }
 
+    /// The id of the key whose state or kind is why the call failed.
+    pub fn key_id(&self) -> Option<&str> {
+        self.fact("key_id")
+    }
+
     /// The origin of the key, if the call failed because a new version must have the same origin.
     pub fn key_origin(&self) -> Option<KeyOrigin> {
         match (self.reason?, self.fact("problem")?) {

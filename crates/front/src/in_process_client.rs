@@ -1,12 +1,15 @@
 //! In-process gRPC calls that a front end makes on behalf of its client.
 
 use crate::error::CallError;
+use conclave_formats::Reason;
 use conclave_proto::codec;
 use conclave_proto::rpc::{self, Change, Rpc};
 use http::header::AUTHORIZATION;
 use http::{Extensions, HeaderMap, HeaderValue, Request, Response, Uri};
 use prost::Message;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Bytes};
@@ -14,6 +17,10 @@ use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
 use tower::Service;
 use uuid::Uuid;
+
+/// For how long a call is repeated while the cluster has no leader. Some clients never retry, and they wait for 30 s.
+const HOLD: Duration = Duration::from_secs(15);
+const HOLD_PAUSE: Duration = Duration::from_millis(50);
 
 /// Charges memory to the request that it comes with. The listener attaches it if the client is unauthenticated.
 #[derive(Clone)]
@@ -43,6 +50,11 @@ impl InProcessClient {
     /// Sets the header `name` for further calls.
     pub fn set(&mut self, name: &'static str, value: HeaderValue) {
         self.headers.insert(name, value);
+    }
+
+    /// Passes a value to the service with further calls. No request from the network can carry one.
+    pub fn attach<T: Clone + Send + Sync + 'static>(&mut self, value: T) {
+        self.connection.insert(value);
     }
 
     /// Returns this client without a token.
@@ -89,6 +101,27 @@ impl InProcessClient {
     /// Like [`Self::call`], for a request that the caller may send again.
     pub async fn call_with<R: Rpc>(&self, request: &R::Request) -> Result<R::Answer, CallError> {
         Ok(codec::decode(self.call_encoded(R::PATH, request.encode_to_vec()).await?)?)
+    }
+
+    /// Like [`Self::call_with`], but repeats the call while the cluster elects a leader. A mutation needs a request id.
+    pub async fn call_through_election<R: Rpc>(
+        &self,
+        request: &R::Request,
+    ) -> Result<R::Answer, CallError> {
+        let start = Instant::now();
+        loop {
+            match self.call_with::<R>(request).await {
+                Err(error)
+                    if matches!(
+                        error.reason(),
+                        Some(Reason::NoQuorum | Reason::OutcomeUnknown)
+                    ) && start.elapsed() < HOLD =>
+                {
+                    sleep(HOLD_PAUSE).await;
+                }
+                answer => return answer,
+            }
+        }
     }
 
     /// Runs the mutation `R` under a new request id, so a repeated request is executed again.

@@ -1058,6 +1058,15 @@ type Answer = crate::v1::CreateTokenAnswer;
 const PATH: &'static str = "/conclave.v1.Access/CreateToken";
 const EFFECT: Effect = Effect::Change;
 }
+/// `conclave.v1.Access/CreateAccessKey`.
+#[derive(Clone, Copy, Debug)]
+pub struct CreateAccessKey;
+impl Rpc for CreateAccessKey {
+type Request = crate::v1::CreateAccessKeyRequest;
+type Answer = crate::v1::CreateAccessKeyAnswer;
+const PATH: &'static str = "/conclave.v1.Access/CreateAccessKey";
+const EFFECT: Effect = Effect::Change;
+}
 /// `conclave.v1.Access/ListTokens`.
 #[derive(Clone, Copy, Debug)]
 pub struct ListTokens;
@@ -1141,6 +1150,7 @@ sign_out(SignOutRequest) -> TokenAnswer: SignOut;
 get_caller(GetCallerRequest) -> CallerAnswer: GetCaller;
 list_permissions(ListPermissionsRequest) -> ListPermissionsAnswer: ListPermissions;
 create_token(CreateTokenRequest) -> CreateTokenAnswer: CreateToken;
+create_access_key(CreateAccessKeyRequest) -> CreateAccessKeyAnswer: CreateAccessKey;
 list_tokens(ListTokensRequest) -> ListTokensAnswer: ListTokens;
 revoke_token(RevokeTokenRequest) -> TokenAnswer: RevokeToken;
 renew_token(RenewTokenRequest) -> CreateTokenAnswer: RenewToken;
@@ -1398,6 +1408,9 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 impl Change for crate::v1::ConfirmRestoreRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
+impl Change for crate::v1::CreateAccessKeyRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
 impl Change for crate::v1::CreateImportParamsRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
@@ -1639,6 +1652,7 @@ sign_out(SignOutRequest) -> TokenAnswer: SignOut;
 get_caller(GetCallerRequest) -> CallerAnswer: GetCaller;
 list_permissions(ListPermissionsRequest) -> ListPermissionsAnswer: ListPermissions;
 create_token(CreateTokenRequest) -> CreateTokenAnswer: CreateToken;
+create_access_key(CreateAccessKeyRequest) -> CreateAccessKeyAnswer: CreateAccessKey;
 list_tokens(ListTokensRequest) -> ListTokensAnswer: ListTokens;
 revoke_token(RevokeTokenRequest) -> TokenAnswer: RevokeToken;
 renew_token(RenewTokenRequest) -> CreateTokenAnswer: RenewToken;

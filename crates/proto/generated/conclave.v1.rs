@@ -74,6 +74,9 @@ pub struct Key {
     /// Unset if the key is no transit key, and none of these settings was changed.
     #[prost(message, optional, tag = "27")]
     pub transit: ::core::option::Option<TransitSettings>,
+    /// True while the key is unusable because it has no material yet. See `KeyOptions.awaits_import`.
+    #[prost(bool, tag = "28")]
+    pub awaits_import: bool,
 }
 /// The settings that keys have in Vault's transit engine.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -201,6 +204,9 @@ pub struct KeyOptions {
     /// Makes the key a transit key.
     #[prost(message, optional, tag = "4")]
     pub transit: ::core::option::Option<NewTransitKey>,
+    /// For `CreateKey`: create an imported key whose first version a later `ImportKey` with `into` supplies.
+    #[prost(bool, tag = "5")]
+    pub awaits_import: bool,
 }
 /// Limits the number of encryptions, signatures or MACs per key version. Data key generation and rewraps count; decryptions do not.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -568,6 +574,9 @@ pub struct DeleteKeyRequest {
     /// Instead, move them to the key with this ID, which must be usable and in the same instance.
     #[prost(string, tag = "5")]
     pub move_aliases_to: ::prost::alloc::string::String,
+    /// Lengthens the grace period of this deletion to this many seconds, if the key's policy has a shorter one.
+    #[prost(uint64, tag = "6")]
+    pub min_grace_s: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AliasRequest {
@@ -579,6 +588,12 @@ pub struct AliasRequest {
     pub key: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub alias: ::prost::alloc::string::String,
+    /// For `RemoveAlias`: also if the key is pending deletion or destroyed.
+    #[prost(bool, tag = "4")]
+    pub force: bool,
+    /// For `RemoveAlias`: like `force`, but move the alias to the key with this ID in the same instance.
+    #[prost(string, tag = "5")]
+    pub move_to: ::prost::alloc::string::String,
 }
 #[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -10645,6 +10660,41 @@ pub struct Token {
     /// Whether this is a session token, created by `SignIn`.
     #[prost(bool, tag = "7")]
     pub session: bool,
+    /// Set if this is an access key, created by `CreateAccessKey`.
+    #[prost(string, tag = "8")]
+    pub access_key_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateAccessKeyRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub principal: ::prost::alloc::string::String,
+    /// Lifetime in seconds, 60 to 31536000. Default: the longest.
+    #[prost(uint64, tag = "3")]
+    pub ttl_s: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateAccessKeyAnswer {
+    /// Unset while the access key waits for approval.
+    #[prost(message, optional, tag = "1")]
+    pub token: ::core::option::Option<Token>,
+    /// Empty in the response to a retry, like `secret`.
+    #[prost(string, tag = "2")]
+    pub access_key_id: ::prost::alloc::string::String,
+    /// The secret access key. Returned only once.
+    #[prost(string, tag = "3")]
+    pub secret: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "4")]
+    pub log_index: u64,
+    /// True if this is the stored response to an earlier request with the same request ID.
+    #[prost(bool, tag = "5")]
+    pub replayed: bool,
+    /// ID of the approval request, if the access key works only after that is approved.
+    #[prost(string, tag = "6")]
+    pub approval: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateTokenRequest {
@@ -10789,6 +10839,7 @@ pub struct RevokeTokenRequest {
     /// generates one if this field is empty.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
+    /// ID of a token, or an access key ID.
     #[prost(string, tag = "2")]
     pub token_id: ::prost::alloc::string::String,
 }
@@ -11418,6 +11469,31 @@ pub mod access_client {
                 .insert(GrpcMethod::new("conclave.v1.Access", "CreateToken"));
             self.inner.unary(req, path, codec).await
         }
+        /// Creates a credential for the AWS KMS API in the call's instance. It is listed and revoked like a token.
+        pub async fn create_access_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CreateAccessKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CreateAccessKeyAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Access/CreateAccessKey",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Access", "CreateAccessKey"));
+            self.inner.unary(req, path, codec).await
+        }
         pub async fn list_tokens(
             &mut self,
             request: impl tonic::IntoRequest<super::ListTokensRequest>,
@@ -11689,6 +11765,14 @@ pub mod access_server {
             request: tonic::Request<super::CreateTokenRequest>,
         ) -> std::result::Result<
             tonic::Response<super::CreateTokenAnswer>,
+            tonic::Status,
+        >;
+        /// Creates a credential for the AWS KMS API in the call's instance. It is listed and revoked like a token.
+        async fn create_access_key(
+            &self,
+            request: tonic::Request<super::CreateAccessKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CreateAccessKeyAnswer>,
             tonic::Status,
         >;
         async fn list_tokens(
@@ -12547,6 +12631,51 @@ pub mod access_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CreateTokenSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Access/CreateAccessKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct CreateAccessKeySvc<T: Access>(pub Arc<T>);
+                    impl<
+                        T: Access,
+                    > tonic::server::UnaryService<super::CreateAccessKeyRequest>
+                    for CreateAccessKeySvc<T> {
+                        type Response = super::CreateAccessKeyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CreateAccessKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Access>::create_access_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CreateAccessKeySvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

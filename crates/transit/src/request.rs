@@ -2,10 +2,10 @@
 
 use crate::params::Params;
 use crate::response::{Failure, TransitResult};
+use conclave_formats::approval_reason;
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_formats::names::instance_of_mount;
 use conclave_formats::token::find_bearer;
-use conclave_formats::{Reason, approval_reason};
 use conclave_front::InProcessClient;
 use conclave_front::http_helpers::{JsonBodyError, fields, json_object, json_values};
 use conclave_proto::dispatch::MAX_ITEMS;
@@ -16,8 +16,6 @@ use http::request::Parts;
 use http::{HeaderValue, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use serde_json::{Map, Value};
-use std::time::Duration;
-use tokio::time::{Instant, sleep};
 use tonic::body::Body;
 use tonic::codegen::Bytes;
 use zeroize::Zeroizing;
@@ -26,9 +24,6 @@ use zeroize::Zeroizing;
 const MAX_JSON_VALUES: usize = 8 * MAX_ITEMS;
 /// A parsed value can take a hundred times its size, so a body with more values is parsed only for a valid token.
 const MAX_ANONYMOUS_JSON_VALUES: usize = 64;
-/// For how long a call is repeated while the cluster has no leader. Some clients never retry, and they wait for 30 s.
-const HOLD: Duration = Duration::from_secs(15);
-const HOLD_PAUSE: Duration = Duration::from_millis(50);
 
 /// What a request does with its path.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -168,20 +163,7 @@ impl TransitRequest {
 
     /// Calls `R`, and repeats the call while the cluster elects a leader.
     pub(crate) async fn call<R: Rpc>(&self, request: R::Request) -> TransitResult<R::Answer> {
-        let start = Instant::now();
-        loop {
-            match self.client.call_with::<R>(&request).await {
-                Err(error)
-                    if matches!(
-                        error.reason(),
-                        Some(Reason::NoQuorum | Reason::OutcomeUnknown)
-                    ) && start.elapsed() < HOLD =>
-                {
-                    sleep(HOLD_PAUSE).await;
-                }
-                answer => return Ok(answer?),
-            }
-        }
+        Ok(self.client.call_through_election::<R>(&request).await?)
     }
 
     /// Runs the mutation `R`. All attempts have one request ID, so it takes effect once.

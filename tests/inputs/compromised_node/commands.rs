@@ -137,7 +137,8 @@ fn power(loot: &AttackerKnowledge) -> Vec<Command> {
     let (shown, hash, ttl_ms) = (loot.admin.hash, loot.hash, DAY);
     commands.push(Command::RenewToken(RenewToken { shown, hash, ttl_ms, keeps_secret: None }));
     let (token, principal, bound_certificate) = (loot.token, loot.eve, None);
-    let create = CreateToken { token, principal, hash, ttl_ms, bound_certificate };
+    let create =
+        CreateToken { token, principal, hash, ttl_ms, bound_certificate, access_key: None };
     commands.push(Command::CreateToken(create));
     let (network, shown) = (None, Some(hash));
     let token = TokenId(id(30));
@@ -282,7 +283,7 @@ fn keys(loot: &AttackerKnowledge) -> [Command; 12] {
         Command::CreateKey(create),
         Command::RotateKey(RotateKey { key, version, material, imported: None }),
         Command::SetVersionEnabled(SetVersionEnabled { key, version: 1, enabled: false }),
-        Command::SetAlias(SetAlias { key, alias: "mine".into(), present: true }),
+        Command::SetAlias(SetAlias { key, alias: "mine".into(), present: true, release: None }),
         Command::UpdateKey(update),
         Command::SetKeyPolicy(policy),
         Command::SetApprovalPolicy(SetApprovalPolicy {
@@ -302,9 +303,9 @@ fn deletion(loot: &AttackerKnowledge) -> [Command; 7] {
     let key = loot.key.id;
     [
         Command::SetDeletionFloor(SetDeletionFloor { floor_ms: 0 }),
-        Command::DeleteKey(DeleteKey { key, force: true, aliases: None }),
+        Command::DeleteKey(DeleteKey { key, force: true, aliases: None, min_grace_ms: None }),
         Command::CancelDeletion(CancelDeletion { key }),
-        Command::DeleteKey(DeleteKey { key, force: true, aliases: None }),
+        Command::DeleteKey(DeleteKey { key, force: true, aliases: None, min_grace_ms: None }),
         Command::DeleteNow(DeleteNow { key }),
         Command::PurgeKey(PurgeKey { key }),
         Command::RestoreKey(RestoreKey { key }),

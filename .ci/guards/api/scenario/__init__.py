@@ -8,7 +8,7 @@ from pathlib import Path
 from guards.api import GuardError
 from guards.api.cluster import development_cluster
 from guards.api.facts import Facts
-from guards.api.scenario import access, benchmark, http_json, key_protect, keys, monitoring, operations, transit
+from guards.api.scenario import access, aws_kms, benchmark, http_json, key_protect, keys, monitoring, operations, transit
 from guards.api.session import Session
 
 AREAS = ("exit-codes", "http", "json", "metrics")
@@ -38,6 +38,7 @@ def observe(programs: dict[str, Path], commands: Facts, work: Path) -> Session:
             http_json.calls(session, nodes[0])
             key_protect.calls(session, nodes[0])
             transit.calls(session, nodes[0])
+            aws_kms.calls(session)
             benchmark.reports(session, programs)
             operations.backups(session)
             operations.audit(session)

@@ -1,5 +1,6 @@
 //! The service `conclave.v1.Access`.
 
+mod access_keys;
 mod bindings;
 mod credentials;
 mod list_permissions;
@@ -10,6 +11,7 @@ mod tokens;
 use crate::handler_macro::handlers;
 use conclave_core::ports::platform::Entropy;
 use conclave_proto::v1::access_server::Access;
+use conclave_service::keyring::KeyUseAuthorizer;
 use conclave_service::request::mutation::MutationPipeline;
 use conclave_service::request::node_context::NodeContext;
 use std::sync::Arc;
@@ -19,6 +21,7 @@ pub struct AccessService {
     pub(crate) ctx: Arc<NodeContext>,
     pub(crate) entropy: Arc<dyn Entropy>,
     pub(crate) mutations: Arc<MutationPipeline>,
+    pub(crate) key_use: Arc<KeyUseAuthorizer>,
 }
 
 conclave_proto::access_calls! { handlers Access for AccessService, get_ref }

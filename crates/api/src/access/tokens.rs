@@ -50,6 +50,7 @@ impl AccessService {
                     hash,
                     ttl_ms: ttl_s * 1_000,
                     bound_certificate,
+                    access_key: None,
                 }))
             })
             .await?;
@@ -144,7 +145,11 @@ impl AccessService {
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let token_of = |credential: &CredentialRef| {
-            if let CredentialRef::Token(id) = credential { state.token(*id) } else { None }
+            if let CredentialRef::Token(id) | CredentialRef::AccessKey(id) = credential {
+                state.token(*id)
+            } else {
+                None
+            }
         };
         let expiry = |credential: &CredentialRef| match credential {
             CredentialRef::Subject { expires_at_ms, .. } => Some(*expires_at_ms),
@@ -228,7 +233,7 @@ impl AccessService {
         Ok(v1::ListTokensAnswer { tokens, next_cursor })
     }
 
-    async fn token_answer(
+    pub(super) async fn token_answer(
         &self,
         call: &CallContext,
         done: AppliedMutation,

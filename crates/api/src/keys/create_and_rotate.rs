@@ -56,8 +56,17 @@ impl KeysService {
         let transit = options.as_ref().and_then(|it| it.transit);
         transit.map(|it| parse_options::check_transit_key(it, algorithm)).transpose()?;
         let first = transit.map_or(1, |it| it.first_version);
-        let (imported, exportable) =
-            (given.is_some(), request.exportable || algorithm == Algorithm::Secret);
+        let awaits_import = options.as_ref().is_some_and(|it| it.awaits_import.is_some());
+        if awaits_import && (given.is_some() || transit.is_some()) {
+            return Err(ApiError::field(
+                "awaits_import",
+                "cannot be combined with material or transit features",
+            ));
+        }
+        let (imported, exportable) = (
+            given.is_some() || awaits_import,
+            request.exportable || algorithm == Algorithm::Secret,
+        );
         let origin = (imported || exportable).then_some(ImportExportFlags { imported, exportable });
         let key = KeyId(time_ordered_uuid(&*self.ctx.clock, &*self.entropy));
         let done = self
@@ -122,7 +131,7 @@ impl KeysService {
                 given.as_ref(),
                 &|basis, material| {
                     let key = basis.key(selector)?;
-                    let (key, version, algorithm) = (key.id, key.next_version(), key.algorithm);
+                    let (key, version, algorithm) = (key.id, key.version_to_write(), key.algorithm);
                     if expected.is_some_and(|it| it != version) {
                         return Err(ApiError::field(
                             "version",

@@ -28,6 +28,7 @@ pub(super) fn key_options(
         no_default_rotation: given.no_default_rotation,
         extras: extras(given.extras.unwrap_or_default())?,
         transit: given.transit.map(new_transit_key).transpose()?,
+        awaits_import: given.awaits_import.then_some(true),
     };
     Ok((options != KeyOptions::default()).then(|| Box::new(options)))
 }

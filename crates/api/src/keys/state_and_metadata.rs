@@ -3,6 +3,7 @@
 use super::{KeysService, parse_deletion_policy, parse_options};
 use conclave_core::access::roles::Action;
 use conclave_core::ids::KeyId;
+use conclave_core::limits::MAX_WINDOW_MS;
 use conclave_core::machine::command::{
     AliasRelease, CancelDeletion, Command, DeleteKey, DeleteNow, DisableKey, EnableKey, PurgeKey,
     RegisterResource, RestoreKey, RotationChange, SetAlias, SetKeyPolicy, SetVersionEnabled,
@@ -23,6 +24,18 @@ struct KeyChangeRequest<'a> {
     asked: IdempotencyKey,
     key: &'a KeySelector,
     action: Action,
+}
+
+fn alias_release(
+    frees: bool,
+    field: &str,
+    successor: &str,
+) -> Result<Option<AliasRelease>, ApiError> {
+    match validate::optional_key(successor)? {
+        None => Ok(frees.then_some(AliasRelease::Free)),
+        Some(KeySelector::Id(id)) => Ok(Some(AliasRelease::MoveTo(id))),
+        Some(KeySelector::Alias(_)) => Err(ApiError::field(field, "expected a key ID (UUID)")),
+    }
 }
 
 impl KeysService {
@@ -130,17 +143,15 @@ impl KeysService {
         let asked = call.asked::<rpc::DeleteKey>(&request)?;
         let key = validate::key(&request.key)?;
         let force = request.force;
-        let aliases = match validate::optional_key(&request.move_aliases_to)? {
-            None => request.free_aliases.then_some(AliasRelease::Free),
-            Some(KeySelector::Id(id)) => Some(AliasRelease::MoveTo(id)),
-            Some(KeySelector::Alias(_)) => {
-                return Err(ApiError::field("move_aliases_to", "expected a key ID (UUID)"));
-            }
-        };
+        let aliases =
+            alias_release(request.free_aliases, "move_aliases_to", &request.move_aliases_to)?;
+        let min_grace_s =
+            validate::number("min_grace_s", request.min_grace_s, 0, &(1..=MAX_WINDOW_MS / 1_000))?;
+        let min_grace_ms = Some(min_grace_s * 1_000).filter(|ms| *ms > 0);
         let action = Action::DeleteKey;
         let change = KeyChangeRequest { asked, key: &key, action };
         self.change_key(call, change, &|_, key| {
-            Ok(Command::DeleteKey(DeleteKey { key, force, aliases }))
+            Ok(Command::DeleteKey(DeleteKey { key, force, aliases, min_grace_ms }))
         })
         .await
     }
@@ -245,11 +256,18 @@ impl KeysService {
     ) -> Result<v1::KeyAnswer, ApiError> {
         let key = validate::key(&request.key)?;
         let alias = validate::some_alias(&request.alias)?;
+        let release = alias_release(request.force, "move_to", &request.move_to)?;
+        if present && release.is_some() {
+            return Err(ApiError::field(
+                "move_to",
+                "only `RemoveAlias` takes `force` and `move_to`",
+            ));
+        }
         let action = Action::ManageAliases;
         let change = KeyChangeRequest { asked, key: &key, action };
         let done = self
             .change_key(call, change, &|_, key| {
-                Ok(Command::SetAlias(SetAlias { key, alias: alias.clone(), present }))
+                Ok(Command::SetAlias(SetAlias { key, alias: alias.clone(), present, release }))
             })
             .await;
         done.map_err(|error| match error.reason() {

@@ -79,7 +79,7 @@ async fn wrong_fields_of_key_requests() {
     zeros | request_id: expected a non-zero UUID that is new for each request and the same for its retries
     alias | alias: an alias must have 2 to 90 characters from A-Z a-z 0-9 _ -
     alias is a UUID | alias: an alias must not look like a UUID, which would be mistaken for a key ID
-    algorithm | algorithm: unknown algorithm "rot13"; valid values: aes-256-gcm-siv, secret, aes-256-gcm, aes-128-gcm, chacha20-poly1305, aes-256-siv, ed25519, ecdsa-p256, ecdsa-p384, ecdsa-p521, ecdsa-secp256k1, rsa-2048, rsa-3072, rsa-4096, ml-dsa-44, ml-dsa-65, ml-dsa-87, hmac-sha256, hmac-sha384, hmac-sha512, rsa-oaep-2048, rsa-oaep-3072, rsa-oaep-4096, ecdh-p256, ecdh-p384, ecdh-p521, x25519, ml-kem-768, ml-kem-1024
+    algorithm | algorithm: unknown algorithm "rot13"; valid values: aes-256-gcm-siv, secret, aes-256-gcm, aes-128-gcm, chacha20-poly1305, aes-256-siv, ed25519, ecdsa-p256, ecdsa-p384, ecdsa-p521, ecdsa-secp256k1, rsa-2048, rsa-3072, rsa-4096, ml-dsa-44, ml-dsa-65, ml-dsa-87, hmac-sha256, hmac-sha384, hmac-sha512, hmac-sha224, rsa-oaep-2048, rsa-oaep-3072, rsa-oaep-4096, ecdh-p256, ecdh-p384, ecdh-p521, x25519, ml-kem-768, ml-kem-1024
     description | description: a description must have at most 240 characters
     labels | labels: a key can have at most 20 labels; remove one first
     ring | ring: expected an ID (UUID) or a name; a key ring name must have 2 to 100 characters from A-Z a-z 0-9 _ -, and not be a UUID
@@ -117,7 +117,8 @@ async fn wrong_fields_of_lifecycle_requests() {
     note("purge", admin.purge_key(purge).await.unwrap_err());
     for alias in ["", "a b", "00000000-0000-4000-8000-000000000000"] {
         let alias = alias.to_owned();
-        let request = v1::AliasRequest { request_id: request_id(), key: key(), alias };
+        let request =
+            v1::AliasRequest { request_id: request_id(), key: key(), alias, ..Default::default() };
         note("add alias", admin.add_alias(request.clone()).await.unwrap_err());
         note("remove alias", admin.remove_alias(request).await.unwrap_err());
     }

@@ -54,7 +54,12 @@ async fn answers(actor: &TestCaller, key: &str) -> Vec<(&'static str, Result<(),
     let given = || key.to_owned();
     let get = || v1::GetKeyRequest { key: given() };
     let of = || TestCaller::of_key(key);
-    let alias = || v1::AliasRequest { request_id: request_id(), key: given(), alias: "new".into() };
+    let alias = || v1::AliasRequest {
+        request_id: request_id(),
+        key: given(),
+        alias: "new".into(),
+        ..Default::default()
+    };
     let data_key = v1::GenerateDataKeyRequest { key: given(), ..Default::default() };
     let update =
         v1::UpdateKeyRequest { request_id: request_id(), key: given(), ..Default::default() };

@@ -185,7 +185,8 @@ fn token_json(token: &v1::Token, file: Option<&Path>) -> Value {
 
 fn list_text(tokens: &[v1::Token]) -> String {
     let rows = tokens.iter().map(|token| {
-        let revoked = if token.revoked { "revoked" } else { "" };
+        let kind = if token.access_key_id.is_empty() { "" } else { "access key" };
+        let revoked = if token.revoked { "revoked" } else { kind };
         [token.id.clone(), token.principal.clone(), expiry(token), revoked.to_owned()]
     });
     table::table(["ID", "PRINCIPAL", "EXPIRES", ""], rows)

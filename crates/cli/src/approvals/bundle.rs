@@ -210,7 +210,8 @@ mod tests {
     /// Returns an approval request signed by `signers`.
     fn signed(signers: &[u8]) -> v1::Approval {
         let key = KeyId(Uuid::from_u128(1));
-        let command = Command::DeleteKey(DeleteKey { key, force: false, aliases: None });
+        let command =
+            Command::DeleteKey(DeleteKey { key, force: false, aliases: None, min_grace_ms: None });
         let mut approval = v1::Approval {
             id: Uuid::from_u128(2).to_string(),
             statement: Some(v1::Statement {

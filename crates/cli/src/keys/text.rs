@@ -100,6 +100,15 @@ fn key(key: &v1::Key) -> String {
             "origin",
             if key.origin() == v1::KeyOrigin::Imported { "imported" } else { "" }.to_owned(),
         ),
+        (
+            "material",
+            if key.awaits_import {
+                "none yet; supply it with: conclave key import --into"
+            } else {
+                ""
+            }
+            .to_owned(),
+        ),
         ("exportable", if key.exportable { "yes" } else { "" }.to_owned()),
         ("primary version", key.primary_version.to_string()),
         ("versions", key.versions.len().to_string()),

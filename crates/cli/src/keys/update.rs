@@ -75,6 +75,7 @@ pub(super) async fn alias(
         request_id: globals.request_id(),
         key,
         alias,
+        ..Default::default()
     };
     match verb {
         AliasSubcommand::Add(args) => client.add_alias(request(args)).await,

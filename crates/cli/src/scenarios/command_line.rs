@@ -40,6 +40,7 @@ fn help_names_what_exists_and_nothing_else() {
             "principal",
             "issuer",
             "token",
+            "access-key",
             "role",
             "policy",
             "approval",

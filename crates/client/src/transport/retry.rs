@@ -26,8 +26,12 @@ const BETTER_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(5);
 
 /// The mutations that return a secret only to their first attempt.
-const SECRET_ONLY_ONCE: [&str; 3] =
-    [rpc::CreateToken::PATH, rpc::RenewToken::PATH, rpc::InviteMember::PATH];
+const SECRET_ONLY_ONCE: [&str; 4] = [
+    rpc::CreateToken::PATH,
+    rpc::CreateAccessKey::PATH,
+    rpc::RenewToken::PATH,
+    rpc::InviteMember::PATH,
+];
 /// The calls that keep a healthy node busy for seconds. Another node would start over, so one attempt gets all the time.
 const SLOW_CALLS: [&str; 1] = [rpc::CreateImportParams::PATH];
 /// The time that each byte of a request may take to travel: that of a link with 50 kB/s.

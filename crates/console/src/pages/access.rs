@@ -60,7 +60,13 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     let own = visit.session.map_or_else(String::new, |id| id.to_string());
     let token = |it: v1::Token| TokenRow {
         is_own: it.id == own,
-        kind: if it.session { "session" } else { "token" },
+        kind: if it.session {
+            "session"
+        } else if it.access_key_id.is_empty() {
+            "token"
+        } else {
+            "access key"
+        },
         created: time(it.created_at.as_ref()),
         ends: time(it.expires_at.as_ref()),
         id: it.id,

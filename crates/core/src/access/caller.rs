@@ -74,6 +74,9 @@ pub enum CredentialRef {
         #[n(3)]
         groups: BTreeSet<String>,
     },
+    /// An access key. Whoever can unseal a backup knows its secret, so it never counts for an approval.
+    #[n(4)]
+    AccessKey(#[n(0)] TokenId),
 }
 
 impl CredentialRef {

@@ -269,9 +269,11 @@ fn check_credential(
     now_ms: u64,
 ) -> Result<Option<Box<SessionConstraints>>, Refusal> {
     match credential {
-        CredentialRef::Token(id) => {
+        CredentialRef::Token(id) | CredentialRef::AccessKey(id) => {
             let token = facts.token(*id).ok_or(Refusal::CredentialInvalid)?;
-            if token.revoked || token.principal != principal {
+            let is_of_its_kind =
+                token.access_key.is_some() == matches!(credential, CredentialRef::AccessKey(_));
+            if token.revoked || token.principal != principal || !is_of_its_kind {
                 return Err(Refusal::CredentialInvalid);
             }
             // A token is already invalid at the instant of its expiry.

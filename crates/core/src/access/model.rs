@@ -4,7 +4,8 @@ use super::caller::CredentialRef;
 use super::credentials::CredentialRecord;
 use super::grant::Grant;
 use crate::codec::Encodable;
-use crate::ids::{PrincipalId, TokenId};
+use crate::ids::{InstanceId, PrincipalId, TokenId};
+use crate::keys::wrapped::WrappedMaterial;
 use crate::limits;
 use minicbor::{Decode, Encode};
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,7 +57,7 @@ impl PrincipalRecord {
     }
 }
 
-/// An API token or a console session token.
+/// An API token, a console session token or an access key.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct TokenRecord {
     /// The token's id.
@@ -65,7 +66,7 @@ pub struct TokenRecord {
     /// The principal that owns the token.
     #[n(1)]
     pub principal: PrincipalId,
-    /// SHA-256 of the secret.
+    /// SHA-256 of the secret. Zero for an access key, which is no bearer token.
     #[cbor(n(2), with = "minicbor::bytes")]
     pub hash: [u8; 32],
     /// The creation time, in milliseconds since the Unix epoch.
@@ -98,9 +99,26 @@ pub struct TokenRecord {
     /// The expiry time that the secret had at first, if the token was extended since without a new secret.
     #[n(12)]
     pub extended_from_ms: Option<u64>,
+    /// Set if this is an access key.
+    #[n(13)]
+    pub access_key: Option<Box<AccessKey>>,
 }
 
 impl Encodable for TokenRecord {}
+
+/// What an access key has beyond a token. A node needs the secret itself to verify a signature.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct AccessKey {
+    /// The only instance in which the access key works.
+    #[n(0)]
+    pub instance: InstanceId,
+    /// The AWS account ID of that instance.
+    #[n(1)]
+    pub account: u64,
+    /// The secret, under a wrapping key.
+    #[n(2)]
+    pub secret: WrappedMaterial,
+}
 
 /// The conditions on which a console session depends, in addition to its own expiry time.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -131,6 +149,11 @@ pub struct PreviousTokenSecret {
 }
 
 impl TokenRecord {
+    /// Whether this is an API token, with which its owner can log in anywhere: neither a session nor an access key.
+    pub fn is_api_token(&self) -> bool {
+        self.session.is_none() && self.access_key.is_none()
+    }
+
     /// Returns the hashes of the secrets that are valid at `now_ms`, in milliseconds since the Unix epoch.
     pub fn hashes(&self, now_ms: u64) -> impl Iterator<Item = [u8; 32]> {
         let former = self.former.filter(|former| now_ms < former.until_ms);

@@ -115,6 +115,7 @@ pub(super) fn of_call(
             let (issuer, subject) = (issuer.clone(), subject.clone());
             of_credential(state, who, &Credential::Subject { issuer, subject })
         }
+        CredentialRef::AccessKey(_) => Vec::new(),
         CredentialRef::Approval(id) => match state.approval(*id) {
             Some(request) => of_call(state, who, &request.credential, None),
             None => Vec::new(),

@@ -123,7 +123,7 @@ fn signing_keys(state: &State<'_>, who: &PrincipalRecord) -> Vec<Vec<Entitlement
     keys.map(|key| accepted_approvers::of_credential(state, who, &key)).collect()
 }
 
-/// The valid tokens of each principal, excluding sessions: a session votes with its sign-in credential.
+/// The valid tokens of each principal, without access keys and sessions: a session votes with its sign-in credential.
 pub(super) fn live_tokens(
     state: &State<'_>,
     now_ms: u64,
@@ -131,7 +131,7 @@ pub(super) fn live_tokens(
     let mut tokens = BTreeMap::<_, Vec<_>>::new();
     for token in state.tokens(None, usize::MAX) {
         let is_valid = !token.revoked && token.expires_at_ms.is_none_or(|end| now_ms < end);
-        if is_valid && token.session.is_none() {
+        if is_valid && token.is_api_token() {
             tokens.entry(token.principal).or_default().push(token);
         }
     }

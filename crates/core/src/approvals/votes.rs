@@ -61,6 +61,9 @@ impl ApprovalVote<'_> {
 
     /// Checks the requester like a voter: its request counts as a vote, so a fake requester would replace an approver.
     fn as_requester(self, need: &PolicyInForce) -> VoteValidity {
+        if matches!(self.credential, Some(CredentialRef::AccessKey(_))) {
+            return VoteValidity::NoRole;
+        }
         if need.source == ApprovalPolicySource::BuiltIn
             || !accepted_approvers::is_required(self.state)
         {
@@ -163,6 +166,7 @@ pub(crate) fn check_approver(
             who.added_at(&Credential::Subject { issuer, subject }.id())
         }
         CredentialRef::Approval(_) => None,
+        CredentialRef::AccessKey(_) => return Err(refused()),
     };
     // Otherwise a credential could be made for the purpose of approving a known request.
     if since.is_some_and(|since| since >= request.requested_index) {

@@ -8,7 +8,8 @@ use crate::keys::operation::Operation;
 const CHANGES: &str = "\
     AcceptApprovers AcceptTime AddAlias AddCredential AddIssuer AddMember AddSubscription AdmitMember AnchorAudit \
     Approve AttestErasure BindRole CancelCeremony CancelDeletion CancelRenewal CloseInstance CompleteRecovery \
-    CompleteUnseal ConfirmRestore CountUses CreateImportParams CreateInstance CreateKey CreatePrincipal CreateRing \
+    CompleteUnseal ConfirmRestore CountUses CreateAccessKey CreateImportParams CreateInstance CreateKey \
+    CreatePrincipal CreateRing \
     CreateToken DeleteInstance DeleteKey DeleteNow DeleteRing DisableAutoUnseal DisableKey DisablePrincipal \
     DropHistory EnableAutoUnseal EnableKey ExpireRenewal FinishRekey HoldTime ImportKey ImportVersion InitializeSeal \
     InviteMember MigrateData NoteBackup NoteDeliveries ObjectToRecovery PromoteMember ProveNewShare ProveShare \

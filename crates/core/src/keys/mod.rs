@@ -104,7 +104,7 @@ pub(crate) fn add(
     let mut entry = step.history(command);
     (entry.to, entry.version) = (Some(key.state), key.primary_version);
     step.note(&mut key, &entry);
-    rotation::put_version(step, key.id, key.primary_version, material);
+    rotation::put_version(step, &key, key.primary_version, material);
     store::add(step.state, &key);
     let kind = EventKind::StateChanged { from: None, to: Some(key.state) };
     step.raise(&key, step.now_ms, kind);

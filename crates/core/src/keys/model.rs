@@ -109,6 +109,9 @@ pub struct KeyRecord {
     /// The settings of Vault's transit engine, if any was set.
     #[n(30)]
     pub transit: Option<TransitSettings>,
+    /// Set while the first version is a disabled placeholder, which an import will replace.
+    #[n(31)]
+    pub awaits_import: Option<bool>,
 }
 
 /// A limit on the number of encryptions or signatures with each version of a key.
@@ -165,6 +168,17 @@ impl KeyRecord {
     pub fn next_version(&self) -> u32 {
         let skipped = self.skipped().map(|(_, last)| last);
         skipped.fold(self.primary_version, u32::max).saturating_add(1)
+    }
+
+    /// The number of the version that a rotation or an import writes.
+    pub fn version_to_write(&self) -> u32 {
+        if self.awaits_import.is_some() { self.primary_version } else { self.next_version() }
+    }
+
+    /// The grace period of the deletion in progress, or else of the policy.
+    pub fn grace_ms(&self) -> u64 {
+        let asked = self.deletion.as_ref().and_then(|deletion| deletion.min_grace_ms);
+        self.policy.grace_ms.max(asked.unwrap_or(0))
     }
 
     /// Returns the number of versions, not counting skipped version numbers.
@@ -261,6 +275,9 @@ pub struct Deletion {
     /// The pause of the deletion timers, if the key was already destroyed when a backup was restored.
     #[n(6)]
     pub hold: Option<DeletionTimerHold>,
+    /// The grace period that the request has asked for.
+    #[n(7)]
+    pub min_grace_ms: Option<u64>,
 }
 
 impl Deletion {

@@ -1,8 +1,7 @@
 //! Helpers for key versions and rotation schedules, shared by several commands.
 
-use super::model::{Rotation, VersionRecord};
+use super::model::{KeyRecord, Rotation, VersionRecord};
 use super::wrapped::WrappedMaterial;
-use crate::ids::KeyId;
 use crate::limits;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::Refusal;
@@ -21,19 +20,19 @@ pub(crate) fn accept_generation(
 
 pub(crate) fn put_version(
     step: &mut ApplyContext,
-    key: KeyId,
+    key: &KeyRecord,
     version: u32,
     material: &WrappedMaterial,
 ) {
     let version = VersionRecord {
         version,
-        enabled: true,
+        enabled: key.awaits_import.is_none(),
         created_at_ms: step.now_ms,
         material: Some(material.clone()),
         changed_at: step.index,
         reserved: None,
     };
-    step.state.put_version(key, &version);
+    step.state.put_version(key.id, &version);
 }
 
 pub(crate) fn check_period(every_ms: u64) -> Result<u64, Refusal> {

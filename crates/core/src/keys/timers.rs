@@ -51,7 +51,7 @@ fn boundary(key: &KeyRecord, timer: KeyTimer) -> Option<u64> {
     let destroyed = deletion.and_then(Deletion::windows_from_ms);
     match timer {
         KeyTimer::ExpiryReached => key.expires_at_ms,
-        KeyTimer::GraceOver => deletion?.requested_at_ms.checked_add(policy.grace_ms),
+        KeyTimer::GraceOver => deletion?.requested_at_ms.checked_add(key.grace_ms()),
         KeyTimer::RestoreWindowOver if deletion?.erased => None,
         KeyTimer::RestoreWindowOver => destroyed?.checked_add(policy.restore_window_ms),
         KeyTimer::AutoPurge => destroyed?.checked_add(policy.auto_purge_ms),
@@ -176,7 +176,7 @@ impl DeletionTimes {
         let after = |ms: u64| deletion.windows_from_ms().map(|at| at.saturating_add(ms));
         Self {
             destroys_at_ms: pending
-                .then(|| deletion.requested_at_ms.saturating_add(policy.grace_ms)),
+                .then(|| deletion.requested_at_ms.saturating_add(key.grace_ms())),
             restore_until_ms: after(policy.restore_window_ms),
             purge_from_ms: deletion
                 .destroyed_at_ms

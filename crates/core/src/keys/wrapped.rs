@@ -48,6 +48,9 @@ pub enum WrappedRecordKind {
     /// Key versions.
     #[n(3)]
     Versions,
+    /// Access keys, between subscriptions and import parameters.
+    #[n(4)]
+    AccessKeys,
 }
 
 /// The position of a rewrap among the records that contain wrapped secrets.

@@ -7,6 +7,7 @@ use super::model::UnconfirmedClockJump;
 use super::outcome::{Applied, Effect, ObjectKind, Outcome, Refusal};
 use super::rules::{CommandRules, CommandSpec, RequiredCaller};
 use super::{command_signature, idempotency};
+use crate::access::caller::CredentialRef;
 use crate::access::{self, Authenticated, Resource};
 use crate::approvals::{
     self, ApprovalCheckInput, ApprovalRecord, ApprovalState, accepted_approvers, justification,
@@ -301,6 +302,11 @@ fn permit(
     let CommandSpec { given_by, acts_on, .. } = command.about();
     if command.issues_credentials() && who.is_in_session() {
         return Err(Refusal::InSession);
+    }
+    // It could otherwise make a credential that counts for approvals.
+    if command.issues_credentials() && matches!(who.credential(), Some(CredentialRef::AccessKey(_)))
+    {
+        return Err(Refusal::CredentialInvalid);
     }
     match (given_by, who.caller()) {
         (RequiredCaller::Cluster, Caller::Cluster)

@@ -158,7 +158,7 @@ pub(super) fn token(step: &mut ApplyContext, merge: &mut RestoreContext, key: &[
             step.time.unscaled_ms,
         );
         merge.count(ReappliedChange::Tokens);
-    } else if token.session.is_none() && merge.administrators.contains(&token.principal) {
+    } else if token.is_api_token() && merge.administrators.contains(&token.principal) {
         let until_ms = &mut merge.report.administrator_until_ms;
         *until_ms = token.expires_at_ms.unwrap_or(u64::MAX).max(*until_ms);
     }

@@ -1,14 +1,7 @@
 //! Whether nodes may store the wrapping keys under a hardware device, and the custodians' votes to allow it.
 
-use super::model::SealRecord;
-use crate::audit::attributes::AuditFacts;
-use crate::audit::{self, AuditRecordDraft};
 use crate::codec::canonical_hash::CanonicalHasher;
 use crate::ids::CeremonyId;
-use crate::keys::history::EventKind;
-use crate::limits;
-use crate::machine::context::ApplyContext;
-use crate::machine::outcome::{CeremonyProblem, Refusal};
 use conclave_formats::names;
 use minicbor::{Decode, Encode};
 use std::collections::{BTreeMap, BTreeSet};
@@ -110,52 +103,6 @@ impl fmt::Display for UnsealDevice {
     }
 }
 
-impl SealRecord {
-    /// Returns the device under which nodes store the wrapping keys, if auto-unseal is enabled.
-    pub fn unseal_device(&self) -> Option<&UnsealDevice> {
-        self.auto_unseal.as_ref()?.device.as_ref()
-    }
-}
-
-/// Counts the vote of share `index`. The vote that reaches the threshold enables `device`, in place of any other.
-pub(crate) fn vote(
-    step: &mut ApplyContext,
-    seal: &mut SealRecord,
-    device: &UnsealDevice,
-    index: u8,
-) -> Result<(), Refusal> {
-    // Nodes verify their stored keys with the command key.
-    if seal.command_key.is_none() {
-        return Err(CeremonyProblem::NoCommandKey.into());
-    }
-    seal.admit(index)?;
-    // No honest node proposes such a vote.
-    device.check().map_err(|_| Refusal::NotProven)?;
-    let (now_ms, needed) = (step.time.rights_ms(), usize::from(seal.threshold));
-    let record = seal.auto_unseal.get_or_insert_default();
-    record.votes.retain(|by, vote| *by != index && now_ms < vote.expires_at_ms);
-    if record.device.as_ref() == Some(device) {
-        return Ok(());
-    }
-    let expires_at_ms = now_ms.saturating_add(limits::CEREMONY_MS);
-    record.votes.insert(index, AutoUnsealVote { device: device.clone(), expires_at_ms });
-    if record.votes.values().filter(|vote| vote.device == *device).count() < needed {
-        return Ok(());
-    }
-    *record = AutoUnsealRecord { device: Some(device.clone()), votes: BTreeMap::new() };
-    step.announce(None, EventKind::AutoUnseal { enabled: true });
-    let draft = AuditRecordDraft {
-        index: step.index,
-        principal: step.principal,
-        action: "EnableAutoUnseal",
-        key: None,
-        refused: None,
-        request: step.request,
-    };
-    audit::append_with(step.state, step.machine, draft, None, AuditFacts::one("device", device));
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -165,6 +112,9 @@ mod tests {
         let token = UnsealDevice::Pkcs11 { token: "hsm".to_owned(), key: "conclave".to_owned() };
         let ids = [UnsealDevice::Tpm { pcrs: [0, 7].into() }, token]
             .map(|device| device.id().to_string());
-        assert_eq!(ids, ["b90c4862-410a-88eb-8be8-be91d008ec29", "0f73ff58-eafc-8c7b-b9c6-c0ba1bda6a38"]);
+        assert_eq!(
+            ids,
+            ["b90c4862-410a-88eb-8be8-be91d008ec29", "0f73ff58-eafc-8c7b-b9c6-c0ba1bda6a38"]
+        );
     }
 }

@@ -72,6 +72,11 @@ pub struct SealRecord {
 impl Encodable for SealRecord {}
 
 impl SealRecord {
+    /// Returns the device under which nodes store the wrapping keys, if auto-unseal is enabled.
+    pub fn unseal_device(&self) -> Option<&super::auto_unseal::UnsealDevice> {
+        self.auto_unseal.as_ref()?.device.as_ref()
+    }
+
     /// The newest wrapping key generation.
     pub fn wrapping_generation(&self) -> u32 {
         self.wrapping_keys.last().map_or(0, |key| key.generation)

@@ -1,19 +1,20 @@
 //! Pages through all secrets stored under a wrapping key. A node reads a page to rewrap it, and the state machine reads
 //! the same page again, so that records changed in between are not missed.
 
+use crate::access::model::TokenRecord;
 use crate::approvals::ApprovalRecord;
 use crate::events::model::{NotificationDestination, SubscriptionRecord};
-use crate::ids::{ImportId, InstanceId, KeyId, RecipientId};
+use crate::ids::{ImportId, InstanceId, KeyId, RecipientId, TokenId};
 use crate::instances::model::ImportParams;
 use crate::keys::model::VersionRecord;
 use crate::keys::wrapped::WrappedMaterial;
 pub use crate::keys::wrapped::{RewrapCursor, WrappedRecordKind};
-use crate::limits;
 use crate::machine::command::Command;
 use crate::machine::context::ApplyContext;
 use crate::mutants::Mutant;
 use crate::state::record_store::Table;
 use crate::state::{State, decode_record, key_id_of};
+use crate::{feature_levels, limits};
 use conclave_formats::Algorithm;
 use std::ops::Bound;
 
@@ -26,6 +27,8 @@ pub enum WrappedSecretOwner {
     Import(InstanceId, ImportId),
     /// The webhook of a subscription.
     Webhook(RecipientId),
+    /// An access key.
+    AccessKey(TokenId),
 }
 
 /// A record that may hold a wrapped secret.
@@ -38,6 +41,7 @@ pub struct RewrapCandidate {
 enum SecretBearingRecord {
     Approval(Box<ApprovalRecord>),
     Subscription(SubscriptionRecord),
+    Token(Box<TokenRecord>),
     Import(ImportParams),
     Version(VersionRecord),
 }
@@ -54,8 +58,17 @@ pub fn page(
             })
         }
         WrappedRecordKind::Subscriptions => {
-            (Table::Subscriptions, Some(WrappedRecordKind::ImportParams), |it| {
+            let then = match state.machine().feature_level() >= feature_levels::AWS_KMS {
+                true => WrappedRecordKind::AccessKeys,
+                false => WrappedRecordKind::ImportParams,
+            };
+            (Table::Subscriptions, Some(then), |it| {
                 SecretBearingRecord::Subscription(decode_record(it))
+            })
+        }
+        WrappedRecordKind::AccessKeys => {
+            (Table::Tokens, Some(WrappedRecordKind::ImportParams), |it| {
+                SecretBearingRecord::Token(Box::new(decode_record(it)))
             })
         }
         WrappedRecordKind::ImportParams => {
@@ -94,6 +107,9 @@ impl RewrapCandidate {
             SecretBearingRecord::Subscription(it) => {
                 Some((WrappedSecretOwner::Webhook(it.id), it.to.clone().wrapped_mut()?.clone()))
             }
+            SecretBearingRecord::Token(it) => {
+                Some((WrappedSecretOwner::AccessKey(it.id), it.access_key.as_ref()?.secret.clone()))
+            }
             SecretBearingRecord::Import(params) => {
                 let instance = InstanceId(key_id_of(&self.key)?.0);
                 Some((WrappedSecretOwner::Import(instance, params.id), params.private.clone()))
@@ -116,6 +132,12 @@ impl RewrapCandidate {
                     *old = wrapped;
                 }
                 step.state.put_subscription(&subscription);
+            }
+            SecretBearingRecord::Token(mut token) => {
+                if let Some(access_key) = &mut token.access_key {
+                    access_key.secret = wrapped;
+                }
+                step.state.put_token(&token);
             }
             SecretBearingRecord::Import(params) => {
                 step.state.put(
@@ -173,6 +195,9 @@ fn in_command<'a>(
             (WrappedSecretOwner::Import(it.instance, it.id), &mut it.private)
         }
         Command::AddSubscription(it) => (WrappedSecretOwner::Webhook(it.id), it.to.wrapped_mut()?),
+        Command::CreateToken(it) => {
+            (WrappedSecretOwner::AccessKey(it.token), &mut it.access_key.as_mut()?.secret)
+        }
         _ => return None,
     })
 }

@@ -6,7 +6,7 @@ use super::record_store::{RecordsRead, Table};
 use crate::access::AccessLookup;
 use crate::access::grant::Subject;
 use crate::access::issuers::IssuerRecord;
-use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use crate::access::model::{AccessKey, BindingRecord, PrincipalRecord, TokenRecord};
 use crate::approvals::policy::ApprovalPolicy;
 use crate::ids::{InstanceId, PrincipalId, TokenId};
 use crate::instances::model::InstanceRecord;
@@ -126,6 +126,12 @@ impl StateView {
     /// All tokens, ascending by id.
     pub fn tokens(&self) -> impl Iterator<Item = &TokenRecord> {
         self.access.tokens.values().map(Arc::as_ref)
+    }
+
+    /// Returns the access key with this id, and its owner.
+    pub fn access_key(&self, id: TokenId) -> Option<(PrincipalId, &AccessKey)> {
+        let token = self.access.tokens.get(&id)?;
+        Some((token.principal, token.access_key.as_deref()?))
     }
 
     /// Returns the instance with this id.

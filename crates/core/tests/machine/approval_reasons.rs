@@ -27,8 +27,12 @@ fn cluster(level: u32) -> ScriptedCluster {
 }
 
 fn deletion(script: &mut ScriptedCluster, reason: Option<&str>) -> Proposal {
-    let command =
-        Command::DeleteKey(DeleteKey { key: key_id("orders"), force: false, aliases: None });
+    let command = Command::DeleteKey(DeleteKey {
+        key: key_id("orders"),
+        force: false,
+        aliases: None,
+        min_grace_ms: None,
+    });
     Proposal { reason: reason.map(str::to_owned), ..script.by("mary").proposal(command) }
 }
 

@@ -203,7 +203,12 @@ fn a_changed_issuer_needs_acceptance_and_a_repeated_command_does_not() {
     let id = request(&mut script, "cards");
     for command in [
         approve(id),
-        Command::DeleteKey(DeleteKey { key: key_id("bills"), force: false, aliases: None }),
+        Command::DeleteKey(DeleteKey {
+            key: key_id("bills"),
+            force: false,
+            aliases: None,
+            min_grace_ms: None,
+        }),
     ] {
         assert_eq!(
             script.by_token("mary", "forged").send(command),

@@ -174,7 +174,12 @@ fn what_protects_a_key_at_the_end_of_the_grace_period_calls_the_deletion_off() {
         let expires_at_ms = expires_ms.map(|ms| START_MS + ms);
         let create = CreateKey { expires_at_ms, ..create_in("shop", "k") };
         s.admin().send(Command::CreateKey(create)).unwrap();
-        let command = Command::DeleteKey(DeleteKey { key: key_id("k"), force, aliases: None });
+        let command = Command::DeleteKey(DeleteKey {
+            key: key_id("k"),
+            force,
+            aliases: None,
+            min_grace_ms: None,
+        });
         s.admin().send(command).unwrap();
         plant(&mut s, "k", "urn:a", prevents);
         s.wait_ms(80 * HOUR);
@@ -202,7 +207,12 @@ fn delete_now_asks_again_what_protects_the_key() {
     ] {
         let mut s = shop(DeletionPreset::Layered);
         s.admin()
-            .send(Command::DeleteKey(DeleteKey { key: key_id("orders"), force, aliases: None }))
+            .send(Command::DeleteKey(DeleteKey {
+                key: key_id("orders"),
+                force,
+                aliases: None,
+                min_grace_ms: None,
+            }))
             .unwrap();
         plant(&mut s, "orders", "urn:a", prevents);
         assert_eq!(s.admin().delete_now("orders").err(), refusal, "{force} {prevents}");
@@ -300,7 +310,7 @@ fn a_purged_key_answers_as_one_that_never_was() {
             Command::DisableKey(DisableKey { key }),
             Command::UpdateKey(update(name, "")),
             switch(name, 1, true),
-            Command::DeleteKey(DeleteKey { key, force: true, aliases: None }),
+            Command::DeleteKey(DeleteKey { key, force: true, aliases: None, min_grace_ms: None }),
             Command::CancelDeletion(CancelDeletion { key }),
             Command::DeleteNow(DeleteNow { key }),
             Command::RestoreKey(RestoreKey { key }),

@@ -125,7 +125,9 @@ fn inside(dice: &mut SeededRng, script: &ScriptedCluster) -> Command {
         (8, _) => unbind(grant),
         (9, _) => Command::CreateKey(create_in("shop", &alias)),
         (10, _) => create_ring("shop", "till"),
-        (11, _) => Command::DeleteKey(DeleteKey { key, force: true, aliases: None }),
+        (11, _) => {
+            Command::DeleteKey(DeleteKey { key, force: true, aliases: None, min_grace_ms: None })
+        }
         (12, _) => register(&alias, "urn:bucket", true),
         (13, _) => add_alias(&alias, "orders-0"),
         (14, _) => set_instance_policy("shop", preset(DeletionPreset::Scheduled)),
@@ -155,7 +157,9 @@ fn outside(dice: &mut SeededRng, step: usize, requests: &[ApprovalId]) -> Comman
         11 => set_policy(scope, dice.chance(70).then(|| any_policy(dice))),
         12 => create_instance(&fresh, preset(DeletionPreset::SoftDelete)),
         13..=14 => create_key(&alias),
-        15 => Command::DeleteKey(DeleteKey { key, force: false, aliases: None }),
+        15 => {
+            Command::DeleteKey(DeleteKey { key, force: false, aliases: None, min_grace_ms: None })
+        }
         16 => Command::CancelDeletion(CancelDeletion { key }),
         17 => remove_alias(&alias, &alias),
         18 => Command::SetDeletionFloor(SetDeletionFloor { floor_ms: dice.below(10) * DAY }),

@@ -131,7 +131,12 @@ impl AttackScenario {
             3..=4 => bind(Grant { scope, ..grant(role, &puppet) }, None),
             5 => bind(Grant { scope, ..group_grant(role, "gang") }, None),
             6 => join("gang", &puppet),
-            7..=8 => Command::DeleteKey(DeleteKey { key, force: true, aliases: None }),
+            7..=8 => Command::DeleteKey(DeleteKey {
+                key,
+                force: true,
+                aliases: None,
+                min_grace_ms: None,
+            }),
             9 => Command::DeleteNow(DeleteNow { key }),
             10 => Command::PurgeKey(PurgeKey { key }),
             11 => set_policy(scope, None),

@@ -234,7 +234,11 @@ fn commands() -> Vec<(&'static str, Command, CommandSetupFn)> {
         ("", Command::UpdateKey(update("orders", "text")), nothing),
         (", to the ring where it lies", move_to("orders", ring_id("till")), nothing),
         (", to another ring", move_to("orders", instance_id("shop").default_ring()), nothing),
-        ("", Command::DeleteKey(DeleteKey { key, force: false, aliases: None }), nothing),
+        (
+            "",
+            Command::DeleteKey(DeleteKey { key, force: false, aliases: None, min_grace_ms: None }),
+            nothing,
+        ),
         ("", Command::CancelDeletion(CancelDeletion { key }), pending),
         ("", Command::DeleteNow(DeleteNow { key }), pending),
         ("", Command::RestoreKey(RestoreKey { key }), destroyed),

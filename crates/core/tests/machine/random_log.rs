@@ -405,7 +405,12 @@ impl RandomLogGenerator {
         let flip = self.dice.chance(50);
         let resource = format!("urn:{}", self.dice.below(2));
         match self.dice.below(24) {
-            0..=3 => Command::DeleteKey(DeleteKey { key, force: flip, aliases: None }),
+            0..=3 => Command::DeleteKey(DeleteKey {
+                key,
+                force: flip,
+                aliases: None,
+                min_grace_ms: None,
+            }),
             4 => Command::CancelDeletion(CancelDeletion { key }),
             5..=7 => Command::DeleteNow(DeleteNow { key }),
             8..=9 => Command::RestoreKey(RestoreKey { key }),

@@ -9,6 +9,7 @@ pub struct MacKey(Box<hmac::Key>);
 impl MacKey {
     pub(super) fn load(algorithm: Algorithm, material: &[u8]) -> Self {
         let hash = match algorithm {
+            Algorithm::HmacSha224 => hmac::HMAC_SHA224,
             Algorithm::HmacSha384 => hmac::HMAC_SHA384,
             Algorithm::HmacSha512 => hmac::HMAC_SHA512,
             _ => hmac::HMAC_SHA256,

@@ -19,6 +19,17 @@ pub enum OaepHash {
     Sha2(Hash),
 }
 
+impl OaepHash {
+    fn scheme(self) -> &'static rsa::OaepAlgorithm {
+        match self {
+            Self::Sha1 => &rsa::OAEP_SHA1_MGF1SHA1,
+            Self::Sha2(Hash::Sha384) => &rsa::OAEP_SHA384_MGF1SHA384,
+            Self::Sha2(Hash::Sha512) => &rsa::OAEP_SHA512_MGF1SHA512,
+            Self::Sha2(_) => &rsa::OAEP_SHA256_MGF1SHA256,
+        }
+    }
+}
+
 /// An RSA key that decrypts.
 pub struct OaepKey {
     private: OaepPrivateDecryptingKey,
@@ -44,18 +55,12 @@ impl OaepKey {
         label: &[u8],
         ciphertext: &[u8],
     ) -> Result<SecretBytes, DecryptError> {
-        let scheme = match hash {
-            OaepHash::Sha1 => &rsa::OAEP_SHA1_MGF1SHA1,
-            OaepHash::Sha2(Hash::Sha384) => &rsa::OAEP_SHA384_MGF1SHA384,
-            OaepHash::Sha2(Hash::Sha512) => &rsa::OAEP_SHA512_MGF1SHA512,
-            OaepHash::Sha2(_) => &rsa::OAEP_SHA256_MGF1SHA256,
-        };
         let (mut buffer, label) = (
             SecretBytes::zeroed(self.private.min_output_size()),
             Some(label).filter(|it| !it.is_empty()),
         );
         wiping_stack(|| {
-            let plain = self.private.decrypt(scheme, ciphertext, buffer.expose_mut(), label);
+            let plain = self.private.decrypt(hash.scheme(), ciphertext, buffer.expose_mut(), label);
             plain.map(|plain| SecretBytes::copy_from(plain)).map_err(|_| DecryptError)
         })
     }
@@ -63,7 +68,12 @@ impl OaepKey {
 
 /// Like [`OaepKey::encrypt`], for a SubjectPublicKeyInfo.
 pub(crate) fn encrypt_for(public: &[u8], plaintext: &[u8]) -> Option<Vec<u8>> {
+    encrypt_with_hash(public, OaepHash::Sha2(Hash::Sha256), plaintext)
+}
+
+/// Encrypts for a SubjectPublicKeyInfo, without a label. Returns `None` if the plaintext is too long.
+pub fn encrypt_with_hash(public: &[u8], hash: OaepHash, plaintext: &[u8]) -> Option<Vec<u8>> {
     let public = OaepPublicEncryptingKey::new(PublicEncryptingKey::from_der(public).ok()?).ok()?;
     let mut buffer = vec![0; public.ciphertext_size()];
-    Some(public.encrypt(&rsa::OAEP_SHA256_MGF1SHA256, plaintext, &mut buffer, None).ok()?.to_vec())
+    Some(public.encrypt(hash.scheme(), plaintext, &mut buffer, None).ok()?.to_vec())
 }

@@ -1,5 +1,6 @@
-//! The keys and secrets that prove who sent something: node, command, token and webhook.
+//! The keys and secrets that prove who sent something: node, command, token, access key and webhook.
 
+pub mod access_key;
 pub mod command_signing_key;
 pub mod node_key;
 pub mod token;

@@ -6,6 +6,7 @@ use crate::hierarchy::wrap::{
     MaterialContext, WrapContext, WrapError, WrappingKeyContext, unwrap_material, wrap_material,
 };
 use crate::hierarchy::{RootKey, WrappingKey};
+use crate::identity::access_key::AccessKeyWrapContext;
 use crate::identity::command_signing_key::{self, CommandSigner};
 use crate::identity::webhook::WebhookWrapContext;
 use crate::secret::SecretBytes;
@@ -88,6 +89,9 @@ pub fn rewrap(
             old,
             new,
         ),
+        WrappedSecretOwner::AccessKey(token) => {
+            rewrap_in(&AccessKeyWrapContext { keyspace_id, token: token.0 }, secret, old, new)
+        }
         WrappedSecretOwner::Webhook(id) => {
             rewrap_in(&WebhookWrapContext { keyspace_id, id: id.0 }, secret, old, new)
         }

@@ -5,9 +5,11 @@ use std::fmt;
 
 use uuid::Uuid;
 
+pub mod escaped;
+
 use crate::limits::{
-    MAX_ALIAS, MAX_CLUSTER_NAME, MAX_DESCRIPTION, MAX_LABEL_KEY, MAX_LABEL_VALUE, MAX_LABELS,
-    MAX_MAIL, MAX_PRINCIPAL_NAME, MAX_RESOURCE, MIN_ALIAS,
+    MAX_ALIAS, MAX_CLUSTER_NAME, MAX_DESCRIPTION, MAX_ESCAPED_ALIAS, MAX_LABEL_KEY,
+    MAX_LABEL_VALUE, MAX_LABELS, MAX_MAIL, MAX_PRINCIPAL_NAME, MAX_RESOURCE, MIN_ALIAS,
 };
 
 /// An error from validating a name. Each message states what is allowed.
@@ -74,10 +76,16 @@ pub enum NameError {
 /// Validates a key alias. An alias must not parse as a UUID in any notation.
 pub fn alias(name: &str) -> Result<(), NameError> {
     let allowed = |c: u8| c.is_ascii_alphanumeric() || c == b'_' || c == b'-';
-    if !(MIN_ALIAS..=MAX_ALIAS).contains(&name.len()) || !name.bytes().all(allowed) {
+    let longest = if name.starts_with(escaped::PREFIX) { MAX_ESCAPED_ALIAS } else { MAX_ALIAS };
+    if !(MIN_ALIAS..=longest).contains(&name.len()) || !name.bytes().all(allowed) {
         return Err(NameError::Alias);
     }
     if Uuid::try_parse(name).is_ok() { Err(NameError::AliasIsUuid) } else { Ok(()) }
+}
+
+/// Whether a name is an alias as it is, without [`escaped::escape`].
+pub fn is_plain_alias(name: &str) -> bool {
+    name.len() <= MAX_ALIAS && alias(name).is_ok()
 }
 
 /// Checks the name of a principal or operator.

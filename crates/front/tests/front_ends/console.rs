@@ -158,8 +158,12 @@ async fn a_form_from_another_origin_or_session_changes_nothing() {
 async fn every_page_renders_with_the_security_headers() {
     let node = node().await;
     let id = node.admin.key("orders").await;
-    let alias =
-        v1::AliasRequest { request_id: request_id(), key: id.clone(), alias: "sales".into() };
+    let alias = v1::AliasRequest {
+        request_id: request_id(),
+        key: id.clone(),
+        alias: "sales".into(),
+        ..Default::default()
+    };
     node.admin.add_alias(alias).await.unwrap();
     let browser = Browser::signed_in(&node, &node.admin).await;
     for (path, text) in [

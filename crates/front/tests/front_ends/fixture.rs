@@ -32,13 +32,14 @@ impl Node {
 
     pub fn of(cluster: Arc<FakeCluster>, admin: TestCaller, off: &[&str]) -> Node {
         let clock = || cluster.clock.clone();
-        let all: [(_, Box<dyn FrontEnd>); 4] = [
+        let all: [(_, Box<dyn FrontEnd>); 5] = [
             ("console.enabled", Box::new(Console::new(ConsoleTlsMode::Tls, clock()))),
             ("key_protect.enabled", Box::new(KeyProtect::new(clock()))),
             (
                 "transit.enabled",
                 Box::new(Transit::new(clock(), Box::new(|| Box::pin(async { NodeHealth::Ready })))),
             ),
+            ("aws_kms.enabled", Box::new(conclave_aws_kms::AwsKms::new(clock()))),
             ("json.enabled", Box::new(Connect::default())),
         ];
         let switched = all.map(|(setting, front_end)| match off.contains(&setting) {

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
+mod aws_kms;
 mod connect;
 mod console;
 mod fixture;

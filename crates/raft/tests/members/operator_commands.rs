@@ -131,7 +131,14 @@ fn principal() -> Command {
 fn token() -> Command {
     let (token, principal) = (TokenId(OPERATOR), PrincipalId(OPERATOR));
     let (hash, ttl_ms) = ([2; 32], 24 * 3_600_000);
-    Command::CreateToken(CreateToken { token, principal, hash, ttl_ms, bound_certificate: None })
+    Command::CreateToken(CreateToken {
+        token,
+        principal,
+        hash,
+        ttl_ms,
+        bound_certificate: None,
+        access_key: None,
+    })
 }
 
 fn role() -> Command {

@@ -156,7 +156,14 @@ async fn a_token_ends_without_anybody_asking() {
     let mut stage = RetryFixture::set().await;
     let admin = Caller::Principal { principal: ADMIN, credential: CredentialRef::Token(TOKEN) };
     let (token, hash) = (TokenId(Uuid::from_u128(6)), [6; 32]);
-    let create = CreateToken { token, principal: ADMIN, hash, ttl_ms: 0, bound_certificate: None };
+    let create = CreateToken {
+        token,
+        principal: ADMIN,
+        hash,
+        ttl_ms: 0,
+        bound_certificate: None,
+        access_key: None,
+    };
     stage.propose(admin, Command::CreateToken(create)).await.unwrap();
     let node = &stage.members[stage.follower].node;
     wait_until(|| State(&*node.state()).token(token).is_some_and(|token| token.over_ms.is_some()))

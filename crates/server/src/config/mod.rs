@@ -52,6 +52,8 @@ settings! {
         pub key_protect: KeyProtectConfig,
         /// The Vault transit front end.
         pub transit: TransitConfig,
+        /// The AWS KMS front end.
+        pub aws_kms: AwsKmsConfig,
         /// The Connect/JSON front end.
         pub json: JsonConfig,
         /// The format and level of log output, which goes to standard error.
@@ -176,6 +178,12 @@ settings! {
     /// The `[transit]` configuration section: the Vault transit front end.
     pub struct TransitConfig {
         /// Whether the node serves the API of Vault's transit engine under `/v1/` on `api.listen`. Default: true.
+        pub enabled: bool = true => Flag,
+    }
+
+    /// The `[aws_kms]` configuration section: the AWS KMS front end.
+    pub struct AwsKmsConfig {
+        /// Whether the node serves the API of AWS KMS on `api.listen`. Default: true.
         pub enabled: bool = true => Flag,
     }
 

@@ -30,6 +30,7 @@ pub fn write(
 ) -> Result<(), ExitError> {
     folder.write(&folder.path("env"), env(folder, layout).as_bytes())?;
     folder.write(&folder.path("env.vault"), vault_env(folder, layout).as_bytes())?;
+    folder.write(&folder.path("env.aws"), aws_env(folder, layout).as_bytes())?;
     folder.write(&folder.path("README.txt"), readme(folder).as_bytes())?;
     let json = dev_json(folder, layout, nodes, made);
     folder.write(&folder.path("dev.json"), format!("{json:#}\n").as_bytes())
@@ -80,6 +81,13 @@ fn vault_env(folder: &DevClusterFolder, layout: &DevPortLayout) -> String {
         .concat()
 }
 
+fn aws_env(folder: &DevClusterFolder, layout: &DevPortLayout) -> String {
+    let address = layout.nodes.first().map(DevNodePorts::api).unwrap_or_default();
+    let endpoints =
+        ["KMS", "STS"].map(|it| format!("export AWS_ENDPOINT_URL_{it}=https://{address}\n"));
+    format!("{}export AWS_CA_BUNDLE={}\n", endpoints.concat(), quoted(&folder.pki().join("ca.pem")))
+}
+
 fn env(folder: &DevClusterFolder, layout: &DevPortLayout) -> String {
     let addresses: Vec<String> = layout.nodes.iter().map(DevNodePorts::api).collect();
     format!(
@@ -105,6 +113,7 @@ fn readme(folder: &DevClusterFolder) -> String {
          \n\
          env            shell variables:  . {root}/env\n\
          env.vault      the same for Vault's clients, without the token\n\
+         env.aws        the same for AWS's clients, without an access key\n\
          dev.json       addresses, process IDs and paths, for scripts\n\
          pki/           the CA, and certificates for the nodes, operator and admin\n\
          shares/        the {SHARES} shares of the root key; any {THRESHOLD} unseal the cluster\n\

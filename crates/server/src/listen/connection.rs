@@ -217,6 +217,8 @@ fn http() -> Builder<TokioExecutor> {
         .initial_connection_window_size(WINDOW_BYTES)
         .max_header_list_size(MAX_HEADER_BYTES);
     http.http1()
+        // MongoDB's KMS client recognizes `Content-Length` only in this spelling.
+        .title_case_headers(true)
         .timer(TokioTimer::new())
         .header_read_timeout(FIRST_REQUEST_TIMEOUT)
         .max_buf_size(HTTP1_BUFFER);

@@ -2,6 +2,7 @@
 
 use crate::listen::health_probes::HealthProbes;
 use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
+use conclave_aws_kms::AwsKms;
 use conclave_console::{Console, ConsoleTlsMode};
 use conclave_core::ports::platform::random_uuid;
 use conclave_front::{Connect, Disabled, FrontEnd, Router};
@@ -19,6 +20,7 @@ pub(super) struct EnabledFrontEnds {
     pub(super) console: bool,
     pub(super) key_protect: bool,
     pub(super) transit: bool,
+    pub(super) aws_kms: bool,
     pub(super) json: bool,
 }
 
@@ -34,6 +36,7 @@ pub(super) fn api(routes: Routes, on: EnabledFrontEnds, services: Services) -> a
         switch(on.console, "console.enabled", console(ConsoleTlsMode::Tls)),
         switch(on.key_protect, "key_protect.enabled", Box::new(key_protect)),
         switch(on.transit, "transit.enabled", Box::new(transit)),
+        switch(on.aws_kms, "aws_kms.enabled", Box::new(AwsKms::new(Arc::new(SystemClock)))),
         switch(on.json, "json.enabled", Box::<Connect>::default()),
     ];
     axum::Router::new().fallback_service(router(routes, front_ends))

@@ -140,6 +140,7 @@ async fn live(
         console: config.console.enabled,
         key_protect: config.key_protect.enabled,
         transit: config.transit.enabled,
+        aws_kms: config.aws_kms.enabled,
         json: config.json.enabled,
     };
     let routes = |journal| conclave_api::routes(&services, journal);

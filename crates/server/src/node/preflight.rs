@@ -68,7 +68,9 @@ pub(super) fn warn_of_mismatched_addresses(config: &Config) {
 /// Warns if the PKCS #11 module or the PIN file does not exist. Only the helper may be able to read them.
 pub(super) fn warn_of_missing_unseal_files(config: &Config) {
     let files = &config.auto_unseal;
-    for (setting, path) in [("pkcs11_module", &files.pkcs11_module), ("pkcs11_pin_file", &files.pkcs11_pin_file)] {
+    for (setting, path) in
+        [("pkcs11_module", &files.pkcs11_module), ("pkcs11_pin_file", &files.pkcs11_pin_file)]
+    {
         if let Some(path) = path.as_ref().filter(|it| it.try_exists().is_ok_and(|exists| !exists)) {
             tracing::warn!(path = %path.display(), "auto_unseal.{setting} does not exist");
         }

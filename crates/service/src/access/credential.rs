@@ -5,11 +5,13 @@ use super::jwt::Jwt;
 use crate::config::ApiConfig;
 use crate::error::ApiError;
 use conclave_core::ports::platform::Clock;
+use conclave_crypto::identity::access_key::PresentedSignature;
 use conclave_crypto::identity::token::PresentedTokenHash;
 use conclave_formats::Reason;
 use conclave_formats::names::CertName;
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
+use std::sync::Arc;
 
 const SHOW_ONE: &str = "provide a token (`token_file`; over HTTP, the header authorization: Bearer TOKEN) or a client certificate (`client_cert`, `client_key`)";
 
@@ -21,6 +23,8 @@ pub enum PresentedCredential {
     Token(PresentedTokenHash),
     /// A JWT from an external issuer. It takes precedence over a client certificate.
     Jwt(Jwt),
+    /// The signature of an access key. It takes precedence over a client certificate.
+    Signature(Arc<PresentedSignature>),
     /// A principal's client certificate, identified by its SAN URI.
     Principal(String),
     /// The name in an operator certificate of this cluster that the configuration accepts.
@@ -28,14 +32,18 @@ pub enum PresentedCredential {
 }
 
 impl PresentedCredential {
-    /// Parses the credential from the `authorization` header or, without one, from the client certificate.
+    /// Parses the credential from a signature, else from the `authorization` header, else from the client certificate.
     pub(crate) fn of(
         headers: &HeaderMap,
+        signature: Option<&Arc<PresentedSignature>>,
         peer: &PeerIdentity,
         config: &ApiConfig,
         clock: &dyn Clock,
     ) -> Result<Self, ApiError> {
         check_certificate_expiry(peer, clock)?;
+        if let Some(signature) = signature {
+            return Ok(Self::Signature(signature.clone()));
+        }
         if let Some(value) = headers.get(AUTHORIZATION) {
             let parts = value.to_str().ok().and_then(|text| text.trim().split_once(' '));
             let bearer = parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));

@@ -8,6 +8,7 @@ use conclave_core::ids::{InstanceId, PrincipalId};
 use conclave_core::machine::command::{Grant, Scope, Subject};
 use conclave_core::state::State;
 use conclave_core::state::view::StateView;
+use conclave_formats::access_key::{AccessKeyId, Account};
 use conclave_proto::v1;
 use std::fmt::Write;
 
@@ -21,7 +22,7 @@ pub fn principal(record: PrincipalRecord, tokens: &[TokenRecord]) -> v1::Princip
     let credentials: Vec<_> = credentials.collect();
     let own = tokens.iter().filter(|token| token.principal == record.id && !token.revoked);
     let own = own.map(|token| v1::Credential {
-        kind: "token".to_owned(),
+        kind: if token.access_key.is_some() { "access-key" } else { "token" }.to_owned(),
         id: token.id.to_string(),
         expires_at: token.expires_at_ms.map(timestamp),
     });
@@ -64,6 +65,9 @@ pub fn token(state: &State<'_>, record: &TokenRecord) -> v1::Token {
         revoked: record.revoked,
         bound_certificate: record.bound_certificate.map_or_else(String::new, |hash| hex(&hash)),
         session: record.session.is_some(),
+        access_key_id: record.access_key.as_ref().map_or_else(String::new, |it| {
+            AccessKeyId { account: Account(it.account), token: record.id.0 }.to_string()
+        }),
     }
 }
 

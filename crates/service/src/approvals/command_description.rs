@@ -24,7 +24,7 @@ pub(super) fn description(
             Some(key) => {
                 format!(
                     "{words}; the key will be destroyed no earlier than {}",
-                    after(key.policy.grace_ms)
+                    after(key.policy.grace_ms.max(command.min_grace_ms.unwrap_or(0)))
                 )
             }
             None => words,

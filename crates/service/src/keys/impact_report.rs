@@ -86,7 +86,7 @@ fn blocked_by(key: &KeyRecord, now_ms: u64) -> Vec<String> {
 fn planned(key: &KeyRecord, now_ms: u64) -> (Option<u64>, Option<u64>) {
     let requested_ms = key.deletion.as_ref().map(|deletion| deletion.requested_at_ms);
     let destroyed_ms = key.deletion.as_ref().and_then(|deletion| deletion.destroyed_at_ms);
-    let grace_over_ms = requested_ms.unwrap_or(now_ms).saturating_add(key.policy.grace_ms);
+    let grace_over_ms = requested_ms.unwrap_or(now_ms).saturating_add(key.grace_ms());
     let destroys_at_ms = destroyed_ms.unwrap_or(grace_over_ms);
     let purge_at_ms = destroys_at_ms.saturating_add(key.policy.auto_purge_ms);
     let later = |ms: u64| (requested_ms.is_some() || ms > now_ms).then_some(ms);

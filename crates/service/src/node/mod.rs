@@ -11,7 +11,6 @@ use crate::events::notification_test_limit::SubscriptionTestLimiter;
 use crate::health::ClusterHealth;
 use crate::health::readiness::NotReady;
 use crate::keyring::KeyUseAuthorizer;
-use crate::keyring::seal_state::WrappingKeyStore;
 use crate::keys::scheduled_rotation::KeyRotationScheduler;
 use crate::keys::usage_reporter::UsageReporter;
 use crate::peer::handler::SealAndAuditHandler;
@@ -62,7 +61,7 @@ impl NodeComponents {
         node_key: NodeKey,
     ) -> Self {
         let ctx = Arc::new(NodeContext::new(config, clock, entropy.clone()));
-        let seal = Arc::<WrappingKeyStore>::default();
+        let seal = ctx.wrapping_keys.clone();
         let prover = ProposalSigner::new(ctx.clone(), seal.clone());
         let mutations = Arc::new(MutationPipeline::new(ctx.clone(), entropy.clone(), prover));
         let key_use = KeyUseAuthorizer::new(ctx.clone(), entropy.clone(), mutations.clone(), seal);

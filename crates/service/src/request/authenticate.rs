@@ -4,11 +4,15 @@ use super::call_context::CallContext;
 use crate::access::credential::{PresentedCredential, missing, unauthenticated};
 use crate::error::ApiError;
 use conclave_core::access::AccessLookup;
+use conclave_core::access::model::AccessKey;
 use conclave_core::ids::TokenId;
 use conclave_core::machine::entry::{Caller, CredentialRef};
 use conclave_core::machine::outcome::Refusal;
 use conclave_core::state::view::StateView;
+use conclave_crypto::hierarchy::wrap::WrapContext;
+use conclave_crypto::identity::access_key::{AccessKeyWrapContext, PresentedSignature};
 use conclave_crypto::identity::token::PresentedTokenHash;
+use conclave_formats::access_key::AccessKeyId;
 
 impl CallContext {
     /// Resolves the credential to a caller, using `view` at time `now_ms`. Whether the credential is still valid is
@@ -30,9 +34,33 @@ impl CallContext {
                 Ok(Caller::Principal { principal, credential })
             }
             PresentedCredential::Token(shown) => holder(shown, view, self, now_ms),
+            PresentedCredential::Signature(signature) => signer(signature, view, self),
             PresentedCredential::Jwt(jwt) => self.issuers.caller(view, jwt, now_ms),
         }
     }
+}
+
+/// Resolves a signature to the owner of its access key. A sealed node cannot verify it.
+fn signer(
+    signature: &PresentedSignature,
+    view: &StateView,
+    call: &CallContext,
+) -> Result<Caller, ApiError> {
+    let keys = call.wrapping_keys.as_ref().filter(|keys| keys.is_open());
+    let (keys, seal) = keys.zip(view.seal()).ok_or_else(ApiError::sealed)?;
+    let (AccessKeyId { account, token }, keyspace_id) = (signature.access_key, seal.keyspace.0);
+    let found = view.access_key(TokenId(token)).filter(|(_, it)| it.account == account.0);
+    let (principal, AccessKey { secret, .. }) = found.ok_or(Refusal::CredentialInvalid)?;
+    let open = |wrapping: &_| AccessKeyWrapContext { keyspace_id, token }.open(wrapping, secret);
+    let secret = keys
+        .with(seal.generation, seal.keyspace, secret.generation, open)
+        .ok_or_else(ApiError::sealed)?;
+    let secret =
+        secret.map_err(|_| ApiError::alarm("the secret of an access key cannot be unwrapped"))?;
+    if !signature.is_by(secret.expose()) {
+        return Err(Refusal::CredentialInvalid.into());
+    }
+    Ok(Caller::Principal { principal, credential: CredentialRef::AccessKey(TokenId(token)) })
 }
 
 /// Resolves a token to its principal. An unknown id takes as long as a wrong secret, to avoid a timing leak.

@@ -3,16 +3,18 @@
 use super::barrier_batcher::ReadBarrierBatcher;
 use super::call_rate_limits::CallRateLimits;
 use super::deadline::Deadline;
+use super::node_context::NodeContext;
 use super::selector::{self, InstanceSelector};
 use super::validate;
 use crate::access::client_identity::PeerIdentity;
 use crate::access::credential::{self, PresentedCredential};
 use crate::access::jwt_verifier::JwtVerifier;
-use crate::config::ApiConfig;
 use crate::error::ApiError;
+use crate::keyring::seal_state::WrappingKeyStore;
 use conclave_core::codec::canonical_hash::CanonicalHasher;
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RequestId};
-use conclave_core::ports::platform::{Clock, Entropy, random_uuid};
+use conclave_core::ports::platform::{Entropy, random_uuid};
+use conclave_crypto::identity::access_key::PresentedSignature;
 use conclave_formats::approval_reason;
 use conclave_proto::rpc::{Change, Rpc};
 use http::{Extensions, HeaderMap};
@@ -61,6 +63,8 @@ pub struct CallContext {
     pub(crate) rounds: Arc<ReadBarrierBatcher>,
     /// Verifies JWTs against the keys of the trusted issuers.
     pub(crate) issuers: Arc<JwtVerifier>,
+    /// Unwraps the secret of an access key. Set only if the call is signed.
+    pub(super) wrapping_keys: Option<Arc<WrappingKeyStore>>,
     quota: Arc<CallRateLimits>,
     entropy: Arc<dyn Entropy>,
     principal: OnceLock<PrincipalId>,
@@ -105,25 +109,27 @@ impl CallContext {
     pub(crate) fn of(
         headers: &HeaderMap,
         extensions: &Extensions,
-        config: &ApiConfig,
-        clock: &Arc<dyn Clock>,
-        issuers: Arc<JwtVerifier>,
-        quota: Arc<CallRateLimits>,
-        entropy: Arc<dyn Entropy>,
+        node: &NodeContext,
     ) -> Result<Self, ApiError> {
+        let NodeContext { config, clock, quota, .. } = node;
+        let signature: Option<&Arc<PresentedSignature>> = extensions.get();
         let peer: PeerIdentity = extensions.get().cloned().unwrap_or_default();
         quota.count_source(peer.source, clock.elapsed_ms())?;
         Ok(Self {
-            claim: PresentedCredential::of(headers, &peer, config, &**clock),
+            claim: PresentedCredential::of(headers, signature, &peer, config, &**clock),
             peer,
             deadline: Deadline::of(headers, clock)?,
             min_index: min_index(headers)?,
-            instance: instance(headers)?,
+            instance: match signature {
+                Some(signature) => Some(InstanceSelector::OfAccessKey(signature.access_key)),
+                None => instance(headers)?,
+            },
             reason: reason(headers)?,
             rounds: extensions.get().cloned().unwrap_or_default(),
-            issuers,
-            quota,
-            entropy,
+            issuers: node.issuers.clone(),
+            wrapping_keys: signature.map(|_| node.wrapping_keys.clone()),
+            quota: quota.clone(),
+            entropy: node.entropy.clone(),
             principal: OnceLock::new(),
             object: OnceLock::new(),
             is_in_chain: AtomicBool::new(false),

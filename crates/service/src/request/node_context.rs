@@ -10,6 +10,7 @@ use crate::access::credential::PresentedCredential;
 use crate::access::jwt_verifier::JwtVerifier;
 use crate::config::ApiConfig;
 use crate::error::ApiError;
+use crate::keyring::seal_state::WrappingKeyStore;
 use crate::keys::usage_counters::UsageCounters;
 use crate::limits::{NODE_STAGGER_MS, REPORT_TIMEOUT};
 use crate::metrics::Metrics;
@@ -36,8 +37,9 @@ pub struct NodeContext {
     pub(crate) metrics: Arc<Metrics>,
     /// Key uses that are not reported to the cluster yet.
     pub tally: Arc<UsageCounters>,
-    entropy: Arc<dyn Entropy>,
-    issuers: Arc<JwtVerifier>,
+    pub(super) entropy: Arc<dyn Entropy>,
+    pub(super) issuers: Arc<JwtVerifier>,
+    pub(crate) wrapping_keys: Arc<WrappingKeyStore>,
     pub(crate) quota: Arc<CallRateLimits>,
     /// Serializes reads of the audit logs.
     pub(crate) searches: Arc<tokio::sync::Mutex<()>>,
@@ -56,7 +58,19 @@ impl NodeContext {
         let quota = Arc::new(CallRateLimits::of(&config));
         let (view, metrics) = (ArcSwap::default(), Arc::default());
         let (searches, tally, replica) = (Arc::default(), Arc::default(), OnceLock::new());
-        Self { config, clock, view, metrics, tally, entropy, issuers, quota, searches, replica }
+        Self {
+            config,
+            clock,
+            view,
+            metrics,
+            tally,
+            entropy,
+            issuers,
+            wrapping_keys: Arc::default(),
+            quota,
+            searches,
+            replica,
+        }
     }
 
     /// Sets the replica. Replication needs this node's apply observer to start, so the replica is attached after
@@ -104,16 +118,7 @@ impl NodeContext {
         headers: &HeaderMap,
         extensions: &Extensions,
     ) -> Result<CallContext, ApiError> {
-        let (issuers, quota) = (self.issuers.clone(), self.quota.clone());
-        CallContext::of(
-            headers,
-            extensions,
-            &self.config,
-            &self.clock,
-            issuers,
-            quota,
-            self.entropy.clone(),
-        )
+        CallContext::of(headers, extensions, self)
     }
 
     /// Adds the values that a client needs to fill in the suggested command: who was denied, or which key is in the way.

@@ -9,7 +9,7 @@ use crate::error::ApiError;
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::access::{self, Authenticated, Authorized, HeldRoles, Resource};
 use conclave_core::approvals;
-use conclave_core::ids::{InstanceId, KeyId, RingId};
+use conclave_core::ids::{InstanceId, KeyId, RingId, TokenId};
 use conclave_core::instances::DEFAULT;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::machine::command::Scope;
@@ -289,6 +289,10 @@ impl ViewAndTime {
             None => self.view.instance_named(DEFAULT),
             Some(InstanceSelector::Id(id)) => self.view.instance(*id).map(|found| found.id),
             Some(InstanceSelector::Name(name)) => self.view.instance_named(name),
+            Some(InstanceSelector::OfAccessKey(id)) => {
+                let (_, access_key) = self.view.access_key(TokenId(id.token))?;
+                self.view.instance(access_key.instance).map(|found| found.id)
+            }
         }
     }
 

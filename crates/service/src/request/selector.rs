@@ -4,6 +4,7 @@ use super::validate::{KeySelector, key};
 use crate::error::ApiError;
 use conclave_core::ids::{InstanceId, RingId};
 use conclave_core::instances::DEFAULT;
+use conclave_formats::access_key::AccessKeyId;
 use conclave_formats::names;
 use std::fmt;
 use uuid::Uuid;
@@ -14,6 +15,8 @@ use uuid::Uuid;
 pub enum InstanceSelector {
     Id(InstanceId),
     Name(String),
+    /// The instance in which an access key works.
+    OfAccessKey(AccessKeyId),
 }
 
 impl fmt::Display for InstanceSelector {
@@ -21,6 +24,7 @@ impl fmt::Display for InstanceSelector {
         match self {
             Self::Id(id) => id.fmt(f),
             Self::Name(name) => f.write_str(name),
+            Self::OfAccessKey(id) => id.account.fmt(f),
         }
     }
 }

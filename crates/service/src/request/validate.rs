@@ -8,6 +8,7 @@ use conclave_core::ids::{ApprovalId, CeremonyId, KeyId, PrincipalId, RequestId, 
 use conclave_core::machine::command::{Algorithm, Subject};
 use conclave_core::machine::outcome::ObjectKind;
 use conclave_core::state::State;
+use conclave_formats::access_key::AccessKeyId;
 use conclave_formats::names::{self, CertName, NameError};
 use http::Uri;
 use prost_types::Timestamp;
@@ -198,9 +199,10 @@ pub fn ceremony(field: &str, text: &str) -> Result<CeremonyId, ApiError> {
     id.map_err(|_| ApiError::field(field, "expected a ceremony ID (UUID)"))
 }
 
-/// Parses a token id.
+/// Parses a token id or an access key id.
 pub fn token_id(text: &str) -> Result<TokenId, ApiError> {
-    Uuid::try_parse(text).map(TokenId).map_err(|_| {
+    let of_access_key = || Some(AccessKeyId::parse(text)?.token);
+    Uuid::try_parse(text).ok().or_else(of_access_key).map(TokenId).ok_or_else(|| {
         ApiError::field("token_id", "expected a token ID (UUID), not the token itself")
     })
 }

@@ -117,5 +117,6 @@ fn record(id: KeyId, primary_version: u32, changed_at: u64) -> KeyRecord {
         skipped_versions: None,
         annotations: None,
         transit: None,
+        awaits_import: None,
     }
 }

@@ -428,9 +428,12 @@ impl ScriptedRun {
                 remove_labels: Vec::new(),
                 ring: None,
             }),
-            Action::Delete(key) => {
-                Command::DeleteKey(DeleteKey { key: key_id(key), force: false, aliases: None })
-            }
+            Action::Delete(key) => Command::DeleteKey(DeleteKey {
+                key: key_id(key),
+                force: false,
+                aliases: None,
+                min_grace_ms: None,
+            }),
             Action::Cancel(key) => Command::CancelDeletion(CancelDeletion { key: key_id(key) }),
             Action::Switch(key, version, enabled) => {
                 Command::SetVersionEnabled(SetVersionEnabled { key: key_id(key), version, enabled })
@@ -511,7 +514,7 @@ fn command_of_short(number: KeyNo, what: ShortLivedKeyAction) -> Command {
             Command::UnregisterResource(UnregisterResource { key, resource })
         }
         ShortLivedKeyAction::Delete(force) => {
-            Command::DeleteKey(DeleteKey { key, force, aliases: None })
+            Command::DeleteKey(DeleteKey { key, force, aliases: None, min_grace_ms: None })
         }
         ShortLivedKeyAction::Cancel => Command::CancelDeletion(CancelDeletion { key }),
         ShortLivedKeyAction::DeleteNow => Command::DeleteNow(DeleteNow { key }),
@@ -567,7 +570,14 @@ fn create_token(token: TokenNo) -> Command {
     let token = token_id(token);
     let (ttl_ms, bound_certificate) = (YEAR_MS, None);
     let hash = [2; 32];
-    Command::CreateToken(CreateToken { token, principal: GUEST, hash, ttl_ms, bound_certificate })
+    Command::CreateToken(CreateToken {
+        token,
+        principal: GUEST,
+        hash,
+        ttl_ms,
+        bound_certificate,
+        access_key: None,
+    })
 }
 
 fn material() -> WrappedMaterial {

@@ -16,8 +16,9 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("front", &["formats", "proto"]),
     // From core they take the clock, entropy, presets and roles.
     ("key-protect", &["core", "formats", "front", "proto"]),
-    // From crypto it takes hashes and key encodings; it holds no key of the cluster.
+    // From crypto they take hashes and key encodings; they hold no key of the cluster.
     ("transit", &["core", "crypto", "formats", "front", "proto"]),
+    ("aws-kms", &["core", "crypto", "formats", "front", "proto"]),
     ("console", &["core", "formats", "front", "proto"]),
     ("client", &["proto", "formats"]),
     ("kms-plugin", &["client", "proto"]),
@@ -38,6 +39,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "front",
             "key-protect",
             "transit",
+            "aws-kms",
             "console",
             "kms-plugin",
             "client",

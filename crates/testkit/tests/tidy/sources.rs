@@ -124,7 +124,7 @@ pub const SYNCING: TidyRule = TidyRule {
 /// Whether the file's code runs in a node, except for the one file that calls the operating system. Client-side code
 /// (`client`, `cli`) has its own clock.
 fn is_node_code(path: &str) -> bool {
-    const NODE: [&str; 13] = [
+    const NODE: [&str; 14] = [
         "core",
         "crypto",
         "formats",
@@ -136,6 +136,7 @@ fn is_node_code(path: &str) -> bool {
         "front",
         "key-protect",
         "transit",
+        "aws-kms",
         "console",
         "server",
     ];

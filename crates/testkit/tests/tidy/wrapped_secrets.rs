@@ -4,7 +4,8 @@ use crate::TidyRule;
 
 const CORE: &str = "crates/core/src/";
 /// The files with fields that hold a wrapped secret, once for each field that a wrapping-key rotation handles.
-const KNOWN: [&str; 9] = [
+const KNOWN: [&str; 10] = [
+    "access/model.rs",
     "approvals/request_record.rs",
     "events/model.rs",
     "instances/model.rs",

@@ -15,7 +15,7 @@ fn switch(version: u32, enabled: bool) -> v1::SetVersionEnabledRequest {
 
 fn alias(key: &str, alias: &str) -> v1::AliasRequest {
     let (key, alias) = (key.to_owned(), alias.to_owned());
-    v1::AliasRequest { request_id: request_id(), key, alias }
+    v1::AliasRequest { request_id: request_id(), key, alias, ..Default::default() }
 }
 
 fn rotate_every(days: u64) -> v1::SetKeyPolicyRequest {

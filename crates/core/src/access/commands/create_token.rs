@@ -1,16 +1,22 @@
-//! Creating a token.
+//! Creating a token or an access key.
 
 use super::CreateToken;
 use crate::access::grant::Subject;
 use crate::access::model::{SessionConstraints, TokenRecord};
 use crate::access::principal_helpers;
 use crate::approvals::{PrivilegeImpact, accepted_approvers};
+use crate::keys::rotation;
 use crate::machine::prelude::*;
-use crate::{limits, seal};
+use crate::{feature_levels, limits, seal};
 
 impl CommandRules for CreateToken {
     fn about(&self) -> CommandSpec {
-        CommandSpec::of_place("CreateToken", Action::ManagePrincipals, Scope::Cluster)
+        let name = if self.access_key.is_some() { "CreateAccessKey" } else { "CreateToken" };
+        CommandSpec::of_place(name, Action::ManagePrincipals, Scope::Cluster)
+    }
+
+    fn since(&self) -> u32 {
+        self.access_key.as_ref().map_or(1, |_| feature_levels::AWS_KMS)
     }
 
     fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
@@ -22,7 +28,11 @@ impl CommandRules for CreateToken {
     }
 
     fn facts(&self) -> AuditFacts {
-        AuditFacts::one("token", self.token).and("principal", self.principal)
+        let facts = AuditFacts::one("token", self.token).and("principal", self.principal);
+        match &self.access_key {
+            Some(access_key) => facts.and("instance", access_key.instance),
+            None => facts,
+        }
     }
 
     fn issues_credentials(&self) -> bool {
@@ -42,10 +52,16 @@ impl CreateToken {
         who: &Authenticated,
         session: Option<SessionConstraints>,
     ) -> Result<Effect, Refusal> {
-        seal::confirmed(step.state)?;
+        let seal = seal::confirmed(step.state)?;
         let mut owner = principal_helpers::find(step.state, self.principal)?;
         if step.read().token(self.token).is_some() {
             return Err(Refusal::AlreadyExists { what: ObjectKind::Token });
+        }
+        if let Some(access_key) = &self.access_key {
+            if step.read().instance(access_key.instance).is_none() {
+                return Err(Refusal::NotFound { what: ObjectKind::Instance });
+            }
+            rotation::accept_generation(&seal, &access_key.secret)?;
         }
         let expires_at_ms = Some(step.access_expiry_ms(self.ttl_ms)?);
         owner.tokens += 1;
@@ -66,6 +82,7 @@ impl CreateToken {
             inherited: accepted_approvers::inherited(step, who, &owner)
                 .filter(|_| session.is_none()),
             session: session.map(Box::new),
+            access_key: self.access_key.clone(),
         };
         step.state.put_token(&token);
         Ok(Effect::Token { token: token.id, expires_at_ms: token.expires_at_ms })

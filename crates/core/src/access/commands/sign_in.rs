@@ -31,8 +31,14 @@ impl CommandRules for SignIn {
         }
         let generation = step.read().seal().ok_or(Refusal::NotInitialized)?.generation;
         let Self { token, hash, ttl_ms, bound_certificate, ref network, .. } = *self;
-        let token =
-            CreateToken { token, principal: step.principal, hash, ttl_ms, bound_certificate };
+        let token = CreateToken {
+            token,
+            principal: step.principal,
+            hash,
+            ttl_ms,
+            bound_certificate,
+            access_key: None,
+        };
         token.create(
             step,
             who,

@@ -59,14 +59,15 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
             let verb = if *enabled { "enable" } else { "disable" };
             format!("{verb} version {version} of {}", words.key(key))
         }
-        Command::DeleteKey(DeleteKey { key, force, aliases }) => {
+        Command::DeleteKey(DeleteKey { key, force, aliases, min_grace_ms }) => {
+            let after = min_grace_ms.map_or_else(String::new, |ms| format!(" after at least {}", duration(ms)));
             let despite = if *force { ", even if resources are registered" } else { "" };
             let aliases = match aliases {
                 None => String::new(),
                 Some(AliasRelease::Free) => ", and free its aliases".to_owned(),
                 Some(AliasRelease::MoveTo(to)) => format!(", and move its aliases to {}", words.key(to)),
             };
-            format!("delete {}{despite}{aliases}", words.key(key))
+            format!("delete {}{after}{despite}{aliases}", words.key(key))
         }
         Command::TrimKey(TrimKey { key, min_available_version }) => {
             format!("delete the versions of {} below {min_available_version}", words.key(key))
@@ -80,9 +81,12 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         Command::RestoreKey(RestoreKey { key }) => format!("restore {}", words.key(key)),
         Command::SyncKey(SyncKey { key }) => format!("notify the subscribers of {} again", words.key(key)),
         Command::PurgeKey(PurgeKey { key }) => format!("purge {}", words.key(key)),
-        Command::SetAlias(SetAlias { key, alias, present }) => match present {
-            true => format!("add the alias {alias} to {}", words.key(key)),
-            false => format!("remove the alias {alias} from {}", words.key(key)),
+        Command::SetAlias(SetAlias { key, alias, present, release }) => match (present, release) {
+            (true, _) => format!("add the alias {alias} to {}", words.key(key)),
+            (false, Some(AliasRelease::MoveTo(to))) => {
+                format!("move the alias {alias} from {} to {}", words.key(key), words.key(to))
+            }
+            (false, _) => format!("remove the alias {alias} from {}", words.key(key)),
         },
         Command::SetKeyPolicy(SetKeyPolicy { key, rotation, windows, usage_limit, extras, transit }) => {
             let mut changes = format_values::deletion_policy(windows);
@@ -209,12 +213,16 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
             hash: _,
             ttl_ms,
             bound_certificate,
+            access_key,
         }) => {
             let bound = bound_certificate.map_or_else(String::new, |sha256| {
                 format!(", bound to the certificate with SHA-256 {}", hex(&sha256))
             });
             let (owner, life) = (words.principal(principal), duration(*ttl_ms));
-            format!("create a token for {owner} with ID {token}, valid for {life}{bound}")
+            let kind = access_key.as_ref().map_or("a token".to_owned(), |it| {
+                format!("an access key in {}", words.scope(&Scope::Instance(it.instance)))
+            });
+            format!("create {kind} for {owner} with ID {token}, valid for {life}{bound}")
         }
         Command::RevokeToken(RevokeToken { token }) => format!("revoke the token {token}"),
         Command::AddCredential(AddCredential { principal, credential }) => {
@@ -388,12 +396,18 @@ impl CommandDescriber<'_> {
         }
         details
             .extend(labels.iter().map(|(name, value)| format!("label {name}={}", quoted(value))));
-        if let Some(KeyOptions { more_aliases, no_default_rotation, extras, transit }) =
-            options.as_deref()
+        if let Some(KeyOptions {
+            more_aliases,
+            no_default_rotation,
+            extras,
+            transit,
+            awaits_import,
+        }) = options.as_deref()
         {
             details.extend(more_aliases.iter().map(|alias| format!("alias {alias}")));
             details.extend(no_default_rotation.then(|| "no default rotation".to_owned()));
             details.extend(format_values::extras(extras));
+            details.extend(awaits_import.map(|_| "unusable until material is imported".to_owned()));
             details.extend(transit.map(|_| "transit key, which can be made exportable".to_owned()));
         }
         let ring = self.scope(&Scope::Ring(*instance, *ring));

@@ -29,6 +29,8 @@ impl CommandRules for CreateKey {
         let of_options = self.options.as_ref().map_or(1, |_| feature_levels::INSTANCE_RULES);
         let of_transit =
             self.options.as_ref().and_then(|it| it.transit).map_or(1, |_| feature_levels::TRANSIT);
+        let awaits_import = self.options.as_ref().and_then(|it| it.awaits_import);
+        let of_options = awaits_import.map_or(of_options, |_| feature_levels::AWS_KMS);
         of_origin.max(of_options).max(of_transit).max(self.algorithm.spec().since)
     }
 
@@ -108,6 +110,7 @@ impl CommandRules for CreateKey {
                 .then(|| vec![(1, self.first_version() - 1)]),
             annotations,
             transit: options.transit.map(NewTransitKey::settings),
+            awaits_import: options.awaits_import.filter(|_| self.is_imported()),
         };
         if let Some(policy) = &key.approvals {
             instances::note_approvals(step, key.instance, policy);

@@ -163,9 +163,12 @@ pub struct DeleteKey {
     /// What happens to the key's aliases, unless it keeps them.
     #[n(2)]
     pub aliases: Option<AliasRelease>,
+    /// The grace period of this deletion, if that is longer than the policy's.
+    #[n(3)]
+    pub min_grace_ms: Option<u64>,
 }
 
-/// How a deleted key gives up its aliases.
+/// How a key gives up aliases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum AliasRelease {
     /// Any key can get them.
@@ -220,6 +223,9 @@ pub struct SetAlias {
     /// Add (true) or remove (false).
     #[n(2)]
     pub present: bool,
+    /// What happens to a removed alias. If this is set, the key may be in any state.
+    #[n(3)]
+    pub release: Option<AliasRelease>,
 }
 
 /// Changes a key's rotation schedule and usage limit, and lengthens its deletion windows.
@@ -417,6 +423,9 @@ pub struct KeyOptions {
     /// Makes the key a transit key.
     #[n(3)]
     pub transit: Option<NewTransitKey>,
+    /// Set if the command's material is only a placeholder; see [`crate::keys::model::KeyRecord::awaits_import`].
+    #[n(4)]
+    pub awaits_import: Option<bool>,
 }
 
 /// Trims a key's oldest versions, or brings back those that are not erased yet.

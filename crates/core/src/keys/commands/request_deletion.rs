@@ -1,15 +1,14 @@
 //! The request to delete a key.
 
+use super::set_alias::{alias_successor, hand_over};
 use super::{AliasRelease, DeleteKey};
-use crate::access::{self, Resource};
 use crate::approvals::PrivilegeImpact;
-use crate::ids::KeyId;
-use crate::keys::lifecycle::KeyAction;
+use crate::feature_levels;
+use crate::keys::lifecycle::{self, DeletionPolicy, KeyAction};
 use crate::keys::model::{Deletion, KeyRecord};
-use crate::keys::{self, decide, on_key};
+use crate::keys::{decide, on_key};
 use crate::machine::prelude::*;
 use crate::mutants::Mutant;
-use crate::{feature_levels, limits};
 
 impl CommandRules for DeleteKey {
     fn about(&self) -> CommandSpec {
@@ -17,7 +16,8 @@ impl CommandRules for DeleteKey {
     }
 
     fn since(&self) -> u32 {
-        self.aliases.map_or(1, |_| feature_levels::TRANSIT)
+        let of_grace = self.min_grace_ms.map_or(1, |_| feature_levels::AWS_KMS);
+        self.aliases.map_or(1, |_| feature_levels::TRANSIT).max(of_grace)
     }
 
     fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
@@ -28,11 +28,21 @@ impl CommandRules for DeleteKey {
         let mut successor = None;
         let effect = on_key(step, self, |step, key| {
             let now_ms = step.now_ms;
+            let policy = DeletionPolicy {
+                grace_ms: key.policy.grace_ms.max(self.min_grace_ms.unwrap_or(0)),
+                ..key.policy.clone()
+            };
             let next = decide(key, KeyAction::Delete, now_ms)?;
+            let next = lifecycle::transition(&policy, key.situation(now_ms), KeyAction::Delete)
+                .unwrap_or(next);
             unprotected(key, self.force)?;
             step.check_clock_confirmed()?;
             if let Some(AliasRelease::MoveTo(id)) = self.aliases {
-                successor = Some((successor_of(step, who, key, id)?, key.aliases.clone()));
+                let found = alias_successor(step, who, key, id, key.aliases.len())?;
+                if !found.state.is_usable() {
+                    return Err(Refusal::NotFound { what: ObjectKind::Key });
+                }
+                successor = Some((found, key.aliases.clone()));
             }
             key.deletion = Some(Deletion {
                 requested_at_ms: now_ms,
@@ -42,6 +52,7 @@ impl CommandRules for DeleteKey {
                 destroyed_at_ms: None,
                 erased: false,
                 hold: None,
+                min_grace_ms: self.min_grace_ms,
             });
             if self.aliases.is_some() {
                 for alias in std::mem::take(&mut key.aliases) {
@@ -51,36 +62,10 @@ impl CommandRules for DeleteKey {
             Ok(next)
         })?;
         if let Some((before, aliases)) = successor {
-            let mut after = before.clone();
-            for alias in aliases {
-                step.state.put_alias(after.instance, &alias, after.id);
-                after.aliases.push(alias);
-            }
-            keys::changed(step, &before, after, "AddAlias");
+            hand_over(step, &before, aliases);
         }
         Ok(effect)
     }
-}
-
-/// Returns the key `id`, if the caller may give it the aliases of `deleted`.
-fn successor_of(
-    step: &mut ApplyContext,
-    who: &Authenticated,
-    deleted: &KeyRecord,
-    id: KeyId,
-) -> Result<KeyRecord, Refusal> {
-    let found = Some(id).filter(|id| *id != deleted.id).and_then(|id| step.settle(id));
-    let key = found.filter(|key| key.instance == deleted.instance && key.state.is_usable());
-    let key = key.ok_or(Refusal::NotFound { what: ObjectKind::Key })?;
-    access::authorize(
-        &step.read(),
-        who,
-        Action::ManageAliases,
-        Resource::of_key(&key),
-        step.time.rights_ms(),
-    )?;
-    LimitKind::Aliases.check(key.aliases.len() + deleted.aliases.len(), limits::ALIASES_PER_KEY)?;
-    Ok(key)
 }
 
 /// Refuses to delete a key that is under retention, or that has registered resources unless `force` is set.

@@ -64,7 +64,7 @@ impl RotateKey {
     /// Refuses a version that was prepared for a stale state. Its material is bound to a version number and a wrapping
     /// key, so a rotation in between makes it unusable.
     pub(super) fn accept(&self, seal: &SealRecord, key: &KeyRecord) -> Result<(), Refusal> {
-        if self.version != key.next_version() {
+        if self.version != key.version_to_write() {
             return Err(Refusal::Superseded);
         }
         rotation::accept_generation(seal, &self.material)
@@ -72,8 +72,10 @@ impl RotateKey {
 
     pub(super) fn add_version(&self, step: &mut ApplyContext, key: &mut KeyRecord) {
         key.primary_version = self.version;
-        key.rotated_at_ms = Some(step.now_ms);
-        rotation::put_version(step, key.id, self.version, &self.material);
+        if key.awaits_import.take().is_none() {
+            key.rotated_at_ms = Some(step.now_ms);
+        }
+        rotation::put_version(step, key, self.version, &self.material);
         if key.version_count() >= limits::VERSIONS_WARNED {
             let kind = EventKind::VersionsNearLimit { versions: key.version_count() };
             step.raise(key, step.now_ms, kind);

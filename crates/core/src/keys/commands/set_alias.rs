@@ -1,12 +1,17 @@
 //! Aliases of a key.
 
-use super::SetAlias;
+use super::{AliasRelease, SetAlias};
+use crate::access::{self, Resource};
 use crate::approvals::{PrivilegeImpact, accepted_approvers};
-use crate::ids::InstanceId;
+use crate::ids::{InstanceId, KeyId};
+use crate::instances::check_open;
 use crate::keys::lifecycle::KeyAction;
-use crate::keys::{decide, on_key};
-use crate::limits;
+use crate::keys::model::KeyRecord;
+use crate::keys::{self, decide, on_key};
 use crate::machine::prelude::*;
+use crate::{feature_levels, limits};
+use conclave_formats::limits::MAX_ESCAPED_ALIAS;
+use conclave_formats::names::escaped;
 
 impl CommandRules for SetAlias {
     fn about(&self) -> CommandSpec {
@@ -22,24 +27,91 @@ impl CommandRules for SetAlias {
         if frees { PrivilegeImpact::Alias } else { PrivilegeImpact::Nothing }
     }
 
-    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn since(&self) -> u32 {
+        let is_new = self.release.is_some() || self.alias.len() > limits::NAME_BYTES;
+        if is_new { feature_levels::AWS_KMS } else { 1 }
+    }
+
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
+        if let Some(release) = self.release.filter(|_| !self.present) {
+            return self.release(step, who, release);
+        }
         on_key(step, self, |step, key| {
             let next = decide(key, KeyAction::Alias, step.now_ms)?;
             if self.present {
                 is_free(step, key.instance, &self.alias)?;
-                LimitKind::NameBytes.check(self.alias.len(), limits::NAME_BYTES)?;
+                let is_escaped = self.alias.starts_with(escaped::PREFIX);
+                let longest = if is_escaped { MAX_ESCAPED_ALIAS } else { limits::NAME_BYTES };
+                LimitKind::NameBytes.check(self.alias.len(), longest)?;
                 LimitKind::Aliases.check(key.aliases.len() + 1, limits::ALIASES_PER_KEY)?;
                 key.aliases.push(self.alias.clone());
                 step.state.put_alias(key.instance, &self.alias, key.id);
             } else {
-                let place = key.aliases.iter().position(|name| *name == self.alias);
-                let place = place.ok_or(Refusal::NotFound { what: ObjectKind::Alias })?;
-                key.aliases.remove(place);
-                step.state.delete_alias(key.instance, &self.alias);
+                self.remove(step, key)?;
             }
             Ok(next)
         })
     }
+}
+
+impl SetAlias {
+    fn remove(&self, step: &mut ApplyContext, key: &mut KeyRecord) -> Result<(), Refusal> {
+        let place = key.aliases.iter().position(|name| *name == self.alias);
+        key.aliases.remove(place.ok_or(Refusal::NotFound { what: ObjectKind::Alias })?);
+        step.state.delete_alias(key.instance, &self.alias);
+        Ok(())
+    }
+
+    /// Frees or moves the alias. It avoids `on_key`, which would enter the key's state anew and restart its timers.
+    fn release(
+        &self,
+        step: &mut ApplyContext,
+        who: &Authenticated,
+        release: AliasRelease,
+    ) -> Result<Effect, Refusal> {
+        let before = step.key.take().ok_or(Refusal::NotFound { what: ObjectKind::Key })?;
+        check_open::check_open(step, before.instance)?;
+        let successor = match release {
+            AliasRelease::Free => None,
+            AliasRelease::MoveTo(id) => Some(alias_successor(step, who, &before, id, 1)?),
+        };
+        let mut after = before.clone();
+        self.remove(step, &mut after)?;
+        let effect = keys::changed(step, &before, after, self.about().name);
+        if let Some(successor) = successor {
+            hand_over(step, &successor, vec![self.alias.clone()]);
+        }
+        Ok(effect)
+    }
+}
+
+/// Returns the key `id`, if the caller may give it `count` aliases of the key `from`.
+pub(super) fn alias_successor(
+    step: &mut ApplyContext,
+    who: &Authenticated,
+    from: &KeyRecord,
+    id: KeyId,
+    count: usize,
+) -> Result<KeyRecord, Refusal> {
+    let found = Some(id).filter(|id| *id != from.id).and_then(|id| step.settle(id));
+    let key = found.filter(|key| key.instance == from.instance);
+    let key = key.ok_or(Refusal::NotFound { what: ObjectKind::Key })?;
+    let (on, now_ms) = (Resource::of_key(&key), step.time.rights_ms());
+    access::authorize(&step.read(), who, Action::ManageAliases, on, now_ms)?;
+    decide(&key, KeyAction::Alias, step.now_ms)
+        .map_err(|_| Refusal::NotFound { what: ObjectKind::Key })?;
+    LimitKind::Aliases.check(key.aliases.len() + count, limits::ALIASES_PER_KEY)?;
+    Ok(key)
+}
+
+/// Gives aliases that are free to the result of [`alias_successor`].
+pub(super) fn hand_over(step: &mut ApplyContext, successor: &KeyRecord, aliases: Vec<String>) {
+    let mut after = successor.clone();
+    for alias in aliases {
+        step.state.put_alias(after.instance, &alias, after.id);
+        after.aliases.push(alias);
+    }
+    keys::changed(step, successor, after, "AddAlias");
 }
 
 /// Checks that an alias is unused. Runs its owner's due timers first, since a purge would free the alias.

@@ -4,6 +4,7 @@ use super::SetVersionEnabled;
 use crate::keys::history::EventKind;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{decide, on_key};
+use crate::machine::outcome::KeyKindProblem;
 use crate::machine::outcome::VersionToggleRefusal;
 use crate::machine::prelude::*;
 
@@ -26,6 +27,9 @@ impl CommandRules for SetVersionEnabled {
             let (version, enabled) = (self.version, self.enabled);
             let found = step.read().version(key.id, version);
             let mut record = found.ok_or(Refusal::NotFound { what: ObjectKind::Version })?;
+            if key.awaits_import.is_some() {
+                return Err(Refusal::KeyKind { problem: KeyKindProblem::Imported });
+            }
             let refused = |problem| Err(Refusal::VersionSwitch { version, problem });
             if version == key.primary_version && !enabled {
                 return refused(VersionToggleRefusal::Newest);

@@ -1,9 +1,14 @@
-//! Disabling auto-unseal, and recording its use. Custodians enable it with a `ProveShare`.
+//! Disabling auto-unseal, recording its use, and counting the votes for it, which come in a `ProveShare`.
 
 use super::{DisableAutoUnseal, RecordAutoUnseal};
+use crate::audit::{self, AuditRecordDraft};
 use crate::keys::history::EventKind;
+use crate::machine::outcome::CeremonyProblem;
 use crate::machine::prelude::*;
-use crate::seal;
+use crate::seal::auto_unseal::{AutoUnsealRecord, AutoUnsealVote, UnsealDevice};
+use crate::seal::model::SealRecord;
+use crate::{limits, seal};
+use std::collections::BTreeMap;
 
 impl CommandRules for DisableAutoUnseal {
     fn about(&self) -> CommandSpec {
@@ -32,4 +37,43 @@ impl CommandRules for RecordAutoUnseal {
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state).map(|_| Effect::AutoUnseal)
     }
+}
+
+/// Counts the vote of share `index`. The vote that reaches the threshold enables `device`, in place of any other.
+pub(super) fn vote(
+    step: &mut ApplyContext,
+    seal: &mut SealRecord,
+    device: &UnsealDevice,
+    index: u8,
+) -> Result<(), Refusal> {
+    // Nodes verify their stored keys with the command key.
+    if seal.command_key.is_none() {
+        return Err(CeremonyProblem::NoCommandKey.into());
+    }
+    seal.admit(index)?;
+    // No honest node proposes such a vote.
+    device.check().map_err(|_| Refusal::NotProven)?;
+    let (now_ms, needed) = (step.time.rights_ms(), usize::from(seal.threshold));
+    let record = seal.auto_unseal.get_or_insert_default();
+    record.votes.retain(|by, vote| *by != index && now_ms < vote.expires_at_ms);
+    if record.device.as_ref() == Some(device) {
+        return Ok(());
+    }
+    let expires_at_ms = now_ms.saturating_add(limits::CEREMONY_MS);
+    record.votes.insert(index, AutoUnsealVote { device: device.clone(), expires_at_ms });
+    if record.votes.values().filter(|vote| vote.device == *device).count() < needed {
+        return Ok(());
+    }
+    *record = AutoUnsealRecord { device: Some(device.clone()), votes: BTreeMap::new() };
+    step.announce(None, EventKind::AutoUnseal { enabled: true });
+    let draft = AuditRecordDraft {
+        index: step.index,
+        principal: step.principal,
+        action: "EnableAutoUnseal",
+        key: None,
+        refused: None,
+        request: step.request,
+    };
+    audit::append_with(step.state, step.machine, draft, None, AuditFacts::one("device", device));
+    Ok(())
 }

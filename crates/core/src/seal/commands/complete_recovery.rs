@@ -92,6 +92,7 @@ fn add_admin(
         former: None,
         inherited: None,
         extended_from_ms: None,
+        access_key: None,
     });
     // The binding does not expire, so requests made during the principal's one-hour life can be approved later.
     let (role, subject) = (Role::Administrator, Subject::Principal(principal));

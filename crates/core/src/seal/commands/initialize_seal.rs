@@ -96,6 +96,7 @@ fn add_first_admin(step: &mut ApplyContext, admin: &FirstAdmin) -> Option<u64> {
         former: None,
         inherited: None,
         extended_from_ms: None,
+        access_key: None,
     });
     for (role, mark) in FIRST_ROLES {
         let grant = first_grant(admin.principal, role);

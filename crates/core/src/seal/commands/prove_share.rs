@@ -8,7 +8,7 @@ use crate::machine::prelude::*;
 use crate::mutants::Mutant;
 use crate::seal::model::{SealRecord, ShareDrillRecord};
 use crate::seal::renewal_model::{Renewal, RenewalPhase};
-use crate::seal::{self, auto_unseal, custodian_recovery, renewal};
+use crate::seal::{self, custodian_recovery, renewal};
 use crate::{feature_levels, limits};
 
 impl CustodianIntent {
@@ -145,7 +145,7 @@ impl CommandRules for ProveShare {
                 custodian_recovery::object(step, &mut seal, id, index)?
             }
             Some(CustodianIntent::EnableAutoUnseal(ref device)) => {
-                auto_unseal::vote(step, &mut seal, device, index)?
+                super::auto_unseal::vote(step, &mut seal, device, index)?
             }
         }
         step.state.put_seal(&seal);

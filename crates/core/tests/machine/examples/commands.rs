@@ -69,7 +69,7 @@ pub fn commands() -> Vec<Command> {
         Command::Tick(Tick),
         scheduled_rotation("orders", 2),
         switch("orders", 1, false),
-        Command::DeleteKey(DeleteKey { key, force: true, aliases: None }),
+        Command::DeleteKey(DeleteKey { key, force: true, aliases: None, min_grace_ms: None }),
         Command::CancelDeletion(CancelDeletion { key }),
         Command::DeleteNow(DeleteNow { key }),
         Command::RestoreKey(RestoreKey { key }),

@@ -78,6 +78,7 @@ pub fn key_record() -> KeyRecord {
             destroyed_at_ms: Some(START_MS + 4),
             erased: true,
             hold: Some(DeletionTimerHold::ReleasedAt(START_MS + 6)),
+            min_grace_ms: None,
         }),
         registrations: 2,
         protecting: 1,
@@ -93,6 +94,7 @@ pub fn key_record() -> KeyRecord {
         skipped_versions: Some(vec![(3, 4)]),
         annotations: None,
         transit: None,
+        awaits_import: None,
     }
 }
 
@@ -326,6 +328,7 @@ pub fn token_record() -> TokenRecord {
         })),
         inherited: Some([200].into()),
         extended_from_ms: None,
+        access_key: None,
     }
 }
 

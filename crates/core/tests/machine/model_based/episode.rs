@@ -310,7 +310,7 @@ impl Episode {
                 Command::SetVersionEnabled(SetVersionEnabled { key, version, enabled })
             }
             ModelCommand::DeleteKey { force, .. } => {
-                Command::DeleteKey(DeleteKey { key, force, aliases: None })
+                Command::DeleteKey(DeleteKey { key, force, aliases: None, min_grace_ms: None })
             }
             ModelCommand::CancelDeletion { .. } => Command::CancelDeletion(CancelDeletion { key }),
             ModelCommand::DeleteNow { .. } => Command::DeleteNow(DeleteNow { key }),
@@ -326,10 +326,10 @@ impl Episode {
             }
             ModelCommand::UpdateKey { key: n } => Command::UpdateKey(self.update(key, n)),
             ModelCommand::AddAlias { alias, .. } => {
-                Command::SetAlias(SetAlias { key, alias, present: true })
+                Command::SetAlias(SetAlias { key, alias, present: true, release: None })
             }
             ModelCommand::RemoveAlias { alias, .. } => {
-                Command::SetAlias(SetAlias { key, alias, present: false })
+                Command::SetAlias(SetAlias { key, alias, present: false, release: None })
             }
             ModelCommand::SetRotation { every_ms, .. } => {
                 let change = every_ms.map_or(RotationChange::Off, RotationChange::Every);

@@ -52,7 +52,9 @@ fn command(s: &ScriptedCluster, dice: &mut SeededRng, number: u64) -> Command {
     };
     let version = 1 + dice.below(record.primary_version.into()) as u32;
     match dice.below(34) {
-        0..=2 => Command::DeleteKey(DeleteKey { key, force: true, aliases: None }),
+        0..=2 => {
+            Command::DeleteKey(DeleteKey { key, force: true, aliases: None, min_grace_ms: None })
+        }
         3..=6 => Command::DeleteNow(DeleteNow { key }),
         7..=8 => Command::CancelDeletion(CancelDeletion { key }),
         9..=11 => Command::RestoreKey(RestoreKey { key }),

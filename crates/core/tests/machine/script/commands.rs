@@ -77,11 +77,21 @@ pub fn switch(alias: &str, version: u32, enabled: bool) -> Command {
 }
 
 pub fn add_alias(key: &str, alias: &str) -> Command {
-    Command::SetAlias(SetAlias { key: key_id(key), alias: alias.into(), present: true })
+    Command::SetAlias(SetAlias {
+        key: key_id(key),
+        alias: alias.into(),
+        present: true,
+        release: None,
+    })
 }
 
 pub fn remove_alias(key: &str, alias: &str) -> Command {
-    Command::SetAlias(SetAlias { key: key_id(key), alias: alias.into(), present: false })
+    Command::SetAlias(SetAlias {
+        key: key_id(key),
+        alias: alias.into(),
+        present: false,
+        release: None,
+    })
 }
 
 pub fn set_rotation(alias: &str, rotation: RotationChange) -> Command {
@@ -269,6 +279,7 @@ pub fn create_token(owner: &str, token: &str, ttl_ms: u64) -> Command {
         hash: SECRET_HASH,
         ttl_ms,
         bound_certificate: None,
+        access_key: None,
     })
 }
 

@@ -330,11 +330,21 @@ impl ScriptedCaller<'_> {
     }
 
     pub fn delete(self, alias: &str) -> CommandResult {
-        self.send(Command::DeleteKey(DeleteKey { key: key_id(alias), force: false, aliases: None }))
+        self.send(Command::DeleteKey(DeleteKey {
+            key: key_id(alias),
+            force: false,
+            aliases: None,
+            min_grace_ms: None,
+        }))
     }
 
     pub fn force_delete(self, alias: &str) -> CommandResult {
-        self.send(Command::DeleteKey(DeleteKey { key: key_id(alias), force: true, aliases: None }))
+        self.send(Command::DeleteKey(DeleteKey {
+            key: key_id(alias),
+            force: true,
+            aliases: None,
+            min_grace_ms: None,
+        }))
     }
 
     pub fn cancel(self, alias: &str) -> CommandResult {

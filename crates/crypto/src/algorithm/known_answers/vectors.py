@@ -43,7 +43,7 @@ def symmetric() -> Iterator[Vector]:
     key = os.urandom(64)
     sealed = aead.AESSIV(key).encrypt(MESSAGE, [ASSOCIATED_DATA])
     yield "aes-256-siv", key, MESSAGE, sealed[16:] + sealed[:16]
-    for digest in ("sha256", "sha384", "sha512"):
+    for digest in ("sha256", "sha384", "sha512", "sha224"):
         yield f"hmac-{digest}", key, MESSAGE, hmac.digest(key, MESSAGE, digest)
 
 

@@ -150,9 +150,12 @@ impl RealStateMachine {
                     imported: None,
                 })
             }
-            Action::Delete(_) => {
-                Command::DeleteKey(DeleteKey { key: KEY, force: false, aliases: None })
-            }
+            Action::Delete(_) => Command::DeleteKey(DeleteKey {
+                key: KEY,
+                force: false,
+                aliases: None,
+                min_grace_ms: None,
+            }),
             Action::Cancel(_) => Command::CancelDeletion(CancelDeletion { key: KEY }),
             Action::Switch(_, version, enabled) => {
                 Command::SetVersionEnabled(SetVersionEnabled { key: KEY, version, enabled })

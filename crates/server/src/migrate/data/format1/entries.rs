@@ -142,6 +142,7 @@ fn command(from: &mut PostcardReader<'_>) -> PostcardResult<Command> {
             hash: from.hash()?,
             ttl_ms: from.u64()?,
             bound_certificate: from.option(|from| from.hash())?,
+            access_key: None,
         }),
         13 => Command::RevokeToken(c::RevokeToken { token: TokenId(from.uuid()?) }),
         14 => Command::BindRole(c::BindRole {
@@ -157,9 +158,12 @@ fn command(from: &mut PostcardReader<'_>) -> PostcardResult<Command> {
             version: from.u32()?,
             enabled: from.bool()?,
         }),
-        19 => {
-            Command::DeleteKey(c::DeleteKey { key: key(from)?, force: from.bool()?, aliases: None })
-        }
+        19 => Command::DeleteKey(c::DeleteKey {
+            key: key(from)?,
+            force: from.bool()?,
+            aliases: None,
+            min_grace_ms: None,
+        }),
         20 => Command::CancelDeletion(c::CancelDeletion { key: key(from)? }),
         21 => Command::DeleteNow(c::DeleteNow { key: key(from)? }),
         22 => Command::RestoreKey(c::RestoreKey { key: key(from)? }),
@@ -168,6 +172,7 @@ fn command(from: &mut PostcardReader<'_>) -> PostcardResult<Command> {
             key: key(from)?,
             alias: from.string()?,
             present: from.bool()?,
+            release: None,
         }),
         25 => Command::SetKeyPolicy(c::SetKeyPolicy {
             key: key(from)?,

@@ -100,6 +100,7 @@ pub fn key(from: &mut PostcardReader<'_>) -> PostcardResult<KeyRecord> {
         skipped_versions: None,
         annotations: None,
         transit: None,
+        awaits_import: None,
     })
 }
 
@@ -141,6 +142,7 @@ fn deletion(from: &mut PostcardReader<'_>) -> PostcardResult<Deletion> {
         destroyed_at_ms: from.optional_u64()?,
         erased: from.bool()?,
         hold: None,
+        min_grace_ms: None,
     })
 }
 
@@ -278,6 +280,7 @@ pub fn token(from: &mut PostcardReader<'_>) -> PostcardResult<TokenRecord> {
         session: None,
         inherited: None,
         extended_from_ms: None,
+        access_key: None,
     })
 }
 

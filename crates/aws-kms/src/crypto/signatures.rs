@@ -1,0 +1,117 @@
+//! Signatures and MACs.
+
+use super::base64;
+use crate::failure::{AwsResult, Failure};
+use crate::input::{MAX_CIPHERTEXT, MAX_PLAINTEXT, not_one_of};
+use crate::key_spec::{KeySpec, MAC, SIGN};
+use crate::request::AwsRequest;
+use conclave_proto::{rpc, v1};
+use serde_json::json;
+
+/// Reads what `Sign` and `Verify` have in common, and returns it with the name of the algorithm.
+async fn signed_message(request: &AwsRequest) -> AwsResult<(v1::SignRequest, &str)> {
+    let input = request.input();
+    let (message, scheme) =
+        (input.blob("Message", MAX_PLAINTEXT)?, input.text("SigningAlgorithm")?);
+    let types =
+        [("RAW", Some(false)), ("DIGEST", Some(true)), ("EXTERNAL_MU", None), ("PRE_HASH", None)];
+    let is_digest = input.choice("MessageType", &types)?.unwrap_or(Some(false));
+    let Some(is_digest) = is_digest.filter(|_| scheme != "ED25519_PH_SHA_512") else {
+        return Err(Failure::unsupported(
+            "Conclave signs with Ed25519 and ML-DSA only the message itself; use the MessageType RAW",
+        ));
+    };
+    let key = request.get_key(request.key("KeyId")?).await?;
+    if !KeySpec::is_scheme(scheme) {
+        return Err(not_one_of(
+            "SigningAlgorithm",
+            scheme,
+            KeySpec::of_algorithm(&key.algorithm)?.schemes.iter().copied(),
+        ));
+    }
+    KeySpec::for_use(&key, SIGN, scheme)?;
+    let padding = if scheme.starts_with("RSASSA_PSS") {
+        "pss"
+    } else if scheme.starts_with("RSASSA") {
+        "pkcs1"
+    } else {
+        ""
+    };
+    // The other algorithms have only one hash.
+    let hash = if padding.is_empty() {
+        String::new()
+    } else {
+        format!("sha{}", &scheme[scheme.len() - 3..])
+    };
+    let (message, digest) = if is_digest { (Vec::new(), Some(message)) } else { (message, None) };
+    Ok((
+        v1::SignRequest { key: key.id, message, digest, hash, padding: padding.to_owned() },
+        scheme,
+    ))
+}
+
+pub(crate) async fn sign(request: &AwsRequest) -> AwsResult {
+    let (call, scheme) = signed_message(request).await?;
+    let made = request.call::<rpc::Sign>(call).await?;
+    Ok(
+        json!({"KeyId": request.key_arn(&made.key_id), "Signature": base64(&made.signature), "SigningAlgorithm": scheme}),
+    )
+}
+
+pub(crate) async fn verify(request: &AwsRequest) -> AwsResult {
+    let signature = request.input().blob("Signature", MAX_CIPHERTEXT)?;
+    let (v1::SignRequest { key, message, digest, hash, padding }, scheme) =
+        signed_message(request).await?;
+    let checked = request
+        .call::<rpc::Verify>(v1::VerifyRequest {
+            key,
+            message,
+            digest,
+            hash,
+            padding,
+            signature,
+            version: 0,
+        })
+        .await?;
+    if !checked.valid {
+        return Err(Failure::new(
+            "KMSInvalidSignatureException",
+            "the signature does not match the message and the key",
+        ));
+    }
+    Ok(
+        json!({"KeyId": request.key_arn(&checked.key_id), "SignatureValid": true, "SigningAlgorithm": scheme}),
+    )
+}
+
+/// Reads what `GenerateMac` and `VerifyMac` have in common, and returns it with the name of the algorithm.
+async fn authenticated_message(request: &AwsRequest) -> AwsResult<(v1::MacRequest, &str)> {
+    let (message, scheme) =
+        (request.input().blob("Message", MAX_PLAINTEXT)?, request.input().text("MacAlgorithm")?);
+    let key = request.get_key(request.key("KeyId")?).await?;
+    KeySpec::for_use(&key, MAC, scheme)?;
+    Ok((v1::MacRequest { key: key.id, message }, scheme))
+}
+
+pub(crate) async fn mac(request: &AwsRequest) -> AwsResult {
+    let (call, scheme) = authenticated_message(request).await?;
+    let made = request.call::<rpc::Mac>(call).await?;
+    Ok(
+        json!({"KeyId": request.key_arn(&made.key_id), "Mac": base64(&made.mac), "MacAlgorithm": scheme}),
+    )
+}
+
+pub(crate) async fn verify_mac(request: &AwsRequest) -> AwsResult {
+    let signature = request.input().blob("Mac", MAX_CIPHERTEXT)?;
+    let (v1::MacRequest { key, message }, scheme) = authenticated_message(request).await?;
+    let checked = request
+        .call::<rpc::Verify>(v1::VerifyRequest { key, message, signature, ..Default::default() })
+        .await?;
+    if !checked.valid {
+        return Err(Failure::new(
+            "KMSInvalidMacException",
+            "the MAC does not match the message and the key",
+        ));
+    }
+    Ok(json!({"KeyId": request.key_arn(&checked.key_id), "MacValid": true, "MacAlgorithm": scheme}))
+}

@@ -1,0 +1,163 @@
+//! `conclave access-key …`.
+
+use crate::approvals;
+use crate::globals::GlobalArgs;
+use crate::io::output::{self, CliResult, CommandOutput};
+use crate::io::output_file::{OutputFile, OverwritePolicy};
+use crate::io::table;
+use crate::io::value_formats::{parse_duration, time_json, time_or_empty};
+use clap::{Args, Subcommand};
+use conclave_client::{Client, Error, Reason, v1};
+use conclave_formats::access_key::AccessKeyId;
+use serde_json::{Value, json};
+use std::path::PathBuf;
+use std::time::Duration;
+use zeroize::Zeroizing;
+
+/// Verbs of `access-key`.
+#[derive(Debug, Subcommand)]
+pub enum AccessKeySubcommand {
+    /// Create an access key for one instance, and write it to an AWS credentials file; the secret is never displayed
+    Create(CreateArgs),
+    /// List the access keys of one principal, or all access keys
+    List {
+        /// Name or ID of a principal
+        principal: Option<String>,
+    },
+    /// Revoke an access key immediately
+    Revoke {
+        /// The access key ID
+        access_key_id: String,
+    },
+}
+
+/// Arguments of `access-key create`.
+#[derive(Debug, Args)]
+pub struct CreateArgs {
+    /// Name or ID of the principal
+    principal: String,
+    /// Lifetime of the access key, at most a year
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "365d")]
+    ttl: Duration,
+    /// File to write the profile `default` to (mode 0600); it must not exist yet
+    #[arg(long, value_name = "FILE")]
+    out: PathBuf,
+}
+
+pub(crate) async fn run(verb: AccessKeySubcommand, globals: &GlobalArgs) -> CliResult {
+    let client = globals.client()?;
+    match verb {
+        AccessKeySubcommand::Create(args) => create(args, globals, &client).await,
+        AccessKeySubcommand::List { principal } => {
+            let mut keys = client.list_tokens(principal.as_deref()).await?;
+            keys.retain(|key| !key.access_key_id.is_empty());
+            let rows = keys.iter().map(|key| {
+                let revoked = if key.revoked { "revoked" } else { "" }.to_owned();
+                [
+                    key.access_key_id.clone(),
+                    key.principal.clone(),
+                    account(key),
+                    time_or_empty(key.expires_at),
+                    revoked,
+                ]
+            });
+            let text = table::table(["ID", "PRINCIPAL", "ACCOUNT", "EXPIRES", ""], rows);
+            Ok(CommandOutput::new(
+                json!({"access_keys": keys.iter().map(key_json).collect::<Vec<_>>()}),
+                text,
+            ))
+        }
+        AccessKeySubcommand::Revoke { access_key_id } => {
+            if AccessKeyId::parse(&access_key_id).is_none() {
+                let (text, next) = (
+                    "expected an access key ID, which starts with CNCL",
+                    "conclave access-key list",
+                );
+                return Err(Error::new(Reason::InvalidArgument, text, next).into());
+            }
+            let request = v1::RevokeTokenRequest {
+                request_id: globals.request_id(),
+                token_id: access_key_id,
+            };
+            let answer = client.revoke_token(request).await?;
+            Ok(answer_of(
+                &answer.token.unwrap_or_default(),
+                None,
+                answer.log_index,
+                answer.replayed,
+            ))
+        }
+    }
+}
+
+async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
+    let file = OutputFile::create_to_keep(&args.out, OverwritePolicy::Keep)?;
+    let (request_id, ttl_s) = (globals.request_id(), args.ttl.as_secs());
+    let answer = client
+        .create_access_key(v1::CreateAccessKeyRequest {
+            request_id,
+            principal: args.principal,
+            ttl_s,
+        })
+        .await?;
+    let (secret, key) = (Zeroizing::new(answer.secret), answer.token.unwrap_or_default());
+    if secret.is_empty() && answer.approval.is_empty() {
+        let id = key.access_key_id;
+        let text = format!(
+            "this request already created access key {id}, and its secret is shown only once"
+        );
+        let next = format!(
+            "if the secret is lost, run conclave access-key revoke {id}, then create another"
+        );
+        return Err(Error::new(Reason::AlreadyExists, text, next).into());
+    }
+    if !secret.is_empty() {
+        let profile = [
+            "[default]\naws_access_key_id = ",
+            &answer.access_key_id,
+            "\naws_secret_access_key = ",
+            &secret,
+        ];
+        let path =
+            file.finish_with_line(&Zeroizing::new(profile.concat()), OverwritePolicy::Keep)?;
+        let path = path.display().to_string();
+        if answer.approval.is_empty() {
+            return Ok(answer_of(&key, Some(&path), answer.log_index, answer.replayed));
+        }
+        output::note(&format!(
+            "The access key is in {path}; it will work once the request is approved"
+        ));
+    }
+    approvals::show_waiting(&answer.approval, globals).await
+}
+
+fn answer_of(key: &v1::Token, file: Option<&str>, log_index: u64, replayed: bool) -> CommandOutput {
+    let text = table::fields(&[
+        ("id", key.access_key_id.clone()),
+        ("principal", key.principal.clone()),
+        ("account", account(key)),
+        ("expires", time_or_empty(key.expires_at)),
+        ("revoked", if key.revoked { "yes" } else { "" }.to_owned()),
+        ("file", file.unwrap_or_default().to_owned()),
+    ]);
+    CommandOutput::new(
+        json!({"access_key": key_json(key), "file": file, "log_index": log_index, "replayed": replayed}),
+        text,
+    )
+}
+
+fn key_json(key: &v1::Token) -> Value {
+    json!({
+        "id": key.access_key_id,
+        "token_id": key.id,
+        "principal": key.principal,
+        "account": account(key),
+        "created_at": time_json(key.created_at),
+        "expires_at": time_json(key.expires_at),
+        "revoked": key.revoked,
+    })
+}
+
+fn account(key: &v1::Token) -> String {
+    AccessKeyId::parse(&key.access_key_id).map_or_else(String::new, |id| id.account.to_string())
+}

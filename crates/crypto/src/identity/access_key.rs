@@ -1,0 +1,73 @@
+//! The secrets of access keys, and the keyed part of AWS Signature Version 4.
+
+use aws_lc_rs::hmac::{self, HMAC_SHA256};
+use conclave_core::ports::platform::Entropy;
+use conclave_formats::access_key::{AccessKeyId, SECRET_PREFIX};
+use conclave_formats::wiping_stack;
+use data_encoding::HEXLOWER;
+use uuid::Uuid;
+
+use crate::canonical::CanonicalEncoder;
+use crate::hierarchy::wrap::WrapContext;
+use crate::secret::SecretBytes;
+
+const RANDOM_BYTES: usize = 24;
+
+/// Generates a secret access key, as ASCII text. With 192 random bits, it fits into one block of HMAC-SHA256.
+pub fn generate(entropy: &dyn Entropy) -> SecretBytes {
+    let mut random = SecretBytes::zeroed(RANDOM_BYTES);
+    entropy.fill(random.expose_mut());
+    let mut text = SecretBytes::zeroed(SECRET_PREFIX.len() + 2 * RANDOM_BYTES);
+    let (prefix, digits) = text.expose_mut().split_at_mut(SECRET_PREFIX.len());
+    prefix.copy_from_slice(SECRET_PREFIX.as_bytes());
+    HEXLOWER.encode_mut(random.expose(), digits);
+    text
+}
+
+/// The associated data that binds a wrapped secret to its access key.
+#[derive(Clone, Copy, Debug)]
+pub struct AccessKeyWrapContext {
+    /// The keyspace (one per init).
+    pub keyspace_id: Uuid,
+    /// The ID of the access key's token record.
+    pub token: Uuid,
+}
+
+impl WrapContext for AccessKeyWrapContext {
+    fn encode(&self, generation: u32) -> Vec<u8> {
+        CanonicalEncoder::new("conclave/wrapped-access-key/v1")
+            .uuid(self.keyspace_id)
+            .uuid(self.token)
+            .u32(generation)
+            .finish()
+    }
+}
+
+/// The signature of a request, not yet verified. Only a front end in the same process can attach one to a call.
+pub struct PresentedSignature {
+    /// The access key that is said to have signed.
+    pub access_key: AccessKeyId,
+    /// The credential scope: `DATE/REGION/SERVICE/aws4_request`.
+    pub scope: String,
+    /// The string to sign, as computed from the request that was received.
+    pub string_to_sign: String,
+    /// The signature.
+    pub signature: [u8; 32],
+}
+
+impl PresentedSignature {
+    /// Whether the holder of `secret` has made the signature. Compares in constant time.
+    pub fn is_by(&self, secret: &[u8]) -> bool {
+        wiping_stack(|| {
+            let mut first = SecretBytes::zeroed(4 + secret.len());
+            let (version, rest) = first.expose_mut().split_at_mut(4);
+            version.copy_from_slice(b"AWS4");
+            rest.copy_from_slice(secret);
+            let mut key = hmac::Key::new(HMAC_SHA256, first.expose());
+            for part in self.scope.split('/') {
+                key = hmac::Key::new(HMAC_SHA256, hmac::sign(&key, part.as_bytes()).as_ref());
+            }
+            hmac::verify(&key, self.string_to_sign.as_bytes(), &self.signature).is_ok()
+        })
+    }
+}
