@@ -13,7 +13,11 @@ from vault_support import offline, start_conclave
 ACCOUNT = "123456789012"
 REGION = "us-east-1"
 # In this process, too, no client may look for credentials elsewhere.
-os.environ |= {"AWS_EC2_METADATA_DISABLED": "true", "AWS_CONFIG_FILE": os.devnull, "AWS_SHARED_CREDENTIALS_FILE": os.devnull}
+os.environ |= {
+    "AWS_EC2_METADATA_DISABLED": "true",
+    "AWS_CONFIG_FILE": os.devnull,
+    "AWS_SHARED_CREDENTIALS_FILE": os.devnull,
+}
 
 
 class Aws:
@@ -61,7 +65,9 @@ def connect(service, url, ca, credentials, region_name=REGION):
 def check_response(http_response, model, parsed, **_):
     if "Error" in parsed:
         # AWS documents these for all operations, outside the model.
-        common = "AccessDenied ExpiredToken InvalidSignature Throttling UnrecognizedClient Validation UnsupportedOperation"
+        common = (
+            "AccessDenied ExpiredToken InvalidSignature Throttling UnrecognizedClient Validation UnsupportedOperation"
+        )
         allowed = {shape.name for shape in model.error_shapes} | {f"{name}Exception" for name in common.split()}
         assert parsed["Error"]["Code"] in allowed, f"{model.name}: {parsed}"
     elif model.output_shape is None:

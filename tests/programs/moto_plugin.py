@@ -1,4 +1,4 @@
-"""A pytest plugin that points moto's KMS tests at a cluster, in place of moto. `test_aws_moto.py` sets its variables."""
+"""A pytest plugin that points moto's KMS tests at a cluster. `test_aws_moto.py` sets its variables."""
 
 import configparser
 import contextlib
@@ -43,7 +43,9 @@ sys.modules["moto.core"] = types.SimpleNamespace(DEFAULT_ACCOUNT_ID=ACCOUNT)
 @pytest.fixture(autouse=True)
 def empty_account():
     """Destroys the keys of the previous test."""
-    connection = http.client.HTTPSConnection(URL.removeprefix("https://"), context=ssl.create_default_context(cafile=CA))
+    connection = http.client.HTTPSConnection(
+        URL.removeprefix("https://"), context=ssl.create_default_context(cafile=CA)
+    )
     token = Path(TOKEN).read_text().strip()
     headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json", "X-Conclave-Instance": ACCOUNT}
 

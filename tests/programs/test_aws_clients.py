@@ -43,7 +43,10 @@ def boto3(aws, arn):
 
 
 def encryption_sdk(aws, arn):
-    providers, sdk = AwsCryptographicMaterialProviders(MaterialProvidersConfig()), aws_encryption_sdk.EncryptionSDKClient()
+    providers, sdk = (
+        AwsCryptographicMaterialProviders(MaterialProvidersConfig()),
+        aws_encryption_sdk.EncryptionSDKClient(),
+    )
     keyring = providers.create_aws_kms_keyring(CreateAwsKmsKeyringInput(kms_key_id=arn, kms_client=aws.client()))
     message, _ = sdk.encrypt(source=b"hello" * 9000, keyring=keyring, encryption_context={"purpose": "test"})
     yield
@@ -71,7 +74,9 @@ def aws_command(aws, arn):
     made = json.loads(aws.run(*command, "generate-data-key", "--key-id", "alias/team/orders", "--key-spec", "AES_256"))
     (aws.site.directory / "blob").write_bytes(base64.b64decode(made["CiphertextBlob"]))
     yield
-    assert json.loads(aws.run(*command, "decrypt", "--ciphertext-blob", "fileb://blob"))["Plaintext"] == made["Plaintext"]
+    assert (
+        json.loads(aws.run(*command, "decrypt", "--ciphertext-blob", "fileb://blob"))["Plaintext"] == made["Plaintext"]
+    )
 
 
 def cosign(aws, _):
@@ -99,7 +104,9 @@ def mongodb(aws, arn):
 
     site = aws.site
     (site.directory / "mongo").mkdir()
-    site.spawn("mongod", "mongod", "--dbpath", "mongo", "--bind_ip", site.host, "--nounixsocket", environment=aws.environment())
+    site.spawn(
+        "mongod", "mongod", "--dbpath", "mongo", "--bind_ip", site.host, "--nounixsocket", environment=aws.environment()
+    )
     wait("MongoDB listens", lambda: listens(site.host, 27017))
     database = site.cleanup.enter_context(MongoClient(site.host))
     provider = dict(zip(("accessKeyId", "secretAccessKey"), aws.credentials.values(), strict=True))
@@ -114,7 +121,9 @@ def mongodb(aws, arn):
     assert connect().decrypt(field) == "hunter2"
 
 
-@pytest.mark.parametrize("client", [boto3, encryption_sdk, sops, tink, *([aws_command, cosign, opentofu, mongodb] if FULL else [])])
+@pytest.mark.parametrize(
+    "client", [boto3, encryption_sdk, sops, tink, *([aws_command, cosign, opentofu, mongodb] if FULL else [])]
+)
 def test_a_client_works_across_the_death_of_the_leader(site, client):
     aws = Aws(site, 3)
     steps = client(aws, aws.client().create_key()["KeyMetadata"]["Arn"])

@@ -11,6 +11,63 @@ from aws_support import Aws
 FILES = ["test_kms", *(f"test_kms_{name}" for name in ("encrypt", "grants", "key_rotation", "mac", "pagination"))]
 # Each reason, a pattern for the failure that it causes, and the tests that fail for it.
 EXPECTED = [
+    (
+        "Grants are absent.",
+        "calling the (Create|Revoke)Grant",
+        "create_grant disabled_key_cannot_be_used list_grants list_grants_marker_from_different_request "
+        "list_grants_pagination list_retirable_grants retire_grant_by_grant_id retire_grant_by_token revoke_grant "
+        "revoke_grant_raises_when_grant_does_not_exist",
+    ),
+    (
+        "Multi-Region keys are absent.",
+        "MultiRegion is not supported",
+        "create_multi_region_configuration_key create_multi_region_key replicate_key "
+        "replicate_key_accepts_key_id_or_arn",
+    ),
+    (
+        "A key policy is a JSON document; PutKeyPolicy and CreateKey document MalformedPolicyDocumentException.",
+        "MalformedPolicyDocument|== 'my policy'",
+        "get_key_policy put_key_policy put_key_policy_using_alias_shouldnt_work",
+    ),
+    (
+        "Sign's MessageType DIGEST skips the hashing, and Verify fails with KMSInvalidSignatureException. moto ignores "
+        "the type, signs digests of the wrong length, and returns SignatureValid false.",
+        "KMSInvalidSignatureException|digest has (48|64) bytes, not 32",
+        "fail_verify_digest_message_type_ECDSA fail_verify_digest_message_type_RSA verify_happy_with_invalid_signature "
+        "sign_and_verify_digest_message_type_ECDSA sign_and_verify_digest_message_type_RSA",
+    ),
+    (
+        "InvalidKeyUsageException is documented for a wrong KeyUsage, and for an algorithm that the KeySpec lacks.",
+        "'InvalidKeyUsageException' == 'ValidationException'",
+        "invalid_signing_algorithm_for_key_spec_type_ECDSA sign_invalid_key_usage",
+    ),
+    (
+        "CreateKey's KeyUsage documents which usages each key spec allows; these tests create keys with others.",
+        "needs the KeyUsage",
+        "generate_fails_for_invalid_key_spec generate_fails_for_invalid_key_usage",
+    ),
+    ("Decrypt's KeyId documents IncorrectKeyException.", "'IncorrectKeyException' ==", "decrypt_validates_key_id"),
+    (
+        "The examples of GenerateMac and VerifyMac return the key's ARN, and moto its ID.",
+        "assert 'arn:aws:kms:",
+        "generate_mac generate_mac_supports_aliases_for_hmac_keys verify_mac",
+    ),
+    (
+        "The developer guide's page on tags allows tagging keys unless they are pending deletion.",
+        "TagResource operation: .* is pending deletion",
+        "list_resource_tags list_resource_tags_with_arn tag_resource",
+    ),
+    (
+        "An ARN names the account that owns the key; moto finds the key under another account's ID.",
+        ":012345678912:.* is not in the account",
+        "generate_data_key_all_valid_key_ids",
+    ),
+    ("The model has more key specs than moto's message lists.", "1 validation", "create_key_with_invalid_key_spec"),
+    (
+        "ListAliases need not include aliases of AWS's own; moto expects 14 with made-up key IDs.",
+        "0 == 14",
+        "list_aliases",
+    ),
 ]
 
 
@@ -41,4 +98,4 @@ def test_the_tests_of_moto_pass(site):
     patterns = {name: pattern for _, pattern, names in EXPECTED for name in names.split()}
     assert {name for name, _ in failures} == patterns.keys(), output
     assert [failure for failure in failures if not re.search(patterns[failure[0]], failure[1])] == []
-    assert re.search(r"^FAILEDN failed, PASSEDN passed", output, re.MULTILINE), output
+    assert re.search(r"^68 failed, 158 passed", output, re.MULTILINE), output

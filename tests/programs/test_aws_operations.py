@@ -127,6 +127,8 @@ def test_imported_material_is_the_one_in_use(kms):
     blob = kms.encrypt(KeyId=other, Plaintext=MESSAGE)["CiphertextBlob"]
     assert error(kms.import_key_material, **call) == "UnsupportedOperation"
     kms.import_key_material(**wrapped(kms, other, os.urandom(32)), ImportType="NEW_KEY_MATERIAL")
+    kms.rotate_key_on_demand(KeyId=other)
+    assert len(kms.list_key_rotations(KeyId=other)["Rotations"]) == 1
     assert kms.decrypt(CiphertextBlob=blob)["Plaintext"] == MESSAGE
 
     key, private = create(kms, "RSA_2048", "SIGN_VERIFY", Origin="EXTERNAL"), rsa.generate_private_key(65537, 2048)
@@ -136,7 +138,9 @@ def test_imported_material_is_the_one_in_use(kms):
 
 
 def test_aliases_and_tags_have_the_alphabet_of_aws(kms):
-    names = [f"alias/{name}" for name in ("k", "a/b_c", "/" * 250, "aws--k", "0b5e4f2a-6c1d-4e7b-9a3f-2d8c5b1e7f40", "ab")]
+    names = [
+        f"alias/{name}" for name in ("k", "a/b_c", "/" * 250, "aws--k", "0b5e4f2a-6c1d-4e7b-9a3f-2d8c5b1e7f40", "ab")
+    ]
     tags = [{"TagKey": key, "TagValue": "<é>"} for key in ("Cost Center", "app:env", "größe", "plain")]
     keys = [create(kms, Tags=tags) for _ in range(3)]
     for number, name in enumerate(names):
@@ -148,6 +152,9 @@ def test_aliases_and_tags_have_the_alphabet_of_aws(kms):
         listed = kms.get_paginator("list_aliases").paginate(PaginationConfig={"PageSize": size}).build_full_result()
         assert sorted(alias["AliasName"] for alias in listed["Aliases"]) == sorted(names)
     assert kms.describe_key(KeyId=names[1])["KeyMetadata"]["KeyId"] == keys[1]
+    for name in ("alias/c", "alias/d"):
+        kms.create_alias(AliasName=name, TargetKeyId=keys[2])
+    assert error(kms.create_alias, AliasName="alias/sixth", TargetKeyId=keys[2]) == "LimitExceeded"
     kms.untag_resource(KeyId=keys[1], TagKeys=[tags.pop(1)["TagKey"]])
     assert kms.list_resource_tags(KeyId=keys[1])["Tags"] == tags
 
@@ -157,10 +164,20 @@ def test_what_would_not_be_enforced_is_refused(kms):
     policy = json.loads(kms.get_key_policy(KeyId=key)["Policy"])
     kms.put_key_policy(KeyId=key, Policy=json.dumps(policy))
     default, user = policy["Statement"][0], {"AWS": f"arn:aws:iam::{ACCOUNT}:user/app"}
-    changes = [{"Effect": "Deny"}, {"Action": "kms:Encrypt"}, {"Principal": user}, {"Principal": "*"}, {"Condition": {}}]
+    changes = [
+        {"Effect": "Deny"},
+        {"Action": "kms:Encrypt"},
+        {"Principal": user},
+        {"Principal": "*"},
+        {"Condition": {}},
+    ]
     for statements in [[], [default, default | changes[0]], *([default | change] for change in changes)]:
         text = json.dumps(policy | {"Statement": statements})
-        assert error(kms.put_key_policy, KeyId=key, Policy=text) == error(kms.create_key, Policy=text) == "UnsupportedOperation"
+        assert (
+            error(kms.put_key_policy, KeyId=key, Policy=text)
+            == error(kms.create_key, Policy=text)
+            == "UnsupportedOperation"
+        )
     assert error(kms.create_key, Policy="my policy") == "MalformedPolicyDocument"
     assert error(kms.create_grant, KeyId=key, GranteePrincipal="app", Operations=["Decrypt"]) == "UnsupportedOperation"
     assert error(kms.encrypt, KeyId=key, Plaintext=MESSAGE, DryRun=True) == "UnsupportedOperation"
@@ -188,14 +205,18 @@ def test_revocation_audit_and_quota_hold_on_every_node(site):
     assert [it["revoked"] for it in site.json("access-key", "list", "app")["access_keys"]] == [True]
 
     records = [(it["action"], it["principal"]) for it in site.records()]
-    assert records.count(("Encrypt", "app")) >= 6 and {("DisableKey", "admin"), ("CreateAccessKey", "admin")} <= set(records)
+    assert records.count(("Encrypt", "app")) >= 6 and {("DisableKey", "admin"), ("CreateAccessKey", "admin")} <= set(
+        records
+    )
     secret = credentials["aws_secret_access_key"].encode()
     files = [path for path in site.directory.rglob("*") if path.is_file() and secret in path.read_bytes()]
     assert [path.name for path in files] == ["app.credentials"]
 
     site.run("instance", "quota", ACCOUNT, "--calls-per-second", 1)
     kms, codes = aws.client(url=f"https://{site.ip(1)}:7400"), []
-    kms.meta.events.register("response-received", lambda parsed_response, **_: codes.append(parsed_response.get("Error", {}).get("Code")))
+    kms.meta.events.register(
+        "response-received", lambda parsed_response, **_: codes.append(parsed_response.get("Error", {}).get("Code"))
+    )
     wait("the quota is reached", lambda: kms.describe_key(KeyId=key) and "ThrottlingException" in codes)
 
 
@@ -205,7 +226,10 @@ def test_an_access_key_survives_a_new_wrapping_key_and_a_restart(site):
     shares = [f"--share-file=shares/share-{number}.txt" for number in (1, 2)]
     site.run("operator", "rotate-wrapping-key", "start")
     site.run("operator", "rotate-wrapping-key", "share", *shares)
-    wait("the old key is retired", lambda: (seal := site.json("status")["seal"])["wrapping_generation"] == 2 and not seal["renewal"])
+    wait(
+        "the old key is retired",
+        lambda: (seal := site.json("status")["seal"])["wrapping_generation"] == 2 and not seal["renewal"],
+    )
     site.start()
     site.unseal()
     assert aws.client().encrypt(KeyId=key, Plaintext=MESSAGE)["KeyId"].endswith(key)

@@ -91,7 +91,7 @@ def offline(site):
         "HOME": str(site.directory),
         "HTTPS_PROXY": closed,
         "HTTP_PROXY": closed,
-        "NO_PROXY": "127.0.0.0/8",
+        "NO_PROXY": f"127.0.0.0/8,{site.host}",
         "CHECKPOINT_DISABLE": "1",
     }
 

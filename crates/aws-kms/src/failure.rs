@@ -58,6 +58,10 @@ impl Failure {
         Self::new(INVALID_STATE, format!("{arn} is pending deletion."))
     }
 
+    pub(crate) fn pending_import(arn: &str) -> Self {
+        Self::new(INVALID_STATE, format!("{arn} is pending import."))
+    }
+
     pub(crate) fn no_key(arn: &str) -> Self {
         Self::new(NOT_FOUND, format!("Key '{arn}' does not exist"))
     }
@@ -69,14 +73,23 @@ impl Failure {
             (_, Some(KeyState::Disabled)) => Self::disabled(&key()),
             (_, Some(KeyState::PendingDeletion)) => Self::pending_deletion(&key()),
             (_, Some(KeyState::Destroyed)) => Self::no_key(&key()),
+            _ if error.awaits_import() => Self::pending_import(&key()),
+            // The caller has named neither.
+            (Some(Reason::NotFound), _) if matches!(error.object(), Some("Instance" | "Ring")) => {
+                Self::new(
+                    "AccessDeniedException",
+                    "the principal has no role for this in the access key's instance; ask an Administrator to run: conclave role bind",
+                )
+            }
             (Some(Reason::Unauthenticated), _) => Self::unrecognized(),
             (Some(Reason::TokenExpired), _) => Self::new(
                 "ExpiredTokenException",
                 "the credential has expired; get a new one: conclave access-key create",
             ),
             (reason, _) => {
-                let (status, kind) = kind_of(reason, error.code());
-                let (code, next) = (reason.map_or("INTERNAL", Reason::as_str), error.next());
+                let (status, kind) = kind_of(&error);
+                let (code, next) =
+                    (reason.map_or("INTERNAL", Reason::as_str), with_commands(error.next()));
                 let separator = if next.is_empty() { "" } else { "; " };
                 Self {
                     status,
@@ -114,14 +127,25 @@ impl Failure {
     }
 }
 
+/// Replaces the API calls that advice most often names by their commands.
+fn with_commands(advice: &str) -> String {
+    let commands = [
+        ("`BindRole`", "conclave role bind"),
+        ("`Approve`", "conclave approval approve"),
+        ("`SubmitShare`", "conclave operator unseal"),
+    ];
+    commands.iter().fold(advice.to_owned(), |text, (call, command)| text.replace(call, command))
+}
+
 /// Shortens a value for a message, and hides a secret that was given in its place.
 pub(crate) fn shown(value: &str) -> String {
     conclave_formats::text::redact(value).chars().take(300).collect()
 }
 
-fn kind_of(reason: Option<Reason>, code: Code) -> (StatusCode, &'static str) {
+fn kind_of(error: &CallError) -> (StatusCode, &'static str) {
     use Reason as R;
-    let kind = match (reason, code) {
+    let kind = match (error.reason(), error.code()) {
+        _ if error.is_at_limit() => "LimitExceededException",
         (
             Some(R::Sealed | R::NotInitialized | R::NoQuorum | R::OutcomeUnknown | R::AuditBlocked),
             _,
@@ -139,7 +163,7 @@ fn kind_of(reason: Option<Reason>, code: Code) -> (StatusCode, &'static str) {
         (Some(R::CiphertextWrongKey), _) => "IncorrectKeyException",
         (Some(R::InvalidArgument | R::TooLarge), _)
         | (None, Code::InvalidArgument | Code::OutOfRange) => VALIDATION,
-        (Some(R::TooEarly), _) | (Some(_), Code::ResourceExhausted) => "LimitExceededException",
+        (Some(R::TooEarly), _) => "LimitExceededException",
         (Some(_), _) => INVALID_STATE,
         (None, _) => return (StatusCode::INTERNAL_SERVER_ERROR, "KMSInternalException"),
     };

@@ -76,7 +76,7 @@ impl<'a> Input<'a> {
             length if length > max => format!("have length less than or equal to {max}"),
             _ => return Ok(bytes),
         };
-        Err(Failure::constraint(&field(name), None, &rule))
+        Err(Failure::constraint(if name == "Plaintext" { "plaintext" } else { name }, None, &rule))
     }
 
     /// Returns the associated data of an encryption context: nothing if that is empty, or else compact JSON with sorted

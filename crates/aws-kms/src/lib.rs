@@ -3,6 +3,7 @@
 //! This is a stateless front end: each request becomes in-process `conclave.v1` calls that carry the request's signature.
 //! The service verifies it with each call, so Conclave's roles, limits, approvals and auditing apply.
 
+mod alias_name;
 mod crypto;
 mod failure;
 mod input;
@@ -23,11 +24,11 @@ use http::{HeaderValue, Method, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use keys::{aliases, import, lifecycle, policies, rotation, tags};
 use request::AwsRequest;
+use signature::TARGET;
 use std::sync::Arc;
 use tonic::body::Body;
 
-/// The header that names the operation, and what precedes the name.
-const TARGET: &str = "x-amz-target";
+/// What precedes the name of the operation.
 const TARGET_PREFIX: &str = "TrentService.";
 const JSON: &str = "application/x-amz-json-1.1";
 /// The longest body. The longest field, a key policy, has 128 KiB.

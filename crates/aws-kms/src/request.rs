@@ -1,9 +1,9 @@
 //! A signed request, and the API calls that are made on its behalf.
 
+use crate::alias_name;
 use crate::failure::{AwsResult, Failure, NOT_FOUND, shown};
 use crate::input::Input;
-use crate::keys::aliases;
-use crate::signature::SignedParts;
+use crate::signature::{SignedParts, TARGET};
 use conclave_core::keys::use_purpose::sha256;
 use conclave_crypto::identity::access_key::PresentedSignature;
 use conclave_formats::access_key::{AccessKeyId, Account};
@@ -59,7 +59,7 @@ impl AwsRequest {
         let claim =
             claim.map_err(|problem| Failure::new("IncompleteSignatureException", problem))?;
         let invalid = |message: String| Err(Failure::new("InvalidSignatureException", message));
-        let service = if headers.contains_key(crate::TARGET) { "kms" } else { "sts" };
+        let service = if headers.contains_key(TARGET) { "kms" } else { "sts" };
         if claim.service != service {
             return invalid(format!(
                 "Credential should be scoped to correct service: '{service}'."
@@ -126,18 +126,23 @@ impl AwsRequest {
 
     /// Returns the ARN of `alias/NAME` or `key/ID`.
     pub(crate) fn arn(&self, resource: &str) -> String {
-        format!("arn:aws:kms:{}:{}:{resource}", self.region, self.account)
+        format!("arn:{}:kms:{}:{}:{resource}", self.partition(), self.region, self.account)
     }
 
     pub(crate) fn key_arn(&self, id: &str) -> String {
-        format!("arn:aws:kms:{}:{}:key/{id}", self.region, self.account)
+        format!("arn:{}:kms:{}:{}:key/{id}", self.partition(), self.region, self.account)
+    }
+
+    pub(crate) fn partition(&self) -> &'static str {
+        let others = [("cn-", "aws-cn"), ("us-gov-", "aws-us-gov")];
+        others.into_iter().find(|it| self.region.starts_with(it.0)).map_or("aws", |it| it.1)
     }
 
     /// Returns the ID or alias of the key in a parameter: a key ID, an alias name or the ARN of either.
     pub(crate) fn key(&self, parameter: &str) -> AwsResult<String> {
         let given = self.input().text(parameter)?;
-        match self.resource(given)?.strip_prefix(aliases::PREFIX) {
-            Some(name) => aliases::stored(name).ok_or_else(|| invalid_key(given)),
+        match self.resource(given)?.strip_prefix(alias_name::PREFIX) {
+            Some(name) => alias_name::stored(name).ok_or_else(|| invalid_key(given)),
             None => self.key_id(parameter),
         }
     }

@@ -1,12 +1,15 @@
 //! Reads AWS Signature Version 4 from a request, and computes what the signature must cover. No secret is involved.
 
 use conclave_core::keys::use_purpose::sha256;
+use conclave_formats::approval_reason;
 use conclave_formats::values::time::UtcTime;
 use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use std::fmt::Write;
 
+/// The header that names the operation.
+pub(crate) const TARGET: &str = "x-amz-target";
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const DATE: &str = "x-amz-date";
 
@@ -76,13 +79,15 @@ impl<'a> SignedParts<'a> {
         if day != &date[..8] {
             return Err("the date in Credential differs from X-Amz-Date");
         }
-        let is_signed = |name| names.split(';').any(|it| it == name);
-        // Otherwise the signature would be valid for another operation with the same body.
-        if !is_signed("host")
-            || !is_signed(DATE)
-            || self.headers.contains_key(crate::TARGET) && !is_signed(crate::TARGET)
-        {
-            return Err("SignedHeaders must include host, x-amz-date and x-amz-target");
+        let is_signed = |name: &str| names.split(';').any(|it| it == name);
+        // Otherwise a recorded request could be sent as another operation, or show approvers another reason.
+        let has_unsigned = [TARGET, approval_reason::HEADER]
+            .iter()
+            .any(|name| self.headers.contains_key(*name) && !is_signed(name));
+        if !is_signed("host") || !is_signed(DATE) || has_unsigned {
+            return Err(
+                "SignedHeaders must include host, x-amz-date, x-amz-target and a reason for approvers",
+            );
         }
         let hash = HEXLOWER.encode(&sha256(&self.canonical(names)?));
         let string_to_sign = [ALGORITHM, date, scope, &hash].join("\n");

@@ -17,9 +17,10 @@ pub(crate) async fn serve(request: &AwsRequest, body: &[u8], id: &str) -> AwsRes
     }
     Ok(format!(
         "<GetCallerIdentityResponse xmlns=\"{NAMESPACE}\"><GetCallerIdentityResult>\
-         <Arn>arn:aws:iam::{account}:user/{}</Arn><UserId>{}</UserId><Account>{account}</Account>\
+         <Arn>arn:{}:iam::{account}:user/{}</Arn><UserId>{}</UserId><Account>{account}</Account>\
          </GetCallerIdentityResult><ResponseMetadata><RequestId>{id}</RequestId></ResponseMetadata>\
          </GetCallerIdentityResponse>",
+        request.partition(),
         escaped(&caller.principal),
         caller.principal_id,
     ))

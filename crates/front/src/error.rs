@@ -87,6 +87,17 @@ impl CallError {
         }
     }
 
+    /// Whether the call failed because the key has no material yet.
+    pub fn awaits_import(&self) -> bool {
+        self.reason == Some(Reason::KeyKind) && self.fact("problem") == Some("AwaitsImport")
+    }
+
+    /// Whether the call failed because it would exceed a limit on the number of objects.
+    pub fn is_at_limit(&self) -> bool {
+        self.reason == Some(Reason::VersionLimit)
+            || self.reason == Some(Reason::InvalidArgument) && self.fact("limit").is_some()
+    }
+
     /// Whether the call failed because the key's last rotation is too recent.
     pub fn is_rotation_too_early(&self) -> bool {
         self.reason == Some(Reason::TooEarly) && self.fact("action") == Some("Rotate")

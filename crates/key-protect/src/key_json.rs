@@ -41,7 +41,7 @@ pub(crate) fn labels(name: &str, tags: &[String]) -> Result<BTreeMap<String, Str
 pub(crate) fn state(key: &v1::Key) -> u8 {
     match key.state() {
         v1::KeyState::Unspecified => 0,
-        v1::KeyState::Enabled => 1,
+        v1::KeyState::Enabled => u8::from(!key.awaits_import),
         v1::KeyState::Disabled => 2,
         v1::KeyState::Deactivated => 3,
         v1::KeyState::PendingDeletion | v1::KeyState::Destroyed => 5,

@@ -204,7 +204,8 @@ pub struct KeyOptions {
     /// Makes the key a transit key.
     #[prost(message, optional, tag = "4")]
     pub transit: ::core::option::Option<NewTransitKey>,
-    /// For `CreateKey`: create an imported key whose first version a later `ImportKey` with `into` supplies.
+    /// For `CreateKey`: create an imported key whose first version a later `ImportKey` with `into` supplies. Check
+    /// `Key.awaits_import` in the response: earlier releases ignore this field.
     #[prost(bool, tag = "5")]
     pub awaits_import: bool,
 }
@@ -574,7 +575,8 @@ pub struct DeleteKeyRequest {
     /// Instead, move them to the key with this ID, which must be usable and in the same instance.
     #[prost(string, tag = "5")]
     pub move_aliases_to: ::prost::alloc::string::String,
-    /// Lengthens the grace period of this deletion to this many seconds, if the key's policy has a shorter one.
+    /// Lengthens the grace period of this deletion to this many seconds, if the key's policy has a shorter one. Earlier
+    /// releases ignore this field, so set it only once the cluster's feature level is 12.
     #[prost(uint64, tag = "6")]
     pub min_grace_s: u64,
 }
@@ -591,7 +593,8 @@ pub struct AliasRequest {
     /// For `RemoveAlias`: also if the key is pending deletion or destroyed.
     #[prost(bool, tag = "4")]
     pub force: bool,
-    /// For `RemoveAlias`: like `force`, but move the alias to the key with this ID in the same instance.
+    /// For `RemoveAlias`: like `force`, but move the alias to the key with this ID in the same instance. Earlier releases
+    /// ignore both fields, so set them only once the cluster's feature level is 12.
     #[prost(string, tag = "5")]
     pub move_to: ::prost::alloc::string::String,
 }
@@ -10663,6 +10666,9 @@ pub struct Token {
     /// Set if this is an access key, created by `CreateAccessKey`.
     #[prost(string, tag = "8")]
     pub access_key_id: ::prost::alloc::string::String,
+    /// Name of an access key's instance. Empty if that was deleted.
+    #[prost(string, tag = "9")]
+    pub instance: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateAccessKeyRequest {
@@ -13270,6 +13276,9 @@ pub struct Approval {
     /// approve the request or read the key.
     #[prost(message, optional, tag = "23")]
     pub key_details: ::core::option::Option<KeyDetails>,
+    /// True if the request was made with an access key, and so does not count as the requester's approval.
+    #[prost(bool, tag = "24")]
+    pub by_access_key: bool,
 }
 /// What an approver needs to know about the key of a request.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -8,7 +8,17 @@ from pathlib import Path
 from guards.api import GuardError
 from guards.api.cluster import development_cluster
 from guards.api.facts import Facts
-from guards.api.scenario import access, aws_kms, benchmark, http_json, key_protect, keys, monitoring, operations, transit
+from guards.api.scenario import (
+    access,
+    aws_kms,
+    benchmark,
+    http_json,
+    key_protect,
+    keys,
+    monitoring,
+    operations,
+    transit,
+)
 from guards.api.session import Session
 
 AREAS = ("exit-codes", "http", "json", "metrics")

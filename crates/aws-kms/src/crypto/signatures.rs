@@ -16,11 +16,14 @@ async fn signed_message(request: &AwsRequest) -> AwsResult<(v1::SignRequest, &st
     let types =
         [("RAW", Some(false)), ("DIGEST", Some(true)), ("EXTERNAL_MU", None), ("PRE_HASH", None)];
     let is_digest = input.choice("MessageType", &types)?.unwrap_or(Some(false));
-    let Some(is_digest) = is_digest.filter(|_| scheme != "ED25519_PH_SHA_512") else {
+    let Some(is_digest) = is_digest else {
         return Err(Failure::unsupported(
             "Conclave signs with Ed25519 and ML-DSA only the message itself; use the MessageType RAW",
         ));
     };
+    if scheme == "ED25519_PH_SHA_512" {
+        return Err(Failure::unsupported("Conclave has no prehashed Ed25519; use ED25519_SHA_512"));
+    }
     let key = request.get_key(request.key("KeyId")?).await?;
     if !KeySpec::is_scheme(scheme) {
         return Err(not_one_of(

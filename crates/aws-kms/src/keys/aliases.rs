@@ -1,32 +1,20 @@
-//! Aliases. A name that is no valid alias in Conclave is stored escaped.
+//! Creates, moves, deletes and lists aliases.
 
 use super::has_spec;
+use crate::alias_name::{MAX_NAME, PREFIX, is_name_character, shown, stored};
 use crate::failure::{AwsResult, Failure, NOT_FOUND};
 use crate::input::{invalid_marker, page};
 use crate::key_spec::KeySpec;
 use crate::request::AwsRequest;
 use conclave_formats::Reason;
-use conclave_formats::names::{escaped, is_plain_alias};
 use conclave_proto::v1::KeyState;
 use conclave_proto::{rpc, v1};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-pub(crate) const PREFIX: &str = "alias/";
-const MAX_NAME: usize = 256 - PREFIX.len();
 /// How many keys a call of `ListAliases` reads at once, and how often.
 const KEYS_PER_READ: u32 = 200;
 const READS: usize = 25;
-
-fn is_name_character(c: char) -> bool {
-    c.is_ascii_alphanumeric() || "/_-".contains(c)
-}
-
-/// Returns the alias under which a name without `alias/` is stored, if AWS allows the name.
-pub(crate) fn stored(name: &str) -> Option<String> {
-    let is_valid = (1..=MAX_NAME).contains(&name.len()) && name.chars().all(is_name_character);
-    is_valid.then(|| escaped::escape(name, is_plain_alias).into_owned())
-}
 
 /// Returns the parameter `AliasName`, and the alias under which it is stored.
 fn alias_name(request: &AwsRequest) -> AwsResult<(&str, String)> {
@@ -177,6 +165,6 @@ pub(crate) async fn list(request: &AwsRequest) -> AwsResult {
 }
 
 fn entry(request: &AwsRequest, alias: &str, key: &str) -> Value {
-    let name = format!("{PREFIX}{}", escaped::unescape(alias, is_plain_alias));
+    let name = shown(alias);
     json!({"AliasArn": request.arn(&name), "AliasName": name, "TargetKeyId": key})
 }

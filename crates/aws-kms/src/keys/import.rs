@@ -1,7 +1,7 @@
 //! Imports material into a key that was created with the origin `EXTERNAL`.
 
 use super::time;
-use crate::failure::{AwsResult, Failure};
+use crate::failure::{AwsResult, Failure, INVALID_STATE};
 use crate::input::{MAX_CIPHERTEXT, missing};
 use crate::key_spec::{KeySpec, SYMMETRIC};
 use crate::request::AwsRequest;
@@ -76,9 +76,12 @@ pub(crate) async fn material(request: &AwsRequest) -> AwsResult {
     let is_new = input
         .choice("ImportType", &[("NEW_KEY_MATERIAL", true), ("EXISTING_KEY_MATERIAL", false)])?;
     let key = external_key(request).await?;
-    let takes_material =
-        key.awaits_import || KeySpec::of_algorithm(&key.algorithm)?.name == SYMMETRIC;
-    if !is_new.unwrap_or(key.awaits_import) || !takes_material {
+    let takes_more =
+        is_new == Some(true) && KeySpec::of_algorithm(&key.algorithm)?.name == SYMMETRIC;
+    if key.state() == v1::KeyState::Disabled {
+        return Err(Failure::new(INVALID_STATE, "the key is disabled; call EnableKey first"));
+    }
+    if is_new == Some(false) || !key.awaits_import && !takes_more {
         return Err(Failure::unsupported(
             "material stays until its key is deleted, so it cannot be imported again; a symmetric key takes further material with the ImportType NEW_KEY_MATERIAL",
         ));
@@ -99,7 +102,7 @@ pub(crate) async fn material(request: &AwsRequest) -> AwsResult {
         })),
         literal: true,
         // Of two imports that race for the first version, one fails.
-        version: key.awaits_import.into(),
+        version: (!takes_more).into(),
         ..Default::default()
     };
     let done = request.change::<rpc::ImportKey>(call).await.map_err(|failure| {

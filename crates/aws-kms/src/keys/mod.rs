@@ -7,7 +7,7 @@ pub(crate) mod policies;
 pub(crate) mod rotation;
 pub(crate) mod tags;
 
-use crate::failure::{AwsResult, Failure, INVALID_STATE};
+use crate::failure::{AwsResult, Failure};
 use crate::input::{invalid_marker, page};
 use crate::key_spec::{ENCRYPT, KeySpec, SYMMETRIC};
 use crate::request::AwsRequest;
@@ -144,7 +144,7 @@ pub(crate) fn check_enabled(request: &AwsRequest, key: &v1::Key) -> AwsResult<()
     match state(key) {
         "Disabled" => Err(Failure::disabled(&arn)),
         "PendingDeletion" => Err(Failure::pending_deletion(&arn)),
-        "PendingImport" => Err(Failure::new(INVALID_STATE, format!("{arn} is pending import."))),
+        "PendingImport" => Err(Failure::pending_import(&arn)),
         _ => Ok(()),
     }
 }

@@ -11,7 +11,7 @@ pub(crate) const USE_ROLES: &str = "Conclave decides access by its roles, and wo
 const NAME: &str = "default";
 
 fn root(request: &AwsRequest) -> String {
-    format!("arn:aws:iam::{}:root", request.account)
+    format!("arn:{}:iam::{}:root", request.partition(), request.account)
 }
 
 /// Returns the value itself, or the only item of a list.

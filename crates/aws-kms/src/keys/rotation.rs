@@ -1,7 +1,7 @@
 //! Rotation of symmetric keys.
 
 use super::{DAY_S, check_enabled, time};
-use crate::failure::{AwsResult, Failure};
+use crate::failure::{AwsResult, Failure, INVALID_STATE};
 use crate::key_spec::{KeySpec, SYMMETRIC};
 use crate::request::AwsRequest;
 use conclave_proto::{rpc, v1};
@@ -10,18 +10,14 @@ use std::ops::RangeInclusive;
 
 const PERIOD_DAYS: RangeInclusive<u32> = 90..=2560;
 
-/// Returns the key of the request, if AWS would generate versions of it. Its clients cannot name a version, so they could
-/// no longer use what an older one of another kind has made.
-async fn rotatable(request: &AwsRequest) -> AwsResult<String> {
+/// Returns the key of the request, if it is one that rotates in AWS. Clients cannot name a version, so they could no
+/// longer use what an older version of another kind of key has made.
+async fn symmetric_key(request: &AwsRequest) -> AwsResult<v1::Key> {
     let key = request.get_key(request.key_id("KeyId")?).await?;
-    if KeySpec::of_algorithm(&key.algorithm)?.name != SYMMETRIC
-        || key.origin() == v1::KeyOrigin::Imported
-    {
-        return Err(Failure::unsupported(
-            "only symmetric encryption keys with generated material rotate; an imported one does when it gets new material",
-        ));
+    if KeySpec::of_algorithm(&key.algorithm)?.name != SYMMETRIC {
+        return Err(Failure::unsupported("only symmetric encryption keys rotate"));
     }
-    check_enabled(request, &key).map(|()| key.id)
+    Ok(key)
 }
 
 pub(crate) async fn schedule(request: &AwsRequest, is_on: bool) -> AwsResult {
@@ -30,17 +26,40 @@ pub(crate) async fn schedule(request: &AwsRequest, is_on: bool) -> AwsResult {
     } else {
         0
     };
+    let (key, every_s) = (symmetric_key(request).await?, u64::from(days) * DAY_S);
+    check_enabled(request, &key)?;
+    if key.origin() == v1::KeyOrigin::Imported {
+        return Err(Failure::unsupported("an imported key rotates only when it gets new material"));
+    }
+    // Setting the same period again would postpone the next rotation.
+    let is_same = key.rotation.is_some_and(|it| it.on && it.every_s == every_s);
     let call = v1::SetKeyPolicyRequest {
-        key: rotatable(request).await?,
-        rotate_every_s: Some(u64::from(days) * DAY_S),
+        key: key.id,
+        rotate_every_s: Some(every_s).filter(|_| !is_same),
         ..Default::default()
     };
     request.change::<rpc::SetKeyPolicy>(call).await.map(|_| json!({}))
 }
 
 pub(crate) async fn rotate(request: &AwsRequest) -> AwsResult {
-    let call = v1::KeyRequest { key: rotatable(request).await?, ..Default::default() };
-    Ok(json!({"KeyId": request.change::<rpc::RotateKey>(call).await?.key_id}))
+    let key = symmetric_key(request).await?;
+    check_enabled(request, &key)?;
+    match key.origin() {
+        // In AWS this call follows the import of new material, which here has done the rotation.
+        v1::KeyOrigin::Imported if key.primary_version > 1 => {}
+        v1::KeyOrigin::Imported => {
+            return Err(Failure::new(INVALID_STATE, "import new material first"));
+        }
+        _ => drop(
+            request
+                .change::<rpc::RotateKey>(v1::KeyRequest {
+                    key: key.id.clone(),
+                    ..Default::default()
+                })
+                .await?,
+        ),
+    }
+    Ok(json!({"KeyId": key.id}))
 }
 
 pub(crate) async fn status(request: &AwsRequest) -> AwsResult {
@@ -62,12 +81,15 @@ pub(crate) async fn list(request: &AwsRequest) -> AwsResult {
     let first = request
         .input()
         .choice("IncludeKeyMaterial", &[("ROTATIONS_ONLY", 2), ("ALL_KEY_MATERIAL", 1)])?;
-    let key = request.get_key(request.key_id("KeyId")?).await?;
+    let key = symmetric_key(request).await?;
     let history =
         request.call::<rpc::GetHistory>(v1::GetKeyRequest { key: key.id.clone() }).await?.entries;
     let entry = |version: &v1::KeyVersion| {
         let state = if version.version == key.primary_version { "CURRENT" } else { "NON_CURRENT" };
         let mut entry = json!({"KeyId": key.id, "KeyMaterialState": state});
+        if key.origin() == v1::KeyOrigin::Imported {
+            entry["ImportState"] = "IMPORTED".into();
+        }
         if version.version > 1 {
             entry["RotationDate"] = time(version.created_at);
         }

@@ -17,16 +17,16 @@ use zeroize::Zeroizing;
 /// Verbs of `access-key`.
 #[derive(Debug, Subcommand)]
 pub enum AccessKeySubcommand {
-    /// Create an access key for one instance, and write it to an AWS credentials file; the secret is never displayed
+    /// Create an access key for the instance that --instance selects, and write it to an AWS credentials file
     Create(CreateArgs),
-    /// List the access keys of one principal, or all access keys
+    /// List the access keys of one principal, or all, in every instance
     List {
         /// Name or ID of a principal
         principal: Option<String>,
     },
     /// Revoke an access key immediately
     Revoke {
-        /// The access key ID
+        /// The access key ID, or the ID that `token list` shows
         access_key_id: String,
     },
 }
@@ -51,24 +51,28 @@ pub(crate) async fn run(verb: AccessKeySubcommand, globals: &GlobalArgs) -> CliR
         AccessKeySubcommand::List { principal } => {
             let mut keys = client.list_tokens(principal.as_deref()).await?;
             keys.retain(|key| !key.access_key_id.is_empty());
+            keys.sort_by_key(|key| key.created_at.map(|at| (at.seconds, at.nanos)));
             let rows = keys.iter().map(|key| {
-                let revoked = if key.revoked { "revoked" } else { "" }.to_owned();
+                let expires =
+                    if key.revoked { "revoked".to_owned() } else { time_or_empty(key.expires_at) };
                 [
                     key.access_key_id.clone(),
                     key.principal.clone(),
+                    key.instance.clone(),
                     account(key),
-                    time_or_empty(key.expires_at),
-                    revoked,
+                    expires,
                 ]
             });
-            let text = table::table(["ID", "PRINCIPAL", "ACCOUNT", "EXPIRES", ""], rows);
+            let text = table::table(["ID", "PRINCIPAL", "INSTANCE", "ACCOUNT", "EXPIRES"], rows);
             Ok(CommandOutput::new(
                 json!({"access_keys": keys.iter().map(key_json).collect::<Vec<_>>()}),
                 text,
             ))
         }
         AccessKeySubcommand::Revoke { access_key_id } => {
-            if AccessKeyId::parse(&access_key_id).is_none() {
+            if AccessKeyId::parse(&access_key_id).is_none()
+                && uuid::Uuid::try_parse(&access_key_id).is_err()
+            {
                 let (text, next) = (
                     "expected an access key ID, which starts with CNCL",
                     "conclave access-key list",
@@ -111,7 +115,11 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
         );
         return Err(Error::new(Reason::AlreadyExists, text, next).into());
     }
-    if !secret.is_empty() {
+    if secret.is_empty() {
+        output::note(
+            "This request was made before, and its secret is shown only once. If you lack it, withdraw the request.",
+        );
+    } else {
         let profile = [
             "[default]\naws_access_key_id = ",
             &answer.access_key_id,
@@ -135,6 +143,7 @@ fn answer_of(key: &v1::Token, file: Option<&str>, log_index: u64, replayed: bool
     let text = table::fields(&[
         ("id", key.access_key_id.clone()),
         ("principal", key.principal.clone()),
+        ("instance", key.instance.clone()),
         ("account", account(key)),
         ("expires", time_or_empty(key.expires_at)),
         ("revoked", if key.revoked { "yes" } else { "" }.to_owned()),
@@ -151,6 +160,7 @@ fn key_json(key: &v1::Token) -> Value {
         "id": key.access_key_id,
         "token_id": key.id,
         "principal": key.principal,
+        "instance": key.instance,
         "account": account(key),
         "created_at": time_json(key.created_at),
         "expires_at": time_json(key.expires_at),

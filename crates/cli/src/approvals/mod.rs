@@ -278,9 +278,14 @@ fn detailed_text(approval: &v1::Approval) -> String {
 fn text(approval: &v1::Approval) -> String {
     let agreed = approval.agreements.iter().map(|agreement| agreement.principal.as_str());
     // If the policy requires signatures, the requester counts only after signing like any other approver.
-    let requester = (!approval.signed).then_some(approval.requested_by.as_str());
+    let requester =
+        (!approval.signed && !approval.by_access_key).then_some(approval.requested_by.as_str());
     let agreed: Vec<_> = requester.into_iter().chain(agreed).collect();
-    let note = if votes(approval) < agreed.len() { " (not all of them count)" } else { "" };
+    let note = match (votes(approval) < agreed.len(), approval.by_access_key) {
+        (true, _) => " (not all of them count)",
+        (false, true) => " (the requester used an access key, which does not count)",
+        (false, false) => "",
+    };
     let exactly = bundle::statement(approval).filter(|_| approval.signed);
     let granted = (approval.state == "granted")
         .then(|| format!("{} can now run the same command again, once", approval.requested_by));
@@ -324,7 +329,8 @@ fn text(approval: &v1::Approval) -> String {
 
 /// Returns the number of approvals that count. Only open requests report this; otherwise all are counted.
 fn votes(approval: &v1::Approval) -> usize {
-    let given = approval.agreements.len() + usize::from(!approval.signed);
+    let given =
+        approval.agreements.len() + usize::from(!approval.signed && !approval.by_access_key);
     approval.missing.map_or(given, |missing| approval.needed.saturating_sub(missing) as usize)
 }
 

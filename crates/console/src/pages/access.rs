@@ -90,7 +90,8 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
 
 /// Lists the ids of a principal's credentials other than tokens.
 fn credentials(principal: &v1::Principal) -> String {
-    let others = principal.credentials.iter().filter(|it| it.kind != "token");
+    let others =
+        principal.credentials.iter().filter(|it| it.kind != "token" && it.kind != "access-key");
     others.map(|it| it.id.as_str()).collect::<Vec<_>>().join(", ")
 }
 

@@ -41,7 +41,7 @@ struct ApprovalPage {
 
 /// Returns the number of approvals that count. The requester counts as one, unless signatures are required.
 fn agreed(asked: &v1::Approval) -> usize {
-    let given = asked.agreements.len() + usize::from(!asked.signed);
+    let given = asked.agreements.len() + usize::from(!asked.signed && !asked.by_access_key);
     asked.missing.map_or(given, |missing| asked.needed.saturating_sub(missing) as usize)
 }
 

@@ -80,6 +80,11 @@ pub enum CredentialRef {
 }
 
 impl CredentialRef {
+    /// Whether this is an access key, whose requests and votes count for no approval.
+    pub fn is_access_key(&self) -> bool {
+        matches!(self, Self::AccessKey(_))
+    }
+
     /// The groups that a JWT asserts; empty for other credentials.
     pub(crate) fn asserted(&self) -> BTreeSet<String> {
         match self {

@@ -139,7 +139,12 @@ pub(crate) fn ask(
     votes::check_session(&state, who)?;
     let before = state.approvals_of(step.principal);
     let is_open = |found: &ApprovalRecord| found.takes_votes(&state, step.time.approvals_ms());
-    if let Some(found) = before.iter().find(|found| found.command == command && is_open(found)) {
+    // A request by an access key lacks the requester's vote, so it does not stand in for one that has it.
+    let counts_as_much =
+        |found: &ApprovalRecord| credential.is_access_key() || !found.credential.is_access_key();
+    if let Some(found) =
+        before.iter().find(|it| it.command == command && is_open(it) && counts_as_much(it))
+    {
         return Ok(found.id);
     }
     if before.len() >= limits::APPROVALS_PER_PRINCIPAL {

@@ -61,7 +61,7 @@ impl ApprovalVote<'_> {
 
     /// Checks the requester like a voter: its request counts as a vote, so a fake requester would replace an approver.
     fn as_requester(self, need: &PolicyInForce) -> VoteValidity {
-        if matches!(self.credential, Some(CredentialRef::AccessKey(_))) {
+        if self.credential.is_some_and(CredentialRef::is_access_key) {
             return VoteValidity::NoRole;
         }
         if need.source == ApprovalPolicySource::BuiltIn

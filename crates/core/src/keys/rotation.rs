@@ -30,7 +30,8 @@ pub(crate) fn put_version(
         created_at_ms: step.now_ms,
         material: Some(material.clone()),
         changed_at: step.index,
-        reserved: None,
+        // A restore may have given a placeholder the count of the material that it lost.
+        reserved: step.read().version(key.id, version).and_then(|it| it.reserved),
     };
     step.state.put_version(key.id, &version);
 }

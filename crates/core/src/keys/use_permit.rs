@@ -111,6 +111,7 @@ pub fn check_key(
         return Err(Refusal::KeyState { state, action, allowed: key.allowed(now_ms) });
     }
     let problem = match spec.key {
+        _ if key.awaits_import.is_some() => Some(KeyKindProblem::AwaitsImport),
         RequiredKeyKind::Exportable => {
             (!key.origin().exportable).then_some(KeyKindProblem::NotExportable)
         }

@@ -304,8 +304,7 @@ fn permit(
         return Err(Refusal::InSession);
     }
     // It could otherwise make a credential that counts for approvals.
-    if command.issues_credentials() && matches!(who.credential(), Some(CredentialRef::AccessKey(_)))
-    {
+    if command.issues_credentials() && who.credential().is_some_and(CredentialRef::is_access_key) {
         return Err(Refusal::CredentialInvalid);
     }
     match (given_by, who.caller()) {

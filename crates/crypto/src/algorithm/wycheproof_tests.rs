@@ -166,7 +166,7 @@ fn macs() {
             );
         }
     }
-    tally.finish(is(KeyKind::Mac), 522, &[]);
+    tally.finish(is(KeyKind::Mac), 694, &[]);
 }
 
 #[test]

@@ -248,6 +248,18 @@ async fn a_repeated_call_takes_effect_once() {
 }
 
 #[tokio::test]
+async fn enabling_rotation_again_does_not_postpone_it() {
+    let (api, key, admin) = Api::new().await;
+    let mut dates = Vec::new();
+    for _ in 0..2 {
+        api.send(&admin, "EnableKeyRotation", json!({"KeyId": key})).await.is(200);
+        dates.push(api.send(&admin, "GetKeyRotationStatus", json!({"KeyId": key})).await.json()["NextRotationDate"].as_i64().unwrap());
+        api.pass_days(1);
+    }
+    assert_eq!(dates[0], dates[1]);
+}
+
+#[tokio::test]
 async fn a_deletion_waits_for_its_window_and_frees_the_alias() {
     let (api, _, _) = Api::new().await;
     api.0
@@ -383,7 +395,7 @@ async fn calls(api: &Api, admin: &Credentials, name: &str) -> Vec<(&'static str,
         ("ecdh-p256", "KeyAgreementAlgorithm", "ECDH", ["GetPublicKey", "DeriveSharedSecret"]),
         ("ml-kem-768", "EncapsulationAlgorithm", "ML_KEM", ["Encapsulate", "Decapsulate"]),
     ] {
-        let mut body = json!({"KeyId": native.key_of(algorithm).await.unwrap(), "Message": HELLO, parameter: scheme});
+        let mut body = json!({"KeyId": native.key_with(v1::CreateKeyRequest { algorithm: algorithm.into(), ..Default::default() }).await.unwrap(), "Message": HELLO, parameter: scheme});
         let made = api.send(admin, operations[0], body.clone()).await.is(200).json();
         body.as_object_mut().unwrap().extend(made.as_object().unwrap().clone());
         calls.extend(operations.map(|it| (it, body.clone())));

@@ -113,10 +113,17 @@ async fn start_and_smoke_test(
         ended = nodes.next_exit() => return Err(report::exited_during_startup(folder, &ended)),
     };
     progress.done();
+    if let Some(refusal) = &round.refusal {
+        say_on_stderr(&format!(
+            "warning: the key \"demo\" was not tested\n{}",
+            ExitError::from(refusal.clone())
+        ));
+    }
     let made =
         report::DevClusterInfo { cluster_id: &cluster_id, key_id: &round.key_id, clock_rate };
     report::write(folder, layout, nodes, &made)?;
-    let screen = report::screen(folder, layout, nodes, round.equal);
+    let screen =
+        report::screen(folder, layout, nodes, round.refusal.is_none().then_some(round.equal));
     let mut out = std::io::stdout();
     let written = out.write_all(screen.as_bytes()).and_then(|()| out.write_all(b"ready\n"));
     // A closed stdout must not stop the cluster.

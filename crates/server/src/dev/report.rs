@@ -134,7 +134,7 @@ pub fn screen(
     folder: &DevClusterFolder,
     layout: &DevPortLayout,
     nodes: &DevNodeProcesses,
-    equal: bool,
+    equal: Option<bool>,
 ) -> String {
     let root = folder.root().display();
     let conclave = program();
@@ -163,7 +163,11 @@ pub fn screen(
         layout.nodes[0].local(),
         folder.token().display(),
     );
-    let verdict = if equal { "passed" } else { "FAILED (the result differs); please report this" };
+    let verdict = match equal {
+        Some(true) => "passed",
+        Some(false) => "FAILED (the result differs); please report this",
+        None => "refused; see the warning above",
+    };
     let _ = write!(
         text,
         "\nSmoke test (encrypt and decrypt {root}/demo/plain.txt with key \"{ALIAS}\"): {verdict}.\n\n\

@@ -18,19 +18,35 @@ pub struct SmokeTestResult {
     pub key_id: String,
     /// Whether the decrypted file equals the original.
     pub equal: bool,
+    /// Why the cluster has refused to use the key, if it has.
+    pub refusal: Option<Error>,
 }
 
 /// Creates the demo key if necessary, encrypts `demo/plain.txt` to `demo/cipher.txt`, decrypts that to
 /// `demo/decrypted.txt` and compares the result with the original.
 ///
 /// # Errors
-/// Fails if a request is rejected or a file cannot be read or written.
+/// Fails if the cluster is unavailable, the key cannot be created, or a file cannot be read or written.
 pub async fn run(
     folder: &DevClusterFolder,
     layout: &DevPortLayout,
 ) -> Result<SmokeTestResult, ExitError> {
     let client = layout.client(folder, &folder.token())?;
     let key_id = key(&client).await?;
+    let (equal, refusal) = match round_trip(&client, folder).await? {
+        Ok(equal) => (equal, None),
+        // The user has disabled or guarded the key in an earlier run, and needs the cluster to change that.
+        Err(error) if !error.reason.is_unavailable() => (false, Some(error)),
+        Err(error) => return Err(error.into()),
+    };
+    Ok(SmokeTestResult { key_id, equal, refusal })
+}
+
+/// Returns whether the decrypted file equals the original, or the error of a request.
+async fn round_trip(
+    client: &Client,
+    folder: &DevClusterFolder,
+) -> Result<Result<bool, Error>, ExitError> {
     let file = |name: &str| folder.path("demo").join(name);
     let plain = match folder.read(&file("plain.txt"))? {
         Some(plain) => plain,
@@ -39,7 +55,10 @@ pub async fn run(
             PLAIN.as_bytes().to_vec()
         }
     };
-    let encrypted = client.encrypt(ALIAS, plain, Vec::new()).await?;
+    let encrypted = match client.encrypt(ALIAS, plain, Vec::new()).await {
+        Ok(encrypted) => encrypted,
+        Err(error) => return Ok(Err(error)),
+    };
     let text = format!("{}\n", ciphertext::text_of(&encrypted.ciphertext));
     folder.write(&file("cipher.txt"), text.as_bytes())?;
 
@@ -48,11 +67,13 @@ pub async fn run(
         ciphertext::bytes_of_text(String::from_utf8_lossy(&text).trim()).map_err(|error| {
             Error::new(Reason::CiphertextInvalid, error.to_string(), "run `conclave dev` again")
         })?;
-    let decrypted = client.decrypt(envelope, Vec::new(), Some(ALIAS)).await?;
+    let decrypted = match client.decrypt(envelope, Vec::new(), Some(ALIAS)).await {
+        Ok(decrypted) => decrypted,
+        Err(error) => return Ok(Err(error)),
+    };
     folder.write(&file("decrypted.txt"), &decrypted.plaintext)?;
 
-    let equal = folder.read(&file("plain.txt"))? == folder.read(&file("decrypted.txt"))?;
-    Ok(SmokeTestResult { key_id, equal })
+    Ok(Ok(folder.read(&file("plain.txt"))? == folder.read(&file("decrypted.txt"))?))
 }
 
 async fn key(client: &Client) -> Result<String, Error> {

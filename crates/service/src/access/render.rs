@@ -65,6 +65,12 @@ pub fn token(state: &State<'_>, record: &TokenRecord) -> v1::Token {
         revoked: record.revoked,
         bound_certificate: record.bound_certificate.map_or_else(String::new, |hash| hex(&hash)),
         session: record.session.is_some(),
+        instance: record
+            .access_key
+            .as_ref()
+            .and_then(|it| state.instance(it.instance))
+            .map(|it| it.name)
+            .unwrap_or_default(),
         access_key_id: record.access_key.as_ref().map_or_else(String::new, |it| {
             AccessKeyId { account: Account(it.account), token: record.id.0 }.to_string()
         }),

@@ -14,6 +14,7 @@ use conclave_core::approvals::statement::ApproverSignature;
 use conclave_core::approvals::{self, Approval, ApprovalRecord, ApprovalState};
 use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_core::keys::timers;
+use conclave_core::machine::command::Command;
 use conclave_core::machine::command::Scope;
 use conclave_core::state::State;
 use conclave_core::state::view::StateView;
@@ -82,6 +83,7 @@ pub fn approval(
     v1::Approval {
         id: record.id.to_string(),
         command: record.name.clone(),
+        by_access_key: record.credential.is_access_key(),
         target: scope_text(state, view, record.scope),
         description: description(state, record, instance),
         reason: record.reason.clone().unwrap_or_default(),
@@ -144,7 +146,11 @@ pub(crate) fn key_details(
         return None;
     }
     let key = timers::as_of(&state.key(key_id(record)?)?, point.now.at_ms)?;
-    let impact = impact(state, point, &key);
+    let mut planned = key.clone();
+    if let Command::DeleteKey(command) = record.command() {
+        planned.policy.grace_ms = key.policy.grace_ms.max(command.min_grace_ms.unwrap_or(0));
+    }
+    let impact = impact(state, point, &planned);
     let key =
         v1::Key { registrations: Vec::new(), ..crate::keys::render::key(state, &point.view, key) };
     Some(v1::KeyDetails { key: Some(key), impact: Some(impact) })

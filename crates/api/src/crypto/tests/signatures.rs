@@ -61,7 +61,7 @@ async fn signatures_and_macs_outlive_rotation_and_a_new_wrapping_key() {
     }
     cluster.rotate_wrapping_key(&admin, &shares).await;
     let other = admin.at(&cluster.nodes[1]);
-    assert_eq!(all.len(), 12);
+    assert_eq!(all.len(), 13);
     for signed in all {
         assert!(is_valid(&other, &signed, b"release").await.unwrap());
         assert!(!is_valid(&other, &signed, b"Release").await.unwrap());

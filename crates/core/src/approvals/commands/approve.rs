@@ -31,6 +31,9 @@ impl CommandRules for Approve {
             return Err(Refusal::ApprovalOver { state: ApprovalState::Expired.name().to_owned() });
         }
         check_executable(step, &record)?;
+        if who.credential().is_some_and(|it| it.is_access_key()) {
+            return Err(Refusal::CredentialInvalid);
+        }
         let principal = step.principal;
         let is_requester = record.requested_by == principal;
         let has_agreed = record.approvals.iter().any(|approval| approval.principal == principal);

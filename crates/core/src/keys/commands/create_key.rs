@@ -18,7 +18,11 @@ use conclave_formats::Algorithm;
 impl CommandRules for CreateKey {
     fn about(&self) -> CommandSpec {
         CommandSpec {
-            name: if self.is_imported() { "ImportKey" } else { "CreateKey" },
+            name: if self.is_imported() && self.awaits_import().is_none() {
+                "ImportKey"
+            } else {
+                "CreateKey"
+            },
             given_by: RequiredCaller::Principal(Action::CreateKey),
             acts_on: CommandTarget::NewKey(self.key, Scope::Ring(self.instance, self.ring)),
         }
@@ -29,8 +33,7 @@ impl CommandRules for CreateKey {
         let of_options = self.options.as_ref().map_or(1, |_| feature_levels::INSTANCE_RULES);
         let of_transit =
             self.options.as_ref().and_then(|it| it.transit).map_or(1, |_| feature_levels::TRANSIT);
-        let awaits_import = self.options.as_ref().and_then(|it| it.awaits_import);
-        let of_options = awaits_import.map_or(of_options, |_| feature_levels::AWS_KMS);
+        let of_options = self.awaits_import().map_or(of_options, |_| feature_levels::AWS_KMS);
         of_origin.max(of_options).max(of_transit).max(self.algorithm.spec().since)
     }
 
@@ -166,6 +169,10 @@ impl CreateKey {
             access::authorize(&step.read(), who, Action::SetKeyPolicy, on, step.time.rights_ms())?;
         }
         every_ms.map(rotation::check_period).transpose()
+    }
+
+    fn awaits_import(&self) -> Option<bool> {
+        self.options.as_ref()?.awaits_import
     }
 
     fn is_imported(&self) -> bool {

@@ -20,6 +20,10 @@ impl CommandRules for DeleteKey {
         self.aliases.map_or(1, |_| feature_levels::TRANSIT).max(of_grace)
     }
 
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::default().and_some("min_grace_s", self.min_grace_ms.map(|ms| ms / 1_000))
+    }
+
     fn stake(&self, _: &ApplyContext) -> PrivilegeImpact {
         if self.aliases.is_some() { PrivilegeImpact::Alias } else { PrivilegeImpact::Nothing }
     }

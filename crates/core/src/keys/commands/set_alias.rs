@@ -27,6 +27,13 @@ impl CommandRules for SetAlias {
         if frees { PrivilegeImpact::Alias } else { PrivilegeImpact::Nothing }
     }
 
+    fn facts(&self) -> AuditFacts {
+        match self.release {
+            Some(AliasRelease::MoveTo(to)) => AuditFacts::one("moved_to", to),
+            _ => AuditFacts::default(),
+        }
+    }
+
     fn since(&self) -> u32 {
         let is_new = self.release.is_some() || self.alias.len() > limits::NAME_BYTES;
         if is_new { feature_levels::AWS_KMS } else { 1 }

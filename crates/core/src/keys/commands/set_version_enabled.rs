@@ -28,7 +28,7 @@ impl CommandRules for SetVersionEnabled {
             let found = step.read().version(key.id, version);
             let mut record = found.ok_or(Refusal::NotFound { what: ObjectKind::Version })?;
             if key.awaits_import.is_some() {
-                return Err(Refusal::KeyKind { problem: KeyKindProblem::Imported });
+                return Err(Refusal::KeyKind { problem: KeyKindProblem::AwaitsImport });
             }
             let refused = |problem| Err(Refusal::VersionSwitch { version, problem });
             if version == key.primary_version && !enabled {

@@ -44,6 +44,10 @@ pub enum KeyKindProblem {
     #[error("has an algorithm that does not support this operation")]
     #[n(4)]
     Algorithm,
+    /// The key has only a placeholder for its material.
+    #[error("is waiting for its material to be imported")]
+    #[n(5)]
+    AwaitsImport,
 }
 
 /// Why a key's transit settings cannot change as requested.

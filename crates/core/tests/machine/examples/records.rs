@@ -6,7 +6,7 @@ use crate::script::*;
 use conclave_core::access::credentials::{Credential, CredentialRecord};
 use conclave_core::access::issuers::{IssuerRecord, JwtAlgorithm};
 use conclave_core::access::model::{
-    BindingRecord, PreviousTokenSecret, PrincipalRecord, SessionConstraints, TokenRecord,
+    AccessKey, BindingRecord, PreviousTokenSecret, PrincipalRecord, SessionConstraints, TokenRecord,
 };
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::approvals::policy::{ApprovalPolicy, ApprovalQuorum, CoveredActions};
@@ -78,7 +78,7 @@ pub fn key_record() -> KeyRecord {
             destroyed_at_ms: Some(START_MS + 4),
             erased: true,
             hold: Some(DeletionTimerHold::ReleasedAt(START_MS + 6)),
-            min_grace_ms: None,
+            min_grace_ms: Some(7 * DAY),
         }),
         registrations: 2,
         protecting: 1,
@@ -94,7 +94,7 @@ pub fn key_record() -> KeyRecord {
         skipped_versions: Some(vec![(3, 4)]),
         annotations: None,
         transit: None,
-        awaits_import: None,
+        awaits_import: Some(true),
     }
 }
 
@@ -328,7 +328,14 @@ pub fn token_record() -> TokenRecord {
         })),
         inherited: Some([200].into()),
         extended_from_ms: None,
-        access_key: None,
+        access_key: Some(Box::new(AccessKey {
+            instance: key_record().instance,
+            account: 123_456_789_012,
+            secret: conclave_core::machine::command::WrappedMaterial {
+                generation: 2,
+                wrapped: vec![7; 8],
+            },
+        })),
     }
 }
 

@@ -38,8 +38,8 @@ fn each_changed_bit_is_noticed() {
             assert_eq!(key(1).decrypt(&envelope, b"context"), Err(DecryptError), "bit {at}");
         }
     }
-    // Three changes of the algorithm's number give that of another algorithm.
-    assert_eq!(decoded, (encoded.len() - 6) * 8 + 3);
+    // Four changes of the algorithm's number give that of another algorithm.
+    assert_eq!(decoded, (encoded.len() - 6) * 8 + 4);
 }
 
 #[test]

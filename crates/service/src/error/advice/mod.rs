@@ -91,6 +91,7 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
                 "create or import a key that is exportable: `exportable`"
             }
             KeyKindProblem::Imported => "import the new version with `into`: `ImportKey`",
+            KeyKindProblem::AwaitsImport => "import the material with `into`: `ImportKey`",
             KeyKindProblem::Generated => "rotate the key instead: `RotateKey`",
         },
         Refusal::InstanceClosing { .. } => "reopen the instance first: `ReopenInstance`",

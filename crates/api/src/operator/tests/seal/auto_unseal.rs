@@ -199,6 +199,7 @@ async fn all_nodes_crash_after_each_entry_of_a_rekey() {
         let new = admin.give(id, &shares[..3]).await.unwrap_or_default();
         cluster.sign(&new, CustodianIntent::NewShare(id)).await.ok();
         hosts.work().await;
+        cluster.lose_quorum_after.store(0, Ordering::SeqCst);
         let is_complete = cluster.quorum.swap(true, Ordering::SeqCst);
         assert_eq!(hosts.serving_after_restart().await, [true; 3], "after {entries} entries");
         if is_complete {
