@@ -66,13 +66,13 @@ fn check(args: &ClusterArgs, hosts: &[String]) -> Result<(), CliError> {
     if let Some((_, host)) = hosts.iter().enumerate().find(|(at, host)| hosts[..*at].contains(host))
     {
         return Err(CliError::usage(
-            &format!("{host} is named twice"),
+            format!("{host} is named twice"),
             "give each node its own host",
         ));
     }
     if fs::read_dir(&args.dir).is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(CliError::usage(
-            &format!("{} is not empty", args.dir.display()),
+            format!("{} is not empty", args.dir.display()),
             "choose a new directory; to add a certificate to a cluster, use: conclave pki issue",
         ));
     }

@@ -17,7 +17,7 @@ use cryptoki::types::AuthPin;
 use std::path::Path;
 
 const NONCE_BYTES: usize = 12;
-const TAG_BITS: u64 = 128;
+const TAG_BITS: std::ffi::c_ulong = 128;
 /// Authenticated, so that a node cannot have the helper decrypt the data of other applications.
 const ASSOCIATED_DATA: &[u8] = b"conclave-auto-unseal";
 
@@ -150,7 +150,7 @@ fn decrypt(session: &Session, key: ObjectHandle, input: &[u8]) -> Result<Vec<u8>
 }
 
 fn gcm(nonce: &mut [u8]) -> Result<Mechanism<'_>, Error> {
-    GcmParams::new(nonce, ASSOCIATED_DATA, TAG_BITS.try_into()?).map(Mechanism::AesGcm)
+    GcmParams::new(nonce, ASSOCIATED_DATA, TAG_BITS.into()).map(Mechanism::AesGcm)
 }
 
 /// Names the function and its return value; the library's own text quotes whole paragraphs of the standard.
