@@ -29,5 +29,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         string_to_sign: claim.string_to_sign,
         signature: claim.signature,
     };
-    if signature.is_by(&secret) { Ok(()) } else { Err("the signature does not match".into()) }
+    if signature.is_by(&signature.key_of(&secret)) {
+        Ok(())
+    } else {
+        Err("the signature does not match".into())
+    }
 }

@@ -3,9 +3,10 @@
 use crate::error::CallError;
 use conclave_formats::Reason;
 use conclave_proto::codec;
-use conclave_proto::rpc::{self, Change, Rpc};
-use http::header::AUTHORIZATION;
-use http::{Extensions, HeaderMap, HeaderValue, Request, Response, Uri};
+use conclave_proto::rpc::{Change, Rpc};
+use http::header::{AUTHORIZATION, CONTENT_TYPE};
+use http::{Extensions, HeaderMap, HeaderValue, Method, Request, Response, Uri};
+use http_body_util::{BodyExt, Full};
 use prost::Message;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +14,6 @@ use tokio::time::{Instant, sleep};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Bytes};
-use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
 use tower::Service;
 use uuid::Uuid;
@@ -21,6 +21,9 @@ use uuid::Uuid;
 /// For how long a call is repeated while the cluster has no leader. Some clients never retry, and they wait for 30 s.
 const HOLD: Duration = Duration::from_secs(15);
 const HOLD_PAUSE: Duration = Duration::from_millis(50);
+
+/// The bytes before a gRPC message: a flag for compression, and the length.
+const FRAME_HEADER: usize = 5;
 
 /// Charges memory to the request that it comes with. The listener attaches it if the client is unauthenticated.
 #[derive(Clone)]
@@ -100,7 +103,12 @@ impl InProcessClient {
 
     /// Like [`Self::call`], for a request that the caller may send again.
     pub async fn call_with<R: Rpc>(&self, request: &R::Request) -> Result<R::Answer, CallError> {
-        Ok(codec::decode(self.call_encoded(R::PATH, request.encode_to_vec()).await?)?)
+        let length = request.encoded_len();
+        let mut frame = Vec::with_capacity(FRAME_HEADER + length);
+        frame.push(0);
+        frame.extend(u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes());
+        request.encode(&mut frame).expect("a vector has room");
+        Ok(codec::decode(self.call_framed(R::PATH, frame).await?)?)
     }
 
     /// Like [`Self::call_with`], but repeats the call while the cluster elects a leader. A mutation needs a request id.
@@ -133,14 +141,26 @@ impl InProcessClient {
         self.call::<R>(request).await
     }
 
-    /// Returns a boxed future, so that its code is compiled in this crate and not in each front end.
-    fn call_encoded(&self, path: &'static str, message: Vec<u8>) -> BoxFuture<Bytes, CallError> {
-        let Self { routes, headers, connection, .. } = self.clone();
-        let metadata = MetadataMap::from_headers(headers);
-        let request = tonic::Request::from_parts(metadata, connection, message.into());
-        let answer =
-            rpc::unary_encoded(routes, Uri::from_static("http://localhost"), path, request);
-        Box::pin(async move { Ok(answer.await?.into_inner()) })
+    /// Sends one gRPC frame. tonic's client would allocate two large buffers for that. Returns a boxed future, so that
+    /// its code is compiled in this crate and not in each front end.
+    fn call_framed(&self, path: &'static str, frame: Vec<u8>) -> BoxFuture<Bytes, CallError> {
+        let mut request = Request::new(Body::new(Full::from(frame)));
+        (*request.method_mut(), *request.uri_mut()) = (Method::POST, Uri::from_static(path));
+        (*request.headers_mut(), *request.extensions_mut()) =
+            (self.headers.clone(), self.connection.clone());
+        request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+        let response = self.routes.clone().call(request);
+        Box::pin(async move {
+            let Ok(response) = response.await;
+            check_status(response.headers())?;
+            let body = response.into_body().collect().await?;
+            body.trailers().map(check_status).transpose()?;
+            let mut frame = body.to_bytes();
+            if frame.len() < FRAME_HEADER {
+                return Err(Status::internal("the response has no message").into());
+            }
+            Ok(frame.split_off(FRAME_HEADER))
+        })
     }
 
     /// Sends a complete gRPC request, which has its own headers.
@@ -149,4 +169,10 @@ impl InProcessClient {
         let Ok(response) = self.routes.call(request).await;
         response
     }
+}
+
+/// Fails if the headers or trailers of a response report an error.
+fn check_status(headers: &HeaderMap) -> Result<(), Status> {
+    let is_failure = headers.get(Status::GRPC_STATUS).is_some_and(|code| code != "0");
+    is_failure.then(|| Status::from_header_map(headers)).flatten().map_or(Ok(()), Err)
 }

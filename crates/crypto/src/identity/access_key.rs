@@ -55,9 +55,12 @@ pub struct PresentedSignature {
     pub signature: [u8; 32],
 }
 
+/// The key that is derived from a secret for one credential scope. Boxed, so that moving it leaves no copies.
+pub struct ScopedKey(Box<hmac::Key>);
+
 impl PresentedSignature {
-    /// Whether the holder of `secret` has made the signature. Compares in constant time.
-    pub fn is_by(&self, secret: &[u8]) -> bool {
+    /// Derives the key with which the holder of `secret` signs in this scope.
+    pub fn key_of(&self, secret: &[u8]) -> ScopedKey {
         wiping_stack(|| {
             let mut first = SecretBytes::zeroed(4 + secret.len());
             let (version, rest) = first.expose_mut().split_at_mut(4);
@@ -67,7 +70,14 @@ impl PresentedSignature {
             for part in self.scope.split('/') {
                 key = hmac::Key::new(HMAC_SHA256, hmac::sign(&key, part.as_bytes()).as_ref());
             }
-            hmac::verify(&key, self.string_to_sign.as_bytes(), &self.signature).is_ok()
+            ScopedKey(Box::new(key))
+        })
+    }
+
+    /// Whether `key` has made the signature. Compares in constant time.
+    pub fn is_by(&self, key: &ScopedKey) -> bool {
+        wiping_stack(|| {
+            hmac::verify(&key.0, self.string_to_sign.as_bytes(), &self.signature).is_ok()
         })
     }
 }

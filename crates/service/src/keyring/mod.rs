@@ -3,6 +3,7 @@
 mod material;
 pub mod purpose;
 mod record_cache;
+mod scoped_keys;
 pub(crate) mod seal_state;
 mod slow_work;
 mod unwrapped_keys;

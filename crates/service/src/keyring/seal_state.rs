@@ -1,6 +1,7 @@
 //! This node's seal state: the latest applied seal generation, and the plaintext wrapping keys that the node holds
 //! while it is unsealed.
 
+use super::scoped_keys::ScopedKeys;
 use conclave_core::ids::KeyspaceId;
 use conclave_core::seal::model::SealRecord;
 use conclave_core::seal::renewal_model::NextWrappingKey;
@@ -54,6 +55,8 @@ pub(crate) struct UnsealedWrappingKeys {
     keys: Vec<(WrappingKey, OnceLock<CommandSigner>)>,
     /// Pending wrapping keys of the current renewal, by public command key. A rekey may generate more than one.
     next: BTreeMap<[u8; 32], WrappingKey>,
+    /// Kept here, so that a seal wipes them too.
+    pub(crate) scoped_keys: ScopedKeys,
 }
 
 impl UnsealedWrappingKeys {
@@ -97,8 +100,13 @@ impl WrappingKeyStore {
         keys: Vec<WrappingKey>,
     ) -> Result<(), StaleUnsealError> {
         let keys = keys.into_iter().map(|key| (key, OnceLock::new())).collect();
-        let mut opened =
-            UnsealedWrappingKeys { seal_generation, keyspace, keys, next: BTreeMap::new() };
+        let mut opened = UnsealedWrappingKeys {
+            seal_generation,
+            keyspace,
+            keys,
+            next: BTreeMap::new(),
+            scoped_keys: ScopedKeys::default(),
+        };
         let mut held = self.held.write();
         let is_whole = held.in_use.as_ref().is_none_or(|in_use| opened.narrow_to(in_use));
         // Check under the lock. Sealing raises the generation before it takes the lock, so a concurrent seal is either

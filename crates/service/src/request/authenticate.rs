@@ -51,13 +51,16 @@ fn signer(
     let (AccessKeyId { account, token }, keyspace_id) = (signature.access_key, seal.keyspace.0);
     let found = view.access_key(TokenId(token)).filter(|(_, it)| it.account == account.0);
     let (principal, AccessKey { secret, .. }) = found.ok_or(Refusal::CredentialInvalid)?;
-    let open = |wrapping: &_| AccessKeyWrapContext { keyspace_id, token }.open(wrapping, secret);
-    let secret = keys
-        .with(seal.generation, seal.keyspace, secret.generation, open)
-        .ok_or_else(ApiError::sealed)?;
-    let secret =
-        secret.map_err(|_| ApiError::alarm("the secret of an access key cannot be unwrapped"))?;
-    if !signature.is_by(secret.expose()) {
+    let is_valid = keys.with_all(seal.generation, seal.keyspace, |held| {
+        Some(held.scoped_keys.verify(signature, || {
+            let wrapping = held.key(secret.generation).ok_or_else(ApiError::sealed)?;
+            let secret = AccessKeyWrapContext { keyspace_id, token }.open(wrapping, secret);
+            let secret = secret
+                .map_err(|_| ApiError::alarm("the secret of an access key cannot be unwrapped"))?;
+            Ok::<_, ApiError>(signature.key_of(secret.expose()))
+        }))
+    });
+    if !is_valid.ok_or_else(ApiError::sealed)?? {
         return Err(Refusal::CredentialInvalid.into());
     }
     Ok(Caller::Principal { principal, credential: CredentialRef::AccessKey(TokenId(token)) })
