@@ -11,9 +11,9 @@ from support import listens, read, wait
 NODES = [1, 2, 3]
 SOFTHSM = "/usr/lib/softhsm/libsofthsm2.so"
 PIN = "correct horse #1"
-# systemd-creds leaves sessions open. The kernel's /dev/tpmrm0 flushes them, but nothing does so for swtpm.
+# systemd-creds leaves sessions and objects loaded. The kernel's /dev/tpmrm0 flushes them, but nothing does so for swtpm.
 RESOURCE_MANAGER = """#!/bin/sh
-tpm2_flushcontext --tcti="${2#--tpm2-device=}" --loaded-session >&2
+for kind in --loaded-session --transient-object; do tpm2_flushcontext --tcti="${2#--tpm2-device=}" $kind >&2; done
 exec /usr/bin/systemd-creds "$@"
 """
 OLD_SHARES = ["--share-file=shares/share-1.txt", "--share-file=shares/share-2.txt"]

@@ -1,5 +1,6 @@
 """What the AWS KMS front end computes agrees with another library, and Conclave's controls apply to it."""
 
+import contextlib
 import hashlib
 import hmac
 import json
@@ -214,10 +215,18 @@ def test_revocation_audit_and_quota_hold_on_every_node(site):
 
     site.run("instance", "quota", ACCOUNT, "--calls-per-second", 1)
     kms, codes = aws.client(url=f"https://{site.ip(1)}:7400"), []
-    kms.meta.events.register(
-        "response-received", lambda parsed_response, **_: codes.append(parsed_response.get("Error", {}).get("Code"))
-    )
-    wait("the quota is reached", lambda: kms.describe_key(KeyId=key) and "ThrottlingException" in codes)
+
+    def note(parsed_response, **_):
+        codes.append(parsed_response.get("Error", {}).get("Code"))
+
+    def is_throttled():
+        # The client retries, and may or may not succeed in the end.
+        with contextlib.suppress(ClientError):
+            kms.describe_key(KeyId=key)
+        return "ThrottlingException" in codes
+
+    kms.meta.events.register("response-received", note)
+    wait("the quota is reached", is_throttled)
 
 
 def test_an_access_key_survives_a_new_wrapping_key_and_a_restart(site):

@@ -12,6 +12,7 @@ NAMES = ["k", "orders.eu", "Card_Numbers-2", "0a1b2c3d-0000-4000-8000-0000000000
 IGNORED = {"warnings", "backup_info", "restore_info"}
 # Members whose values differ between any two servers.
 RANDOM = {
+    "publickey",
     "request_id",
     "ciphertext",
     "signature",
