@@ -41,7 +41,7 @@ fn a_cluster_that_is_there_again_at_the_second_start() -> Result<()> {
     cli.ok(&["key", "rotate", "kept"])?;
     ensure(dev.process().try_exit()?.is_none(), || "dev ended with one of its nodes".to_owned())?;
     // The smoke test of the second start is refused, which must not keep the cluster down.
-    cli.ok(&["key", "disable", "demo"])?;
+    cli.ok(&["key", "disable", "demo", "--yes"])?;
     let ended = dev.terminate()?;
     ensure(ended.success(), || format!("dev ended with {ended} after SIGTERM"))?;
     let left = dev.running_nodes()?;
