@@ -11,7 +11,7 @@ from support import listens, read, wait
 NODES = [1, 2, 3]
 SOFTHSM = "/usr/lib/softhsm/libsofthsm2.so"
 PIN = "correct horse #1"
-# systemd-creds leaves sessions and objects loaded. The kernel's /dev/tpmrm0 flushes them, but nothing does so for swtpm.
+# systemd-creds leaves sessions and objects loaded. The kernel flushes them for /dev/tpmrm0; nothing does for swtpm.
 RESOURCE_MANAGER = """#!/bin/sh
 for kind in --loaded-session --transient-object; do tpm2_flushcontext --tcti="${2#--tpm2-device=}" $kind >&2; done
 exec /usr/bin/systemd-creds "$@"
