@@ -8,6 +8,7 @@ pub mod binary;
 pub mod cli;
 pub mod cluster;
 pub mod failure;
+pub mod fault_run;
 pub mod faults;
 pub mod history;
 pub mod jwt_issuer;

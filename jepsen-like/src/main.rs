@@ -1,4 +1,4 @@
-//! Runs scenarios against a built `conclave` and prints one verdict line each.
+//! Runs scenarios and fault runs against a built `conclave`, and prints their verdicts.
 //!
 //! Exit: 0 nothing found, 1 a violation, 2 the harness itself could not run.
 
@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use clap::{Parser, Subcommand};
+use conclave_harness::fault_run::{self, FaultRunArgs};
 use conclave_harness::scale::seed_from_env;
 use conclave_harness::scenario::{ALL, Scenario, ScenarioContext};
 use conclave_harness::{BinaryUnderTest, Failure, Result, Scale};
@@ -24,6 +25,13 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum HarnessCommand {
+    /// Runs clients under each nemesis and under combinations, checks the histories, and writes a report
+    Faults(FaultRunArgs),
+    /// Checks the histories of a fault run again, and rewrites its report
+    Check {
+        /// The folder of the run
+        folder: PathBuf,
+    },
     /// Lists the scenarios
     List,
     /// Runs scenarios one after the other
@@ -51,6 +59,8 @@ enum HarnessCommand {
 
 fn main() -> ExitCode {
     match Arguments::parse().verb {
+        HarnessCommand::Faults(args) => exit_code(fault_run::run(&args, &say)),
+        HarnessCommand::Check { folder } => exit_code(fault_run::check(&folder, &say)),
         HarnessCommand::List => list(),
         HarnessCommand::Run { scenarios, bin, mutant_bin, old_bin, scale, seed } => {
             match prepare(&scenarios, bin, mutant_bin, old_bin, scale, seed) {
@@ -62,6 +72,16 @@ fn main() -> ExitCode {
             }
         }
     }
+}
+
+fn exit_code(result: Result<()>) -> ExitCode {
+    result.map_or_else(
+        |failure| {
+            say(&failure.to_string());
+            ExitCode::from(if failure.is_violation() { 1 } else { 2 })
+        },
+        |()| ExitCode::SUCCESS,
+    )
 }
 
 fn list() -> ExitCode {

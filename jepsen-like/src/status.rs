@@ -36,6 +36,13 @@ pub struct ClusterStatus {
 /// The `seal` object of the status output.
 #[derive(Clone, Debug, Deserialize)]
 pub struct SealStatus {
+    /// The epoch of the shares that unseal.
+    #[serde(default)]
+    pub epoch: u32,
+    /// The generation of the wrapping key, if the responding node may show it.
+    pub wrapping_generation: Option<u32>,
+    /// The rekey or wrapping key rotation in progress, if any.
+    pub renewal: Option<Value>,
     /// Number of shares required to unseal the cluster.
     pub threshold: u32,
     /// The running ceremony, if any.

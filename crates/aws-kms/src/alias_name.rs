@@ -1,9 +1,9 @@
 //! The names of aliases. One that is no valid alias in Conclave is stored escaped.
 
+use crate::limits::MAX_NAME;
 use conclave_formats::names::{escaped, is_plain_alias};
 
 pub(crate) const PREFIX: &str = "alias/";
-pub(crate) const MAX_NAME: usize = 256 - PREFIX.len();
 
 pub(crate) fn is_name_character(c: char) -> bool {
     c.is_ascii_alphanumeric() || "/_-".contains(c)

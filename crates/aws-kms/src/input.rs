@@ -6,11 +6,6 @@ use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-/// The most bytes in a plaintext or a message.
-pub(crate) const MAX_PLAINTEXT: usize = 4096;
-/// The most bytes in a ciphertext or a signature.
-pub(crate) const MAX_CIPHERTEXT: usize = 6144;
-
 /// A JSON object of parameters. `null` counts as absent.
 #[derive(Clone, Copy)]
 pub(crate) struct Input<'a>(pub(crate) &'a Map<String, Value>);

@@ -9,10 +9,12 @@ mod failure;
 mod input;
 mod key_spec;
 mod keys;
+pub mod limits;
 mod request;
 pub mod signature;
 mod sts;
 
+use crate::limits::MAX_BODY;
 use conclave_core::ports::platform::Clock;
 use conclave_front::http_helpers::response;
 use conclave_front::{FrontEnd, InProcessClient, ResponseFuture};
@@ -31,8 +33,6 @@ use tonic::body::Body;
 /// What precedes the name of the operation.
 const TARGET_PREFIX: &str = "TrentService.";
 const JSON: &str = "application/x-amz-json-1.1";
-/// The longest body. The longest field, a key policy, has 128 KiB.
-const MAX_BODY: usize = 192 * 1024;
 
 /// The AWS KMS front end.
 pub struct AwsKms {

@@ -3,6 +3,7 @@
 use crate::alias_name;
 use crate::failure::{AwsResult, Failure, NOT_FOUND, shown};
 use crate::input::Input;
+use crate::limits::MAX_JSON_VALUES;
 use crate::signature::{SignedParts, TARGET};
 use conclave_core::keys::use_purpose::sha256;
 use conclave_crypto::identity::access_key::PresentedSignature;
@@ -22,7 +23,6 @@ use uuid::Uuid;
 /// How far the date of a signature may be from the node's clock, in seconds.
 const MAX_SKEW_S: u64 = 5 * 60;
 const MAX_REGION: usize = 32;
-const MAX_JSON_VALUES: usize = 4096;
 /// A parsed value can take a hundred times its size, so a body with more values is parsed only for a valid signature.
 const MAX_ANONYMOUS_JSON_VALUES: usize = 64;
 

@@ -22,6 +22,7 @@ pub mod report;
 mod resource_usage;
 mod rounds;
 mod signing;
+pub mod sigv4;
 pub mod target_cluster;
 pub mod workloads;
 

@@ -14,6 +14,7 @@ mod error;
 pub mod error_advice;
 mod events;
 pub mod exit;
+pub mod fuzzing;
 pub mod globals;
 mod help_footer;
 mod instances;

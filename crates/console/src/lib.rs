@@ -28,7 +28,7 @@ use tonic::body::Body;
 pub use session::ConsoleTlsMode;
 
 /// Maximum size of a form body in bytes. The largest form has a description and a few names.
-const FORM_BYTES: usize = 64 * 1024;
+pub const FORM_BYTES: usize = 64 * 1024;
 
 /// The web console front end.
 pub struct Console {

@@ -26,7 +26,7 @@ pub struct SelfTestFailure {
     pub primitive: &'static str,
 }
 
-/// Runs all known-answer tests; takes about 20 milliseconds.
+/// Runs all known-answer tests.
 pub fn run() -> Result<(), SelfTestFailure> {
     for (primitive, test) in TESTS {
         if test() != Some(true) {

@@ -120,3 +120,18 @@ pub const MAX_MAIL: usize = 254;
 /// The maximum number of initial members. Each additional voter slows every write, and nine members already tolerate
 /// four failures.
 pub const MAX_INITIAL_MEMBERS: usize = 9;
+
+/// The size limit of a text file, in bytes. A bundle of all public CAs in UTF-16 has half of it.
+pub const MAX_FILE_BYTES: usize = 1 << 20;
+
+/// The size limit of a ledger or a similar file in a pipe, so that an endless device is refused.
+pub const MAX_PIPED_BYTES: usize = 256 << 20;
+
+/// Maximum size of an imported private key, in bytes. A PEM file in UTF-16 takes almost three times the size of its key.
+pub const MAX_KEY_FILE: usize = 4 * MAX_SECRET;
+
+/// Maximum characters in a JWT subject or group name. This is the OpenID Connect limit for subjects.
+pub const MAX_ASSERTED: usize = 255;
+
+/// Maximum nesting of arrays and objects in JSON, which the parser enforces.
+pub const MAX_JSON_DEPTH: usize = 127;

@@ -4,6 +4,7 @@ use crate::create::imported;
 use crate::dual_authorization;
 use crate::error::{RestError, RestResult};
 use crate::key_json::version_id;
+use crate::limits::AAD_CHARACTERS;
 use crate::request::{JsonObject, RestRequest};
 use crate::response::{self, ACTION};
 use conclave_formats::ciphertext::TEXT_PREFIX;
@@ -13,7 +14,6 @@ use http::StatusCode;
 use serde_json::{Value, json};
 
 const DATA_KEY: u32 = 32;
-const AAD_CHARACTERS: usize = 255;
 
 pub(crate) async fn act(asked: &RestRequest, key: &str, action: &str) -> RestResult {
     let request = || v1::KeyRequest { key: key.to_owned(), ..Default::default() };

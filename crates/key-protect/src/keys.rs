@@ -1,7 +1,8 @@
 //! Key endpoints: read, list, update, delete, restore and purge.
 
 use crate::error::{RestError, RestResult};
-use crate::request::{MAX_PAGE_SIZE, RestRequest};
+use crate::limits::MAX_PAGE_SIZE;
+use crate::request::RestRequest;
 use crate::response::{self, KEY, VERSION};
 use crate::{dual_authorization, key_json, list};
 use conclave_proto::{rpc, v1};

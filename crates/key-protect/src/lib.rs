@@ -9,6 +9,7 @@ mod error;
 mod key_actions;
 mod key_json;
 mod keys;
+pub mod limits;
 mod list;
 mod policies;
 mod request;

@@ -1,6 +1,8 @@
 //! Parses Key Protect requests: path, query, headers and JSON body.
 
 use crate::error::RestError;
+use crate::limits::MAX_JSON_VALUES;
+use crate::limits::MAX_PAGE_SIZE;
 use conclave_core::ports::platform::Clock;
 use conclave_formats::approval_reason;
 use conclave_formats::limits::MAX_MESSAGE;
@@ -20,11 +22,6 @@ use tonic::codegen::Bytes;
 
 /// The request header that selects the instance.
 pub(crate) const INSTANCE: &str = "bluemix-instance";
-/// The maximum page size, the same as in Key Protect.
-pub(crate) const MAX_PAGE_SIZE: usize = 5_000;
-/// Maximum number of JSON values in a body. A parsed value can take a hundred times its size in memory.
-/// The largest valid body is a policy with 1000 networks.
-const MAX_JSON_VALUES: usize = 1_100;
 
 /// A parsed Key Protect request, with the means to make API calls as its sender.
 pub(crate) struct RestRequest {

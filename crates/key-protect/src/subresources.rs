@@ -3,6 +3,7 @@
 use crate::error::{RestError, RestResult};
 use crate::key_json::{date, version};
 use crate::keys::each;
+use crate::limits::MAX_RETRIEVALS;
 use crate::request::RestRequest;
 use crate::response::{self, ALIAS, IMPORT_TOKEN, REGISTRATION, RING};
 use conclave_proto::{rpc, v1};
@@ -11,7 +12,6 @@ use http::StatusCode;
 use serde_json::{Value, json};
 
 const IMPORT_LIFE_S: u64 = 600;
-const MAX_RETRIEVALS: u64 = 500;
 const PAGE: usize = 200;
 /// Default page size for key rings: the number of rings that a Key Protect instance can have.
 const RINGS: usize = 51;

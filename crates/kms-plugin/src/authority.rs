@@ -30,7 +30,7 @@ struct Frame {
 }
 
 /// Copies a client's side of a connection until it ends or breaks the protocol.
-pub(crate) async fn copy_repaired(
+pub async fn copy_repaired(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
 ) -> io::Result<()> {

@@ -3,7 +3,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
-mod authority;
+pub mod authority;
 mod messages;
 mod provider;
 

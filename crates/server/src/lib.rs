@@ -16,6 +16,7 @@ mod dev;
 mod events;
 mod exit;
 mod exit_error;
+pub mod fuzzing;
 mod health;
 mod kms_plugin;
 mod limits;

@@ -82,9 +82,13 @@ pub(crate) const RECORD_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Invalid shares per second and source address that get a detailed error; `BAD_SHARES_BURST` is the burst size. The
 /// limit guards against flooding, since guessing a 256-bit share is infeasible anyway.
-pub(crate) const BAD_SHARES_PER_SECOND: u64 = 2;
+pub const BAD_SHARES_PER_SECOND: u64 = 2;
 /// How many invalid shares one source may submit at once.
 pub const BAD_SHARES_BURST: u64 = 10;
+/// Test notifications per second and principal. Limited because users choose the destination.
+pub const TEST_NOTIFICATIONS_PER_SECOND: u64 = 1;
+/// How many test notifications one principal may send at once.
+pub const TEST_NOTIFICATIONS_BURST: u64 = 5;
 /// Maximum number of sources or principals that a rate limiter tracks. Idle ones are evicted first.
 pub(crate) const MAX_RATE_LIMIT_BUCKETS: usize = 10_000;
 

@@ -6,9 +6,9 @@ use conclave_core::audit::model::AuditRecord;
 use conclave_core::ids::KeyId;
 use conclave_core::state::record_store::MemoryRecords;
 
-use super::history::{History, KeyNo, TokenNo};
 use super::plan::SimulationPlan;
 use super::recorder::DualControlDeletionCase;
+use conclave_checker::history::{History, KeyNo, TokenNo};
 use conclave_testkit::trace::Micros;
 
 /// Everything recorded about a run: the input to the invariant checks.

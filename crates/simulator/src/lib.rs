@@ -3,16 +3,14 @@
 //! client and peer transports are left out.
 //!
 //! A [`plan::SimulationPlan`] defines a run: the cluster, its clients, and the schedule of faults. The clients record their
-//! requests and responses in a [`history::History`]. The linearizability checkers and invariants verify that history
+//! requests and responses in a [`conclave_checker::history::History`]. The linearizability checkers and invariants verify that history
 //! and the members' final states. The [`conclave_testkit::trace::Trace`] hashes every message, disk write and response,
 //! so the same seed gives the same hash.
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
-pub mod checker;
 pub mod cluster;
 pub mod evidence;
-pub mod history;
 pub mod invariants;
 mod maintenance;
 pub mod measure;
@@ -23,5 +21,4 @@ pub mod recorder;
 pub mod report;
 pub mod run;
 pub mod shrink;
-pub mod violation;
 pub mod workload;

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use conclave_core::ids::KeyId;
 
-use super::history::{History, KeyNo, Operation};
+use conclave_checker::history::{History, KeyNo, Operation};
 use conclave_testkit::trace::{Trace, TraceEventKind};
 
 /// Collects the operations and observations of a run's clients. Clones share the records.

@@ -8,8 +8,8 @@ use super::evidence::{DecryptProbeResults, NodeStopReason, RunEvidence};
 use super::invariants;
 use super::net::NetStats;
 use super::plan::MaintenancePlan;
-use super::violation::Violation;
-use crate::checker::concurrency_stats::ConcurrencyStats;
+use conclave_checker::concurrency_stats::ConcurrencyStats;
+use conclave_checker::violation::Violation;
 use conclave_testkit::trace::{Micros, Trace};
 
 /// The result of a simulation run. Two runs of the same plan give equal reports.

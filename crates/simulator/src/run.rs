@@ -14,7 +14,6 @@ use tokio::time::{sleep, timeout};
 
 use super::cluster::{ELECTION, HEARTBEAT, PROGRESS_TIMEOUT, SimCluster};
 use super::evidence::{LivenessProbeResult, MemberFinalState, RunEvidence};
-use super::history::Action;
 use super::maintenance::MaintenanceTasks;
 use super::nemesis::Nemesis;
 use super::net::RunningFlag;
@@ -24,6 +23,7 @@ use super::report::SimulationReport;
 use super::workload::{Workload, WorkloadClient};
 use crate::cluster::panics;
 use crate::workload::custodians::Custodians;
+use conclave_checker::history::Action;
 use conclave_storage::ControlAuditFiles;
 use conclave_testkit::SeededRng;
 use conclave_testkit::trace::{Micros, Trace};

@@ -5,6 +5,7 @@
 
 mod auth;
 mod keys;
+pub mod limits;
 mod mounts;
 mod operations;
 mod params;

@@ -1,5 +1,6 @@
 //! A request of a Vault client, and the API calls that are made on its behalf.
 
+use crate::limits::MAX_JSON_VALUES;
 use crate::params::Params;
 use crate::response::{Failure, TransitResult};
 use conclave_formats::approval_reason;
@@ -20,8 +21,6 @@ use tonic::body::Body;
 use tonic::codegen::Bytes;
 use zeroize::Zeroizing;
 
-/// The most JSON values in a body: a full batch whose items have every field.
-const MAX_JSON_VALUES: usize = 8 * MAX_ITEMS;
 /// A parsed value can take a hundred times its size, so a body with more values is parsed only for a valid token.
 const MAX_ANONYMOUS_JSON_VALUES: usize = 64;
 

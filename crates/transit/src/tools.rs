@@ -1,5 +1,6 @@
 //! The endpoints that use no key: `hash` and `random`.
 
+use crate::limits::MAX_RANDOM_BYTES;
 use crate::request::TransitRequest;
 use crate::response::{Failure, Reply, TransitResult};
 use conclave_crypto::transit::hash::TransitHash;
@@ -7,9 +8,6 @@ use conclave_formats::limits::MAX_RANDOM;
 use conclave_proto::{rpc, v1};
 use data_encoding::{BASE64, Encoding, HEXLOWER};
 use serde_json::json;
-
-/// Vault's limit on the random bytes of one request.
-const MAX_RANDOM_BYTES: u32 = 128 * 1024;
 
 pub(crate) async fn hash(request: &TransitRequest, in_path: Option<&str>) -> TransitResult {
     let in_body = request.params().text("algorithm")?;

@@ -18,7 +18,7 @@ use network::{Network, PortReservation};
 use node::Node;
 use pki::{OPERATOR, Pki};
 
-mod ceremony;
+pub(crate) mod ceremony;
 pub mod config;
 pub mod dev;
 mod members;

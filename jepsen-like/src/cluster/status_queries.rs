@@ -86,7 +86,13 @@ impl Cluster {
         Ok((newest, first.clone()))
     }
 
-    fn wait_digests(&self, asked: u32, ids: &[u32], index: u64) -> Result<BTreeMap<u32, String>> {
+    /// Waits until node `asked` reports the state digests of these nodes at `index`.
+    pub fn wait_digests(
+        &self,
+        asked: u32,
+        ids: &[u32],
+        index: u64,
+    ) -> Result<BTreeMap<u32, String>> {
         let at = index.to_string();
         self.wait(CATCHES_UP_WITHIN, &format!("digests of {ids:?} at {index}"), || {
             let value = self

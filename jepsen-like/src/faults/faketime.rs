@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::need_file;
+use super::need_library;
 use crate::binary::BinaryUnderTest;
 use crate::failure::{Failure, Result};
 
@@ -15,10 +15,7 @@ pub struct FakeClock {
 
 /// Returns the path of the libfaketime library, or fails if it is not installed.
 pub fn preflight() -> Result<PathBuf> {
-    let tuple = format!("{}-linux-gnu", std::env::consts::ARCH);
-    let library = PathBuf::from(format!("/usr/lib/{tuple}/faketime/libfaketimeMT.so.1"));
-    need_file(&library, "faketime")?;
-    Ok(library)
+    need_library("faketime/libfaketimeMT.so.1", "faketime")
 }
 
 impl FakeClock {

@@ -1,7 +1,7 @@
 //! Fault injection from outside the process. Each module has a preflight check that fails, naming the package to
 //! install, if this machine cannot inject the fault: a run without faults would prove nothing.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::failure::{Failure, Result};
@@ -59,6 +59,12 @@ pub(crate) fn need_file(path: &Path, package: &str) -> Result<()> {
     } else {
         Err(Failure::harness(format!("{} is missing: apt-get install {package}", path.display())))
     }
+}
+
+/// Returns the path of a library of this machine's architecture, or fails like [`need_file`].
+pub(crate) fn need_library(name: &str, package: &str) -> Result<PathBuf> {
+    let path = PathBuf::from(format!("/usr/lib/{}-linux-gnu/{name}", std::env::consts::ARCH));
+    need_file(&path, package).map(|()| path)
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! A test network: one namespace per node and one for the clients, joined by a bridge that can drop traffic in one or
 //! both directions.
 
-use std::fmt::Write as _;
 use std::fs::File;
 use std::io::Write as _;
 use std::net::Ipv4Addr;
@@ -13,7 +12,7 @@ use std::thread;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use super::{need_program, need_root, tool};
-use crate::failure::{Failure, Result};
+use crate::failure::{Failure, Result, require};
 
 /// Last octet of the clients' IP address. Nodes use their node ids.
 const CLIENT_HOST: u8 = 100;
@@ -24,13 +23,15 @@ static LABS: AtomicU32 = AtomicU32::new(0);
 pub struct NamespaceNetwork {
     /// Name prefix of all namespaces in this network.
     stem: String,
-    nodes: u32,
+    /// The highest node id.
+    nodes: AtomicU32,
 }
 
 /// Fails unless this machine can create network namespaces and nftables rules.
 pub fn preflight() -> Result<()> {
     need_root("a network laboratory")?;
     need_program("ip", "iproute2")?;
+    need_program("nsenter", "util-linux")?;
     need_program("nft", "nftables")
 }
 
@@ -39,13 +40,16 @@ impl NamespaceNetwork {
     pub fn new(nodes: u32) -> Result<NamespaceNetwork> {
         preflight()?;
         let number = LABS.fetch_add(1, Ordering::Relaxed);
-        let lab = NamespaceNetwork { stem: format!("cnv{}x{number}", std::process::id()), nodes };
+        let lab = NamespaceNetwork {
+            stem: format!("cnv{}x{number}", std::process::id()),
+            nodes: AtomicU32::new(0),
+        };
         let switch = lab.switch();
         ip(&format!("netns add {switch}"))?;
         ip(&format!("-n {switch} link add br0 type bridge"))?;
         ip(&format!("-n {switch} link set br0 up"))?;
         for id in 1..=nodes {
-            lab.plug(&lab.namespace(id), id as u8)?;
+            lab.add_node(id)?;
         }
         lab.plug(&lab.clients(), CLIENT_HOST)?;
         Ok(lab)
@@ -58,30 +62,46 @@ impl NamespaceNetwork {
 
     /// Returns the command prefix that runs a process in a node's namespace.
     pub fn exec_prefix(&self, id: u32) -> Vec<String> {
-        let namespace = self.namespace(id);
-        ["ip", "netns", "exec", &namespace].map(str::to_owned).to_vec()
+        enter(&self.namespace(id)).to_vec()
     }
 
     /// Drops all packets for each `(from, to)` pair of nodes, replacing any earlier partition.
     pub fn cut(&self, pairs: &[(u32, u32)]) -> Result<()> {
-        let mut rules = String::from(
-            "flush ruleset\ntable bridge faults {\n  chain forward {\n    type filter hook forward priority 0; policy accept;\n",
-        );
-        for (from, to) in pairs {
-            // Writing into a String cannot fail.
-            let _ = writeln!(rules, "    iifname \"p{from}\" oifname \"p{to}\" drop");
-        }
-        rules.push_str("  }\n}\n");
-        self.nft(&rules)
+        let rules = pairs.iter().map(|(from, to)| {
+            format!(
+                "iifname \"p{from}\" oifname \"p{to}\" drop
+"
+            )
+        });
+        self.set_table("cuts", &rules.collect::<String>())
+    }
+
+    /// Drops this share of the packets between nodes.
+    pub fn lose(&self, percent: u32) -> Result<()> {
+        let between_nodes = format!("iifname != \"p{CLIENT_HOST}\" oifname != \"p{CLIENT_HOST}\"");
+        self.set_table(
+            "loss",
+            &format!(
+                "{between_nodes} numgen random mod 100 < {percent} drop
+"
+            ),
+        )
+    }
+
+    /// Adds the namespace of a node that joins later.
+    pub fn add_node(&self, id: u32) -> Result<()> {
+        require(id < CLIENT_HOST.into(), || format!("the network has no address for node {id}"))?;
+        self.nodes.fetch_max(id, Ordering::Relaxed);
+        self.plug(&self.namespace(id), id as u8)
     }
 
     /// Cuts a node off from all other nodes, in both directions; clients still reach it.
     pub fn isolate(&self, id: u32) -> Result<()> {
-        let others = (1..=self.nodes).filter(|other| *other != id);
+        let others = (1..=self.nodes.load(Ordering::Relaxed)).filter(|other| *other != id);
         self.cut(&others.flat_map(|other| [(id, other), (other, id)]).collect::<Vec<_>>())
     }
 
-    /// Removes all partitions.
+    /// Removes all partitions and all loss.
     pub fn heal(&self) -> Result<()> {
         self.nft("flush ruleset\n")
     }
@@ -103,7 +123,20 @@ impl NamespaceNetwork {
     /// Runs `work` on a thread inside the clients' namespace; threads and children that it starts
     /// live there too.
     pub fn as_client<T: Send>(&self, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
-        let path = format!("/run/netns/{}", self.clients());
+        self.inside(&self.clients(), work)
+    }
+
+    /// Like [`Self::as_client`], in the namespace of a node.
+    pub fn as_node<T: Send>(&self, id: u32, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
+        self.inside(&self.namespace(id), work)
+    }
+
+    fn inside<T: Send>(
+        &self,
+        namespace: &str,
+        work: impl FnOnce() -> Result<T> + Send,
+    ) -> Result<T> {
+        let path = format!("/run/netns/{namespace}");
         let namespace = File::open(&path)
             .map_err(|error| Failure::harness(format!("cannot open {path}: {error}")))?;
         let inside = move || {
@@ -124,9 +157,18 @@ impl NamespaceNetwork {
         ip(&format!("-n {namespace} link set lo up"))
     }
 
+    /// Replaces the rules of one table. Only an existing table can be deleted.
+    fn set_table(&self, name: &str, rules: &str) -> Result<()> {
+        let chain = format!(
+            "chain forward {{\ntype filter hook forward priority 0; policy accept;\n{rules}}}"
+        );
+        self.nft(&format!("add table bridge {name}\ndelete table bridge {name}\ntable bridge {name} {{\n{chain}\n}}\n"))
+    }
+
     fn nft(&self, rules: &str) -> Result<()> {
-        let mut child = Command::new("ip")
-            .args(["netns", "exec", &self.switch(), "nft", "-f", "-"])
+        let [program, namespace] = enter(&self.switch());
+        let mut child = Command::new(program)
+            .args([&namespace, "nft", "-f", "-"])
             .stdin(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()?;
@@ -156,12 +198,17 @@ impl NamespaceNetwork {
 
 impl Drop for NamespaceNetwork {
     fn drop(&mut self) {
-        let names = (1..=self.nodes).map(|id| self.namespace(id));
+        let names = (1..=self.nodes.load(Ordering::Relaxed)).map(|id| self.namespace(id));
         for name in names.chain([self.clients(), self.switch()]) {
             // Ignore errors: the namespace may never have been created.
             let _ = ip(&format!("netns delete {name}"));
         }
     }
+}
+
+/// Unlike `ip netns exec`, this copies no mounts, which would keep an unmounted disk in use.
+fn enter(namespace: &str) -> [String; 2] {
+    ["nsenter".to_owned(), format!("--net=/run/netns/{namespace}")]
 }
 
 fn address(host: u8) -> Ipv4Addr {

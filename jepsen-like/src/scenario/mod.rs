@@ -110,6 +110,11 @@ pub const ALL: &[Scenario] = &[
         run: availability::failover::silent_leader,
     },
     Scenario {
+        name: "node-down",
+        about: "with one node of three killed or stopped, clients get at least 90% of their goodput",
+        run: availability::node_down::run,
+    },
+    Scenario {
         name: "busy-leader",
         about: "there is no election under full load beside a compiler",
         run: availability::stable_leader::under_load,

@@ -2,6 +2,7 @@
 
 use conclave_core::access::credentials::Credential;
 use conclave_core::access::issuers::{IssuerRecord, JwtAlgorithm};
+use conclave_formats::limits::MAX_ASSERTED;
 use conclave_formats::names;
 use conclave_proto::v1;
 use conclave_proto::v1::add_credential_request::Credential as Given;
@@ -17,8 +18,6 @@ const AUDIENCE: &str = "conclave";
 /// The signature algorithms allowed by default, which cover nearly every issuer.
 const ALGORITHMS: [JwtAlgorithm; 3] =
     [JwtAlgorithm::EdDSA, JwtAlgorithm::ES256, JwtAlgorithm::RS256];
-/// Maximum characters in a JWT subject or group name. This is the OpenID Connect limit for subjects.
-const MAX_ASSERTED: usize = 255;
 
 pub fn credential(given: Option<&Given>, config: &ApiConfig) -> Result<Credential, ApiError> {
     let needed = || {

@@ -5,14 +5,11 @@ use conclave_core::machine::command::Command;
 use conclave_crypto::hierarchy::MAC_KEY_LEN;
 use conclave_crypto::key_pair::import::{self, ImportError, ParsedPrivateKey};
 use conclave_crypto::{KeyMaterial, SecretBytes};
-use conclave_formats::limits::MAX_SECRET;
+use conclave_formats::limits::MAX_KEY_FILE;
 use conclave_formats::{Algorithm, ImportedLen, KeyKind};
 use conclave_service::error::ApiError;
 use conclave_service::request::mutation::{AppliedMutation, Mutation, PrepareContext};
 use zeroize::Zeroizing;
-
-/// A PEM file in UTF-16 takes almost three times the size of its key.
-const MAX_KEY_FILE: usize = 4 * MAX_SECRET;
 
 /// Bytes that a caller imports.
 pub(super) struct GivenMaterial {

@@ -2,9 +2,10 @@
 
 use super::{base64, secret_base64};
 use crate::failure::{AwsResult, Failure, INVALID_STATE};
-use crate::input::{MAX_CIPHERTEXT, MAX_PLAINTEXT, missing};
+use crate::input::missing;
 use crate::key_spec::{ENCRYPT, KeySpec, SYMMETRIC};
 use crate::keys;
+use crate::limits::{MAX_CIPHERTEXT, MAX_PLAINTEXT};
 use crate::request::AwsRequest;
 use conclave_crypto::algorithm::rsa_oaep::{OaepHash, encrypt_with_hash};
 use conclave_formats::limits::{MAX_DATA_KEY, MIN_DATA_KEY};

@@ -2,9 +2,9 @@
 
 use super::{base64, secret_base64};
 use crate::failure::{AwsResult, Failure};
-use crate::input::MAX_CIPHERTEXT;
 use crate::key_spec::{AGREE, ENCAPSULATE, KeySpec};
 use crate::keys;
+use crate::limits::MAX_CIPHERTEXT;
 use crate::request::AwsRequest;
 use conclave_formats::Reason;
 use conclave_formats::limits::MAX_PUBLIC_VALUE;

@@ -2,8 +2,9 @@
 
 use super::base64;
 use crate::failure::{AwsResult, Failure};
-use crate::input::{MAX_CIPHERTEXT, MAX_PLAINTEXT, not_one_of};
+use crate::input::not_one_of;
 use crate::key_spec::{KeySpec, MAC, SIGN};
+use crate::limits::{MAX_CIPHERTEXT, MAX_PLAINTEXT};
 use crate::request::AwsRequest;
 use conclave_proto::{rpc, v1};
 use serde_json::json;

@@ -1,10 +1,11 @@
 //! Creates, moves, deletes and lists aliases.
 
 use super::has_spec;
-use crate::alias_name::{MAX_NAME, PREFIX, is_name_character, shown, stored};
+use crate::alias_name::{PREFIX, is_name_character, shown, stored};
 use crate::failure::{AwsResult, Failure, NOT_FOUND};
 use crate::input::{invalid_marker, page};
 use crate::key_spec::KeySpec;
+use crate::limits::MAX_NAME;
 use crate::request::AwsRequest;
 use conclave_formats::Reason;
 use conclave_proto::v1::KeyState;

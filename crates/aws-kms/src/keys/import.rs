@@ -2,8 +2,9 @@
 
 use super::time;
 use crate::failure::{AwsResult, Failure, INVALID_STATE};
-use crate::input::{MAX_CIPHERTEXT, missing};
+use crate::input::missing;
 use crate::key_spec::{KeySpec, SYMMETRIC};
+use crate::limits::MAX_CIPHERTEXT;
 use crate::request::AwsRequest;
 use conclave_proto::v1::ImportScheme;
 use conclave_proto::v1::import_key_request::Material;

@@ -117,7 +117,7 @@ pub(super) fn write(approval: &v1::Approval, path: &Path) -> Result<(), CliError
 }
 
 /// Verifies the signatures in a bundle against the trusted public keys in the file `trust`.
-pub(super) fn verify(bundle: &Path, trust: &Path) -> CliResult {
+pub(crate) fn verify(bundle: &Path, trust: &Path) -> CliResult {
     const CREATE_ONE: &str = "create one: conclave approval show ID --bundle FILE";
     let path = bundle;
     let damaged = || {

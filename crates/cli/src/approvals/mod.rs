@@ -1,6 +1,6 @@
 //! `conclave approval …`: commands that are waiting for approval by other principals.
 
-mod bundle;
+pub(crate) mod bundle;
 pub(crate) mod policy;
 mod subject;
 pub(crate) mod trust_file;

@@ -97,7 +97,7 @@ pub(super) fn write(answer: &v1::ErasureAnswer, path: &Path) -> Result<(), CliEr
 }
 
 /// Verifies a bundle against the trusted node keys in the file `trust`.
-pub(super) fn verify(path: &Path, trust: &Path) -> CliResult {
+pub(crate) fn verify(path: &Path, trust: &Path) -> CliResult {
     let ErasureBundle { statement, receipts } =
         text_file::json(&text_file::read(path)?, "not an erasure bundle")
             .map_err(|error| text_file::invalid(path, error, CREATE_ONE))?;

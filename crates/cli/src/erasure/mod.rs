@@ -1,6 +1,6 @@
 //! `conclave erasure …` and `conclave key erasure`.
 
-mod bundle;
+pub(crate) mod bundle;
 mod render;
 
 use crate::access::ed25519_key_file;

@@ -1,5 +1,6 @@
 //! Reads a file that a user names, which may also be a pipe, a device or `-`.
 
+use crate::limits::{MAX_FILE_BYTES, MAX_PIPED_BYTES};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
@@ -10,11 +11,6 @@ use zeroize::Zeroizing;
 
 use super::InputText;
 use super::redact::redact;
-
-/// The size limit of a text file, in bytes. A bundle of all public CAs in UTF-16 has half of it.
-const MAX_FILE_BYTES: usize = 1 << 20;
-/// The size limit of a ledger or a similar file in a pipe, so that an endless device is refused.
-const MAX_PIPED_BYTES: usize = 256 << 20;
 
 /// Why a file could not be read.
 #[derive(Debug, thiserror::Error)]

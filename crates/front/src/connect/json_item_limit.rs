@@ -1,13 +1,14 @@
 //! Refuses a JSON body with too many items before any of them is built: an empty item takes three bytes in the body and
 //! hundreds in memory.
 
+use conclave_formats::limits::MAX_JSON_DEPTH;
 use conclave_proto::dispatch::MAX_ITEMS;
 
 /// Whether an array or object in `json` has more than [`MAX_ITEMS`] elements. The scan stops at the first one too many,
 /// and leaves syntax errors to the parser.
 pub(super) fn has_too_many(json: &[u8]) -> bool {
     // The parser refuses deeper nesting.
-    let mut commas = [0; 128];
+    let mut commas = [0; MAX_JSON_DEPTH + 1];
     let mut depth = 0;
     let mut bytes = json.iter();
     while let Some(byte) = bytes.next() {

@@ -10,7 +10,7 @@ mod connection_slots;
 mod drain;
 pub mod health_probes;
 mod proxies;
-mod proxy_protocol;
+pub(crate) mod proxy_protocol;
 mod workers;
 
 use std::io;

@@ -5,7 +5,7 @@
 //! Not detected: wrong record contents. Also, each record of a call that its client abandoned masks one missing record.
 
 use crate::evidence::RunEvidence;
-use crate::violation::Violation;
+use conclave_checker::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "every use is recorded";

@@ -10,8 +10,8 @@
 use super::member_state::{self, MemberAuditLog};
 use super::told;
 use crate::evidence::{MemberFinalState, RunEvidence};
-use crate::history::{Operation, Outcome};
-use crate::violation::Violation;
+use conclave_checker::history::{Operation, Outcome};
+use conclave_checker::violation::Violation;
 use conclave_core::limits::TIME_STEP_MS;
 
 /// Name of the invariant.
@@ -50,8 +50,8 @@ pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Action;
     use crate::invariants::testing::ScriptedRun;
+    use conclave_checker::history::Action;
 
     #[test]
     fn a_time_that_most_clocks_have_not_shown_is_seen() {

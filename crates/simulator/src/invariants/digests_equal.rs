@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use conclave_core::state::digest::StateDigest;
 
 use crate::evidence::{MemberFinalState, RunEvidence};
-use crate::violation::Violation;
+use conclave_checker::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "equal log, equal state";
@@ -61,8 +61,8 @@ fn differences(digests: &DigestsByIndex) -> impl Iterator<Item = Violation> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Action;
     use crate::invariants::testing::{ScriptedRun, change_key, key_id};
+    use conclave_checker::history::Action;
 
     fn script() -> ScriptedRun {
         let mut script = ScriptedRun::unsealed();

@@ -11,7 +11,7 @@
 use super::member_state::{self, MemberAuditLog};
 use crate::evidence::{MemberFinalState, RunEvidence};
 use crate::recorder::DualControlDeletionCase;
-use crate::violation::Violation;
+use conclave_checker::violation::Violation;
 use conclave_core::ids::KeyId;
 use conclave_core::keys::lifecycle::KeyState;
 use conclave_core::state::State;
@@ -86,8 +86,8 @@ fn wrong(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Action;
     use crate::invariants::testing::{ScriptedRun, key_id};
+    use conclave_checker::history::Action;
 
     /// Returns the violations for a guarded key that had no approval, and was deleted if `deleted` is set.
     fn found(guarded: DualControlDeletionCase, deleted: bool) -> Vec<Violation> {

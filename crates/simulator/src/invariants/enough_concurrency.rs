@@ -6,9 +6,9 @@
 //!
 //! Not detected: whether the overlapping operations were the ones that matter.
 
-use crate::checker::concurrency_stats::ConcurrencyStats;
 use crate::evidence::RunEvidence;
-use crate::violation::Violation;
+use conclave_checker::concurrency_stats::ConcurrencyStats;
+use conclave_checker::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "operations overlap";
@@ -28,8 +28,8 @@ pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Action;
     use crate::invariants::testing::ScriptedRun;
+    use conclave_checker::history::Action;
 
     /// Builds a run of ten sequential reads, and shifts `pairs` pairs of them so that they overlap.
     fn evidence(pairs: usize) -> RunEvidence {

@@ -6,7 +6,7 @@
 //! Not detected: material that was rewrapped or erased before the scanner saw it, and blocks outside any file.
 
 use crate::evidence::RunEvidence;
-use crate::violation::Violation;
+use conclave_checker::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "no receipt before the erasure";

@@ -21,7 +21,7 @@
 
 use super::member_state::{self, MemberAuditLog};
 use crate::evidence::{MemberFinalState, RunEvidence};
-use crate::violation::Violation;
+use conclave_checker::violation::Violation;
 use conclave_core::audit::model::AuditRecord;
 use conclave_core::ids::KeyId;
 use conclave_core::keys::model::KeyRecord;
@@ -144,10 +144,10 @@ fn miscounted_seals(end: &MemberFinalState, chain: &MemberAuditLog) -> Option<St
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Action;
     use crate::invariants::testing::{
         ScriptedRun, change_audit, change_key, change_seal, drop_key, key_id, last_audit,
     };
+    use conclave_checker::history::Action;
     use conclave_core::state::record_store::MemoryRecords;
 
     fn script() -> ScriptedRun {

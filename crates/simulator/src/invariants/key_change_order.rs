@@ -4,10 +4,10 @@
 //! `audit_chain`, checks that the other members have the same audit log.
 
 use super::member_state::{self, MemberAuditLog};
-use crate::checker::KeyChangeOrders;
-use crate::checker::version_oracle::LoggedKeyChange;
 use crate::evidence::RunEvidence;
-use crate::history::{Action, KeyNo};
+use conclave_checker::KeyChangeOrders;
+use conclave_checker::history::{Action, KeyNo};
+use conclave_checker::version_oracle::LoggedKeyChange;
 use conclave_core::audit::model::AuditRecord;
 use conclave_core::ids::KeyId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,9 +22,8 @@ pub fn orders(evidence: &RunEvidence) -> Option<KeyChangeOrders> {
     let operations = evidence.history.operations.iter();
     let asked: BTreeMap<Uuid, Action> =
         operations.filter_map(|operation| Some((operation.request?, operation.action))).collect();
-    let effect = |record: &AuditRecord, key| {
-        LoggedKeyChange::of(record, key, asked.get(&record.request.0).copied())
-    };
+    let effect =
+        |record: &AuditRecord, key| change_of(record, key, asked.get(&record.request.0).copied());
     let orders = ids(evidence, &chain).into_iter().map(|(key, ids)| {
         let mut effects: Vec<_> = ids
             .iter()
@@ -35,6 +34,32 @@ pub fn orders(evidence: &RunEvidence) -> Option<KeyChangeOrders> {
         (key, effects)
     });
     Some(orders.collect())
+}
+
+/// Converts an audit record to a key change, or `None` if it changed no key. Records omit which version was enabled
+/// or disabled, so that comes from `asked`, the client action with the same request ID.
+fn change_of(record: &AuditRecord, key: KeyNo, asked: Option<Action>) -> Option<LoggedKeyChange> {
+    let action = match record.action.as_str() {
+        "CreateKey" => Action::Create(key),
+        "EnableKey" => Action::Enable(key),
+        "DisableKey" => Action::Disable(key),
+        "RotateKey" => Action::Rotate(key),
+        "UpdateKey" => Action::Update(key),
+        "DeleteKey" => Action::Delete(key),
+        "CancelDeletion" => Action::Cancel(key),
+        "SetVersionEnabled" => match asked {
+            Some(switch @ Action::Switch(..)) => switch,
+            // Version 0 does not exist, so the model rejects this action in every state.
+            _ => Action::Switch(key, 0, false),
+        },
+        _ => return None,
+    };
+    let took_effect = record.refused.is_none();
+    took_effect.then_some(LoggedKeyChange {
+        index: record.index,
+        request: record.request.0,
+        action,
+    })
 }
 
 /// Maps each key number in the history to its IDs: those that clients learned, and those in the audit records of their
@@ -58,8 +83,9 @@ fn ids(evidence: &RunEvidence, chain: &MemberAuditLog) -> BTreeMap<KeyNo, BTreeS
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Outcome;
     use crate::invariants::testing::{ScriptedRun, change_audit, last_audit};
+    use conclave_checker::history::Outcome;
+    use conclave_core::ids::{PrincipalId, RequestId};
 
     fn actions(evidence: &RunEvidence, key: KeyNo) -> Vec<Action> {
         orders(evidence).unwrap()[&key].iter().map(|effect| effect.action).collect()
@@ -124,5 +150,49 @@ mod tests {
         assert_eq!(orders(&evidence), None);
         evidence.ends.clear();
         assert_eq!(orders(&evidence), None);
+    }
+
+    #[test]
+    fn an_effect_is_what_the_audit_chain_says() {
+        let record = |action: &str, refused: Option<&str>| AuditRecord {
+            seq: 0,
+            prev: [0; 32],
+            at_ms: 1,
+            index: 7,
+            principal: PrincipalId::NOBODY,
+            action: action.to_owned(),
+            key: Some(KeyId(Uuid::from_u128(1))),
+            refused: refused.map(str::to_owned),
+            request: RequestId(Uuid::from_u128(9)),
+            journals: None,
+            about: None,
+            removed: None,
+        };
+        let effect =
+            |action| Some(LoggedKeyChange { index: 7, request: Uuid::from_u128(9), action });
+        let table = [
+            ("CreateKey", effect(Action::Create(3))),
+            ("EnableKey", effect(Action::Enable(3))),
+            ("DisableKey", effect(Action::Disable(3))),
+            ("RotateKey", effect(Action::Rotate(3))),
+            ("UpdateKey", effect(Action::Update(3))),
+            ("DeleteKey", effect(Action::Delete(3))),
+            ("CancelDeletion", effect(Action::Cancel(3))),
+            // No client operation has this request ID, so the version is unknown.
+            ("SetVersionEnabled", effect(Action::Switch(3, 0, false))),
+            ("RevokeToken", None),
+        ];
+        for (name, expected) in table {
+            let asked = Some(Action::Update(3));
+            assert_eq!(change_of(&record(name, None), 3, asked), expected, "{name}");
+            assert_eq!(
+                change_of(&record(name, Some("KEY_STATE")), 3, asked),
+                None,
+                "{name} refused"
+            );
+        }
+        let switch = Action::Switch(3, 2, true);
+        let of_switch = change_of(&record("SetVersionEnabled", None), 3, Some(switch));
+        assert_eq!(of_switch, effect(switch));
     }
 }

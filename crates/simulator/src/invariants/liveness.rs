@@ -8,7 +8,7 @@
 //! Not detected: failures of operations that no probe attempts.
 
 use crate::evidence::RunEvidence;
-use crate::violation::Violation;
+use conclave_checker::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "it works after the heal";

@@ -14,7 +14,7 @@ use conclave_core::state::record_store::{Record, RecordsRead, Table};
 use conclave_formats::Reason;
 
 use crate::evidence::{MemberFinalState, RunEvidence};
-use crate::history::{Action, ShortLivedKeyAction};
+use conclave_checker::history::{Action, ShortLivedKeyAction};
 
 /// Rejections that the idempotency table does not store, and that are re-evaluated on each retry. Another log entry
 /// with the same request ID may therefore have a different outcome.
@@ -105,8 +105,8 @@ pub(super) fn longest(evidence: &RunEvidence) -> Option<&MemberFinalState> {
 pub(super) fn command_of(action: Action) -> Option<&'static str> {
     match action {
         Action::Create(_) => Some("CreateKey"),
-        Action::Enable(_) => Some("EnableKey"),
-        Action::Disable(_) => Some("DisableKey"),
+        Action::Enable(_) | Action::SetEnabled(_, true) => Some("EnableKey"),
+        Action::Disable(_) | Action::SetEnabled(_, false) => Some("DisableKey"),
         Action::Rotate(_) => Some("RotateKey"),
         Action::Update(_) => Some("UpdateKey"),
         Action::Delete(_) => Some("DeleteKey"),

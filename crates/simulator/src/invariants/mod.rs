@@ -31,10 +31,10 @@ pub mod versions_contiguous;
 
 use std::collections::BTreeMap;
 
-use super::checker;
 use super::evidence::RunEvidence;
-use super::history::Operation;
-use super::violation::Violation;
+use conclave_checker as checker;
+use conclave_checker::history::Operation;
+use conclave_checker::violation::Violation;
 
 /// Finds the violations of one invariant.
 pub type InvariantCheck = fn(&RunEvidence) -> Vec<Violation>;

@@ -7,7 +7,7 @@
 use conclave_core::state::State;
 
 use crate::evidence::RunEvidence;
-use crate::violation::Violation;
+use conclave_checker::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "no use counts twice";

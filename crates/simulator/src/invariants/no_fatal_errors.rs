@@ -9,8 +9,8 @@
 
 use super::told;
 use crate::evidence::{IncarnationRecord, NodeStopReason, RunEvidence};
-use crate::history::{Operation, Outcome};
-use crate::violation::Violation;
+use conclave_checker::history::{Operation, Outcome};
+use conclave_checker::violation::Violation;
 use conclave_testkit::trace::Micros;
 
 /// Name of the invariant.
@@ -48,8 +48,8 @@ fn death(life: &IncarnationRecord) -> Option<(u32, Micros, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Action;
     use crate::invariants::testing::ScriptedRun;
+    use conclave_checker::history::Action;
 
     fn fatal(excused: bool) -> NodeStopReason {
         NodeStopReason::Fatal { reason: "a sync failed".to_owned(), excused }

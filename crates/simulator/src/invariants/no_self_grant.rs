@@ -9,8 +9,8 @@
 use super::member_state::{self, MemberAuditLog};
 use super::told;
 use crate::evidence::RunEvidence;
-use crate::history::Action;
-use crate::violation::Violation;
+use conclave_checker::history::Action;
+use conclave_checker::violation::Violation;
 use std::collections::BTreeSet;
 
 use uuid::Uuid;
@@ -42,8 +42,8 @@ fn requests_done(evidence: &RunEvidence) -> BTreeSet<Uuid> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Outcome;
     use crate::invariants::testing::ScriptedRun;
+    use conclave_checker::history::Outcome;
 
     #[test]
     fn the_state_machine_refuses_it() {

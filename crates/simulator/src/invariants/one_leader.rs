@@ -7,7 +7,7 @@
 //! Not detected: a leader that was elected but never sent a message.
 
 use crate::evidence::RunEvidence;
-use crate::violation::Violation;
+use conclave_checker::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "one leader a term";

@@ -10,8 +10,8 @@
 use std::collections::BTreeSet;
 
 use crate::evidence::{RenewalCheckResults, RunEvidence, ShareProofSubmissions};
-use crate::violation::Violation;
 use crate::workload::custodians::SHARES;
+use conclave_checker::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "one set of shares opens everything";

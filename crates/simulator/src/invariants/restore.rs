@@ -16,8 +16,8 @@ use conclave_core::state::State;
 
 use super::member_state::MemberAuditLog;
 use crate::evidence::{DecryptProbeResults, MemberFinalState, RestoreCheckResults, RunEvidence};
-use crate::history::Action;
-use crate::violation::Violation;
+use conclave_checker::history::Action;
+use conclave_checker::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "a restore loses and revives nothing";

@@ -24,12 +24,12 @@ use uuid::Uuid;
 use crate::evidence::{
     IncarnationRecord, LivenessProbeResult, MemberFinalState, NodeStopReason, RunEvidence,
 };
-use crate::history::{
+use crate::plan::SimulationPlan;
+use crate::workload::deletion_windows::{INSTANCES, InstanceDeletionWindows, windows};
+use conclave_checker::history::{
     self, Action, History, KeyNo, ObservedResponse, Operation, Outcome, ShortLivedKeyAction,
     TokenNo,
 };
-use crate::plan::SimulationPlan;
-use crate::workload::deletion_windows::{INSTANCES, InstanceDeletionWindows, windows};
 use conclave_testkit::trace::Micros;
 
 /// Duration of each scripted operation, and of the pause after it.

@@ -3,8 +3,10 @@ use super::{
     acknowledged_writes, audit_before_response, cluster_time, dual_approval, enough_concurrency,
     idempotency, liveness, no_double_counted_use, no_fatal_errors, no_self_grant, *,
 };
-use crate::history::{Action, ObservedKeyState, ObservedResponse, Outcome, ShortLivedKeyAction};
 use crate::recorder::DualControlDeletionCase;
+use conclave_checker::history::{
+    Action, ObservedKeyState, ObservedResponse, Outcome, ShortLivedKeyAction,
+};
 use conclave_core::audit::journal;
 use conclave_core::codec;
 use conclave_core::ids::PrincipalId;

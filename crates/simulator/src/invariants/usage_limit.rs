@@ -8,7 +8,7 @@ use super::member_state;
 use conclave_core::state::State;
 
 use crate::evidence::RunEvidence;
-use crate::violation::Violation;
+use conclave_checker::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "usage limits hold";
@@ -35,8 +35,8 @@ pub fn check(evidence: &RunEvidence) -> Vec<Violation> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Action;
     use crate::invariants::testing::{ScriptedRun, change_version, key_id};
+    use conclave_checker::history::Action;
 
     /// The violations for a version with a limit of 10.
     fn violations(reserved: u64, count: u64) -> Vec<String> {

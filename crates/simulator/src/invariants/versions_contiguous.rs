@@ -9,8 +9,8 @@
 
 use super::{member_state, told};
 use crate::evidence::{MemberFinalState, RunEvidence};
-use crate::history::{Action, Operation};
-use crate::violation::Violation;
+use conclave_checker::history::{Action, Operation};
+use conclave_checker::violation::Violation;
 use conclave_core::state;
 use conclave_core::state::record_store::{RecordsRead, Table};
 use std::collections::BTreeSet;

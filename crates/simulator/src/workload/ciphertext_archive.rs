@@ -13,7 +13,7 @@ use super::api_client::SimApiClient;
 use super::{ATTEMPTS, Ciphertext, WorkloadClient, uuid};
 use crate::cluster::{Reply, SimCluster};
 use crate::evidence::DecryptProbeResults;
-use crate::history::TokenNo;
+use conclave_checker::history::TokenNo;
 
 /// Pause before a request is retried.
 const RETRY: Duration = Duration::from_secs(1);

@@ -11,9 +11,9 @@ use tokio::time::sleep;
 use super::api_client::SimApiClient;
 use crate::cluster::{Reply, SimCluster};
 use crate::evidence::ShareProofSubmissions;
-use crate::history::{Action, ObservedResponse, Operation, Outcome};
 use crate::net::RunningFlag;
 use crate::recorder::HistoryRecorder;
+use conclave_checker::history::{Action, ObservedResponse, Operation, Outcome};
 use conclave_testkit::SeededRng;
 
 /// Number of shares issued by the initialization and by each rekey.

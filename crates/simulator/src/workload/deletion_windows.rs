@@ -5,7 +5,7 @@ use conclave_core::state::State;
 use conclave_core::state::record_store::RecordsRead;
 use conclave_proto::v1;
 
-use crate::history::KeyNo;
+use conclave_checker::history::KeyNo;
 
 /// The durations of the deletion stages for the keys of one instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -24,12 +24,12 @@ use uuid::Uuid;
 
 use self::setup::{WorkloadSetup, expect};
 use super::cluster::{Reply, SimCluster};
-use super::history::{Action, KeyNo, Operation, Outcome, TokenNo};
 use super::net::RunningFlag;
 use super::recorder::HistoryRecorder;
 use api_client::SimApiClient;
 use approvals::ApprovalParticipants;
 use ciphertext_archive::CiphertextArchive;
+use conclave_checker::history::{Action, KeyNo, Operation, Outcome, TokenNo};
 use conclave_testkit::SeededRng;
 use conclave_testkit::trace::Micros;
 use deletion_windows::INSTANCES;

@@ -7,7 +7,7 @@ use uuid::Uuid;
 use super::setup::bind;
 use super::{Ciphertext, MAX_KEPT_CIPHERTEXTS, Workload, WorkloadClient};
 use crate::cluster::Reply;
-use crate::history::{Action, KeyNo, ObservedKeyState, ObservedResponse};
+use conclave_checker::history::{Action, KeyNo, ObservedKeyState, ObservedResponse};
 
 /// A reply, reduced to the fields that the history records.
 pub(super) type HistoryReply = Reply<ObservedResponse>;

@@ -10,10 +10,10 @@ use super::deletion_windows::windows;
 use super::send_attempt::{HistoryReply, told, without_answer};
 use super::{Ciphertext, WorkloadClient};
 use crate::cluster::Reply;
-use crate::history::{
+use crate::net::RunningFlag;
+use conclave_checker::history::{
     Action, KeyNo, ObservedKeyState, ObservedResponse, Outcome, ShortLivedKeyAction,
 };
-use crate::net::RunningFlag;
 use conclave_testkit::SeededRng;
 
 /// Number of unpurged keys that each client works on at a time.

@@ -5,8 +5,8 @@ use conclave_proto::v1;
 use super::send_attempt::without_answer;
 use super::{GUEST_KEY, GUESTS, MAX_THINK_MS, WorkloadClient, uuid};
 use crate::cluster::Reply;
-use crate::history::{Action, ObservedResponse, TokenNo};
 use crate::net::RunningFlag;
+use conclave_checker::history::{Action, ObservedResponse, TokenNo};
 
 impl WorkloadClient {
     /// Makes calls with randomly chosen guest tokens until `going` ends.

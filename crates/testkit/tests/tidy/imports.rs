@@ -49,9 +49,37 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("testkit", &["core", "storage"]),
     (
         "simulator",
-        &["core", "crypto", "formats", "storage", "raft", "proto", "service", "api", "testkit"],
+        &[
+            "core", "crypto", "formats", "storage", "raft", "proto", "service", "api", "testkit",
+            "checker",
+        ],
     ),
-    ("harness", &["bench", "client"]),
+    // Its model is written from the manual, and must not borrow from the code that it checks.
+    ("checker", &[]),
+    ("harness", &["bench", "checker", "client", "formats"]),
+    (
+        "fuzz",
+        &[
+            "api",
+            "aws-kms",
+            "bench",
+            "cli",
+            "client",
+            "console",
+            "core",
+            "crypto",
+            "formats",
+            "front",
+            "key-protect",
+            "kms-plugin",
+            "raft",
+            "server",
+            "service",
+            "storage",
+            "testkit",
+            "transit",
+        ],
+    ),
     ("microbench", &["simulator", "storage"]),
 ];
 
@@ -62,7 +90,7 @@ const CONFINED_DEPENDENCIES: [(&str, &[&str]); 9] = [
     // Only storage makes bytes durable.
     ("redb", &["storage", "testkit"]),
     // storage, raft and api use no cipher, core only verifies signatures; clients encrypt streams, make certificates.
-    ("aws-lc-rs", &["core", "crypto", "client", "cli", "bench"]),
+    ("aws-lc-rs", &["core", "crypto", "client", "cli", "bench", "fuzz"]),
     ("aes-siv", &["crypto"]),
     // Only crypto handles shares.
     ("sharks", &["crypto"]),

@@ -1,5 +1,6 @@
 //! Maps Vault's key names to aliases.
 
+use crate::limits::MAX_NAME;
 use conclave_core::keys::use_purpose::sha256;
 use conclave_formats::names;
 use conclave_proto::v1;
@@ -7,8 +8,6 @@ use data_encoding::HEXLOWER;
 
 /// The annotation with the name of a key whose alias differs.
 const NAME: &str = "transit.name";
-/// The longest key name, which has to fit into an annotation.
-const MAX_NAME: usize = 200;
 /// How much of a name its substitute alias keeps, so that people recognize it.
 const KEPT: usize = 50;
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 pub mod disks;
 pub mod failover;
+pub mod node_down;
 pub mod stable_leader;
 
 /// Timeout for waits whose duration is not under test.

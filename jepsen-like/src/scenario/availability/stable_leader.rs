@@ -9,7 +9,7 @@ use super::WAIT_TIMEOUT;
 use crate::cluster::Cluster;
 use crate::cluster::network::PEER_PORT;
 use crate::failure::{Failure, Result, ensure, require};
-use crate::faults::delay::{Delay, delay_connections};
+use crate::faults::delay::{Delay, HIDDEN_PEER_PORT, delay_connections};
 use crate::scenario::{ScenarioContext, ScenarioReport};
 use crate::sdk::ClusterConnector;
 use crate::wait::sleep_for;
@@ -17,8 +17,6 @@ use crate::workload::continuous_writer::ContinuousWriter;
 
 /// The delay between distant nodes, in each direction.
 const DELAY: Duration = Duration::from_millis(80);
-/// Where a distant node listens. Its peer port belongs to the proxy.
-const HIDDEN_PEER_PORT: u16 = 7411;
 
 /// Saturates the cluster with `conclave bench`, while `rustc` runs on every core at the same priority.
 pub fn under_load(context: &ScenarioContext) -> Result<ScenarioReport> {

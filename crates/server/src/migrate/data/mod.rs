@@ -26,6 +26,11 @@ use staging::StagingDirectory;
 /// The action of the audit record that marks the migration.
 const ACTION: &str = "MigrateData";
 
+/// Returns whether `bytes` are a log entry of data format 1, or a record of the table with this number.
+pub fn is_old_record(table: u8, bytes: &[u8]) -> bool {
+    Format1Directory::can_decode(table, bytes)
+}
+
 /// Converts `from` into `data_dir`; without `data_dir`, only verifies it.
 pub async fn run(
     from: PathBuf,

@@ -23,8 +23,8 @@
 use super::member_state::{self, MemberAuditLog};
 use super::told;
 use crate::evidence::{MemberFinalState, RunEvidence};
-use crate::history::{Action, ObservedResponse, Operation, Outcome};
-use crate::violation::Violation;
+use conclave_checker::history::{Action, ObservedResponse, Operation, Outcome};
+use conclave_checker::violation::Violation;
 use conclave_core::audit::model::AuditRecord;
 use conclave_core::ids::KeyId;
 use conclave_core::state::State;

@@ -1,10 +1,10 @@
 use conclave_core::state::record_store::MemoryRecords;
 
 use super::*;
-use crate::history::ShortLivedKeyAction;
 use crate::invariants::testing::{
     ScriptedRun, change_audit, change_key, drop_key, drop_version, key_id, last_audit, unrevoke,
 };
+use conclave_checker::history::ShortLivedKeyAction;
 
 fn script() -> ScriptedRun {
     let mut script = ScriptedRun::unsealed();

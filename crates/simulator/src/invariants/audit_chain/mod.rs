@@ -17,7 +17,7 @@ use conclave_core::codec;
 use conclave_core::codec::canonical_hash::CanonicalHasher;
 
 use crate::evidence::{MemberFinalState, RunEvidence};
-use crate::violation::Violation;
+use conclave_checker::violation::Violation;
 
 /// Name of the invariant.
 pub const NAME: &str = "the audit chain verifies";

@@ -3,8 +3,8 @@ use conclave_core::machine::model::RetainedAuditRange;
 use conclave_core::state::record_store::{MemoryRecords, Records, Table};
 
 use super::*;
-use crate::history::Action;
 use crate::invariants::testing::{ScriptedRun, change_audit, change_machine, key_id, last_audit};
+use conclave_checker::history::Action;
 
 fn script() -> ScriptedRun {
     let mut script = ScriptedRun::unsealed();

@@ -24,11 +24,11 @@
 use super::member_state::{self, MemberAuditLog};
 use super::told;
 use crate::evidence::{MemberFinalState, RunEvidence};
-use crate::history::{
+use crate::workload::deletion_windows::{InstanceDeletionWindows, windows};
+use conclave_checker::history::{
     Action, History, KeyNo, ObservedKeyState, Operation, Outcome, ShortLivedKeyAction,
 };
-use crate::violation::Violation;
-use crate::workload::deletion_windows::{InstanceDeletionWindows, windows};
+use conclave_checker::violation::Violation;
 use conclave_core::audit::model::AuditRecord;
 use conclave_core::ids::KeyId;
 use conclave_core::keys::lifecycle::KeyState;

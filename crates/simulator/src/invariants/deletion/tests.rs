@@ -2,10 +2,10 @@ use conclave_core::state::record_store::{MemoryRecords, Records, RecordsRead, Ta
 use conclave_core::state::{State as Records_, StateMut};
 
 use super::*;
-use crate::history::ObservedResponse;
 use crate::invariants::testing::{
     ScriptedRun, change_audit, change_key, change_version, drop_key, last_audit, short_id,
 };
+use conclave_checker::history::ObservedResponse;
 
 /// Builds a run with four keys: purged manually, purged automatically, restored, and destroyed and erased.
 fn script() -> ScriptedRun {

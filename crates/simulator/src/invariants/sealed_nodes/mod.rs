@@ -31,8 +31,8 @@
 use super::member_state::{self, MemberAuditLog};
 use super::told;
 use crate::evidence::{IncarnationRecord, RunEvidence};
-use crate::history::{Action, History, ObservedResponse, Operation, Outcome};
-use crate::violation::Violation;
+use conclave_checker::history::{Action, History, ObservedResponse, Operation, Outcome};
+use conclave_checker::violation::Violation;
 use conclave_testkit::trace::Micros;
 use std::collections::BTreeSet;
 

@@ -25,8 +25,8 @@ use std::path::{Path, PathBuf};
 
 use conclave_client::{Error, Reason};
 use conclave_core::machine::command::Command;
-use conclave_core::state::SEAL;
 use conclave_core::state::record_store::{Records, Table};
+use conclave_core::state::{MACHINE, SEAL};
 use conclave_storage::{Disk, ReadOnlyDatabase};
 use rustix::fs::{FlockOperation, flock};
 use serde::Deserialize;
@@ -106,6 +106,16 @@ impl Format1Directory {
         let directory =
             Self { path, identity, state, log, has_incomplete_write, use_records, _lock: lock };
         if has_seal { Ok(directory) } else { Err(directory.not_initialized()) }
+    }
+
+    /// Returns whether `bytes` are a log entry, or a record of the table with this number.
+    pub fn can_decode(table: u8, bytes: &[u8]) -> bool {
+        let mut requests = idempotency::Format1IdempotencyTable::default();
+        let mut converts = |table, key| state::convert(table, key, bytes, &mut requests).is_ok();
+        match Table::from_number(table) {
+            Some(table) => [SEAL, MACHINE, &[0; 32]].into_iter().any(|key| converts(table, key)),
+            None => postcard::decode(bytes, entries::log_entry).is_ok(),
+        }
     }
 
     /// Writes the state as of the last entry of the log into empty `records`, and returns the number of keys.

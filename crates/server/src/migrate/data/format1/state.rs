@@ -87,7 +87,7 @@ fn split(file_key: &[u8]) -> Option<(Table, Vec<u8>)> {
     Some((table, [id, rest].concat()))
 }
 
-fn convert(
+pub fn convert(
     table: Table,
     key: &[u8],
     value: &[u8],

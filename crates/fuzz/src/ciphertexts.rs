@@ -1,0 +1,43 @@
+//! Targets for ciphertexts, signatures and encrypted streams.
+
+use conclave_client::stream::{self, DataKey};
+use conclave_formats::ciphertext::{self, Envelope};
+use conclave_formats::signature::{SignatureText, parse_digest};
+use conclave_formats::stream::StreamHeader;
+use conclave_formats::text::InputText;
+
+const DATA_KEY: [u8; 32] = [7; 32];
+
+/// Envelopes as bytes, as text and as people save them; and signatures as text.
+pub fn envelopes(input: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(input);
+    let _ = (Envelope::from_text(&text), parse_digest(&text));
+    if let Ok(envelope) = Envelope::decode(input) {
+        assert_eq!(envelope.encode(), input);
+        assert_eq!(Envelope::from_text(&envelope.to_text()), Ok(envelope));
+    }
+    let signature = SignatureText::find(&InputText::decode(input));
+    ciphertext::find(input).is_ok_and(|bytes| Envelope::decode(&bytes).is_ok())
+        || matches!(signature, Ok(Some(_)))
+}
+
+/// A stream's header and chunks. The chunks also serve as a plaintext, whose stream must not decrypt once it is cut short.
+pub fn streams(mut input: &[u8]) -> bool {
+    let Ok(header) = StreamHeader::read_from(&mut input) else { return false };
+    assert!(stream::decrypt(&header, &DATA_KEY, b"", input, Vec::new()).is_err());
+    let key = DataKey {
+        plain: DATA_KEY.to_vec().into(),
+        wrapped: header.wrapped_data_key,
+        key_id: header.key_id,
+    };
+    let (mut encrypted, mut decrypted) = (Vec::new(), Vec::new());
+    stream::encrypt(&key, b"", input, &mut encrypted).unwrap();
+    let mut chunks = &encrypted[..];
+    let header = StreamHeader::read_from(&mut chunks).unwrap();
+    stream::decrypt(&header, &DATA_KEY, b"", chunks, &mut decrypted).unwrap();
+    assert_eq!(decrypted, input);
+    assert!(
+        stream::decrypt(&header, &DATA_KEY, b"", &chunks[..chunks.len() - 1], Vec::new()).is_err()
+    );
+    true
+}

@@ -1,0 +1,73 @@
+//! Targets for the text reader, and for the text files that people give to commands.
+
+use crate::input::{Files, parts};
+use conclave_core::approvals::description::{NameResolver, describe};
+use conclave_core::codec;
+use conclave_core::machine::command::Command;
+use conclave_formats::names::{self, CertName, escaped};
+use conclave_formats::text::{self, InputError, InputText, Syntax};
+use conclave_formats::values::address::Address;
+use conclave_formats::values::duration;
+use conclave_formats::values::time::UtcTime;
+use conclave_formats::{approval_reason, nearest};
+
+/// The reader for files and prompts, and the parsers of typed values.
+pub fn text(input: &[u8]) -> bool {
+    let decoded = InputText::decode(input);
+    let never = |_: &str| Err::<(), _>(InputError::Empty);
+    let _ = (decoded.parse(never), decoded.parse_json_document(never), decoded.password());
+    let _ = [Syntax::Json, Syntax::Toml].map(|syntax| decoded.parse_structured(syntax, never));
+    let _ = (decoded.missing("value").to_string(), approval_reason::decode(input));
+
+    let value = String::from_utf8_lossy(input);
+    let _ = (text::redact(&value), text::typed(&value), nearest(&value, &["enabled", "disabled"]));
+    let _ = (
+        names::alias(&value),
+        names::mail(&value),
+        names::label(&value, &value),
+        names::instance_of_mount(&value),
+    );
+    let _ = escaped::unescape(&value, names::is_plain_alias);
+    if let Ok(header) = approval_reason::encode(&value) {
+        approval_reason::decode(header.as_bytes()).unwrap();
+    }
+    [
+        decoded.certificates().is_ok(),
+        decoded.private_key().is_ok(),
+        duration::parse(&value).is_ok(),
+        UtcTime::parse(&value, UtcTime::from_unix(1_800_000_000, 0).unwrap()).is_ok(),
+        Address::parse(&value).is_ok(),
+        CertName::parse(&value).is_ok(),
+    ]
+    .contains(&true)
+}
+
+/// A node's configuration file.
+pub fn configuration(input: &[u8]) -> bool {
+    conclave_server::fuzzing::configuration(&Files::new().write("conclave.toml", input))
+}
+
+/// An approval bundle and its trust file, or the command inside a bundle.
+pub fn bundles(input: &[u8]) -> bool {
+    struct NoNames;
+    impl NameResolver for NoNames {
+        fn time(&self, at_ms: u64) -> String {
+            at_ms.to_string()
+        }
+    }
+    let (files, [bundle, trust]) = (Files::new(), parts(input));
+    codec::decode::<Command>(input).is_ok_and(|command| !describe(&command, &NoNames).is_empty())
+        || conclave_cli::fuzzing::approval_bundle(
+            &files.write("bundle", bundle),
+            &files.write("trust", trust),
+        )
+}
+
+/// A bundle of erasure receipts and its trust file.
+pub fn receipts(input: &[u8]) -> bool {
+    let (files, [bundle, trust]) = (Files::new(), parts(input));
+    conclave_cli::fuzzing::erasure_bundle(
+        &files.write("bundle", bundle),
+        &files.write("trust", trust),
+    )
+}

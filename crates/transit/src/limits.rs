@@ -1,0 +1,12 @@
+//! The limits of requests to the transit API.
+
+use conclave_proto::dispatch::MAX_ITEMS;
+
+/// The longest key name, which has to fit into an annotation.
+pub const MAX_NAME: usize = 200;
+
+/// Vault's limit on the random bytes of one request.
+pub const MAX_RANDOM_BYTES: u32 = 128 * 1024;
+
+/// The most JSON values in a body: a full batch whose items have every field.
+pub const MAX_JSON_VALUES: usize = 8 * MAX_ITEMS;
