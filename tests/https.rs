@@ -22,14 +22,28 @@ pub fn post(
     headers: &[(&str, &str)],
     body: Vec<u8>,
 ) -> Result<String> {
+    post_with_status(cluster, from, path, headers, body).map(|(_, body)| body)
+}
+
+/// Like [`post`], but also returns the status code. `path` may begin with another method and a space.
+pub fn post_with_status(
+    cluster: &Cluster,
+    from: Ipv4Addr,
+    path: &str,
+    headers: &[(&str, &str)],
+    body: Vec<u8>,
+) -> Result<(u16, String)> {
     let failed = |error: &dyn std::fmt::Display| Failure::harness(error.to_string());
     let (tls, ip) = (connector(cluster)?, cluster.network().ip(1));
-    let request = http::Request::post(format!("https://{ip}:{API_PORT}{path}"));
+    let (method, path) = path.split_once(' ').unwrap_or(("POST", path));
+    let request =
+        http::Request::builder().method(method).uri(format!("https://{ip}:{API_PORT}{path}"));
     let request =
         headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
     let request = request.body(Full::new(Bytes::from(body))).map_err(|e| failed(&e))?;
     block_on(async {
         let socket = TcpSocket::new_v4()?;
+        socket.set_nodelay(true)?;
         socket.bind((from, 0).into())?;
         let socket = socket.connect((ip, API_PORT).into()).await?;
         let stream = TokioIo::new(tls.connect(ServerName::IpAddress(ip.into()), socket).await?);
@@ -37,8 +51,9 @@ pub fn post(
         let (mut sender, connection) = shaken.map_err(|e| failed(&e))?;
         tokio::spawn(connection);
         let response = sender.send_request(request).await.map_err(|e| failed(&e))?;
+        let status = response.status().as_u16();
         let body = response.into_body().collect().await.map_err(|e| failed(&e))?;
-        Ok(String::from_utf8_lossy(&body.to_bytes()).into_owned())
+        Ok((status, String::from_utf8_lossy(&body.to_bytes()).into_owned()))
     })
 }
 

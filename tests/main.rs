@@ -10,5 +10,6 @@ mod cluster;
 mod compatibility;
 mod faults;
 mod inputs;
+mod limits;
 mod platforms;
 mod service;

@@ -116,19 +116,27 @@ impl InProcessClient {
         &self,
         request: &R::Request,
     ) -> Result<R::Answer, CallError> {
-        let start = Instant::now();
+        let (start, mut unknown) = (Instant::now(), None);
         loop {
-            match self.call_with::<R>(request).await {
-                Err(error)
-                    if matches!(
-                        error.reason(),
-                        Some(Reason::NoQuorum | Reason::OutcomeUnknown)
-                    ) && start.elapsed() < HOLD =>
-                {
-                    sleep(HOLD_PAUSE).await;
-                }
-                answer => return answer,
+            let error = match self.call_with::<R>(request).await {
+                Ok(answer) => return Ok(answer),
+                Err(error) => error,
+            };
+            match error.reason() {
+                Some(Reason::OutcomeUnknown) if start.elapsed() < HOLD => unknown = Some(error),
+                Some(Reason::NoQuorum) if start.elapsed() < HOLD => {}
+                // These refusals come before the node looks for the outcome of an earlier attempt.
+                Some(
+                    Reason::NoQuorum
+                    | Reason::Sealed
+                    | Reason::AuditBlocked
+                    | Reason::RateLimited
+                    | Reason::Unauthenticated
+                    | Reason::TokenExpired,
+                ) => return Err(unknown.unwrap_or(error)),
+                _ => return Err(error),
             }
+            sleep(HOLD_PAUSE).await;
         }
     }
 

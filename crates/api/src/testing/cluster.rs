@@ -43,6 +43,8 @@ pub struct FakeCluster {
     pub lose_quorum_after: AtomicU64,
     /// A future that runs before the next proposal commits, to simulate a concurrent request that wins the race.
     pub overtaken: Mutex<Option<BoxFuture<'static, ()>>>,
+    /// Like `overtaken`, but runs between the commit and its response.
+    pub after_next_commit: Mutex<Option<BoxFuture<'static, ()>>>,
     pub sent: Mutex<Vec<SentSealMessage>>,
     committed: Mutex<CommittedLogState>,
 }
@@ -78,6 +80,7 @@ impl FakeCluster {
             send_twice: AtomicBool::new(false),
             lose_quorum_after: AtomicU64::new(0),
             overtaken: Mutex::default(),
+            after_next_commit: Mutex::default(),
             sent: Mutex::default(),
             committed: Mutex::default(),
         });

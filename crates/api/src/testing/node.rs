@@ -312,6 +312,10 @@ impl Replica for FakeReplica {
             if cluster.send_twice.load(Ordering::SeqCst) {
                 applied = cluster.commit(proposal);
             }
+            let next = cluster.after_next_commit.lock().take();
+            if let Some(next) = next {
+                next.await;
+            }
             if cluster.lose_answer.swap(false, Ordering::SeqCst) {
                 return Err(ProposeError::Unknown);
             }

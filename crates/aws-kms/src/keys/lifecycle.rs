@@ -1,6 +1,6 @@
 //! Enables, disables and deletes keys.
 
-use super::{DAY_S, check_enabled, state, time};
+use super::{DAY_S, state, time};
 use crate::failure::{AwsResult, Failure, INVALID_STATE};
 use crate::request::AwsRequest;
 use conclave_proto::v1::KeyState;
@@ -17,7 +17,11 @@ pub(crate) async fn enable(request: &AwsRequest) -> AwsResult {
         Err(failure)
             if matches!(failure.key_state(), Some(KeyState::Enabled | KeyState::Deactivated)) =>
         {
-            check_enabled(request, &request.get_key(request.key_id("KeyId")?).await?)?;
+            // The key may have been disabled since, which must not fail this call.
+            let key = request.get_key(request.key_id("KeyId")?).await?;
+            if key.awaits_import {
+                return Err(Failure::pending_import(&request.key_arn(&key.id)));
+            }
         }
         answer => drop(answer?),
     }

@@ -10,6 +10,7 @@ use data_encoding::HEXLOWER;
 use http::Request;
 use serde_json::{Value, json};
 use std::fmt::Write;
+use std::sync::atomic::Ordering;
 
 type Credentials = v1::CreateAccessKeyAnswer;
 type Tampering = fn(&mut Signed);
@@ -411,4 +412,25 @@ async fn calls(api: &Api, admin: &Credentials, name: &str) -> Vec<(&'static str,
     import["ExpirationModel"] = "KEY_MATERIAL_DOES_NOT_EXPIRE".into();
     calls.extend(["GetParametersForImport", "ImportKeyMaterial"].map(|it| (it, import.clone())));
     calls
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_that_may_have_happened_is_not_reported_as_refused() {
+    let (api, key, admin) = Api::new().await;
+    api.0.cluster.lose_answer.store(true, Ordering::SeqCst);
+    api.0.cluster.lose_quorum_after.store(api.0.cluster.index() + 1, Ordering::SeqCst);
+    api.send(&admin, "DisableKey", json!({"KeyId": key})).await.is(503).has("OUTCOME_UNKNOWN");
+    api.send(&admin, "EnableKey", json!({"KeyId": key})).await.is(503).has("NO_QUORUM");
+}
+
+#[tokio::test]
+async fn enabling_an_enabled_key_succeeds_while_others_disable_it() {
+    let (api, key, admin) = Api::new().await;
+    let racer = api.0.admin.clone();
+    // The front end learns from a refused change that the key is enabled, and then reads it.
+    let disable =
+        async move { drop(racer.disable_key(TestCaller::of_key("orders")).await.unwrap()) };
+    *api.0.cluster.after_next_commit.lock() = Some(Box::pin(disable));
+    api.send(&admin, "EnableKey", json!({"KeyId": key})).await.is(200);
+    assert_eq!(api.0.admin.look("orders").await.unwrap().state(), v1::KeyState::Disabled);
 }

@@ -21,6 +21,7 @@ use futures::future::try_join_all;
 use tokio::time::sleep;
 
 use super::history::{Call, Protocol, Record, Recorder, is_answered};
+use super::testbed::RECOVERS_WITHIN;
 use crate::failure::Result;
 use crate::workload::block_on;
 use shared_keys::{PinnedClient, SharedKey};
@@ -102,10 +103,13 @@ pub(super) fn read_all(
         for key in &keys.shared {
             client.check_finally(key).await?;
         }
-        let sdk =
-            access.sdk("admin", "default", None)?.with_timeout(super::testbed::RECOVERS_WITHIN);
+        let sdk = |instance| {
+            access.sdk("admin", instance, None).map(|it| it.with_timeout(RECOVERS_WITHIN))
+        };
+        let (guarded, brief) = (sdk("guarded")?, sdk("brief")?);
         for (action, id) in &keys.others {
-            let _ = workload.record(Sender::any(0), *action, grpc::get(&sdk, id)).await;
+            let sdk = if matches!(action, Action::Short(..)) { &brief } else { &guarded };
+            let _ = workload.record(Sender::any(0), *action, grpc::get(sdk, id)).await;
         }
         Ok(())
     })

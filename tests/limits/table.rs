@@ -1,0 +1,787 @@
+//! Every limit that users can meet: its description, its constant and its probe.
+
+use conclave_aws_kms::limits as aws;
+use conclave_core::approvals::policy::ApprovalQuorum;
+use conclave_core::limits as state;
+use conclave_formats::limits::*;
+use conclave_key_protect::limits as key_protect;
+use conclave_proto::dispatch::MAX_ITEMS;
+use conclave_service::limits as service;
+use conclave_transit::limits as transit;
+use data_encoding::BASE64;
+use serde_json::{Map, Value, json};
+
+use super::probe::Probe::{self, Burst, Count, Huge, In, NoRefusal, OutOfReach, Size};
+use super::{Limit, Section, server};
+
+/// The ends of the names of constants that users do not meet as a limit: durations, fixed lengths, defaults, minimums, and the
+/// sizes of internal steps.
+pub const INTERNAL_SUFFIXES: &[&str] = &[
+    "_MS",
+    "_S",
+    "_LEN",
+    "_DEFAULT",
+    "_PER_TICK",
+    "_PER_ENTRY",
+    "_PER_PURGE",
+    "_PER_CHECKPOINT",
+    "_PER_SCAN_PAGE",
+    "_PER_RECEIPT",
+    "_PER_RECORD",
+    "_PER_WATCHDOG_PERIOD",
+    "_SCANNED",
+    "_SEARCHED",
+    "_WARNED",
+    "MIN_DATA_KEY",
+    "MIN_ALIAS",
+    "MIN_STREAM_CHUNK",
+    "STREAM_CHUNK",
+    "DATA_KEY_BYTES",
+    "MAX_ESCAPED_ALIAS",
+    "MAX_WRAPPED_DATA_KEY",
+    "MAX_REPAIRED_BODY",
+    "KEYS_PER_BULK",
+    "SUBSCRIPTIONS",
+    "USAGE_PER_DAY",
+    "ERROR_MESSAGE_BYTES",
+    "REPORTING_MEMBERS",
+    "PAST_MEMBERSHIP_CHANGE_ENTRIES",
+    "PAST_MEMBERSHIP_CHANGES",
+    "AUDIT_RECORDS",
+    "LIST_REGISTRATIONS",
+    "CALL_BYTES",
+    "HEADER_FIELD_BYTES",
+    "WINDOW_BYTES",
+    "HTTP1_BUFFER",
+    "FREE_BYTES",
+    "FREE_PART",
+];
+
+const fn count(what: &'static str, value: usize, probe: Probe) -> Limit {
+    Limit { what, value, is_bytes: false, probe }
+}
+
+const fn size(what: &'static str, value: usize, probe: Probe) -> Limit {
+    Limit { what, value, is_bytes: true, probe }
+}
+
+fn bytes(count: usize) -> String {
+    BASE64.encode(&(0..count).map(|at| (at * 31 + 7) as u8).collect::<Vec<_>>())
+}
+
+fn text(count: usize) -> String {
+    "x".repeat(count)
+}
+
+/// A text of `count` characters that begins and ends as given.
+fn between(start: &str, count: usize, end: &str) -> String {
+    [start, &text(count - start.len() - end.len()), end].concat()
+}
+
+/// `json` with spaces after it, `count` bytes in all.
+fn padded(json: &str, count: usize) -> String {
+    json.to_owned() + &" ".repeat(count - json.len())
+}
+
+/// An object with `count` JSON values, as they are counted before parsing.
+fn values(count: usize) -> String {
+    json!({"values": vec![0; count - 1]}).to_string()
+}
+
+const KEY_PROTECT: [(&str, &str); 1] = [("bluemix-instance", "default")];
+const WEBHOOK_SECRET: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
+const BY_ITS_BURST: Probe = In("crates/service/src/request/token_bucket.rs");
+const SERVER_TESTS: Probe = In("tests/unauthenticated_clients.rs");
+
+pub const SECTIONS: &[Section] = &[
+    Section {
+        title: "Requests",
+        text: "Encrypt larger data [as a stream](../clients/README.md), and sign it by its digest.",
+        limits: &[
+            size(
+                "Request",
+                MAX_MESSAGE,
+                Size(|node, n| node.http("/conclave.v1.Crypto/Random", &[], padded("{}", n))),
+            ),
+            size(
+                "Request to the `Operator` service",
+                service::MAX_UNAUTHENTICATED_MESSAGE,
+                Size(|node, n| {
+                    node.http(
+                        "/conclave.v1.Operator/GetChallenge",
+                        &[("content-type", "application/proto")],
+                        [
+                            &[
+                                0x0a,
+                                ((n - 4) & 0x7f | 0x80) as u8,
+                                ((n - 4) >> 7 & 0x7f | 0x80) as u8,
+                                ((n - 4) >> 14) as u8,
+                            ],
+                            text(n - 4).as_bytes(),
+                        ]
+                        .concat(),
+                    )
+                }),
+            ),
+            count(
+                "Items in a batch or list",
+                MAX_ITEMS,
+                Size(|node, n| {
+                    node.call(
+                        "Crypto/BatchEncrypt",
+                        json!({"items": vec![json!({"key": "data"}); n]}),
+                    )
+                }),
+            ),
+            count(
+                "Items in a page",
+                service::LIST_MAX as usize,
+                Size(|node, n| node.call("Keys/ListKeys", json!({"limit": n}))),
+            ),
+            count(
+                "Nesting of JSON",
+                MAX_JSON_DEPTH,
+                Size(|node, n| {
+                    node.http(
+                        "/v1/transit/random",
+                        &[],
+                        format!("{{\"a\":{}{}}}", "[".repeat(n - 1), "]".repeat(n - 1)),
+                    )
+                }),
+            ),
+            size(
+                "Plaintext",
+                MAX_PLAINTEXT,
+                Size(|node, n| {
+                    node.call("Crypto/Encrypt", json!({"key": "data", "plaintext": bytes(n)}))
+                }),
+            ),
+            size(
+                "Ciphertext",
+                MAX_ENVELOPE,
+                Size(|node, n| node.call("Crypto/Decrypt", json!({"ciphertext": bytes(n)}))),
+            ),
+            size(
+                "Associated data",
+                MAX_ASSOCIATED_DATA,
+                Size(|node, n| {
+                    node.call("Crypto/Encrypt", json!({"key": "data", "associatedData": bytes(n)}))
+                }),
+            ),
+            size(
+                "Context of a derived key",
+                MAX_DERIVATION_CONTEXT,
+                Size(|node, n| {
+                    node.call("Crypto/Encrypt", json!({"key": "data", "context": bytes(n)}))
+                }),
+            ),
+            size(
+                "Message to sign or authenticate",
+                MAX_SIGNED_MESSAGE,
+                Size(|node, n| {
+                    node.call("Crypto/Sign", json!({"key": "signer", "message": bytes(n)}))
+                }),
+            ),
+            size(
+                "Signature, public key or public-key ciphertext",
+                MAX_PUBLIC_VALUE,
+                Size(|node, n| {
+                    node.call("Crypto/Verify", json!({"key": "signer", "signature": bytes(n)}))
+                }),
+            ),
+            size(
+                "Random bytes",
+                MAX_RANDOM,
+                Size(|node, n| node.call("Crypto/Random", json!({"bytes": n}))),
+            ),
+            size(
+                "Data key",
+                MAX_DATA_KEY,
+                Size(|node, n| {
+                    node.call("Crypto/GenerateDataKey", json!({"key": "data", "bytes": n}))
+                }),
+            ),
+            size(
+                "Stored secret",
+                MAX_SECRET,
+                Size(|node, n| {
+                    node.call(
+                        "Keys/ImportKey",
+                        json!({"algorithm": "secret", "exportable": true, "plain": bytes(n)}),
+                    )
+                }),
+            ),
+            size(
+                "Imported private key",
+                MAX_KEY_FILE,
+                Size(|node, n| {
+                    node.call("Keys/ImportKey", json!({"algorithm": "ed25519", "plain": bytes(n)}))
+                }),
+            ),
+            count(
+                "Highest first version of an import",
+                state::MAX_FIRST_VERSION as usize,
+                Size(|node, n| {
+                    node.call("Keys/ImportKey", json!({"algorithm": "aes-256-gcm", "plain": bytes(32), "options": {"transit": {"firstVersion": n}}}))
+                }),
+            ),
+            size(
+                "JWT",
+                MAX_JWT,
+                Size(|node, n| {
+                    node.call_with(
+                        &[(
+                            "authorization",
+                            &format!("Bearer {}", between("eyJhbGciOiJFUzI1NiJ9.e30.", n, "")),
+                        )],
+                        "Crypto/Random",
+                        json!({}),
+                    )
+                }),
+            ),
+            size(
+                "Key set of an issuer",
+                state::ISSUER_KEYS_BYTES,
+                Size(|node, n| {
+                    let key = r#"{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo","kid":""#;
+                    node.call("Access/AddIssuer", json!({"name": "large", "url": "https://issuer.example", "audience": "kms", "jwks": between(&format!("{{\"keys\":[{key}"), n, "\"}]}")}))
+                }),
+            ),
+            size(
+                "Share",
+                MAX_SHARE_TEXT,
+                Size(|node, n| node.call("Operator/SubmitShare", json!({"share": text(n)}))),
+            ),
+            count(
+                "Shares of the root key",
+                MAX_SHARES as usize,
+                Size(|node, n| node.call("Operator/Rekey", json!({"shares": n, "threshold": 1}))),
+            ),
+            count(
+                "Approvers that a policy requires",
+                ApprovalQuorum::MOST as usize,
+                Size(|node, n| {
+                    node.call("Approvals/SetApprovalPolicy", json!({"scope": "instance:default", "preset": "dual-delete", "approvers": n}))
+                }),
+            ),
+            count(
+                "Roles and credentials accepted as approvers at once",
+                state::ENTITLEMENTS_PER_COMMAND,
+                Size(|node, n| {
+                    node.call("Approvals/AcceptApprovers", json!({"scope": "instance:default", "principals": vec!["olga"; n], "indexes": vec![1; n]}))
+                }),
+            ),
+        ],
+    },
+    Section {
+        title: "Names and texts",
+        text: "Numbers count characters. [Accepted input](input.md) has the alphabets.",
+        limits: &[
+            count(
+                "Alias",
+                MAX_ALIAS,
+                Size(|node, n| node.call("Keys/CreateKey", json!({"alias": text(n)}))),
+            ),
+            count(
+                "Key ring",
+                MAX_RING_NAME,
+                Size(|node, n| node.call("Instances/CreateKeyRing", json!({"name": text(n)}))),
+            ),
+            count(
+                "Instance or cluster",
+                MAX_CLUSTER_NAME,
+                Size(|node, n| node.call("Instances/CreateInstance", json!({"name": text(n)}))),
+            ),
+            count(
+                "Principal",
+                MAX_PRINCIPAL_NAME,
+                Size(|node, n| node.call("Access/CreatePrincipal", json!({"name": text(n)}))),
+            ),
+            count(
+                "Subject or group in a JWT",
+                MAX_ASSERTED,
+                Size(|node, n| {
+                    node.call(
+                        "Access/AddCredential",
+                        json!({"principal": "olga", "jwtSubject": format!("large:{}", text(n))}),
+                    )
+                }),
+            ),
+            count(
+                "Description",
+                MAX_DESCRIPTION,
+                Size(|node, n| {
+                    node.call(
+                        "Keys/UpdateKey",
+                        json!({"key": "data", "description": "é".repeat(n)}),
+                    )
+                }),
+            ),
+            count(
+                "Label name",
+                MAX_LABEL_KEY,
+                Size(|node, n| node.call("Keys/CreateKey", json!({"labels": {text(n): "a"}}))),
+            ),
+            count(
+                "Label value",
+                MAX_LABEL_VALUE,
+                Size(|node, n| {
+                    node.call("Keys/CreateKey", json!({"labels": {"a": "é".repeat(n)}}))
+                }),
+            ),
+            size(
+                "Registered resource",
+                MAX_RESOURCE,
+                Size(|node, n| {
+                    node.call("Keys/RegisterResource", json!({"key": "data", "resource": text(n)}))
+                }),
+            ),
+            size(
+                "Reason for approvers",
+                MAX_APPROVAL_REASON,
+                Size(|node, n| {
+                    node.call_with(
+                        &[(conclave_formats::approval_reason::HEADER, &text(n))],
+                        "Keys/CreateKey",
+                        json!({}),
+                    )
+                }),
+            ),
+            size(
+                "Mail address",
+                MAX_MAIL,
+                Size(|node, n| {
+                    node.call(
+                        "Access/UpdatePrincipal",
+                        json!({"principal": "olga", "email": between("a@", n, ".org")}),
+                    )
+                }),
+            ),
+            size(
+                "Webhook URL",
+                state::URL_BYTES,
+                Size(|node, n| {
+                    node.call("Events/AddSubscription", json!({"name": format!("url-{n}"), "webhook": {"url": between("https://127.0.0.1:1/", n, ""), "secret": WEBHOOK_SECRET}}))
+                }),
+            ),
+            size(
+                "Name in a client certificate",
+                state::CERTIFICATE_URI_BYTES,
+                Size(|node, n| {
+                    node.call("Access/AddCredential", json!({"principal": "olga", "certSan": between("spiffe://example.org/", n, "")}))
+                }),
+            ),
+            size(
+                "Backup folder",
+                state::FOLDER_BYTES,
+                Size(|node, n| {
+                    node.call_as_operator("Operator/ScheduleBackups", json!({"schedule": {"everyS": 86_400, "keep": 1, "folder": between("/dev/null/", n, "")}}))
+                }),
+            ),
+        ],
+    },
+    Section {
+        title: "Objects",
+        text: "Expired role bindings count until you unbind them; those on purged keys and deleted rings disappear after a day. A\n\
+               quota replaces the limit on keys. Each purged key leaves a tombstone, and an instance with too many cannot create keys\n\
+               until its quota is raised.",
+        limits: &[
+            count(
+                "Versions per key ([`VERSION_LIMIT`](../errors/VERSION_LIMIT.md))",
+                state::VERSIONS_PER_KEY as usize,
+                Count(|node, n| match n {
+                    1 => node.call("Keys/CreateKey", json!({"alias": "rotated"})),
+                    _ => node.call("Keys/RotateKey", json!({"key": "rotated"})),
+                }),
+            ),
+            count(
+                "Aliases per key",
+                MAX_ALIASES_PER_KEY,
+                Count(|node, n| match n {
+                    1 => node.call("Keys/CreateKey", json!({"alias": "named"})),
+                    _ => node.call(
+                        "Keys/AddAlias",
+                        json!({"key": "named", "alias": format!("name-{n}")}),
+                    ),
+                }),
+            ),
+            count(
+                "Labels per key",
+                MAX_LABELS,
+                Size(|node, n| {
+                    node.call("Keys/CreateKey", json!({"labels": (0..n).map(|it| (format!("l{it}"), Value::from("a"))).collect::<Map<_, _>>()}))
+                }),
+            ),
+            count(
+                "Registrations per key",
+                state::REGISTRATIONS_PER_KEY,
+                Count(|node, n| {
+                    node.call(
+                        "Keys/RegisterResource",
+                        json!({"key": "data", "resource": format!("disk-{n}")}),
+                    )
+                }),
+            ),
+            count("Keys per instance", state::KEYS_PER_INSTANCE as usize, OutOfReach),
+            count(
+                "Tombstones per instance, for each key that it may have",
+                state::TOMBSTONES_PER_KEY as usize,
+                OutOfReach,
+            ),
+            count(
+                "Key rings per instance",
+                state::RINGS_PER_INSTANCE as usize,
+                Count(|node, n| match n {
+                    1 => Ok(None),
+                    _ => node.call("Instances/CreateKeyRing", json!({"name": format!("ring-{n}")})),
+                }),
+            ),
+            count(
+                "Role bindings per principal or group in an instance",
+                state::BINDINGS_PER_SUBJECT,
+                Count(|node, n| {
+                    node.must("Keys/CreateKey", json!({"alias": format!("bound-{n}")}))?;
+                    node.call("Access/BindRole", json!({"role": "Reader", "principal": "olga", "scope": format!("key:bound-{n}")}))
+                }),
+            ),
+            count(
+                "Role bindings per instance",
+                state::BINDINGS_PER_INSTANCE,
+                Count(|node, n| {
+                    node.before_first(n, "Instances/CreateInstance", json!({"name": "bound"}))?.call("Access/BindRole", json!({"role": "Reader", "group": format!("group-{n}"), "scope": "instance:bound"}))
+                }),
+            ),
+            count(
+                "Allowed networks per instance",
+                state::NETWORKS_PER_INSTANCE,
+                Size(|node, n| {
+                    let allowed: Vec<_> = (1..n)
+                        .map(|it| format!("10.{}.{}.1/32", it / 250, it % 250))
+                        .chain(["127.0.0.0/8".to_owned()])
+                        .collect();
+                    node.call(
+                        "Instances/SetInstancePolicy",
+                        json!({"instance": "default", "rules": {"networks": {"allowed": allowed}}}),
+                    )
+                }),
+            ),
+            count(
+                "Valid tokens, access keys and sessions per principal",
+                state::TOKENS_PER_PRINCIPAL,
+                Count(|node, n| {
+                    node.before_first(n, "Access/CreatePrincipal", json!({"name": "tom"}))?
+                        .call("Access/CreateToken", json!({"principal": "tom"}))
+                }),
+            ),
+            count(
+                "Other credentials per principal",
+                state::CREDENTIALS_PER_PRINCIPAL,
+                Count(|node, n| {
+                    node.call("Access/AddCredential", json!({"principal": "olga", "certSan": format!("spiffe://example.org/{n}")}))
+                }),
+            ),
+            count(
+                "Groups per principal",
+                state::GROUPS_PER_PRINCIPAL,
+                Count(|node, n| {
+                    node.call(
+                        "Access/AddToGroup",
+                        json!({"principal": "olga", "group": format!("team-{n}")}),
+                    )
+                }),
+            ),
+            count(
+                "Subscriptions per principal",
+                state::SUBSCRIPTIONS_PER_PRINCIPAL,
+                Count(|node, n| {
+                    node.call("Events/AddSubscription", json!({"name": format!("hook-{n}"), "events": ["key.purged"], "webhook": {"url": "https://127.0.0.1:1/", "secret": WEBHOOK_SECRET}}))
+                }),
+            ),
+            count(
+                "Open approval requests per principal",
+                state::APPROVALS_PER_PRINCIPAL,
+                Count(|node, n| {
+                    if n == 1 {
+                        node.must("Instances/CreateInstance", json!({"name": "guarded"}))?;
+                        for name in ["ann", "bob"] {
+                            crate::common::tenant(&node.cluster, name, "Manager", "guarded")?;
+                        }
+                        node.must(
+                            "Approvals/SetApprovalPolicy",
+                            json!({"scope": "instance:guarded", "preset": "dual-delete"}),
+                        )?;
+                    }
+                    let (instance, key) =
+                        ([("x-conclave-instance", "guarded")], format!("guarded-{n}"));
+                    node.call_with(&instance, "Keys/CreateKey", json!({"alias": key}))?;
+                    Ok(node
+                        .call_with(&instance, "Keys/DeleteKey", json!({"key": key}))?
+                        .filter(|it| !it.contains("APPROVAL_REQUIRED")))
+                }),
+            ),
+            count(
+                "Instances",
+                state::INSTANCES as usize,
+                Count(|node, n| match n {
+                    // Those are `default`, `bound` and `guarded`.
+                    ..=3 => Ok(None),
+                    _ => node
+                        .call("Instances/CreateInstance", json!({"name": format!("tenant-{n}")})),
+                }),
+            ),
+            count(
+                "Issuers of JWTs",
+                state::ISSUERS,
+                Count(|node, n| {
+                    let keys = r#"{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}"#;
+                    node.call("Access/AddIssuer", json!({"name": format!("issuer-{n}"), "url": format!("https://issuer.example/{n}"), "audience": "kms", "jwks": keys}))
+                }),
+            ),
+            count(
+                "Revoked certificates that have not expired",
+                state::REVOKED_CERTIFICATES,
+                Count(|node, n| {
+                    node.call_as_operator("Operator/RevokeCertificate", json!({"sha256": BASE64.encode(format!("{n:032}").as_bytes()), "expiresAt": "2100-01-01T00:00:00Z"}))
+                }),
+            ),
+            count(
+                "Nodes that are waiting to join",
+                state::JOINING_MEMBERS,
+                Count(|node, n| {
+                    node.call_as_operator("Operator/InviteMember", json!({"node": n + 1}))
+                }),
+            ),
+            count(
+                "Initial members",
+                MAX_INITIAL_MEMBERS,
+                Size(|node, n| {
+                    node.script(&format!("conclave pki cluster --dir pki-{n} --cluster test $(seq -f kms-%g.example.org {n})"))
+                }),
+            ),
+        ],
+    },
+    Section {
+        title: "Other APIs",
+        text: "The limits above also apply. Errors have each API's own form.",
+        limits: &[
+            count(
+                "Transit: characters in a key name",
+                transit::MAX_NAME,
+                Size(|node, n| node.http(&format!("/v1/transit/keys/{}", text(n)), &[], "{}")),
+            ),
+            size(
+                "Transit: random bytes",
+                transit::MAX_RANDOM_BYTES as usize,
+                Size(|node, n| node.http(&format!("/v1/transit/random/{n}"), &[], "{}")),
+            ),
+            count(
+                "Transit: JSON values",
+                transit::MAX_JSON_VALUES,
+                Size(|node, n| node.http("/v1/transit/random", &[], values(n))),
+            ),
+            size(
+                "AWS: request",
+                aws::MAX_BODY,
+                Size(|node, n| node.aws("ListKeys", padded("{}", n))),
+            ),
+            count(
+                "AWS: JSON values",
+                aws::MAX_JSON_VALUES,
+                Size(|node, n| node.aws("ListKeys", values(n))),
+            ),
+            size(
+                "AWS: plaintext or message",
+                aws::MAX_PLAINTEXT,
+                Size(|node, n| {
+                    node.aws("Encrypt", json!({"KeyId": "alias/data", "Plaintext": bytes(n)}))
+                }),
+            ),
+            size(
+                "AWS: ciphertext or signature",
+                aws::MAX_CIPHERTEXT,
+                Size(|node, n| node.aws("Decrypt", json!({"CiphertextBlob": bytes(n)}))),
+            ),
+            count(
+                "AWS: characters after `alias/`",
+                aws::MAX_NAME,
+                Size(|node, n| {
+                    node.aws("CreateAlias", json!({"AliasName": format!("alias/{}", text(n)), "TargetKeyId": node.must("Keys/CreateKey", json!({}))?["keyId"]}))
+                }),
+            ),
+            count(
+                "Key Protect: JSON values",
+                key_protect::MAX_JSON_VALUES,
+                Size(|node, n| {
+                    node.http("/api/v2/keys/data/actions/wrap", &KEY_PROTECT, values(n))
+                }),
+            ),
+            count(
+                "Key Protect: items in a page, and keys to sort",
+                key_protect::MAX_PAGE_SIZE,
+                Size(|node, n| node.http(&format!("GET /api/v2/keys?limit={n}"), &KEY_PROTECT, "")),
+            ),
+            count(
+                "Key Protect: characters in one AAD item",
+                key_protect::AAD_CHARACTERS,
+                Size(|node, n| {
+                    node.http(
+                        "/api/v2/keys/data/actions/wrap",
+                        &KEY_PROTECT,
+                        json!({"aad": [text(n)]}).to_string(),
+                    )
+                }),
+            ),
+            count(
+                "Key Protect: retrievals of an import token",
+                key_protect::MAX_RETRIEVALS as usize,
+                Size(|node, n| {
+                    // The lifetime is refused later, which saves generating an RSA key.
+                    node.http(
+                        "/api/v2/import_token",
+                        &KEY_PROTECT,
+                        json!({"maxAllowedRetrievals": n, "expiration": 1}).to_string(),
+                    )
+                }),
+            ),
+            size(
+                "Console: form",
+                conclave_console::FORM_BYTES,
+                Size(|node, n| {
+                    node.http("/console/sign-in", &[("sec-fetch-site", "same-origin")], text(n))
+                }),
+            ),
+        ],
+    },
+    Section {
+        title: "Files",
+        text: "",
+        limits: &[
+            size(
+                "Text file",
+                MAX_FILE_BYTES,
+                Size(|node, n| {
+                    node.script(&format!("head -c {n} /dev/zero | tr '\\0' x >large; conclave --token-file large random"))
+                }),
+            ),
+            size(
+                "Ledger or audit records from a pipe",
+                MAX_PIPED_BYTES,
+                Huge(|node, n| {
+                    node.script(&format!(
+                        "head -c {n} /dev/zero | conclave audit verify . --anchors -"
+                    ))
+                }),
+            ),
+            size(
+                "Chunk of an encrypted stream",
+                MAX_STREAM_CHUNK as usize,
+                Size(|node, n| {
+                    let chunk_size: String = (n as u32)
+                        .to_be_bytes()
+                        .iter()
+                        .map(|byte| format!("\\{byte:03o}"))
+                        .collect();
+                    node.script(&format!(
+                    "head -c 100000 /dev/zero >plain; conclave encrypt data --in plain --out {n}.enc\n\
+                     printf '{chunk_size}' | dd of={n}.enc bs=1 seek=6 conv=notrunc 2>/dev/null; conclave decrypt --in {n}.enc --out {n}.plain"
+                ))
+                }),
+            ),
+        ],
+    },
+    Section {
+        title: "Rates",
+        text: "Further calls fail with [`RATE_LIMITED`](../errors/RATE_LIMITED.md). Valid shares always count.",
+        limits: &[
+            count(
+                "Invalid shares per address at once",
+                service::BAD_SHARES_BURST as usize,
+                Burst(|node| node.call("Operator/SubmitShare", json!({"share": "x"}))),
+            ),
+            count("The same, per second", service::BAD_SHARES_PER_SECOND as usize, BY_ITS_BURST),
+            count(
+                "Test notifications per principal at once",
+                service::TEST_NOTIFICATIONS_BURST as usize,
+                Burst(|node| {
+                    node.call(
+                        "Events/TestSubscription",
+                        json!({"name": format!("url-{}", state::URL_BYTES)}),
+                    )
+                }),
+            ),
+            count(
+                "The same, per second",
+                service::TEST_NOTIFICATIONS_PER_SECOND as usize,
+                BY_ITS_BURST,
+            ),
+            count(
+                "Ceremonies that one share can cancel per day (`TOO_EARLY`)",
+                state::CANCELS_PER_DAY,
+                In("crates/api/src/operator/tests/seal/renewing.rs"),
+            ),
+        ],
+    },
+    Section {
+        title: "Connections",
+        text: "[Unauthenticated clients](../operations/configure.md#limits-on-unauthenticated-clients) are disconnected first.",
+        limits: &[
+            count("Connections per node", server::MAX_CONNECTIONS, NoRefusal),
+            count(
+                "Unauthenticated ones among them",
+                server::MAX_UNAUTHENTICATED_CONNECTIONS,
+                NoRefusal,
+            ),
+            count(
+                "File descriptors that are kept from them",
+                server::RESERVED_FILE_DESCRIPTORS,
+                NoRefusal,
+            ),
+            count(
+                "Concurrent requests per connection",
+                server::MAX_CONCURRENT_STREAMS as usize,
+                NoRefusal,
+            ),
+            size(
+                "Request headers",
+                server::MAX_HEADER_BYTES as usize,
+                In("crates/server/src/listen/tests.rs"),
+            ),
+            size("Unfinished requests per connection", server::CONNECTION_BYTES, SERVER_TESTS),
+            size("The same, per address", server::SOURCE_BYTES, SERVER_TESTS),
+            size("The same, per node", server::NODE_BYTES, SERVER_TESTS),
+            size(
+                "Message between nodes",
+                conclave_raft::transport::messages::MAX_FRAME_BYTES,
+                In("crates/raft/tests/members/adversarial.rs"),
+            ),
+        ],
+    },
+    Section {
+        title: "Retention",
+        text: "These limits discard the oldest entries instead of refusing a request.",
+        limits: &[
+            count("History entries per key", state::HISTORY_PER_KEY as usize, NoRefusal),
+            count("Days of usage counts", state::USAGE_DAYS as usize, NoRefusal),
+            count(
+                "Principals that they distinguish per version and day",
+                state::PRINCIPALS_PER_DAY,
+                NoRefusal,
+            ),
+            count("Import parameters per instance", state::IMPORT_PARAMS_PER_INSTANCE, NoRefusal),
+            count(
+                "Request IDs per principal, for a day",
+                state::REQUESTS_PER_PRINCIPAL as usize,
+                NoRefusal,
+            ),
+            count("Request IDs per cluster", state::REQUESTS as usize, NoRefusal),
+            count(
+                "Request IDs per principal beyond that",
+                state::MIN_REQUESTS_PER_PRINCIPAL as usize,
+                NoRefusal,
+            ),
+            count("Events that await notification", state::EVENTS as usize, NoRefusal),
+            count("Erasures in the list", state::LISTED_ERASURES as usize, NoRefusal),
+            count("Erasure receipts per node", state::RECEIPTS_PER_MEMBER as usize, NoRefusal),
+        ],
+    },
+];
