@@ -5,6 +5,7 @@ use std::net::Ipv4Addr;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use conclave_client::v1::CreateAccessKeyAnswer;
+use conclave_core::approvals::policy::ApprovalQuorum;
 use conclave_harness::process::cpu_ticks;
 use conclave_harness::{CliRunner, Cluster, Failure, Result, Scale, ensure};
 use serde_json::{Value, json};
@@ -47,7 +48,10 @@ pub struct Node {
 impl Node {
     /// Starts a node with the keys `data` and `signer`.
     pub fn start() -> Result<Node> {
-        let mut cluster = Cluster::builder(&binary()?.behind(&MEMORY_CAP)).members(1).start()?;
+        let mut cluster = Cluster::builder(&binary()?.behind(&MEMORY_CAP))
+            .members(1)
+            .node_env(1, "CONCLAVE__CONSOLE__ENABLED", "true")
+            .start()?;
         cluster.init()?;
         cluster.unseal_all()?;
         let (pid, token) =
@@ -56,6 +60,15 @@ impl Node {
         node.must("Keys/CreateKey", json!({"alias": "data"}))?;
         node.must("Keys/CreateKey", json!({"alias": "signer", "algorithm": "ed25519"}))?;
         node.cluster.create_operator()?;
+        // As many as an approval policy can require.
+        for number in 0..ApprovalQuorum::MOST {
+            let name = format!("manager-{number}");
+            node.must("Access/CreatePrincipal", json!({"name": name}))?;
+            node.must(
+                "Access/BindRole",
+                json!({"role": "Manager", "principal": name, "scope": "cluster"}),
+            )?;
+        }
         let created = node.must("Access/CreateAccessKey", json!({"principal": "admin"}))?;
         [node.access_key.access_key_id, node.access_key.secret] =
             ["accessKeyId", "secret"].map(|it| created[it].as_str().unwrap().to_owned());
@@ -101,7 +114,9 @@ impl Node {
             Probe::Huge(send) if scale == Scale::Full => send,
             Probe::Huge(_) | Probe::NoRefusal | Probe::OutOfReach => return Ok(()),
             Probe::In(file) => {
-                return ensure(super::in_repository(file).exists(), || format!("{file} is missing"));
+                return ensure(super::in_repository(file).exists(), || {
+                    format!("{file} is missing")
+                });
             }
         };
         let (begun, ticks) = (Instant::now(), cpu_ticks(self.pid)?);
@@ -153,7 +168,12 @@ impl Node {
     ) -> Result<Option<String>> {
         let (status, text) = self.post(path, headers, body)?;
         ensure(status < 500, || format!("status {status}: {text}"))?;
-        Ok((status >= 300).then_some(text))
+        // The details of a Connect error repeat the message in Base64.
+        let error: Value = serde_json::from_str(&text).unwrap_or_default();
+        let connect = error["details"][0]["debug"]["reason"]
+            .as_str()
+            .map(|reason| format!("{reason}: {}", error["message"]));
+        Ok((status >= 300).then(|| connect.unwrap_or(text)))
     }
 
     /// Calls a method such as `Keys/CreateKey` over JSON.

@@ -89,6 +89,8 @@ fn values(count: usize) -> String {
 }
 
 const KEY_PROTECT: [(&str, &str); 1] = [("bluemix-instance", "default")];
+const KEY_SET: &str =
+    r#"{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}"#;
 const WEBHOOK_SECRET: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
 const BY_ITS_BURST: Probe = In("crates/service/src/request/token_bucket.rs");
 const SERVER_TESTS: Probe = In("tests/unauthenticated_clients.rs");
@@ -159,7 +161,9 @@ pub const SECTIONS: &[Section] = &[
             size(
                 "Ciphertext",
                 MAX_ENVELOPE,
-                Size(|node, n| node.call("Crypto/Decrypt", json!({"ciphertext": bytes(n)}))),
+                Size(|node, n| {
+                    node.call("Crypto/Decrypt", json!({"ciphertext": BASE64.encode(between("CNCL\x01\x01", n, "").as_bytes())}))
+                }),
             ),
             size(
                 "Associated data",
@@ -261,7 +265,10 @@ pub const SECTIONS: &[Section] = &[
                 "Approvers that a policy requires",
                 ApprovalQuorum::MOST as usize,
                 Size(|node, n| {
-                    node.call("Approvals/SetApprovalPolicy", json!({"scope": "instance:default", "preset": "dual-delete", "approvers": n}))
+                    node.call(
+                        "Approvals/SetApprovalPolicy",
+                        json!({"scope": "key:signer", "preset": "dual-delete", "approvers": n}),
+                    )
                 }),
             ),
             count(
@@ -361,14 +368,14 @@ pub const SECTIONS: &[Section] = &[
                 "Webhook URL",
                 state::URL_BYTES,
                 Size(|node, n| {
-                    node.call("Events/AddSubscription", json!({"name": format!("url-{n}"), "webhook": {"url": between("https://127.0.0.1:1/", n, ""), "secret": WEBHOOK_SECRET}}))
+                    node.call("Events/AddSubscription", json!({"name": format!("url-{n}"), "events": ["key.material_erased"], "webhook": {"url": between("https://127.0.0.1:1/", n, ""), "secret": WEBHOOK_SECRET}}))
                 }),
             ),
             size(
-                "Name in a client certificate",
+                "URL or audience of an issuer",
                 state::CERTIFICATE_URI_BYTES,
                 Size(|node, n| {
-                    node.call("Access/AddCredential", json!({"principal": "olga", "certSan": between("spiffe://example.org/", n, "")}))
+                    node.call("Access/AddIssuer", json!({"name": "long", "url": between("https://issuer.example/", n, ""), "audience": "kms", "jwks": KEY_SET}))
                 }),
             ),
             size(
@@ -477,7 +484,7 @@ pub const SECTIONS: &[Section] = &[
                 "Other credentials per principal",
                 state::CREDENTIALS_PER_PRINCIPAL,
                 Count(|node, n| {
-                    node.call("Access/AddCredential", json!({"principal": "olga", "certSan": format!("spiffe://example.org/{n}")}))
+                    node.call("Access/AddCredential", json!({"principal": "olga", "certSan": format!("conclave://test/principal/device-{n}")}))
                 }),
             ),
             count(
@@ -494,7 +501,7 @@ pub const SECTIONS: &[Section] = &[
                 "Subscriptions per principal",
                 state::SUBSCRIPTIONS_PER_PRINCIPAL,
                 Count(|node, n| {
-                    node.call("Events/AddSubscription", json!({"name": format!("hook-{n}"), "events": ["key.purged"], "webhook": {"url": "https://127.0.0.1:1/", "secret": WEBHOOK_SECRET}}))
+                    node.call("Events/AddSubscription", json!({"name": format!("hook-{n}"), "events": ["key.material_erased"], "webhook": {"url": "https://127.0.0.1:1/", "secret": WEBHOOK_SECRET}}))
                 }),
             ),
             count(
@@ -503,9 +510,6 @@ pub const SECTIONS: &[Section] = &[
                 Count(|node, n| {
                     if n == 1 {
                         node.must("Instances/CreateInstance", json!({"name": "guarded"}))?;
-                        for name in ["ann", "bob"] {
-                            crate::common::tenant(&node.cluster, name, "Manager", "guarded")?;
-                        }
                         node.must(
                             "Approvals/SetApprovalPolicy",
                             json!({"scope": "instance:guarded", "preset": "dual-delete"}),
@@ -533,8 +537,7 @@ pub const SECTIONS: &[Section] = &[
                 "Issuers of JWTs",
                 state::ISSUERS,
                 Count(|node, n| {
-                    let keys = r#"{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}"#;
-                    node.call("Access/AddIssuer", json!({"name": format!("issuer-{n}"), "url": format!("https://issuer.example/{n}"), "audience": "kms", "jwks": keys}))
+                    node.call("Access/AddIssuer", json!({"name": format!("issuer-{n}"), "url": format!("https://issuer.example/{n}"), "audience": "kms", "jwks": KEY_SET}))
                 }),
             ),
             count(
@@ -555,7 +558,7 @@ pub const SECTIONS: &[Section] = &[
                 "Initial members",
                 MAX_INITIAL_MEMBERS,
                 Size(|node, n| {
-                    node.script(&format!("conclave pki cluster --dir pki-{n} --cluster test $(seq -f kms-%g.example.org {n})"))
+                    node.script(&format!("conclave pki cluster --dir pki-{n} --cluster test --operator ann $(seq -f kms-%g.example.org {n})"))
                 }),
             ),
         ],
@@ -682,8 +685,8 @@ pub const SECTIONS: &[Section] = &[
                         .map(|byte| format!("\\{byte:03o}"))
                         .collect();
                     node.script(&format!(
-                    "head -c 100000 /dev/zero >plain; conclave encrypt data --in plain --out {n}.enc\n\
-                     printf '{chunk_size}' | dd of={n}.enc bs=1 seek=6 conv=notrunc 2>/dev/null; conclave decrypt --in {n}.enc --out {n}.plain"
+                    "head -c 100000 /dev/zero >plain; conclave encrypt data plain --out {n}.enc\n\
+                     printf '{chunk_size}' | dd of={n}.enc bs=1 seek=6 conv=notrunc 2>/dev/null; conclave decrypt {n}.enc --out {n}.plain"
                 ))
                 }),
             ),

@@ -9,6 +9,7 @@ use conclave_core::keys::use_purpose::sha256;
 use conclave_crypto::identity::access_key::PresentedSignature;
 use conclave_formats::access_key::{AccessKeyId, Account};
 use conclave_formats::approval_reason;
+use conclave_formats::limits::MAX_JSON_DEPTH;
 use conclave_front::InProcessClient;
 use conclave_front::http_helpers::{json_object, json_values};
 use conclave_proto::rpc::{self, Change, Rpc};
@@ -113,7 +114,7 @@ impl AwsRequest {
         self.params = json_object(body, MAX_JSON_VALUES).map_err(|_| {
             Failure::new(
                 "SerializationException",
-                format!("the body must be a JSON object with at most {MAX_JSON_VALUES} values"),
+                format!("the body must be a JSON object with at most {MAX_JSON_VALUES} values and {MAX_JSON_DEPTH} levels"),
             )
         })?;
         self.input().refuse("DryRun", "test a permission with `conclave role check`")?;

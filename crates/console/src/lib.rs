@@ -50,7 +50,7 @@ impl Console {
             return asset;
         }
         let Ok(body) = Limited::new(body, FORM_BYTES).collect().await else {
-            return ConsoleResponse::too_long().into_http();
+            return ConsoleResponse::too_long(FORM_BYTES).into_http();
         };
         let (form, clock) = (body.to_bytes(), self.clock.clone());
         let visit = ConsoleRequest::new(parts, &form, client, self.transport, clock);

@@ -47,10 +47,11 @@ impl ConsoleResponse {
         answer
     }
 
-    pub(crate) fn too_long() -> ConsoleResponse {
-        let text = "The form is too large. Go back and shorten its values.";
+    pub(crate) fn too_long(limit: usize) -> ConsoleResponse {
+        let text =
+            format!("The form is larger than {limit} bytes. Go back and shorten its values.");
         let kind = "text/plain; charset=utf-8";
-        ConsoleResponse::new(StatusCode::PAYLOAD_TOO_LARGE, kind, text.to_owned())
+        ConsoleResponse::new(StatusCode::PAYLOAD_TOO_LARGE, kind, text)
     }
 
     fn new(status: StatusCode, kind: &'static str, body: String) -> ConsoleResponse {

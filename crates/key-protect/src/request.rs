@@ -5,7 +5,7 @@ use crate::limits::MAX_JSON_VALUES;
 use crate::limits::MAX_PAGE_SIZE;
 use conclave_core::ports::platform::Clock;
 use conclave_formats::approval_reason;
-use conclave_formats::limits::MAX_MESSAGE;
+use conclave_formats::limits::{MAX_JSON_DEPTH, MAX_MESSAGE};
 use conclave_front::http_helpers::{JsonBodyError, fields, json_object, path_segments};
 use conclave_front::{CallError, InProcessClient};
 use conclave_proto::{rpc, v1};
@@ -171,9 +171,10 @@ impl RestRequest {
                 "BAD_BODY_ERR",
                 &format!("the body must have at most {MAX_JSON_VALUES} values"),
             ),
-            JsonBodyError::NoObject => {
-                RestError::bad("BAD_BODY_ERR", "the body must be a JSON object")
-            }
+            JsonBodyError::NoObject => RestError::bad(
+                "BAD_BODY_ERR",
+                &format!("the body must be a JSON object, at most {MAX_JSON_DEPTH} levels deep"),
+            ),
         })
     }
 

@@ -4,7 +4,7 @@ use crate::limits::MAX_JSON_VALUES;
 use crate::params::Params;
 use crate::response::{Failure, TransitResult};
 use conclave_formats::approval_reason;
-use conclave_formats::limits::MAX_MESSAGE;
+use conclave_formats::limits::{MAX_JSON_DEPTH, MAX_MESSAGE};
 use conclave_formats::names::instance_of_mount;
 use conclave_formats::token::find_bearer;
 use conclave_front::InProcessClient;
@@ -114,10 +114,10 @@ impl TransitRequest {
         }
         self.params = json_object(body, MAX_JSON_VALUES).map_err(|error| match error {
             JsonBodyError::TooManyValues => Failure::bad(format!(
-                "the body has too many values; a batch has at most {MAX_ITEMS} items"
+                "the body has more than {MAX_JSON_VALUES} values; a batch has at most {MAX_ITEMS} items"
             )),
             JsonBodyError::NoObject => {
-                Failure::bad("failed to parse JSON input: the body must be a JSON object")
+                Failure::bad(format!("failed to parse JSON input: the body must be a JSON object, at most {MAX_JSON_DEPTH} levels deep"))
             }
         })?;
         Ok(())

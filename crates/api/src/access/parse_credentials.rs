@@ -2,6 +2,7 @@
 
 use conclave_core::access::credentials::Credential;
 use conclave_core::access::issuers::{IssuerRecord, JwtAlgorithm};
+use conclave_core::limits::CERTIFICATE_URI_BYTES;
 use conclave_formats::limits::MAX_ASSERTED;
 use conclave_formats::names;
 use conclave_proto::v1;
@@ -69,6 +70,14 @@ pub fn issuer(given: &v1::AddIssuerRequest) -> Result<IssuerRecord, ApiError> {
     names::principal_name(&given.name).map_err(|_| {
         ApiError::field("name", "an issuer name must be 1 to 64 characters from a-z 0-9 . _ @ -")
     })?;
+    for (field, text) in [("url", &given.url), ("audience", &given.audience)] {
+        if text.len() > CERTIFICATE_URI_BYTES {
+            return Err(ApiError::field(
+                field,
+                format!("must have at most {CERTIFICATE_URI_BYTES} bytes"),
+            ));
+        }
+    }
     if !is_safe_url(&given.url) || given.url.contains('?') {
         return Err(ApiError::field(
             "url",

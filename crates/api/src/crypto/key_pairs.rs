@@ -162,7 +162,7 @@ impl CryptoService {
         let bound = BoundData::new(&request.associated_data, &request.context)?;
         let purpose = KeyUsePurpose::DataKeyPair {
             algorithm: algorithm.name().to_owned(),
-            context: self.context_hash(bound)?,
+            context: self.context_hash(call, bound).await?,
         };
         let decision = self.key_use.permit_use(call, &purpose, &version_of(&key, 0), draft).await?;
         let pair = self.key_use.generate(algorithm, &self.key_use.data_key_generation).await?;

@@ -145,7 +145,7 @@ impl CryptoService {
         let bound = BoundData::new(&request.associated_data, &request.context)?;
         let purpose = KeyUsePurpose::Encrypt {
             bytes: plaintext.len() as u64,
-            context: self.context_hash(bound)?,
+            context: self.context_hash(call, bound).await?,
         };
         let made =
             self.encrypt_under(call, &request.key, purpose, &plaintext, bound, draft).await?;
@@ -168,8 +168,10 @@ impl CryptoService {
         let bound = BoundData::new(&request.associated_data, &request.context)?;
         let mut plaintext = Zeroizing::new(vec![0; len as usize]);
         self.entropy.fill(&mut plaintext);
-        let purpose =
-            KeyUsePurpose::DataKey { bytes: len.into(), context: self.context_hash(bound)? };
+        let purpose = KeyUsePurpose::DataKey {
+            bytes: len.into(),
+            context: self.context_hash(call, bound).await?,
+        };
         let made =
             self.encrypt_under(call, &request.key, purpose, &plaintext, bound, draft).await?;
         Ok(made.map(|(wrapped, key_id, version)| v1::GenerateDataKeyAnswer {
@@ -198,11 +200,15 @@ impl CryptoService {
     }
 
     /// Returns the context of an encryption as approvers see it. Fails if an older member could not decrypt the result.
-    fn context_hash(&self, bound: BoundData<'_>) -> Result<Option<[u8; 32]>, ApiError> {
+    async fn context_hash(
+        &self,
+        call: &CallContext,
+        bound: BoundData<'_>,
+    ) -> Result<Option<[u8; 32]>, ApiError> {
         if bound.context.is_empty() {
             return Ok(None);
         }
-        self.ctx.local().check_level(feature_levels::SIGNING)?;
+        self.ctx.require_level(call, feature_levels::SIGNING).await?;
         Ok(Some(sha256(bound.context)))
     }
 

@@ -72,7 +72,7 @@ impl CryptoService {
     ) -> Outcome {
         let (key, wanted) = (validate::key(&request.key)?, ItemUse::parse(request, item)?);
         // Older members could not decrypt the result.
-        self.ctx.local().check_level(feature_levels::TRANSIT)?;
+        self.ctx.require_level(call, feature_levels::TRANSIT).await?;
         let decision = self
             .key_use
             .permit_use(call, &wanted, &version_of(&key, wanted.item.version), draft)

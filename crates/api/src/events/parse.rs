@@ -47,8 +47,11 @@ pub fn webhook(url: &str, secret: &str) -> Result<(SecretBytes, String), ApiErro
         let allowed = "expected https://HOST/PATH; http is allowed only for loopback addresses";
         ApiError::field("webhook.url", allowed)
     };
+    if url.len() > URL_BYTES {
+        return Err(ApiError::field("webhook.url", format!("must have at most {URL_BYTES} bytes")));
+    }
     let uri = url.parse::<Uri>().map_err(|_| wrong_url())?;
-    let host = uri.host().filter(|_| url.len() <= URL_BYTES && is_safe_url(url));
+    let host = uri.host().filter(|_| is_safe_url(url));
     let host = host.ok_or_else(wrong_url)?;
     let bytes = secret.strip_prefix(SECRET_PREFIX).and_then(|text| {
         let bytes = BASE64.decode(text.trim_end().as_bytes()).ok().map(Zeroizing::new)?;

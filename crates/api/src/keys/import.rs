@@ -66,7 +66,7 @@ impl KeysService {
         };
         if mac_key.is_some() {
             // Older members could not unwrap the material.
-            self.ctx.local().check_level(conclave_core::feature_levels::TRANSIT)?;
+            self.ctx.require_level(call, conclave_core::feature_levels::TRANSIT).await?;
         }
         let given = ImportedMaterial { form, is_literal: request.literal, mac_key };
         let asked = call.asked::<rpc::ImportKey>(&request)?;

@@ -8,7 +8,7 @@ pub(crate) use http_request::HttpRequest;
 use crate::input::{parts, runtime};
 use conclave_api::testing::START_MS;
 use http::HeaderValue;
-use node::Node;
+use node::{Api, Node};
 use std::cell::Cell;
 
 /// How many inputs a node serves at most. Its audit log is in memory.
@@ -16,7 +16,7 @@ const INPUTS_PER_NODE: u32 = 1_000;
 
 /// gRPC calls. The body is the message.
 pub fn grpc(input: &[u8]) -> bool {
-    serve(input, |_, request| {
+    serve(input, Api::Grpc, |_, request| {
         request.headers.insert("content-type", HeaderValue::from_static("application/grpc"));
         request.body =
             [&[0][..], &(request.body.len() as u32).to_be_bytes(), &request.body].concat();
@@ -25,22 +25,22 @@ pub fn grpc(input: &[u8]) -> bool {
 
 /// Calls over Connect and JSON.
 pub fn json(input: &[u8]) -> bool {
-    serve(input, |_, _| ())
+    serve(input, Api::Json, |_, _| ())
 }
 
 /// Requests to Vault's transit API.
 pub fn transit(input: &[u8]) -> bool {
-    serve(input, |_, _| ())
+    serve(input, Api::Transit, |_, _| ())
 }
 
 /// Requests to the API of IBM Key Protect.
 pub fn key_protect(input: &[u8]) -> bool {
-    serve(input, |_, _| ())
+    serve(input, Api::KeyProtect, |_, _| ())
 }
 
 /// Requests to the AWS KMS API, with a valid signature. The path is the operation.
 pub fn aws_kms(input: &[u8]) -> bool {
-    serve(input, |node, request| {
+    serve(input, Api::AwsKms, |node, request| {
         let (operation, second) =
             (request.uri.path().trim_start_matches('/'), (START_MS / 1_000).cast_signed());
         let signed =
@@ -54,7 +54,7 @@ pub fn aws_kms(input: &[u8]) -> bool {
 
 /// Pages and forms of the console, in a session.
 pub fn console(input: &[u8]) -> bool {
-    serve(input, |node, request| {
+    serve(input, Api::Console, |node, request| {
         request.headers.append("cookie", node.cookie.clone());
         request.headers.append("sec-fetch-site", HeaderValue::from_static("same-origin"));
     })
@@ -62,14 +62,14 @@ pub fn console(input: &[u8]) -> bool {
 
 /// Sends the requests of an input, and returns whether all succeed. The node is kept only if its state is unchanged, so that
 /// an input does the same whatever came before it.
-fn serve(input: &[u8], prepare: fn(&Node, &mut HttpRequest)) -> bool {
+fn serve(input: &[u8], api: Api, prepare: fn(&Node, &mut HttpRequest)) -> bool {
     thread_local! {
         static KEPT: Cell<Option<(Node, u32)>> = const { Cell::new(None) };
     }
     runtime().block_on(async {
-        let (node, served) = match KEPT.take() {
+        let (node, served) = match KEPT.take().filter(|(node, _)| node.api == api) {
             Some(kept) => kept,
-            None => (Node::new().await, 0),
+            None => (Node::new(api).await, 0),
         };
         let (before, mut is_accepted) = (node.cluster.index(), !input.is_empty());
         for text in parts::<3>(input).into_iter().filter(|text| !text.is_empty()) {

@@ -14,7 +14,19 @@ use std::time::Duration;
 /// Some calls stream without end. The time is simulated.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(100);
 
+/// What a node serves besides gRPC.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Api {
+    Grpc,
+    Json,
+    Transit,
+    KeyProtect,
+    AwsKms,
+    Console,
+}
+
 pub(super) struct Node {
+    pub(super) api: Api,
     pub(super) cluster: Arc<FakeCluster>,
     pub(super) access_key: v1::CreateAccessKeyAnswer,
     /// The cookie of a console session.
@@ -27,7 +39,7 @@ pub(super) struct Node {
 
 impl Node {
     /// Creates an unsealed node with the keys `orders`, `ed25519`, `ecdsa-p256` and `hmac-sha256`.
-    pub(super) async fn new() -> Self {
+    pub(super) async fn new(api: Api) -> Self {
         let (cluster, admin, shares) = FakeCluster::current(1).await;
         let mut values = vec![("$TOKEN", admin.secret().to_owned()), ("$SHARE", shares[0].clone())];
         values.push(("$KEY", admin.key("orders").await));
@@ -40,17 +52,23 @@ impl Node {
             v1::CreateAccessKeyRequest { principal: "admin".into(), ..Default::default() };
         let access_key = admin.create_access_key(request).await.unwrap();
         let clock = || cluster.clock.clone();
-        let router = cluster.nodes[0].router(vec![
-            Box::new(Console::new(ConsoleTlsMode::Tls, clock())),
-            Box::new(conclave_key_protect::KeyProtect::new(clock())),
-            Box::new(Transit::new(clock(), Box::new(|| Box::pin(async { NodeHealth::Ready })))),
-            Box::new(conclave_aws_kms::AwsKms::new(clock())),
-            Box::new(Connect::default()),
-        ]);
+        let router = cluster.nodes[0].router(match api {
+            Api::Grpc => Vec::new(),
+            Api::Json => vec![Box::new(Connect::default())],
+            Api::Transit => vec![Box::new(Transit::new(
+                clock(),
+                Box::new(|| Box::pin(async { NodeHealth::Ready })),
+            ))],
+            Api::KeyProtect => vec![Box::new(conclave_key_protect::KeyProtect::new(clock()))],
+            Api::AwsKms => vec![Box::new(conclave_aws_kms::AwsKms::new(clock()))],
+            Api::Console => vec![Box::new(Console::new(ConsoleTlsMode::Tls, clock()))],
+        });
         let (anonymous, cookie) =
             (TestCaller::nobody(&cluster.nodes[0]), HeaderValue::from_static(""));
-        let mut node = Self { cluster, access_key, cookie, values, router, anonymous };
-        node.sign_in().await;
+        let mut node = Self { api, cluster, access_key, cookie, values, router, anonymous };
+        if api == Api::Console {
+            node.sign_in().await;
+        }
         node
     }
 

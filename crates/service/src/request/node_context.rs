@@ -166,6 +166,15 @@ impl NodeContext {
         }
     }
 
+    /// Fails unless all members support feature level `needed`. The level only rises, so only a refusal needs a read barrier.
+    pub async fn require_level(&self, call: &CallContext, needed: u32) -> Result<(), ApiError> {
+        if self.view.load().feature_level() < needed {
+            // Boxed, so that the futures of the callers stay small.
+            Box::pin(self.fresh(call)).await?.check_level(needed)?;
+        }
+        Ok(())
+    }
+
     /// Fetches the issuer's keys, if needed, so that the caller's JWT can be verified.
     pub(crate) async fn prepare(&self, call: &CallContext, point: &ViewAndTime) {
         if let Ok(PresentedCredential::Jwt(jwt)) = call.claim() {

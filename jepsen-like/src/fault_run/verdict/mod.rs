@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use conclave_checker::history::{
     Action, History, KeyNo, Micros, Operation, Outcome, ShortLivedKeyAction as Short,
 };
+use conclave_checker::key_model::KeyModel;
 use conclave_checker::violation::Violation;
-use conclave_checker::{UNDECIDED, check_history};
+use conclave_checker::{CheckedObjectKind, UNDECIDED, check_history};
 
 use super::history::{Call, Record, is_answered};
 use super::plan::Control;
@@ -18,7 +19,7 @@ const EXPECTED_REFUSALS: [&str; 3] = ["KEY_STATE", "VERSION_STATE", "NOT_FOUND"]
 pub(super) enum Conclusion {
     Valid,
     Violation,
-    /// The checks have found a control's deliberate defect.
+    /// The linearizability checker has found a control's deliberate defect.
     Caught,
     HarnessFailure,
 }
@@ -57,10 +58,11 @@ impl Verdict {
     }
 
     pub(super) fn conclusion(&self) -> Conclusion {
-        match (self.is_control, self.violations.is_empty(), self.harness_failures.is_empty()) {
-            (true, false, true) => Conclusion::Caught,
-            (false, false, _) => Conclusion::Violation,
-            (false, true, true) => Conclusion::Valid,
+        let is_caught = self.violations.iter().any(|it| it.invariant == KeyModel::INVARIANT);
+        match (self.is_control, self.violations.is_empty()) {
+            (true, _) if is_caught => Conclusion::Caught,
+            (false, false) => Conclusion::Violation,
+            (false, true) if self.harness_failures.is_empty() => Conclusion::Valid,
             _ => Conclusion::HarnessFailure,
         }
     }

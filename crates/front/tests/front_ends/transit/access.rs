@@ -179,3 +179,15 @@ async fn a_token_is_extended_without_a_new_secret_and_revokes_itself() {
     api.send_with(&token, "PUT auth/token/revoke-self", Value::Null).await.is(204);
     assert_eq!([works(&sessions[1]).await, works(&token).await], [false, false]);
 }
+
+#[tokio::test]
+async fn a_node_that_has_not_yet_applied_the_new_feature_level_serves() {
+    let (cluster, admin, _) = conclave_api::testing::FakeCluster::unsealed(1).await;
+    admin.key("orders").await;
+    let api = Api(Node::of(cluster, admin, &[]));
+    let encrypt = || api.send("PUT transit/encrypt/orders", json!({"plaintext": HELLO}));
+    encrypt().await.is(400).has("FEATURE_LEVEL");
+    api.0.cluster.nodes[0].set_lagging(true);
+    api.0.cluster.upgrade();
+    encrypt().await.is(200);
+}
