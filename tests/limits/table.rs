@@ -40,7 +40,6 @@ pub const INTERNAL_SUFFIXES: &[&str] = &[
     "MAX_ESCAPED_ALIAS",
     "MAX_WRAPPED_DATA_KEY",
     "MAX_REPAIRED_BODY",
-    "KEYS_PER_BULK",
     "SUBSCRIPTIONS",
     "USAGE_PER_DAY",
     "ERROR_MESSAGE_BYTES",
@@ -106,7 +105,7 @@ pub const SECTIONS: &[Section] = &[
                 Size(|node, n| node.http("/conclave.v1.Crypto/Random", &[], padded("{}", n))),
             ),
             size(
-                "Request to the `Operator` service",
+                "Request to the `Operator` service, which is enough for 32 post-quantum share recipients",
                 service::MAX_UNAUTHENTICATED_MESSAGE,
                 Size(|node, n| {
                     node.http(
@@ -242,6 +241,11 @@ pub const SECTIONS: &[Section] = &[
                         json!({}),
                     )
                 }),
+            ),
+            count(
+                "Keys that are tried for a JWT without a key ID",
+                service::MAX_JWT_KEYS_TRIED,
+                NoRefusal,
             ),
             size(
                 "Key set of an issuer",
@@ -431,9 +435,14 @@ pub const SECTIONS: &[Section] = &[
             ),
             count("Keys per instance", state::KEYS_PER_INSTANCE as usize, OutOfReach),
             count(
-                "Tombstones per instance, for each key that it may have",
-                state::TOMBSTONES_PER_KEY as usize,
+                "Tombstones per instance, or in proportion to a higher quota",
+                (state::TOMBSTONES_PER_KEY * state::KEYS_PER_INSTANCE) as usize,
                 OutOfReach,
+            ),
+            count(
+                "Destroyed keys in a key ring or instance that is deleted",
+                state::KEYS_PER_BULK,
+                In("crates/core/tests/machine/instances.rs"),
             ),
             count(
                 "Key rings per instance",
@@ -565,12 +574,34 @@ pub const SECTIONS: &[Section] = &[
     },
     Section {
         title: "Other APIs",
-        text: "The limits above also apply. Errors have each API's own form.",
+        text: "These replace the corresponding limits above. Errors have each API's own form.",
         limits: &[
             count(
                 "Transit: characters in a key name",
                 transit::MAX_NAME,
                 Size(|node, n| node.http(&format!("/v1/transit/keys/{}", text(n)), &[], "{}")),
+            ),
+            size(
+                "Transit: data in one item",
+                MAX_SIGNED_MESSAGE,
+                Size(|node, n| {
+                    node.http(
+                        "/v1/transit/encrypt/data",
+                        &[],
+                        json!({"plaintext": bytes(n)}).to_string(),
+                    )
+                }),
+            ),
+            size(
+                "Transit: context or associated data",
+                MAX_ASSOCIATED_DATA,
+                Size(|node, n| {
+                    node.http(
+                        "/v1/transit/encrypt/data",
+                        &[],
+                        json!({"plaintext": "", "context": bytes(n)}).to_string(),
+                    )
+                }),
             ),
             size(
                 "Transit: random bytes",
@@ -647,6 +678,11 @@ pub const SECTIONS: &[Section] = &[
                 }),
             ),
             size(
+                "Kubernetes plugin: request",
+                conclave_kms_plugin::MAX_REQUEST_BYTES,
+                In("tests/programs/test_kms_plugin.py"),
+            ),
+            size(
                 "Console: form",
                 conclave_console::FORM_BYTES,
                 Size(|node, n| {
@@ -694,7 +730,7 @@ pub const SECTIONS: &[Section] = &[
     },
     Section {
         title: "Rates",
-        text: "Further calls fail with [`RATE_LIMITED`](../errors/RATE_LIMITED.md). Valid shares always count.",
+        text: "Further calls fail with [`RATE_LIMITED`](../errors/RATE_LIMITED.md). Valid shares are never limited.",
         limits: &[
             count(
                 "Invalid shares per address at once",
@@ -726,7 +762,7 @@ pub const SECTIONS: &[Section] = &[
     },
     Section {
         title: "Connections",
-        text: "[Unauthenticated clients](../operations/configure.md#limits-on-unauthenticated-clients) are disconnected first.",
+        text: "[The configuration guide](../operations/configure.md#limits-on-unauthenticated-clients) says what happens at each of these.",
         limits: &[
             count("Connections per node", server::MAX_CONNECTIONS, NoRefusal),
             count(
@@ -735,7 +771,7 @@ pub const SECTIONS: &[Section] = &[
                 NoRefusal,
             ),
             count(
-                "File descriptors that are kept from them",
+                "File descriptors reserved for other uses",
                 server::RESERVED_FILE_DESCRIPTORS,
                 NoRefusal,
             ),
@@ -744,12 +780,21 @@ pub const SECTIONS: &[Section] = &[
                 server::MAX_CONCURRENT_STREAMS as usize,
                 NoRefusal,
             ),
+            count(
+                "Intermediate certificates of a client",
+                server::MAX_INTERMEDIATES,
+                In("crates/server/src/tls/tests.rs"),
+            ),
             size(
                 "Request headers",
                 server::MAX_HEADER_BYTES as usize,
                 In("crates/server/src/listen/tests.rs"),
             ),
-            size("Unfinished requests per connection", server::CONNECTION_BYTES, SERVER_TESTS),
+            size(
+                "Size of the unfinished requests per connection",
+                server::CONNECTION_BYTES,
+                SERVER_TESTS,
+            ),
             size("The same, per address", server::SOURCE_BYTES, SERVER_TESTS),
             size("The same, per node", server::NODE_BYTES, SERVER_TESTS),
             size(
@@ -761,7 +806,7 @@ pub const SECTIONS: &[Section] = &[
     },
     Section {
         title: "Retention",
-        text: "These limits discard the oldest entries instead of refusing a request.",
+        text: "These limits refuse no request. The oldest entries are discarded, and further principals are counted together.",
         limits: &[
             count("History entries per key", state::HISTORY_PER_KEY as usize, NoRefusal),
             count("Days of usage counts", state::USAGE_DAYS as usize, NoRefusal),

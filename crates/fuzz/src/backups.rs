@@ -10,11 +10,12 @@ use data_encoding::HEXLOWER;
 
 const SIGNATURE: usize = 64;
 
-/// A backup. Its header names the key that signs it, so anybody can sign one.
+/// A backup. Its header names the key that signs it, so anybody can sign one. Only the signed copy counts as accepted.
 pub fn backups(input: &[u8]) -> bool {
     let verifies =
         |bytes: &[u8]| conclave_server::fuzzing::backup(&Files::new().write("backup", bytes));
-    verifies(input) | signed(input).is_some_and(|backup| verifies(&backup))
+    verifies(input);
+    signed(input).is_some_and(|backup| verifies(&backup))
 }
 
 fn signed(input: &[u8]) -> Option<Vec<u8>> {
@@ -22,9 +23,21 @@ fn signed(input: &[u8]) -> Option<Vec<u8>> {
     let sign = |message: &[u8]| BackupSignature::try_from(key.sign(message).as_ref()).ok();
     let rest = input.strip_prefix(MAGIC)?;
     let (header, rest) = rest.get(4..)?.split_at_checked(length(rest)?)?;
-    let (snapshot, digest, mut rest) = with_checksums(rest.get(SIGNATURE..)?);
-    let command_key = key.public_key().as_ref().try_into().ok()?;
-    let header = BackupHeader { digest, command_key, ..codec::decode(header).ok()? };
+    let header: BackupHeader = codec::decode(header).ok()?;
+    let command_key: [u8; 32] = key.public_key().as_ref().try_into().ok()?;
+    let mut contents = rest.get(SIGNATURE..)?.to_vec();
+    for at in memchr::memmem::find_iter(rest.get(SIGNATURE..)?, &header.command_key) {
+        contents[at..][..command_key.len()].copy_from_slice(&command_key);
+    }
+    let (snapshot, digest, mut rest) = with_checksums(&contents);
+    // A length far from the true one stays, so that it is tested too.
+    let length_now = snapshot.len() as u64;
+    let state_bytes = if header.state_bytes.abs_diff(length_now) < 1 << 16 {
+        length_now
+    } else {
+        header.state_bytes
+    };
+    let header = BackupHeader { digest, command_key, state_bytes, ..header };
     let mut before = sign(&header.message())?;
     let mut bytes = [header.sealed(&before), snapshot].concat();
     while let Some((encoded, after)) =

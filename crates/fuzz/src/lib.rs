@@ -1,8 +1,8 @@
 //! Fuzz targets for every decoder of outside bytes. `docs/development/testing.md#fuzzing` says how to run them.
 //!
 //! A target takes any bytes and returns whether they were accepted. It must not panic, and some check that what they
-//! accept survives a round trip. A fuzzer cannot guess checksums or signatures, so targets try each input twice: as it is,
-//! and with those recomputed.
+//! accept survives a round trip. A fuzzer cannot guess checksums or signatures, so where a decoder goes on behind one,
+//! its target tries each input twice: as it is, and with those recomputed.
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 #![cfg_attr(test, allow(clippy::print_stdout))]

@@ -20,7 +20,7 @@ use tonic::codegen::http::Request;
 use tower::ServiceExt;
 
 /// Requests hold a seed or its ciphertext, and at most 32 KiB of annotations.
-const MAX_REQUEST_BYTES: usize = 64 << 10;
+pub const MAX_REQUEST_BYTES: usize = 64 << 10;
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Serves API servers on `listener` with `key`, a key ID or alias. The future never completes.

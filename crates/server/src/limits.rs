@@ -35,6 +35,9 @@ pub const MESSAGE_RECEIVE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The HTTP/2 flow control window: how many bytes a client may send ahead of what the node has read.
 pub const WINDOW_BYTES: u32 = 256 * 1024;
 
+/// The maximum number of intermediate certificates in a client's chain. Usually there are none.
+pub const MAX_INTERMEDIATES: usize = 3;
+
 /// The TLS handshake timeout. A legitimate client needs far less.
 pub const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -107,7 +107,7 @@ pub(crate) const ISSUER_FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Minimum interval between key fetches from one issuer, so that forged tokens cannot be used to flood it.
 pub(crate) const ISSUER_FETCH_MIN_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum number of an issuer's keys that are tried for a JWT without a key id.
-pub(crate) const MAX_JWT_KEYS_TRIED: usize = 8;
+pub const MAX_JWT_KEYS_TRIED: usize = 8;
 /// Capacity of the cache of verified JWTs. The cache is cleared when it is full.
 pub(crate) const MAX_CACHED_JWTS: usize = 4_096;
 /// How long before its `nbf` time a JWT is accepted, to allow for the issuer's clock skew.

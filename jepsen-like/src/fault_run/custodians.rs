@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 
 use super::clients::ClusterAccess;
 use super::history::{Record, Recorder};
+use super::interruption;
 use super::testbed::RECOVERS_WITHIN;
 use crate::cli::{CliOutput, CliRunner};
 use crate::cluster::ceremony::{SHARES, THRESHOLD};
@@ -82,7 +83,7 @@ pub(super) struct Renewals<'a> {
 }
 
 impl<'a> Renewals<'a> {
-    /// Works until `is_over`, and then completes the renewal in progress.
+    /// Works until `is_over`, and then completes the renewal in progress, and at least one rekey.
     pub(super) fn run(
         access: &'a ClusterAccess,
         shares: &'a Shares,
@@ -96,12 +97,18 @@ impl<'a> Renewals<'a> {
             sleep_for(STEP_PAUSE);
         }
         wait_until(RECOVERS_WITHIN, "the end of a rekey or rotation", || {
-            renewals.step(false).map_err(|failure| failure.to_string())
-        })
+            let has_rekeyed =
+                |renewals: &Self| renewals.settled.is_some_and(|(epoch, _)| epoch > 1);
+            match (interruption::check(), renewals.step(!has_rekeyed(&renewals))) {
+                (Err(interrupted), _) => Ok(Err(interrupted)),
+                (_, Ok(false)) => Ok(Ok(())),
+                (_, other) => Err(format!("{other:?}")),
+            }
+        })?
     }
 
-    /// Takes the next step. Succeeds if no renewal was in progress.
-    fn step(&mut self, may_start: bool) -> Result<()> {
+    /// Takes the next step. Succeeds if no renewal was in progress, and returns whether it has started one.
+    fn step(&mut self, may_start: bool) -> Result<bool> {
         let (cli, status) = (self.access.cli("admin"), self.access.status()?);
         let (epoch, generation) =
             (status.seal.epoch, status.seal.wrapping_generation.zip(status.cluster.leader));
@@ -119,7 +126,7 @@ impl<'a> Renewals<'a> {
             } else {
                 &["operator", "rotate-wrapping-key", "start"]
             };
-            return if may_start { cli.run(start).map(drop) } else { Ok(()) };
+            return if may_start { cli.run(start).map(|_| true) } else { Ok(false) };
         };
         let current = self.shares.of_epoch(epoch).unwrap_or_default();
         let deal = |more: &[&str]| {

@@ -74,8 +74,25 @@ fn unsealing_epochs(testbed: &mut Testbed<'_>) -> Result<Vec<u32>> {
             testbed.start_stopped()?;
             testbed.cluster.wait_leader(&members)?;
         }
-        custodians::give(&testbed.cluster.cli_bare(&members[..1]), &["unseal"], folder, THRESHOLD)?;
-        is_sealed = testbed.cluster.is_sealed(members[0])?;
+        is_sealed = wait_until(RECOVERS_WITHIN, "a verdict on a set of shares", || {
+            let given = custodians::give(
+                &testbed.cluster.cli_bare(&members[..1]),
+                &["unseal"],
+                folder,
+                THRESHOLD,
+            );
+            match (given, testbed.cluster.is_sealed(members[0])) {
+                (_, Ok(false)) => Ok(false),
+                (Ok(out), Ok(true))
+                    if ["SHARE_OLD_EPOCH", "SHARE_WRONG"]
+                        .iter()
+                        .any(|it| out.stderr.contains(it)) =>
+                {
+                    Ok(true)
+                }
+                (given, _) => Err(format!("{:?}", given.map(|out| out.describe()))),
+            }
+        })?;
         epochs.extend((!is_sealed).then_some(*epoch));
     }
     Ok(epochs)

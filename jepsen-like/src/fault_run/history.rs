@@ -1,12 +1,13 @@
 //! The history of a phase: a file with one JSON record per line.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Write};
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
-use conclave_checker::history::{Action, KeyNo, Micros, Outcome};
+use conclave_checker::history::{Action, KeyNo, Micros, Outcome, ShortLivedKeyAction};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -110,17 +111,52 @@ pub(super) fn is_answered(outcome: &Outcome) -> bool {
     }
 }
 
+/// A kind of successful call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Success {
+    Change,
+    Purge,
+    UseAt(u32),
+    UseOver(Protocol),
+}
+
+impl Call {
+    pub(super) fn successes(&self) -> impl Iterator<Item = Success> {
+        let kinds = match (&self.outcome, self.action) {
+            (Outcome::Done(_), Action::Short(_, ShortLivedKeyAction::Purge)) => {
+                [Some(Success::Purge), None]
+            }
+            (Outcome::Done(_), action) if action.is_mutation() => [Some(Success::Change), None],
+            (Outcome::Done(_), action) if action.is_use() => {
+                [Success::UseAt(self.node), Success::UseOver(self.protocol)].map(Some)
+            }
+            _ => [None; 2],
+        };
+        kinds.into_iter().flatten()
+    }
+}
+
 /// Appends the records of all threads to a file.
 pub(super) struct Recorder {
     start: Instant,
     answered: AtomicU64,
+    /// When the latest successful call of each kind was invoked.
+    successes: Mutex<BTreeMap<Success, Micros>>,
+    /// Set if calls may be missing.
+    is_incomplete: AtomicBool,
     file: Mutex<io::Result<BufWriter<File>>>,
 }
 
 impl Recorder {
     pub(super) fn create(path: &Path) -> Result<Self> {
         let file = Mutex::new(Ok(BufWriter::new(File::create(path)?)));
-        Ok(Self { start: Instant::now(), answered: AtomicU64::new(0), file })
+        Ok(Self {
+            start: Instant::now(),
+            answered: AtomicU64::new(0),
+            successes: Mutex::default(),
+            is_incomplete: AtomicBool::new(false),
+            file,
+        })
     }
 
     pub(super) fn now(&self) -> Micros {
@@ -131,9 +167,19 @@ impl Recorder {
         self.answered.load(Ordering::Relaxed)
     }
 
+    pub(super) fn has_succeeded(&self, kind: Success, since: Micros) -> bool {
+        self.successes.lock().get(&kind).is_some_and(|invoked| *invoked >= since)
+    }
+
+    /// Leaves the history without its end, so that it is not judged as if it were complete.
+    pub(super) fn abandon(&self) {
+        self.is_incomplete.store(true, Ordering::Relaxed);
+    }
+
     pub(super) fn add(&self, record: &Record) {
-        if matches!(record, Record::Call(call) if is_answered(&call.outcome)) {
-            self.answered.fetch_add(1, Ordering::Relaxed);
+        if let Record::Call(call) = record {
+            self.answered.fetch_add(is_answered(&call.outcome).into(), Ordering::Relaxed);
+            self.successes.lock().extend(call.successes().map(|kind| (kind, call.invoked)));
         }
         let mut file = self.file.lock();
         if let Ok(writer) = &mut *file
@@ -154,7 +200,9 @@ impl Recorder {
 
     /// Completes the file. Fails if any write has failed.
     pub(super) fn finish(self) -> Result<()> {
-        self.add(&Record::End);
+        if !self.is_incomplete.load(Ordering::Relaxed) {
+            self.add(&Record::End);
+        }
         Ok(self.file.into_inner()?.flush()?)
     }
 }
@@ -168,6 +216,12 @@ pub(super) fn read(path: &Path) -> Result<Vec<Record>> {
             _ if line.trim_ascii().is_empty() => continue,
             Ok(Record::Call(call)) if call.returned < call.invoked => {
                 "the call returns before it is invoked".to_owned()
+            }
+            Ok(record)
+                if records.is_empty() != matches!(record, Record::Start { .. })
+                    || records.last() == Some(&Record::End) =>
+            {
+                "a history has one `start` at its beginning, and nothing after its `end`".to_owned()
             }
             Ok(record) => {
                 records.push(record);

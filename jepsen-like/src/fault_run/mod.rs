@@ -7,6 +7,7 @@ mod clients;
 mod custodians;
 mod final_checks;
 mod history;
+mod interruption;
 mod nemesis;
 mod phase;
 mod plan;
@@ -35,21 +36,25 @@ pub fn run(args: &FaultRunArgs, say: Printer<'_>) -> Result<()> {
     let phases = args.phases()?;
     let folder =
         args.out.clone().unwrap_or_else(|| format!("target/faults/{}", phases[0].seed).into());
-    fs::create_dir_all(&folder)?;
+    fs::create_dir_all(&folder).map_err(|error| {
+        Failure::harness(format!("cannot create {}: {error}", folder.display()))
+    })?;
+    interruption::catch()?;
     require(histories(&folder)?.is_empty(), || {
         format!("{} has another run; remove it, or choose another --out", folder.display())
     })?;
     say(&format!("{} phases, seed {}, in {}", phases.len(), phases[0].seed, folder.display()));
     let (waiting, reports) = (Mutex::new(phases.iter()), Mutex::new(Vec::new()));
     let work = || {
-        while let Some(phase) = { waiting.lock().next() } {
+        while let Some(phase) = { waiting.lock().next() }.filter(|_| interruption::check().is_ok())
+        {
             let file = folder.join(format!("{}.jsonl", phase.name()));
             let report = phase::run(phase, &file).and_then(|()| PhaseReport::of(&file));
             reports.lock().push(report.inspect(|report| say(&report.to_string())));
         }
     };
     thread::scope(|scope| (0..args.jobs).for_each(|_| drop(scope.spawn(work))));
-    conclude(&folder, reports.into_inner().into_iter().collect::<Result<_>>()?, say)
+    conclude(&folder, reports.into_inner(), say).and_then(|()| interruption::check())
 }
 
 /// Judges the histories in `folder` and writes the report.
@@ -60,7 +65,7 @@ pub fn check(folder: &Path, say: Printer<'_>) -> Result<()> {
     })?;
     let reports =
         files.iter().map(|file| PhaseReport::of(file).inspect(|report| say(&report.to_string())));
-    conclude(folder, reports.collect::<Result<_>>()?, say)
+    conclude(folder, reports.collect(), say)
 }
 
 fn histories(folder: &Path) -> Result<Vec<PathBuf>> {
@@ -72,14 +77,21 @@ fn histories(folder: &Path) -> Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-fn conclude(folder: &Path, mut reports: Vec<PhaseReport>, say: Printer<'_>) -> Result<()> {
+/// Writes the report. A violation in one phase outweighs any failure in another.
+fn conclude(folder: &Path, results: Vec<Result<PhaseReport>>, say: Printer<'_>) -> Result<()> {
+    let (mut reports, mut readable) = (Vec::new(), Ok(()));
+    for result in results {
+        readable = readable.and(result.map(|report| reports.push(report)));
+    }
     reports.sort_by(|a, b| a.name.cmp(&b.name));
-    say(&format!("report: {}", report::write(folder, &reports)?.display()));
+    let written =
+        report::write(folder, &reports).map(|path| say(&format!("report: {}", path.display())));
     let names = |conclusion| {
         let matching = reports.iter().filter(|it| it.verdict.conclusion() == conclusion);
         matching.map(|it| it.name.as_str()).collect::<Vec<_>>().join(", ")
     };
     let (violated, undecided) = (names(Conclusion::Violation), names(Conclusion::HarnessFailure));
     ensure(violated.is_empty(), || format!("in {violated}"))?;
+    readable.and(written)?;
     require(undecided.is_empty(), || format!("nothing is proven of {undecided}"))
 }

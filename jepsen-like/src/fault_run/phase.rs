@@ -1,19 +1,20 @@
 //! Runs one phase: starts a cluster and its clients, injects faults in rounds, and makes the final checks.
 
 use std::fs;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{self, ScopedJoinHandle};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use rand::RngExt;
 
 use super::custodians::Renewals;
-use super::history::{Record, Recorder};
+use super::history::{Protocol, Record, Recorder, Success};
 use super::plan::Phase;
 use super::testbed::{RECOVERS_WITHIN, Testbed};
-use super::{clients, final_checks, nemesis};
+use super::{clients, final_checks, interruption, nemesis};
 use crate::cluster::directory;
 use crate::failure::{Failure, Result};
 use crate::faults::netns::NamespaceNetwork;
@@ -37,14 +38,15 @@ pub(super) fn run(phase: &Phase, file: &Path) -> Result<()> {
             let testbed = Testbed::start(phase, network.clone(), scratch.path());
             let mut testbed = testbed
                 .map_err(|failure| Failure::harness(format!("the setup has failed: {failure}")))?;
-            let result = exercise(&mut testbed, &recorder);
-            for id in testbed.cluster.ids() {
-                fs::copy(
-                    testbed.cluster.node(id).log_file(),
-                    file.with_extension(format!("node-{id}.log")),
-                )?;
-            }
-            result
+            let exercised = exercise(&mut testbed, &recorder);
+            // Ctrl-C also stops the nodes, which is no finding.
+            interruption::check()
+                .and(exercised)
+                .unwrap_or_else(|failure| recorder.add_failure(failure));
+            testbed.cluster.ids().into_iter().try_for_each(|id| {
+                let copy = file.with_extension(format!("node-{id}.log"));
+                Ok(fs::copy(testbed.cluster.node(id).log_file(), copy).map(drop)?)
+            })
         })
     });
     result.unwrap_or_else(|failure| recorder.add_failure(failure));
@@ -61,17 +63,19 @@ fn exercise(testbed: &mut Testbed<'_>, recorder: &Recorder) -> Result<()> {
     let keys = thread::scope(|scope| {
         let clients = scope.spawn(|| clients::run(&access, recorder, seed, &is_over));
         let renewals = scope.spawn(|| Renewals::run(&access, &shares, recorder, &is_over));
-        let injected = inject_rounds(testbed, recorder);
+        let injected = catch_unwind(AssertUnwindSafe(|| inject_rounds(testbed, recorder)));
         is_over.store(true, Ordering::Relaxed);
-        let (keys, renewed) = (join(clients), join(renewals));
-        injected.and(renewed).and(keys)
+        let (keys, renewed) = (unless_panicked(clients.join()), unless_panicked(renewals.join()));
+        // If the clients have failed, the calls that they had in flight are missing, and nothing else can work.
+        let keys = keys.inspect_err(|_| recorder.abandon())?;
+        unless_panicked(injected).and(renewed).map(|()| keys)
     })?;
     recorder.add(&Record::Healed(recorder.now()));
     final_checks::run(testbed, recorder, &keys)
 }
 
-fn join<T>(thread: ScopedJoinHandle<'_, Result<T>>) -> Result<T> {
-    thread.join().unwrap_or_else(|_| Err(Failure::harness("a thread of the harness panicked")))
+fn unless_panicked<T>(result: thread::Result<Result<T>>) -> Result<T> {
+    result.unwrap_or_else(|_| Err(Failure::harness("a thread of the harness panicked")))
 }
 
 fn inject_rounds(testbed: &mut Testbed<'_>, recorder: &Recorder) -> Result<()> {
@@ -86,7 +90,7 @@ fn inject_rounds(testbed: &mut Testbed<'_>, recorder: &Recorder) -> Result<()> {
             && recorder.answered() * u64::from(of) >= phase.operations * u64::from(part)
     };
     for round in 0.. {
-        serve(recorder)?;
+        serve(testbed, recorder)?;
         if round >= phase.rounds.max(1) && has_reached(1, 1) && testbed.not_upgraded.is_empty() {
             break;
         }
@@ -96,7 +100,7 @@ fn inject_rounds(testbed: &mut Testbed<'_>, recorder: &Recorder) -> Result<()> {
             && upgraded < phase.nodes
             && !has_reached(upgraded, phase.nodes)
         {
-            serve(recorder)?;
+            serve(testbed, recorder)?;
         }
         sleep_for(Duration::from_millis(dice.random_range(0..300)));
         nemesis::round(testbed, recorder, &mut dice)?;
@@ -104,13 +108,31 @@ fn inject_rounds(testbed: &mut Testbed<'_>, recorder: &Recorder) -> Result<()> {
     Ok(())
 }
 
-/// Waits until the cluster has answered some more calls.
-fn serve(recorder: &Recorder) -> Result<()> {
-    let before = recorder.answered();
+/// Waits until the cluster has answered some more calls, with a change, and a key use at each member and over each protocol.
+fn serve(testbed: &Testbed<'_>, recorder: &Recorder) -> Result<()> {
+    let (before, now) = (recorder.answered(), recorder.now());
+    let mut wanted: Vec<_> = testbed
+        .members()
+        .into_iter()
+        .map(Success::UseAt)
+        .chain([Success::Change])
+        .map(|kind| (kind, now))
+        .collect();
+    if testbed.access.is_current() {
+        wanted.extend([
+            (Success::UseOver(Protocol::Transit), now),
+            (Success::UseOver(Protocol::Aws), now),
+            (Success::Purge, 0),
+        ]);
+    }
     wait_until(RECOVERS_WITHIN, "answers from a cluster without faults", || {
-        match recorder.answered() - before {
-            few @ ..CALLS_BETWEEN_ROUNDS => Err(format!("{few} answers")),
-            _ => Ok(()),
+        wanted.retain(|(kind, since)| !recorder.has_succeeded(*kind, *since));
+        let answered = recorder.answered() - before;
+        match interruption::check() {
+            Ok(()) if answered < CALLS_BETWEEN_ROUNDS || !wanted.is_empty() => {
+                Err(format!("{answered} answers, but not {wanted:?}"))
+            }
+            result => Ok(result),
         }
-    })
+    })?
 }

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use super::clients::ClusterAccess;
 use super::custodians::Shares;
+use super::interruption;
 use super::plan::{Nemesis, Phase};
 use crate::binary::BinaryUnderTest;
 use crate::cluster::Cluster;
 use crate::cluster::network::PEER_PORT;
 use crate::failure::{Failure, Result, ensure};
 use crate::faults::delay::{Delay, HIDDEN_PEER_PORT, SharedDelay, delay_connections};
-use crate::faults::faketime::FakeClock;
+use crate::faults::faketime::{self, FakeClock};
 use crate::faults::netns::NamespaceNetwork;
 use crate::faults::small_disk::SmallDisk;
 use crate::wait::wait_until;
@@ -83,6 +84,9 @@ impl<'a> Testbed<'a> {
         };
         testbed.cluster.ids().into_iter().try_for_each(|id| testbed.equip(id))?;
         testbed.cluster.start_all()?;
+        if phase.has(Nemesis::Clock) {
+            faketime::require_loaded(testbed.cluster.node(1).pid()?)?;
+        }
         testbed.cluster.init()?;
         testbed.recover()?;
         testbed.create_principals()?;
@@ -166,11 +170,15 @@ impl<'a> Testbed<'a> {
 
     /// Starts the members that are down, unseals them, and waits for a leader. No fault may be active.
     pub(super) fn recover(&mut self) -> Result<()> {
-        let recovered =
-            wait_until(RECOVERS_WITHIN, "all members to serve", || match self.start_stopped() {
-                Ok(()) => self.unseal_sealed().map(Ok).map_err(|failure| failure.to_string()),
-                Err(failure) => Ok(Err(failure)),
-            });
+        let recovered = wait_until(RECOVERS_WITHIN, "all members to serve", || {
+            match interruption::check()
+                .and_then(|()| self.start_stopped())
+                .map(|()| self.unseal_sealed())
+            {
+                Ok(Err(Failure::Violation(seen))) => Err(seen),
+                result => Ok(result.flatten()),
+            }
+        });
         self.leader = recovered??;
         self.may_stop.clear();
         Ok(())

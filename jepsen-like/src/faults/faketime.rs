@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::need_library;
 use crate::binary::BinaryUnderTest;
-use crate::failure::{Failure, Result};
+use crate::failure::{Failure, Result, require};
 
 /// A wall clock that can be moved while the process runs.
 pub struct FakeClock {
@@ -16,6 +16,14 @@ pub struct FakeClock {
 /// Returns the path of the libfaketime library, or fails if it is not installed.
 pub fn preflight() -> Result<PathBuf> {
     need_library("faketime/libfaketimeMT.so.1", "faketime")
+}
+
+/// Fails unless a process has loaded the library, which a statically linked program does not.
+pub fn require_loaded(pid: u32) -> Result<()> {
+    let maps = fs::read_to_string(format!("/proc/{pid}/maps"))?;
+    require(maps.contains("libfaketime"), || {
+        "the program ignores LD_PRELOAD, so its clock cannot be moved".to_owned()
+    })
 }
 
 impl FakeClock {

@@ -69,7 +69,7 @@ impl NamespaceNetwork {
     pub fn cut(&self, pairs: &[(u32, u32)]) -> Result<()> {
         let rules = pairs.iter().map(|(from, to)| {
             format!(
-                "iifname \"p{from}\" oifname \"p{to}\" drop
+                "iifname \"p{from}\" oifname \"p{to}\" counter drop
 "
             )
         });
@@ -82,10 +82,30 @@ impl NamespaceNetwork {
         self.set_table(
             "loss",
             &format!(
-                "{between_nodes} numgen random mod 100 < {percent} drop
+                "{between_nodes} numgen random mod 100 < {percent} counter drop
 "
             ),
         )
+    }
+
+    /// Ends [`Self::cut`], and returns how many packets it has dropped.
+    pub fn end_cut(&self) -> Result<u64> {
+        self.empty_table("cuts")
+    }
+
+    /// Ends [`Self::lose`], and returns how many packets it has dropped.
+    pub fn end_loss(&self) -> Result<u64> {
+        self.empty_table("loss")
+    }
+
+    fn empty_table(&self, name: &str) -> Result<u64> {
+        let [program, namespace] = enter(&self.switch());
+        let rules = tool(&program, &[&namespace, "nft", "list", "table", "bridge", name])?;
+        self.set_table(name, "")?;
+        Ok(rules
+            .split("counter packets ")
+            .filter_map(|rest| rest.split(' ').next()?.parse::<u64>().ok())
+            .sum())
     }
 
     /// Adds the namespace of a node that joins later.

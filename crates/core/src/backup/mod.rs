@@ -188,7 +188,11 @@ impl BackupIncrement {
         let (bytes, signature) = (take(length)?, take(SIGNATURE)?);
         let signature =
             signed(key, before, &bytes, &signature).ok_or(BackupFormatError::PointDamaged)?;
-        Ok(Some((codec::decode(&bytes).map_err(BackupFormatError::from)?, signature)))
+        let point: Self = codec::decode(&bytes).map_err(BackupFormatError::from)?;
+        if !codec::is_counter(point.first) {
+            return Err(BackupFormatError::PointDamaged.into());
+        }
+        Ok(Some((point, signature)))
     }
 }
 

@@ -115,6 +115,12 @@ pub fn body<T: Encodable>(bytes: &[u8]) -> Result<&[u8], DecodeError> {
 type EncodeResult<W> = Result<(), minicbor::encode::Error<<W as minicbor::encode::Write>::Error>>;
 type DecodeResult<T> = Result<T, minicbor::decode::Error>;
 
+/// Returns whether a number from outside can be a log index, sequence number or generation. No cluster counts this far,
+/// and adding to a number that passes cannot overflow.
+pub const fn is_counter(number: u64) -> bool {
+    number <= i64::MAX as u64
+}
+
 /// Encodes a UUID as 16 bytes.
 pub mod uuid {
     use super::{DecodeResult, Decoder, EncodeResult, Encoder};

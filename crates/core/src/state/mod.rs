@@ -7,6 +7,7 @@ mod erasure;
 pub mod record_store;
 mod table_keys;
 mod usage_and_notifications;
+pub mod validate;
 pub mod view;
 
 pub use approvals::KeyApprovalIndexEntry;

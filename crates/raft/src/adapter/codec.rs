@@ -146,6 +146,9 @@ impl OpenraftCodec for LogId {
     }
 
     fn from_form(form: LogIdForm) -> DecodeResult<Self> {
+        if ![form.term, form.index].into_iter().all(conclave_core::codec::is_counter) {
+            return Err(minicbor::decode::Error::message("a log id is out of range"));
+        }
         Ok(Self { leader_id: form.term.into(), index: form.index })
     }
 }

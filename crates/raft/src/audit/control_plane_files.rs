@@ -259,7 +259,7 @@ impl ControlAuditArchiver {
             let asked = self.local.ask(member, PeerRequest::Changes(next), FETCH_TIMEOUT).await;
             let Ok(PeerResponse::Changes(more)) = asked else { break };
             let Some(last) = more.last().filter(|last| last.seq >= next) else { break };
-            next = last.seq + 1;
+            next = last.seq.saturating_add(1);
             records.extend(more.into_iter().filter(|record| record.seq < wanted.end));
             if records.len() > PAGE as usize {
                 break;

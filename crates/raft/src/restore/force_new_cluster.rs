@@ -59,6 +59,11 @@ impl ApplyObserver for NoopRestoreObserver {
     fn installed(&self, _: &dyn RecordsRead, _: u64) {}
 }
 
+/// Returns whether `bytes` are a log entry with this index that this release can read.
+pub fn is_entry(index: u64, bytes: &[u8]) -> bool {
+    log_store::decode_entry(bytes).is_ok_and(|entry| entry.log_id.index == index)
+}
+
 impl OfflineNodeFiles {
     /// Opens the state file and the Raft log, creating them if they do not exist.
     ///

@@ -4,7 +4,6 @@ use conclave_formats::text::{InputError, InputText, Syntax};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::fs;
-use std::io::ErrorKind;
 use std::path::Path;
 
 use conclave_cli::offline::OfflineResult;
@@ -171,12 +170,14 @@ fn exported(
             record,
             reason,
         };
-        let text = match fs::read(directory.join(name)) {
-            Err(error) if error.kind() == ErrorKind::NotFound => {
-                return Err(broken(0, "the file is missing".to_owned()));
-            }
-            bytes => InputText::decode(&bytes?),
-        };
+        if name.contains('/') {
+            return Err(broken(0, "the manifest names a file outside the export".to_owned()));
+        }
+        let path = directory.join(name);
+        if !path.is_file() {
+            return Err(broken(0, "the file is missing".to_owned()));
+        }
+        let text = InputText::decode(&fs::read(path)?);
         let Ok(records) = text.parse_exact(|text| {
             let lines = text.lines().filter(|line| !line.trim().is_empty());
             Ok::<Vec<_>, Infallible>(lines.map(read).collect())
@@ -294,6 +295,9 @@ fn kept(file: &Path) -> Result<(Anchors, RemovalCheck), Error> {
 fn read(line: &str) -> Result<AuditSearchRecord, &'static str> {
     let line: ExportedAuditRecord =
         serde_json::from_str(line).map_err(|_| "not a complete audit record in JSON")?;
+    if !conclave_core::codec::is_counter(line.seq) {
+        return Err("`seq` is out of range");
+    }
     let at: Timestamp = line.at.parse().map_err(|_| "`at` is not a valid timestamp")?;
     let source = line.about.as_ref().and_then(|about| about.get(AuditFacts::SOURCE));
     if line.source.is_some() && line.source.as_ref() != source {

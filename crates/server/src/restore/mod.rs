@@ -17,13 +17,15 @@ use conclave_client::{Error, Reason};
 use conclave_core::backup::{
     self, BackupFormatError, BackupHeader, BackupIncrement, BackupSignature,
 };
+use conclave_core::feature_levels;
 use conclave_core::ports::platform::{Clock, Entropy};
 use conclave_core::restore::LedgerGapPolicy;
 use conclave_core::restore::ledger::LedgerSet;
 use conclave_core::state::State;
-use conclave_core::state::record_store::{RecordsRead, Table};
+use conclave_core::state::record_store::{MemoryRecords, Records, RecordsRead, Table};
+use conclave_core::state::validate::is_well_formed;
 use conclave_formats::text::{is_stream, read_large};
-use conclave_raft::restore::force_new_cluster::OfflineNodeFiles;
+use conclave_raft::restore::force_new_cluster::{OfflineNodeFiles, is_entry};
 use conclave_storage::{
     DirectoryLock, Disk, FatalHook, FsDisk, LOCK_FILE, LOST_AND_FOUND, SnapshotItem,
     SnapshotReader, ThreadSpawner, read_small_file, write_small_file_atomically,
@@ -37,11 +39,15 @@ use crate::exit;
 use crate::node::data_dir::{self, IDENTITY_FILE, KEY_FILE};
 use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
 
+const CONTENTS_DIFFER: &str = "the backup's contents do not match its signature";
+
 /// An opened backup.
 struct OpenedBackup {
     /// The backup header, with its time and log index advanced to the last increment in the file.
     header: BackupHeader,
     snapshot: SnapshotReader,
+    /// A second reader of the snapshot, for [`Self::check_contents`].
+    unchecked: SnapshotReader,
     points: BackupIncrementReader,
     /// The total number of log entries in the backup's increments.
     entries: u64,
@@ -148,20 +154,23 @@ impl OpenedBackup {
         let (mut header, before) =
             BackupHeader::read(take).map_err(|error: BackupReadError| error.of(&name))?;
         let from = file.stream_position().map_err(|error| unusable(&name, &error))?;
-        let (file, at) = (Arc::new(file), from + header.state_bytes);
-        let snapshot = SnapshotReader::inside(&name, file.clone(), from..at);
-        let snapshot = snapshot.map_err(|error| damaged(&name, &error))?;
+        let (file, at) = (Arc::new(file), from.saturating_add(header.state_bytes));
+        let reader = || {
+            SnapshotReader::inside(&name, file.clone(), from..at)
+                .map_err(|error| damaged(&name, &error))
+        };
+        let (snapshot, unchecked) = (reader()?, reader()?);
         let points = BackupIncrementReader { file, at, key: header.command_key, before };
         let (mut all, mut entries) = (points.clone(), 0);
         while let Some(point) = all.next().map_err(|error| error.of(&name))? {
-            if point.first != header.index + 1 {
+            if header.index.checked_add(1) != Some(point.first) {
                 return Err(damaged(&name, &BackupFormatError::PointDamaged));
             }
             (header.at_ms, header.index) = (point.at_ms, point.last());
             entries += point.entries.len() as u64;
         }
         let dropped_bytes = all.left().map_err(|error| unusable(&name, &error))?;
-        Ok(Self { header, snapshot, points, entries, dropped_bytes })
+        Ok(Self { header, snapshot, unchecked, points, entries, dropped_bytes })
     }
 
     /// Returns a note for the operator if an incomplete write was dropped from the end of the file.
@@ -177,18 +186,54 @@ impl OpenedBackup {
         })
     }
 
-    /// Checks that the snapshot, which must have been read completely, matches the signed header.
-    fn check(&self, name: &str, state: &dyn RecordsRead) -> Result<(), Error> {
-        let seal = State(state).seal();
-        let belongs = seal.is_some_and(|seal| {
+    /// Reads the whole backup, and checks that it matches its signature and that this release can decode it. Returns the
+    /// number of keys. Anybody can sign a backup, because its header names the signing key.
+    fn check_contents(&mut self, name: &str) -> Result<u64, Error> {
+        // Only the small `Meta` table is loaded.
+        let mut state = MemoryRecords::default();
+        let (mut keys, mut is_newer) = (0, false);
+        for item in self.unchecked.by_ref() {
+            let item = item.map_err(|error| damaged(&name, &error))?;
+            let SnapshotItem::Record { table, key, value } = item else { continue };
+            // The feature level is what a newer release's backup is refused for, with the advice to upgrade.
+            if (!is_newer || table == Table::Meta) && !is_well_formed(table, &key, &value) {
+                return Err(damaged(
+                    &name,
+                    &format!("a record in the table `{}` cannot be read", table.name()),
+                ));
+            }
+            keys += u64::from(table == Table::Keys);
+            if table == Table::Meta {
+                state.put(table, &key, value);
+                is_newer = State(&state).machine().feature_level() > feature_levels::SUPPORTED;
+            }
+        }
+        if self.unchecked.digest() != Some(self.header.digest) {
+            return Err(damaged(&name, &CONTENTS_DIFFER));
+        }
+        self.check_seal(name, &state)?;
+        let mut points = self.points.clone();
+        while !is_newer && let Some(point) = points.next().map_err(|error| error.of(name))? {
+            if let Some((index, _)) =
+                (point.first..).zip(&point.entries).find(|(at, it)| !is_entry(*at, it))
+            {
+                let what = format!(
+                    "log entry {index} cannot be read: it is damaged, or a newer release wrote it"
+                );
+                return Err(damaged(&name, &what));
+            }
+        }
+        Ok(keys)
+    }
+
+    /// Checks that the state belongs to the key that signed the header.
+    fn check_seal(&self, name: &str, state: &dyn RecordsRead) -> Result<(), Error> {
+        let belongs = State(state).seal().is_some_and(|seal| {
             let header = &self.header;
             seal.keyspace.0 == header.keyspace
                 && seal.command_key.is_some_and(|key| key.public == header.command_key)
         });
-        match belongs && self.snapshot.digest() == Some(self.header.digest) {
-            true => Ok(()),
-            false => Err(damaged(&name, &"the backup's contents do not match its signature")),
-        }
+        if belongs { Ok(()) } else { Err(damaged(&name, &CONTENTS_DIFFER)) }
     }
 
     fn json(&self) -> Value {
@@ -227,24 +272,7 @@ pub(crate) fn inspect(path: &Path) -> OfflineResult {
 pub(crate) fn verify(path: &Path) -> OfflineResult {
     let mut backup = OpenedBackup::open(path)?;
     let name = path.display().to_string();
-    // Only the small `Meta` table is loaded: it holds the keyspace id and public key that `check` compares.
-    let mut state = conclave_core::state::record_store::MemoryRecords::default();
-    let mut keys = 0u64;
-    for item in backup.snapshot.by_ref() {
-        match item.map_err(|error| damaged(&name, &error))? {
-            SnapshotItem::Record { table: Table::Meta, key, value } => {
-                conclave_core::state::record_store::Records::put(
-                    &mut state,
-                    Table::Meta,
-                    &key,
-                    value,
-                );
-            }
-            SnapshotItem::Record { table: Table::Keys, .. } => keys += 1,
-            _ => {}
-        }
-    }
-    backup.check(&name, &state)?;
+    let keys = backup.check_contents(&name)?;
     let mut json = backup.json();
     json["keys"] = keys.into();
     json["entries_since"] = backup.entries.into();
@@ -309,11 +337,15 @@ async fn build(
     ledgers: &[PathBuf],
     accepted_s: Option<i64>,
 ) -> OfflineResult {
+    backup.check_contents(name)?;
     let files = open(disk)?;
     files.take(&mut backup.snapshot).map_err(|error| damaged(&name, &error))?;
+    if backup.snapshot.digest() != Some(backup.header.digest) {
+        return Err(damaged(&name, &CONTENTS_DIFFER));
+    }
     apply_increments(&files, &mut backup.points, name).await?;
-    // Check only after replay: a forged snapshot could use its appended log entries to install the real seal.
-    backup.check(name, &files.read())?;
+    // Check again after replay: a forged snapshot could use its appended log entries to install the real seal.
+    backup.check_seal(name, &files.read())?;
     let (read, notes) = read_ledgers(ledgers, backup.header.cluster)?;
     let unknown = unknown(&backup.header, &read, ledgers.is_empty(), accepted_s)?;
     let begun = files.begin("RestoreBackup", lineage(), &read, unknown).await;

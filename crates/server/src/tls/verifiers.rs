@@ -1,5 +1,6 @@
 //! The CAs that the node trusts, and the rustls verifiers based on them. A reload replaces the CAs for all new connections.
 
+use crate::limits::MAX_INTERMEDIATES;
 use arc_swap::ArcSwap;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
@@ -9,9 +10,6 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ParsedCertificate, VerifierBuilderError, WebPkiClientVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
 use std::sync::Arc;
-
-/// The maximum number of intermediate certificates in a client's chain. Usually there are none.
-const MAX_INTERMEDIATES: usize = 3;
 
 /// The currently trusted CAs, swapped atomically on reload.
 #[derive(Debug)]

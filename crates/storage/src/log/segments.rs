@@ -180,7 +180,10 @@ pub(super) fn name(number: u64) -> String {
 /// Lists the segment numbers in ascending order. Fails on a gap or an unexpected file.
 fn numbers(disk: &dyn Disk) -> Result<Vec<u64>, OpenError> {
     let names = disk.list(LOG_DIRECTORY).map_err(OpenError::directory(LOG_DIRECTORY, "list it"))?;
-    let numbers: Option<Vec<u64>> = names.iter().map(|name| name.parse().ok()).collect();
+    let numbers: Option<Vec<u64>> = names
+        .iter()
+        .map(|name| name.parse().ok().filter(|it| conclave_core::codec::is_counter(*it)))
+        .collect();
     let is_row = |numbers: &Vec<u64>| numbers.windows(2).all(|pair| pair[1] == pair[0] + 1);
     numbers.filter(is_row).ok_or_else(|| {
         let found = names.join(", ");

@@ -44,6 +44,10 @@ impl ClusterAccess {
         }
     }
 
+    pub(in crate::fault_run) fn is_current(&self) -> bool {
+        self.access_key.get().is_some()
+    }
+
     pub(in crate::fault_run) fn token_file(&self, principal: &str) -> PathBuf {
         self.folder.join(format!("{principal}.token"))
     }

@@ -32,7 +32,7 @@ impl Credential {
 pub(super) async fn run(workload: &Workload<'_>, client: u32) -> Result<()> {
     for number in (0..).take_while(|_| workload.goes_on()) {
         sleep(USED_FOR).await;
-        if !workload.is_current() {
+        if !workload.access.is_current() {
             continue;
         }
         let (sdk, principal) = (workload.access.sdk("admin", "default", None)?, "guest".to_owned());

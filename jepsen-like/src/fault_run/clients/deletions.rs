@@ -104,11 +104,12 @@ async fn agree(workload: &Workload<'_>, sdk: &Client, approval: &str) -> Reply<(
     workload.until_answered(sdk, approve).await
 }
 
-/// Creates a key, encrypts with it, purges it, and asks every node to decrypt. Every tenth key is kept.
+/// Creates a key, encrypts with it, purges it, and asks every node to decrypt. The first key is kept, and every tenth.
 pub(super) async fn purge(workload: &Workload<'_>, client: u32) -> Result<()> {
-    for round in (0..).take_while(|_| workload.goes_on()) {
+    let mut used = 0;
+    while workload.goes_on() {
         sleep(PAUSE).await;
-        if !workload.is_current() {
+        if !workload.access.is_current() {
             continue;
         }
         let (sdk, number, sender) = (
@@ -138,7 +139,8 @@ pub(super) async fn purge(workload: &Workload<'_>, client: u32) -> Result<()> {
         else {
             continue;
         };
-        if round % 10 != 0 {
+        used += 1;
+        if used % 10 != 1 {
             let request = v1::DeleteKeyRequest {
                 request_id: request_id(),
                 key: key.clone(),

@@ -132,10 +132,6 @@ impl<'a> Workload<'a> {
         !self.is_over.load(Ordering::Relaxed)
     }
 
-    fn is_current(&self) -> bool {
-        self.access.access_key.get().is_some()
-    }
-
     fn new_key_number(&self) -> KeyNo {
         self.next_key.replace(self.next_key.get() + 1)
     }
@@ -187,7 +183,7 @@ impl<'a> Workload<'a> {
 /// Returns what an error of the SDK says about a call's effect.
 fn outcome_of(error: Error) -> Outcome {
     match error.reason {
-        Reason::OutcomeUnknown | Reason::Other(_) => Outcome::Unknown,
+        Reason::OutcomeUnknown => Outcome::Unknown,
         reason => Outcome::Refused(reason.to_string()),
     }
 }

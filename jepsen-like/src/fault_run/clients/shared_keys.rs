@@ -147,7 +147,7 @@ pub(super) async fn keep_fresh(workload: &Workload<'_>, client: u32) -> Result<(
         }
         let (number, kind) = (
             workload.new_key_number(),
-            kinds.next().filter(|_| workload.is_current()).unwrap_or(KeyKind::Cipher),
+            kinds.next().filter(|_| workload.access.is_current()).unwrap_or(KeyKind::Cipher),
         );
         let mut key = SharedKey {
             number,
@@ -235,8 +235,9 @@ impl<'a> PinnedClient<'a> {
         let key = shared.borrow().clone();
         let (wanted, protocols) =
             (key.choose(&mut self.dice), [Protocol::Grpc, Protocol::Transit, Protocol::Aws]);
-        let protocol = protocols
-            [self.dice.random_range(0..if workload.is_current() { protocols.len() } else { 1 })];
+        let protocol = protocols[self
+            .dice
+            .random_range(0..if workload.access.is_current() { protocols.len() } else { 1 })];
         let (protocol, action) = key
             .through(protocol, wanted)
             .map_or((Protocol::Grpc, wanted), |action| (protocol, action));

@@ -95,11 +95,15 @@ fn inject(
         Nemesis::SyncError | Nemesis::Upgrade => vec![members[0]],
         _ => minority.to_vec(),
     };
+    if matches!(nemesis, Nemesis::Pause | Nemesis::Kill | Nemesis::SyncError | Nemesis::Clock) {
+        nodes.retain(|id| !testbed.may_stop.contains(id) || testbed.cluster.node(*id).is_running());
+    }
     let links = |from: &[u32], to: &[u32]| -> Vec<_> {
         from.iter().flat_map(|a| to.iter().map(|b| (*a, *b))).collect()
     };
     let (begun, mut detail, mut tracer, mut change) = (recorder.now(), String::new(), None, None);
     match nemesis {
+        _ if nodes.is_empty() => {}
         Nemesis::Partition => {
             testbed.network.cut(&[links(minority, majority), links(majority, minority)].concat())?
         }
@@ -147,10 +151,7 @@ fn inject(
                 testbed.cluster.node(nodes[0]),
                 SyscallFault::error("fdatasync", "EIO", dice.random_range(1..20)),
             );
-            tracer = node
-                .is_running()
-                .then(|| StraceInjector::attach(node.pid()?, &fault, node.dir()))
-                .transpose()?;
+            tracer = Some(StraceInjector::attach(node.pid()?, &fault, node.dir())?);
             testbed.may_stop.extend(&nodes);
         }
         Nemesis::Pause => signal(testbed, &nodes, |node| node.pause())?,
@@ -199,8 +200,11 @@ fn end(
 ) -> Result<bool> {
     let devices = || fault.nodes.iter().map(|id| &testbed.devices[id]);
     match fault.nemesis {
-        Nemesis::Partition | Nemesis::OneWay | Nemesis::Triangle => testbed.network.cut(&[])?,
-        Nemesis::Loss => testbed.network.lose(0)?,
+        _ if fault.nodes.is_empty() => return Ok(false),
+        Nemesis::Partition | Nemesis::OneWay | Nemesis::Triangle => {
+            return Ok(testbed.network.end_cut()? > 0);
+        }
+        Nemesis::Loss => return Ok(testbed.network.end_loss()? > 0),
         Nemesis::Delay => devices()
             .flat_map(|it| &it.delay)
             .for_each(|delay| delay.lock().latency = Duration::ZERO),

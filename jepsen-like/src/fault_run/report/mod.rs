@@ -183,6 +183,7 @@ mod tests {
             )
         };
         let lines = [
+            r#"{"start":{"seed":1,"control":null,"is_upgrade":false}}"#.to_owned(),
             call(1_000, r#"{"done":{}}"#),
             call(1_500, r#""unknown""#),
             call(1_600, r#"{"refused":"SEALED"}"#),

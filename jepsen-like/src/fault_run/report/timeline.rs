@@ -88,7 +88,7 @@ impl Drawing<'_> {
         for (name, colour) in legend {
             self.rect([x, self.y - 9.0, 9.0, 9.0], colour, "");
             self.text(x + 12.0, self.y, "start", name);
-            x += 22.0 + 6.2 * name.len() as f64;
+            x += 24.0 + 6.6 * name.len() as f64;
         }
         self.y += 8.0;
     }

@@ -30,6 +30,7 @@ pub(super) struct Verdict {
     /// Why the phase proves less than it should.
     pub(super) harness_failures: Vec<String>,
     is_control: bool,
+    is_caught: bool,
 }
 
 impl Verdict {
@@ -45,6 +46,7 @@ impl Verdict {
             violations: Vec::new(),
             harness_failures: Vec::new(),
             is_control: control.is_some(),
+            is_caught: false,
         };
         // A history that lacks its end may lack changes, so correct answers could look wrong.
         if records.last() == Some(&Record::End) {
@@ -54,13 +56,16 @@ impl Verdict {
         verdict.check_answers(&calls);
         verdict.check_records(records);
         verdict.check_completeness(&calls, records);
+        // Without a fault, the defect cannot be the cause.
+        verdict.is_caught = control.is_some()
+            && records.iter().any(|it| matches!(it, Record::Fault(_)))
+            && verdict.violations.iter().any(|it| it.invariant == KeyModel::INVARIANT);
         verdict
     }
 
     pub(super) fn conclusion(&self) -> Conclusion {
-        let is_caught = self.violations.iter().any(|it| it.invariant == KeyModel::INVARIANT);
         match (self.is_control, self.violations.is_empty()) {
-            (true, _) if is_caught => Conclusion::Caught,
+            (true, _) if self.is_caught => Conclusion::Caught,
             (false, false) => Conclusion::Violation,
             (false, true) if self.harness_failures.is_empty() => Conclusion::Valid,
             _ => Conclusion::HarnessFailure,
@@ -200,25 +205,63 @@ impl Verdict {
         let healed = records
             .iter()
             .find_map(|it| if let Record::Healed(at) = it { Some(*at) } else { None });
+        // Short-lived keys may be gone.
         let keys_of = |wanted: &dyn Fn(&Call) -> bool| -> BTreeSet<KeyNo> {
-            let done = calls
-                .iter()
-                .filter(|call| matches!(call.outcome, Outcome::Done(_)) && wanted(call));
-            done.filter_map(|call| call.action.key()).collect()
+            let answered = calls.iter().filter(|call| is_answered(&call.outcome) && wanted(call));
+            answered
+                .filter_map(|call| {
+                    if let Action::Short(key, _) = call.action {
+                        Some(key)
+                    } else {
+                        call.action.key()
+                    }
+                })
+                .collect()
         };
-        let changed = keys_of(&|call| call.action.is_mutation());
-        let read = keys_of(&|call| {
-            matches!(call.action, Action::Get(_)) && healed.is_some_and(|at| call.invoked >= at)
+        let is_final = |call: &Call| healed.is_some_and(|at| call.invoked >= at);
+        let created = keys_of(&|call| {
+            matches!(call.action, Action::Create(_) | Action::Short(_, Short::Create))
         });
+        let read = keys_of(&|call| {
+            matches!(call.action, Action::Get(_) | Action::Short(_, Short::Get)) && is_final(call)
+        });
+        let used = keys_of(&|call| {
+            matches!(
+                (call.action, &call.outcome),
+                (Action::Encrypt(_) | Action::Sign(_), Outcome::Done(_))
+            )
+        });
+        let checked = keys_of(&|call| {
+            matches!((call.action, &call.outcome), (Action::Decrypt(..), Outcome::Done(_)))
+                && is_final(call)
+        });
+        let nodes_with = |node: fn(&Record) -> Option<u32>| {
+            records.iter().filter_map(node).collect::<BTreeSet<_>>()
+        };
+        let digests =
+            nodes_with(|it| if let Record::Digest { node, .. } = it { Some(*node) } else { None });
+        let scans =
+            nodes_with(|it| if let Record::Scan { node, .. } = it { Some(*node) } else { None });
+        let audits =
+            nodes_with(|it| if let Record::Audit { node, .. } = it { Some(*node) } else { None });
         let needs = [
             (records.last() == Some(&Record::End), "the history is cut short"),
             (has(|it| matches!(it, Record::Fault(_))), "no fault was injected"),
-            (!changed.is_empty(), "no change was acknowledged"),
-            (changed.is_subset(&read), "a key was not read after the last fault"),
+            (!created.is_empty(), "no change was acknowledged"),
+            (
+                has(|it| matches!(it, Record::Renewal { is_rekey: true, .. })),
+                "no rekey was completed",
+            ),
+            (
+                created.is_subset(&read) && used.is_subset(&checked),
+                "a key was not read after the last fault",
+            ),
             (
                 has(|it| matches!(it, Record::Unsealing(_)))
-                    && has(|it| matches!(it, Record::Audit { .. })),
-                "the final checks are missing",
+                    && digests.len() > 1
+                    && digests == scans
+                    && digests == audits,
+                "some final checks are missing",
             ),
             (!self.is_control, "the control's defect was not found"),
         ];

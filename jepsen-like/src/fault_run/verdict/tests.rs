@@ -19,11 +19,14 @@ const HISTORY: &str = r#"{"start":{"seed":1,"control":null,"is_upgrade":false}}
 {"unsealing":[2]}
 110 120 {"get":0} {"done":{"version":1,"revision":2}}
 110 120 {"get":1} {"done":{"version":1,"revision":1,"state":"enabled"}}
+110 120 {"short":[0,"get"]} {"refused":"NOT_FOUND"}
 110 120 {"short":[1,"get"]} {"done":{"version":1}}
 {"digest":{"node":1,"index":9,"digest":"aa"}}
 {"digest":{"node":2,"index":9,"digest":"aa"}}
 {"scan":{"node":1,"found":[1]}}
 {"audit":{"node":1,"problem":null}}
+{"scan":{"node":2,"found":[1]}}
+{"audit":{"node":2,"problem":null}}
 "end"
 "#;
 
@@ -85,6 +88,14 @@ fn what_proves_nothing_is_a_harness_failure() {
     let table = [
         ((r#""end""#, ""), "cut short"),
         (("30 40", "{"), "line 3"),
+        ((r#""end""#, "\"end\"\n\"end\""), "nothing after"),
+        ((r#"{"start":{"seed":1,"control":null,"is_upgrade":false}}"#, ""), "one `start`"),
+        ((r#"{"scan":{"node":2,"found":[1]}}"#, ""), "final checks"),
+        ((r#""is_rekey":true"#, r#""is_rekey":false"#), "no rekey"),
+        (
+            (r#""get"]} {"done":{"version":1}}"#, r#""get"]} {"refused":"SEALED"}"#),
+            "not read after",
+        ),
         (("30 40", "40 30"), "returns before"),
         (
             (r#"{"fault":{"nemesis":"kill","nodes":[1],"detail":"","begun":41,"ended":49}}"#, ""),

@@ -157,7 +157,9 @@ fn frame(
 ) -> Result<DecodedDataAuditRecord, JournalFrameError> {
     let is_removed = covered[OPERATION_AT] == REMOVED_OPERATION;
     let decode = if is_removed { placeholder_fields } else { fields };
-    let (seq, recorded) = decode(&covered[LENGTH_BYTES..]).ok_or(JournalFrameError::Field)?;
+    let (seq, recorded) = decode(&covered[LENGTH_BYTES..])
+        .filter(|(seq, _)| crate::codec::is_counter(*seq))
+        .ok_or(JournalFrameError::Field)?;
     let bytes = covered.len() + LINK_BYTES;
     Ok(DecodedDataAuditRecord { seq, recorded, link: *stored, bytes, is_removed })
 }

@@ -70,7 +70,8 @@ pub(super) fn read(bytes: &[u8]) -> Result<(AuditRecord, usize, [u8; 32]), &'sta
         return Err("a record's length fields disagree");
     }
     let (body, hash) = content.split_last_chunk::<HASH_BYTES>().ok_or("a record is too short")?;
-    let record = codec::decode::<AuditRecord>(body).map_err(|_| "a record is damaged")?;
+    let record = codec::decode::<AuditRecord>(body).ok();
+    let record = record.filter(|it| codec::is_counter(it.seq)).ok_or("a record is damaged")?;
     Ok((record, all, *hash))
 }
 

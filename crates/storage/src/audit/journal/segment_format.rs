@@ -129,6 +129,9 @@ impl AuditSegmentHeader {
         if !is_whole {
             return Err(AuditSegmentHeaderError::Damaged("the header's checksum does not match"));
         }
+        if ![number, next_seq].into_iter().all(conclave_core::codec::is_counter) {
+            return Err(AuditSegmentHeaderError::Damaged("a number in the header is out of range"));
+        }
         // Check the version only after the checksum, so that a flipped bit is not mistaken for a newer format.
         if format > FORMAT {
             return Err(AuditSegmentHeaderError::Newer(format));

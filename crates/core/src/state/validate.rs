@@ -1,0 +1,66 @@
+//! Validation of records that this node did not write. [`super::State`] assumes that every record decodes.
+
+use super::record_store::Table;
+use super::{MACHINE, MEMBERS, SEAL, alias_of, subject_of};
+use crate::access::issuers::IssuerRecord;
+use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use crate::approvals::policy::ApprovalPolicy;
+use crate::approvals::request_record::ApprovalRecord;
+use crate::audit::model::AuditRecord;
+use crate::codec::{self, Encodable, is_counter};
+use crate::erasure::model::ErasureRecord;
+use crate::erasure::receipt::SignedErasureReceipt;
+use crate::events::model::{DeliveryRecord, SubscriptionRecord};
+use crate::ids::{InstanceId, KeyId, PrincipalId, RingId};
+use crate::instances::model::{ImportParams, InstanceRecord, KeyStateCounts, RingRecord};
+use crate::keys::history::{EventRecord, HistoryRecord, Tombstone};
+use crate::keys::model::{KeyRecord, RegistrationRecord, VersionRecord};
+use crate::keys::usage_counts::{LastUse, UsageRecord};
+use crate::machine::model::{IdempotencySummary, MachineRecord};
+use crate::membership::MembersRecord;
+use crate::seal::model::SealRecord;
+
+/// Returns whether a record has the key and value that its table calls for. Records are not compared with each other.
+pub fn is_well_formed(table: Table, key: &[u8], value: &[u8]) -> bool {
+    fn is<T: Encodable>(value: &[u8]) -> bool {
+        codec::decode::<T>(value).is_ok()
+    }
+    let (is_id, is_text) = (key.len() == 16, str::from_utf8(key).is_ok());
+    match table {
+        Table::Meta if key == SEAL => {
+            codec::decode::<SealRecord>(value).is_ok_and(|seal| is_counter(seal.generation))
+        }
+        Table::Meta if key == MACHINE => codec::decode::<MachineRecord>(value)
+            .is_ok_and(|machine| is_counter(machine.next_audit) && is_counter(machine.next_event)),
+        Table::Meta if key == MEMBERS => is::<MembersRecord>(value),
+        Table::Keys => is_id && is::<KeyRecord>(value),
+        Table::Versions => is::<VersionRecord>(value),
+        Table::Aliases => alias_of(key).is_some() && is::<KeyId>(value),
+        Table::Principals => is_id && is::<PrincipalRecord>(value),
+        Table::PrincipalNames | Table::CertificateNames => is_text && is::<PrincipalId>(value),
+        Table::Tokens => is_id && is::<TokenRecord>(value),
+        Table::Bindings => subject_of(key).is_some() && is::<BindingRecord>(value),
+        Table::Audit => is::<AuditRecord>(value),
+        Table::Instances => is_id && is::<InstanceRecord>(value),
+        Table::InstanceNames => is_text && is::<InstanceId>(value),
+        Table::InstanceCounts => is::<KeyStateCounts>(value),
+        Table::Rings => is::<RingRecord>(value),
+        Table::RingNames => is::<RingId>(value),
+        Table::Registrations => is::<RegistrationRecord>(value),
+        Table::History => is::<HistoryRecord>(value),
+        Table::Tombstones => is::<Tombstone>(value),
+        Table::Events => is::<EventRecord>(value),
+        Table::Memories => is::<IdempotencySummary>(value),
+        Table::Approvals => is::<ApprovalRecord>(value),
+        Table::Issuers => is_text && is::<IssuerRecord>(value),
+        Table::ImportParams => is::<ImportParams>(value),
+        Table::Usage => is::<UsageRecord>(value),
+        Table::LastUses => is::<LastUse>(value),
+        Table::Subscriptions => is::<SubscriptionRecord>(value),
+        Table::Deliveries => is::<DeliveryRecord>(value),
+        Table::KeyPolicies => is::<ApprovalPolicy>(value),
+        Table::Erasures => is::<ErasureRecord>(value),
+        Table::ErasureReceipts => is::<SignedErasureReceipt>(value),
+        _ => true,
+    }
+}
