@@ -14,48 +14,6 @@ use serde_json::{Map, Value, json};
 use super::probe::Probe::{self, Burst, Count, Huge, In, NoRefusal, OutOfReach, Size};
 use super::{Limit, Section, server};
 
-/// The ends of the names of constants that users do not meet as a limit: durations, fixed lengths, defaults, minimums, and the
-/// sizes of internal steps.
-pub const INTERNAL_SUFFIXES: &[&str] = &[
-    "_MS",
-    "_S",
-    "_LEN",
-    "_DEFAULT",
-    "_PER_TICK",
-    "_PER_ENTRY",
-    "_PER_PURGE",
-    "_PER_CHECKPOINT",
-    "_PER_SCAN_PAGE",
-    "_PER_RECEIPT",
-    "_PER_RECORD",
-    "_PER_WATCHDOG_PERIOD",
-    "_SCANNED",
-    "_SEARCHED",
-    "_WARNED",
-    "MIN_DATA_KEY",
-    "MIN_ALIAS",
-    "MIN_STREAM_CHUNK",
-    "STREAM_CHUNK",
-    "DATA_KEY_BYTES",
-    "MAX_ESCAPED_ALIAS",
-    "MAX_WRAPPED_DATA_KEY",
-    "MAX_REPAIRED_BODY",
-    "SUBSCRIPTIONS",
-    "USAGE_PER_DAY",
-    "ERROR_MESSAGE_BYTES",
-    "REPORTING_MEMBERS",
-    "PAST_MEMBERSHIP_CHANGE_ENTRIES",
-    "PAST_MEMBERSHIP_CHANGES",
-    "AUDIT_RECORDS",
-    "LIST_REGISTRATIONS",
-    "CALL_BYTES",
-    "HEADER_FIELD_BYTES",
-    "WINDOW_BYTES",
-    "HTTP1_BUFFER",
-    "FREE_BYTES",
-    "FREE_PART",
-];
-
 const fn count(what: &'static str, value: usize, probe: Probe) -> Limit {
     Limit { what, value, is_bytes: false, probe }
 }

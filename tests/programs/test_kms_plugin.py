@@ -90,6 +90,14 @@ def test_status_is_truthful_and_in_time(site):
     assert "the key is not usable" in read(site.directory / "plugin.log")
 
 
+def test_an_oversized_request_is_refused(site):
+    site.configure()
+    encrypt = Plugin(site).channel.unary_unary("/v2.KeyManagementService/Encrypt")
+    with pytest.raises(grpc.RpcError) as error:
+        encrypt(b"\x0a\x80\x80\x04" + bytes(64 << 10), timeout=3)
+    assert "65536" in error.value.details()
+
+
 def test_the_plugin_replaces_neither_a_file_nor_a_live_socket(site):
     site.configure()
     plugin = Plugin(site)
