@@ -51,6 +51,7 @@ impl Node {
         let mut cluster = Cluster::builder(&binary()?.behind(&MEMORY_CAP))
             .members(1)
             .node_env(1, "CONCLAVE__CONSOLE__ENABLED", "true")
+            .node_env(1, "CONCLAVE__NOTICE__ALLOW", r#"["127.0.0.0/8"]"#)
             .start()?;
         cluster.init()?;
         cluster.unseal_all()?;

@@ -6,16 +6,16 @@
 //! respect real time: an operation that returned before another was invoked precedes it, and events in the same
 //! microsecond are concurrent.
 //!
-//! Source: invariants 8 and 9 of `docs/ARCHITECTURE.md`, and the key lifecycle in `conclave_core`.
+//! Source: invariants 8 and 9 of `docs/ARCHITECTURE.md`, and the key lifecycle in `crates/core`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
-mod call_events;
 pub mod concurrency_stats;
 mod describe;
 pub mod history;
 pub mod key_model;
 pub mod linearizability;
+mod object_kind;
 mod timeline;
 pub mod token_model;
 pub mod version_oracle;
@@ -25,7 +25,9 @@ use std::collections::BTreeMap;
 
 use history::{Action, History, KeyNo, Operation, Outcome, TokenNo};
 use key_model::KeyModel;
-use linearizability::{LinearizabilityVerdict, LongestLinearization, SequentialModel, TimedCall};
+use linearizability::{LinearizabilityVerdict, LongestLinearization, TimedCall};
+pub use object_kind::CheckedObjectKind;
+use object_kind::reveals_state;
 use token_model::TokenModel;
 use version_oracle::LoggedKeyChange;
 use violation::Violation;
@@ -39,18 +41,6 @@ pub const UNDECIDED: &str = "linearizability within the budget";
 
 /// For each key, the changes that took effect, in log order.
 pub type KeyChangeOrders = BTreeMap<KeyNo, Vec<LoggedKeyChange>>;
-
-/// A kind of object, key or token, whose instances are each checked for linearizability separately.
-pub trait CheckedObjectKind: SequentialModel<Op = (Action, Outcome)> {
-    /// The invariant name under which violations are reported.
-    const INVARIANT: &'static str;
-
-    /// Whether rejecting `action` with this reason reveals anything about the object's state.
-    fn is_informative(action: Action, reason: &str) -> bool;
-
-    /// Formats the object's state for a violation report.
-    fn show(state: &Self::State) -> String;
-}
 
 /// Checks a history, one key or token at a time. The history must contain every operation that changed a key or token.
 /// A key with no entry in `orders` is checked against client observations only.
@@ -82,15 +72,6 @@ fn token_of(action: Action) -> Option<TokenNo> {
     match action {
         Action::Revoke(token) | Action::Show(token) => Some(token),
         _ => None,
-    }
-}
-
-/// Whether an operation constrains the object's state. Reads with an unknown outcome and unrelated rejections do not.
-fn reveals_state<S: CheckedObjectKind>(operation: &Operation) -> bool {
-    match &operation.outcome {
-        Outcome::Done(_) => true,
-        Outcome::Refused(reason) => S::is_informative(operation.action, reason),
-        Outcome::Unknown => operation.action.is_mutation(),
     }
 }
 

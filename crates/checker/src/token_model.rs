@@ -1,8 +1,8 @@
 //! The sequential model of a token: accepted until it is revoked, and rejected afterwards.
 
-use super::CheckedObjectKind;
 use super::linearizability::SequentialModel;
 use crate::history::{Action, Outcome};
+use crate::object_kind::CheckedObjectKind;
 
 /// The sequential specification of one token, which exists from the start.
 #[derive(Debug)]

@@ -1,8 +1,9 @@
 //! The sequential model of a key. It is written from the lifecycle documentation, independently of the code under test.
 
 use super::linearizability::SequentialModel;
-use super::{CheckedObjectKind, describe};
+use crate::describe;
 use crate::history::{Action, KeyVersionSet, ObservedKeyState, ObservedResponse, Outcome};
+use crate::object_kind::CheckedObjectKind;
 
 /// Maximum number of versions of a key.
 pub const MAX_MODEL_VERSIONS: u32 = 100;

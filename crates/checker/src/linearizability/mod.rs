@@ -17,7 +17,9 @@
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
-use super::call_events::{CallEventList, LinearizedCallSet};
+mod call_events;
+
+use self::call_events::{CallEventList, LinearizedCallSet};
 use crate::history::Micros;
 
 /// The sequential specification of an object.

@@ -7,9 +7,10 @@ use uuid::Uuid;
 
 use super::key_model::KeyModel;
 use super::timeline::{ChangeInterval, KeyStateTimeline};
-use super::{CheckedObjectKind, describe, reveals_state};
+use crate::describe;
 use crate::history::Micros;
 use crate::history::{Action, Operation, Outcome};
+use crate::object_kind::{CheckedObjectKind, reveals_state};
 use crate::violation::Violation;
 
 /// The invariant name under which the oracle reports violations.

@@ -1,7 +1,7 @@
 //! The invocations and returns of a history as a time-ordered linked list, from which the linearizability search
 //! removes calls and restores them when it backtracks.
 
-use super::linearizability::TimedCall;
+use super::TimedCall;
 use crate::history::Micros;
 
 /// Position of the sentinel before the first entry.
