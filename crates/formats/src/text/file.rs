@@ -70,10 +70,16 @@ pub fn read_large(path: &Path) -> io::Result<Vec<u8>> {
     if !is_stream(path) {
         return std::fs::read(path);
     }
-    let mut bytes = read_prefix(path, MAX_PIPED_BYTES + 1).map_err(io::Error::other)?;
+    // A growing buffer would double past the limit. Reserved pages take no memory until they are written.
+    let mut bytes = Vec::new();
+    bytes.try_reserve_exact(MAX_PIPED_BYTES + 2)?;
+    open(path)
+        .map_err(io::Error::other)?
+        .take(MAX_PIPED_BYTES as u64 + 1)
+        .read_to_end(&mut bytes)?;
     match bytes.len() > MAX_PIPED_BYTES {
         true => Err(io::Error::other("more than the limit of 256 MiB came through the pipe")),
-        false => Ok(std::mem::take(&mut *bytes)),
+        false => Ok(bytes),
     }
 }
 
