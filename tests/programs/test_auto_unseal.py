@@ -132,12 +132,15 @@ def test_nodes_unseal_themselves_also_after_a_rotation_and_a_rekey(site, kind):
     assert sum(it["action"] == "EnableAutoUnseal" for it in site.records()) == 1
 
     site.run("operator", "rotate-wrapping-key", "start")
+    # `share` and `prove` are first interrupted after one share, and then run again with all.
+    site.run("operator", "rotate-wrapping-key", "share", OLD_SHARES[0])
     site.run("operator", "rotate-wrapping-key", "share", *OLD_SHARES)
     site.run("operator", "rotate-wrapping-key", "status", "--wait")
     hosts.check_restart_of_all()
 
     site.run("operator", "rekey", "start", "--yes")
     site.run("operator", "rekey", "share", *OLD_SHARES, "--shares-dir", "new-shares")
+    site.run("operator", "rekey", "prove", NEW_SHARES[0])
     site.run("operator", "rekey", "prove", *NEW_SHARES)
     site.run("operator", "rekey", "status", "--wait")
     hosts.check_restart_of_all()

@@ -96,11 +96,13 @@ async fn enable(args: EnableArgs, globals: &GlobalArgs, offline: OfflineRunner) 
              node until `conclave operator auto-unseal status` shows it as ready."
         ));
     }
-    for share in args.given.read().await? {
+    let submit = async |share| {
         let intent = CustodianIntent::EnableAutoUnseal(device.clone());
         let index = custodian.sign(share, Some(intent)).await?.index;
         output::note(&format!("share {index} has voted"));
-    }
+        Ok(false)
+    };
+    args.given.submit_each(submit).await?;
     Ok(report(&custodian.client.status(None).await?))
 }
 

@@ -176,10 +176,14 @@ async fn sign(
         false => (CustodianIntent::StopRecovery(id), "against", recovery.against.len()),
     };
     output::note(&format!("You are signing {word} {}", seal::goal(&recovery)));
-    for share in args.given.read().await?.into_iter().take(needed.saturating_sub(have).max(1)) {
+    let mut count = have;
+    let submit = async |share| {
         let index = custodian.sign(share, Some(intent.clone())).await?.index;
         output::note(&format!("signed with share {index}; the share did not leave this machine"));
-    }
+        count += 1;
+        Ok(count >= needed)
+    };
+    args.given.submit_each(submit).await?;
     Ok(recovery.id)
 }
 

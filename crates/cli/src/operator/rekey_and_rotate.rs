@@ -13,6 +13,7 @@ use crate::status::seal::{self, REKEY, ROTATE};
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_core::machine::command::CustodianIntent;
 use conclave_formats::limits::MAX_SHARES;
+use conclave_formats::share_text::ShareText;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
@@ -230,13 +231,15 @@ impl RenewalCeremonyRunner<'_> {
         given.check()?;
         let intent = CustodianIntent::NewShare(custodian::id(&self.proving().await?.id)?);
         let mut proven = Vec::new();
-        for share in given.read().await? {
+        let submit = async |share| {
             let index = self.custodian.sign(share, Some(intent.clone())).await?.index;
             output::note(&format!(
                 "new share {index} verified; the share did not leave this machine"
             ));
             proven.push(index);
-        }
+            Ok(false)
+        };
+        given.submit_each(submit).await?;
         Ok(self.done(json!({"proven": proven}), "").await)
     }
 
@@ -329,13 +332,12 @@ async fn give(
 ) -> Result<v1::SubmitShareAnswer, CliError> {
     output::note(&format!("You are submitting your share for {}", seal::plan(renewal)));
     let mut answer = v1::SubmitShareAnswer::default();
-    for share in given.read().await? {
+    let submit = async |share: ShareText| {
         answer = client.submit_share_for(renewal.id.clone(), share.encode().to_string()).await?;
         report(&answer);
-        if answer.have >= answer.needed {
-            break;
-        }
-    }
+        Ok(answer.have >= answer.needed)
+    };
+    given.submit_each(submit).await?;
     Ok(answer)
 }
 

@@ -29,6 +29,28 @@ pub struct ShareInputArgs {
 }
 
 impl ShareInputArgs {
+    /// Reads the shares and submits them in turn, until `submit` returns that no more are needed. A share that already
+    /// counts is skipped unless it is the last, so that an interrupted command can be run again.
+    pub(super) async fn submit_each(
+        &self,
+        mut submit: impl AsyncFnMut(ShareText) -> Result<bool, CliError>,
+    ) -> Result<(), CliError> {
+        let mut shares = self.read().await?.into_iter().peekable();
+        while let Some(share) = shares.next() {
+            match submit(share).await {
+                Err(failure)
+                    if failure.error().reason == Reason::ShareRepeated
+                        && shares.peek().is_some() =>
+                {
+                    output::note(&failure.error().message);
+                }
+                Ok(false) => {}
+                done => return done.map(drop),
+            }
+        }
+        Ok(())
+    }
+
     /// Fails if there is neither a share file nor a terminal. Call before contacting any node.
     pub(super) fn check(&self) -> Result<(), CliError> {
         if !self.share_files.is_empty() || output::can_prompt() {

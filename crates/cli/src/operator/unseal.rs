@@ -12,6 +12,7 @@ use crate::status::seal::{ceremony_text, seal_text};
 use clap::Args;
 use conclave_client::{Client, Error, Reason, v1};
 use conclave_core::machine::command::CustodianIntent;
+use conclave_formats::share_text::ShareText;
 use serde_json::json;
 
 /// Arguments of `operator unseal`.
@@ -43,23 +44,14 @@ pub(super) async fn run(
         return cancel(&custodian, &args.given).await;
     }
     let mut last = None;
-    let mut shares = args.given.read().await?.into_iter().peekable();
-    while let Some(share) = shares.next() {
-        let answer = match client.submit_share(share.encode().to_string()).await {
-            // A command that is run again must still submit its other shares.
-            Err(error) if error.reason == Reason::ShareRepeated && shares.peek().is_some() => {
-                output::note(&error.message);
-                continue;
-            }
-            answer => answer?,
-        };
+    let submit = async |share: ShareText| {
+        let answer = client.submit_share(share.encode().to_string()).await?;
         report(&answer);
-        let done = !answer.accepted || answer.have >= answer.needed;
+        let is_done = !answer.accepted || answer.have >= answer.needed;
         last = Some(answer);
-        if done {
-            break;
-        }
-    }
+        Ok(is_done)
+    };
+    args.given.submit_each(submit).await?;
     let mut answer = last.unwrap_or_default();
     if args.wait && answer.accepted && answer.have < answer.needed {
         answer = wait(client, answer).await?;

@@ -37,7 +37,8 @@ async fn create(
     Some(workload.record(Sender::any(client), action, create).await.ok()?.1)
 }
 
-/// One Manager requests a deletion and approves it too. For two keys in three, another Manager then approves.
+/// One Manager requests a deletion and approves it too. For two keys in three, another Manager then approves; the
+/// third request is withdrawn.
 pub(super) async fn approve(workload: &Workload<'_>, client: u32) -> Result<()> {
     for round in (0..).take_while(|_| workload.goes_on()) {
         sleep(PAUSE).await;
@@ -86,6 +87,14 @@ pub(super) async fn approve(workload: &Workload<'_>, client: u32) -> Result<()> 
                     agree(workload, &approver, &approval),
                 )
                 .await;
+        } else {
+            // A principal may have only so many open requests.
+            let request = v1::DecideRequest { request_id: request_id(), id: approval };
+            let withdraw = async |sdk: &Client| {
+                sdk.withdraw_approval(request.clone()).await.map_err(outcome_of)?;
+                Ok((ObservedResponse::default(), ()))
+            };
+            let _ = workload.until_answered(&requester, withdraw).await;
         }
     }
     Ok(())
