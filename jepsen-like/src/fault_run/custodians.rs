@@ -18,6 +18,8 @@ use crate::failure::{Failure, Result};
 use crate::wait::{sleep_for, wait_until};
 
 const STEP_PAUSE: Duration = Duration::from_millis(400);
+/// How many steps the custodians wait for the distribution of a key. The alarm `renewal_stuck` would take a minute.
+const PATIENT_STEPS: u32 = 10;
 
 /// The folders of all sets of shares that the custodians have asked for, oldest first.
 pub(super) struct Shares(Mutex<Vec<PathBuf>>);
@@ -80,6 +82,8 @@ pub(super) struct Renewals<'a> {
     /// The epoch and the wrapping key's generation, as last seen without a renewal in progress.
     settled: Option<(u32, u32)>,
     is_rekey_next: bool,
+    /// How many steps in a row have found the new wrapping key being distributed.
+    distributing_steps: u32,
 }
 
 impl<'a> Renewals<'a> {
@@ -90,7 +94,14 @@ impl<'a> Renewals<'a> {
         recorder: &'a Recorder,
         is_over: &AtomicBool,
     ) -> Result<()> {
-        let mut renewals = Self { access, shares, recorder, settled: None, is_rekey_next: true };
+        let mut renewals = Self {
+            access,
+            shares,
+            recorder,
+            settled: None,
+            is_rekey_next: true,
+            distributing_steps: 0,
+        };
         while !is_over.load(Ordering::Relaxed) {
             // Under faults any step can fail. The status says what to do next.
             let _ = renewals.step(true);
@@ -153,8 +164,14 @@ impl<'a> Renewals<'a> {
                     proof.as_ref().is_none_or(|proof| proof.stderr.contains("SHARE_WRONG"));
                 if is_lost { Some(deal(&["--again"])?) } else { proof }
             }
+            // If all nodes restarted before the proofs were complete, only the new shares recover the new wrapping key.
+            (_, Some("distributing")) if self.distributing_steps >= PATIENT_STEPS => {
+                Some(give(&cli, &["unseal"], &current, THRESHOLD)?)
+            }
             _ => None,
         };
+        let is_distributing = renewal["stage"] == "distributing";
+        self.distributing_steps = if is_distributing { self.distributing_steps + 1 } else { 0 };
         Err(Failure::violation(format!(
             "{renewal}: {}",
             done.map(|it| it.describe()).unwrap_or_default()

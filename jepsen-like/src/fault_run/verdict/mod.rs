@@ -205,15 +205,15 @@ impl Verdict {
         let healed = records
             .iter()
             .find_map(|it| if let Record::Healed(at) = it { Some(*at) } else { None });
-        // Short-lived keys may be gone.
-        let keys_of = |wanted: &dyn Fn(&Call) -> bool| -> BTreeSet<KeyNo> {
+        // Returns whether each key is short-lived, and its number.
+        let keys_of = |wanted: &dyn Fn(&Call) -> bool| -> BTreeSet<(bool, KeyNo)> {
             let answered = calls.iter().filter(|call| is_answered(&call.outcome) && wanted(call));
             answered
                 .filter_map(|call| {
                     if let Action::Short(key, _) = call.action {
-                        Some(key)
+                        Some((true, key))
                     } else {
-                        call.action.key()
+                        call.action.key().map(|key| (false, key))
                     }
                 })
                 .collect()
