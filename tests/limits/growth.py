@@ -67,11 +67,25 @@ def request(path, body, status=200):
 def command(line, code=0):
     """Returns a command's CPU seconds and its peak memory in KiB."""
     timed = ["/usr/bin/time", "--quiet", "--format=%M", "--output=peak", CONCLAVE, *line.split()]
-    process = subprocess.Popen(timed, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
+    with Path("output").open("wb") as output:
+        process = subprocess.Popen(timed, stdout=output, stderr=subprocess.PIPE)
     errors = process.stderr.read()
     _, status, usage = os.wait4(process.pid, 0)
     assert os.waitstatus_to_exitcode(status) == code, (line, errors[-500:])
     return usage.ru_utime + usage.ru_stime, int(Path("peak").read_text())
+
+
+def list_keys(count):
+    """Lists all keys page by page. Returns the commands' CPU seconds and their peak memory in KiB."""
+    costs, cursor, listed = [], "", 0
+    while True:
+        costs.append(command(f"key list --limit 1000 -o json {cursor}"))
+        page = json.loads(Path("output").read_text())
+        listed += len(page["keys"])
+        if not page.get("next_cursor"):
+            assert listed >= count, listed
+            return sum(seconds for seconds, _ in costs), max(kib for _, kib in costs)
+        cursor = f"--cursor={page['next_cursor']}"
 
 
 def fill(count):
@@ -108,7 +122,7 @@ def measure(times):
         "decrypt it": command(f"decrypt {times}.enc --out {times}.plain"),
         "token in a mail, 100 kB": command("--token-file mail.token random"),
         "damaged configuration, 75 kB": command("server --config broken.toml", code=2),
-        "list 3,000 keys": command("key list --all"),
+        "list 3,000 keys": list_keys(3_000 * times),
         "save their backup": command(f"--token-file olga.token operator snapshot save --out {times}.backup"),
         "verify it": command(f"operator snapshot verify {times}.backup"),
         "restore it": command(f"operator snapshot restore {times}.backup --data-dir {times} --ledger {node}/ledger"),

@@ -1,4 +1,4 @@
-//! Fuzz targets for every decoder of outside bytes. `docs/development/testing.md#fuzzing` says how to run them.
+//! Fuzz targets for requests, peer messages, secrets and files. `docs/development/testing.md#fuzzing` has the commands.
 //!
 //! A target takes any bytes and returns whether they were accepted. It must not panic, and some check that what they
 //! accept survives a round trip. A fuzzer cannot guess checksums or signatures, so where a decoder goes on behind one,
