@@ -173,12 +173,17 @@ impl<'a> CompromisedNode<'a> {
         Ok(self.others[0].clone().snapshot(frames).await.map(drop))
     }
 
+    /// Returns the status report of the first honest node.
     pub async fn report(&self) -> Result<NodeReport> {
-        let mut reports = self.ask(PeerRequest::Report(None, 0)).await?.into_iter().flatten();
-        match reports.next() {
+        Ok(self.reports().await?.swap_remove(0))
+    }
+
+    async fn reports(&self) -> Result<Vec<NodeReport>> {
+        let report = |answer| match answer {
             Some(PeerResponse::Report(report)) => Ok(*report),
             _ => Err(Failure::violation("a member gets no report")),
-        }
+        };
+        self.ask(PeerRequest::Report(None, 0)).await?.into_iter().map(report).collect()
     }
 
     /// Builds an append request that claims leadership of the next term and commits `proposals`, with timestamps
@@ -225,15 +230,22 @@ impl<'a> CompromisedNode<'a> {
         Err(Failure::violation("the others never took the thief for their leader"))
     }
 
-    /// Waits until an honest leader has written an entry. `coup` assumes that the last entry is of the current term,
-    /// and a failed attempt raises the term without adding one.
+    /// Waits until both honest nodes follow one of them and have committed the same log. `coup` assumes that the last
+    /// entry is of the current term, and a failed attempt raises the term without adding one. One report is not enough:
+    /// a node that rejected the attempt still names the leader that has accepted it, and each retry would look like a
+    /// heartbeat to that one.
     async fn wait_for_an_honest_leader(&self) -> Result<()> {
         let mut polls = tokio::time::interval(Duration::from_millis(50));
-        for _ in 0..100 {
+        for _ in 0..200 {
             polls.tick().await;
-            let report = self.report().await?;
-            let is_honest = report.leader.is_some_and(|leader| leader != self.node.claimed);
-            if is_honest && report.commit_index == report.last_log_index {
+            let reports = self.reports().await?;
+            let position = |it: &NodeReport| (it.leader, it.term, it.last_log_index);
+            let is_settled = |it: &NodeReport| {
+                it.leader.is_some_and(|leader| leader != self.node.claimed)
+                    && it.commit_index == it.last_log_index
+                    && position(it) == position(&reports[0])
+            };
+            if reports.iter().all(is_settled) {
                 break;
             }
         }
