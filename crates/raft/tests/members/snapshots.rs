@@ -1,9 +1,11 @@
 //! Tests that snapshot files are written when a member needs one, and only then.
 
 use crate::test_cluster::{RaftTestCluster, TestMember, barrier, digests, propose};
-use crate::{is_leader, wait_until};
+use crate::{is_leader, operator_commands, wait_until};
 use conclave_core::audit::journal::search::AuditSearchQuery;
+use conclave_core::machine::command::{ChangeMember, Command, MemberChange};
 use conclave_core::ports::replica::Replica;
+use conclave_core::state::State;
 use conclave_storage::snapshot::SNAPSHOT_DIRECTORY;
 use conclave_storage::{Disk, LogFile};
 use conclave_testkit::{FatalErrorRecorder, SMALL_LOG, TaskSpawner};
@@ -120,6 +122,40 @@ async fn a_member_that_lags_far_catches_up_by_a_snapshot() {
     let recipients: Vec<_> =
         found.map(|record| record.about.unwrap().0["to_node"].clone()).collect();
     assert_eq!(recipients, [this.id().to_string()], "the audit record of the copy");
+}
+
+/// Half of the voters that the lagging members know lack the snapshot's last entry, but one of them no longer votes.
+#[tokio::test(start_paused = true)]
+async fn a_removed_member_that_still_runs_does_not_block_a_snapshot() {
+    let mut world = RaftTestCluster::operated(6);
+    world.log_kept = LOG_KEPT;
+    let mut members = world.form().await;
+    let leader = members.iter().position(is_leader).unwrap();
+    let [removed, first, second] = [1, 2, 3].map(|step| (leader + step) % 6);
+    let cut = |place: usize, is_cut| world.cut(place as u32 + 1, is_cut);
+    let node = &members[leader].node;
+    propose(node, 0).await.unwrap();
+    // The feature level rises only while all members respond.
+    wait_until(|| State(&*node.state()).machine().feature_level() >= operator_commands::SINCE)
+        .await;
+    digests(&members).await;
+    cut(removed, true);
+    cut(first, true);
+    let member = node.members().into_iter().find(|it| it.node_id == removed as u32 + 1).unwrap();
+    let removal = ChangeMember { member, to: MemberChange::Removed };
+    operator_commands::wish(node, Command::ChangeMember(removal)).await;
+    wait_until(|| node.members().len() == 5).await;
+    cut(second, true);
+    for number in 1_000..1_000 + MANY {
+        propose(node, number).await.unwrap();
+    }
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    [removed, first, second].into_iter().for_each(|place| cut(place, false));
+    barrier(&members[first].node).await;
+    assert!(world.snapshots() > 0);
+    let _still_running = members.remove(removed);
+    let all = digests(&members).await;
+    assert!(all.iter().all(|digest| *digest == all[0]), "{all:?}");
 }
 
 /// The entries after a snapshot stay in the log during the transfer, so the member needs no second snapshot.
