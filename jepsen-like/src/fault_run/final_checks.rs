@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use conclave_checker::history::KeyNo;
 
@@ -17,6 +18,8 @@ use crate::wait::wait_until;
 
 /// How many sets of shares are tried, counted from the newest.
 const SETS_TRIED: usize = 4;
+/// After this time the nodes themselves call an erasure overdue. Passes run at low priority, so a busy machine delays them.
+const ERASES_WITHIN: Duration = Duration::from_secs(5 * 60);
 
 pub(super) fn run(
     testbed: &mut Testbed<'_>,
@@ -40,7 +43,7 @@ pub(super) fn run(
     }
     // A receipt covers all earlier purges.
     if let Some(key) = &keys.last_purged {
-        wait_until(RECOVERS_WITHIN, "the erasure receipts of all members", || {
+        wait_until(ERASES_WITHIN, "the erasure receipts of all members", || {
             let shown =
                 auditor.json(&["key", "erasure", key]).map_err(|failure| failure.to_string())?;
             if shown["open"].as_array().is_some_and(Vec::is_empty) {

@@ -17,6 +17,8 @@ use crate::scale::{Scale, seed_from_env};
 const FULL_OPERATIONS: u64 = 50_000;
 const FULL_KILLS: u64 = 500;
 const FULL_POWER_LOSSES: u64 = 100;
+/// Restarts slow down as the history grows, so more rounds than this are divided among several clusters.
+const ROUNDS_PER_CLUSTER: u64 = 50;
 
 /// The arguments of `jepsen-like faults`.
 #[derive(Args)]
@@ -93,6 +95,8 @@ pub(super) struct PhaseKind {
 pub(super) struct Phase {
     pub(super) kind: PhaseKind,
     pub(super) nodes: u32,
+    /// Distinguishes the phases of one kind and size, from 1.
+    part: u64,
     pub(super) seed: u64,
     /// The program that the nodes run, and the one that they start with.
     pub(super) binary: BinaryUnderTest,
@@ -145,7 +149,10 @@ impl FromStr for PhaseKind {
 
 impl Phase {
     pub(super) fn name(&self) -> String {
-        format!("{}-{}", self.kind.name, self.nodes)
+        match self.part {
+            1 => format!("{}-{}", self.kind.name, self.nodes),
+            part => format!("{}-{}-part-{part}", self.kind.name, self.nodes),
+        }
     }
 
     pub(super) fn has(&self, nemesis: Nemesis) -> bool {
@@ -176,7 +183,10 @@ impl FaultRunArgs {
             require(!upgrades || self.old_bin.is_some() || scale == Scale::Ci, || {
                 "at full scale, `upgrade` needs --old-bin".to_owned()
             })?;
-            for &nodes in sizes {
+            let parts = rounds.div_ceil(ROUNDS_PER_CLUSTER).max(1);
+            for (&nodes, part) in
+                sizes.iter().flat_map(|it| (1..=parts).map(move |part| (it, part)))
+            {
                 let phase = Phase {
                     binary: self.binary(kind.control)?,
                     old_binary: self
@@ -186,11 +196,12 @@ impl FaultRunArgs {
                         .map(BinaryUnderTest::new)
                         .transpose()?,
                     duration: Duration::from_secs(self.duration),
-                    operations: share(FULL_OPERATIONS),
+                    operations: share(FULL_OPERATIONS).div_ceil(parts),
                     kind: kind.clone(),
                     nodes,
+                    part,
                     seed,
-                    rounds,
+                    rounds: rounds.div_ceil(parts),
                 };
                 if phases.iter().all(|other| other.name() != phase.name()) {
                     phases.push(phase);
