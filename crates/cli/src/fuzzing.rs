@@ -11,3 +11,11 @@ pub fn approval_bundle(bundle: &Path, trust: &Path) -> bool {
 pub fn erasure_bundle(bundle: &Path, trust: &Path) -> bool {
     crate::erasure::bundle::verify(bundle, trust).is_ok()
 }
+
+/// Reads a file as an approver's public or private key, or as import parameters.
+pub async fn key_file(file: &Path) -> bool {
+    use crate::access::ed25519_key_file::{private_key, public_key};
+    public_key(file).is_ok()
+        | private_key(file).await.is_ok()
+        | crate::keys::import_export::read_params(file).is_ok()
+}

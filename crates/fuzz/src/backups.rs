@@ -5,7 +5,9 @@ use crate::node_files::with_checksums;
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use conclave_core::backup::{BackupHeader, BackupIncrement, BackupSignature, MAGIC};
 use conclave_core::codec::{self, canonical_hash::CanonicalHasher};
-use conclave_core::restore::ledger::LedgerSet;
+use conclave_core::restore::ledger::{ExistingLedgerAction, LedgerSet};
+use conclave_core::state::State;
+use conclave_core::state::record_store::MemoryRecords;
 use data_encoding::HEXLOWER;
 
 const SIGNATURE: usize = 64;
@@ -52,7 +54,7 @@ fn signed(input: &[u8]) -> Option<Vec<u8>> {
     Some([&bytes, rest].concat())
 }
 
-/// A ledger of either format, or a copy that an editor has changed.
+/// A ledger of either format, or a copy that an editor has changed, as a restore and a starting node read it.
 pub fn ledgers(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     let cluster = text.split_whitespace().find_map(|word| word.parse().ok()).unwrap_or_default();
@@ -63,6 +65,8 @@ pub fn ledgers(input: &[u8]) -> bool {
             HEXLOWER.encode(&CanonicalHasher::new("conclave ledger v1").text(words).finish()[..4])
         )
     };
+    let (first, empty) = (text.lines().next().unwrap_or_default(), MemoryRecords::default());
+    ExistingLedgerAction::of(first, &text, cluster, &State(&empty), 1);
     let mut ledgers = LedgerSet::default();
     let mut reads = |file: &[u8]| ledgers.read_copy(file, cluster).is_ok() && ledgers.reach(0);
     reads(input) | reads(text.lines().map(with_checksum).collect::<String>().as_bytes())

@@ -1,4 +1,4 @@
-//! Targets for what a node reads from a connection before, or instead of, an API request.
+//! Targets for what is read from a connection before, or instead of, an API request.
 
 use crate::input::runtime;
 use crate::requests::HttpRequest;
@@ -6,6 +6,7 @@ use conclave_aws_kms::signature::SignedParts;
 use conclave_core::codec::{self, Encodable};
 use conclave_raft::adapter::codec as raft_codec;
 use conclave_raft::adapter::types::{AppendRequest, AppendStreamResult, LogEntry};
+use conclave_raft::transport::grpc::node_named;
 use conclave_raft::transport::messages::{
     self, PeerHeader, PeerRequest, PeerRequestWithHeader, PeerResponse, SnapshotHeaderFrame,
 };
@@ -22,8 +23,9 @@ pub fn sigv4(input: &[u8]) -> bool {
     })
 }
 
-/// PROXY protocol headers, and the HTTP/2 frames that the Kubernetes plugin rewrites.
+/// PROXY protocol headers, and the HTTP/2 frames and deadlines that the Kubernetes plugin reads.
 pub fn connection_prefaces(input: &[u8]) -> bool {
+    conclave_kms_plugin::parse_timeout(&String::from_utf8_lossy(input));
     runtime().block_on(async {
         let mut copied = Vec::new();
         let _ = conclave_kms_plugin::authority::copy_repaired(input, &mut copied).await;
@@ -31,7 +33,12 @@ pub fn connection_prefaces(input: &[u8]) -> bool {
     })
 }
 
-/// The messages between members, with the log entries inside them.
+/// What `migrate vault` reads from its source.
+pub fn vault_responses(input: &[u8]) -> bool {
+    conclave_server::fuzzing::vault_response(input)
+}
+
+/// The messages between members, with the log entries inside them, and the node that a certificate names.
 pub fn peer_messages(input: &[u8]) -> bool {
     let _ = messages::leadership(input);
     [
@@ -45,6 +52,7 @@ pub fn peer_messages(input: &[u8]) -> bool {
         raft_codec::decode::<LogEntry>(input).is_ok(),
         SealPeerRequest::decode(input).is_some(),
         SealPeerReply::decode(input).is_some(),
+        node_named(input, "dev").is_some(),
     ]
     .contains(&true)
 }

@@ -1,6 +1,10 @@
-//! Targets for the log, snapshots and the records of data format 1. `docs/reference/formats.md` has the layouts.
+//! Targets for the files of a data directory. `docs/reference/formats.md` has the layouts.
 
 use crate::input::{disk_with, length, parts};
+use conclave_core::state::record_store::Table;
+use conclave_core::state::validate::is_well_formed;
+use conclave_crypto::identity::node_key::NodeKey;
+use conclave_service::seal::auto_unseal::is_stored_keys_file;
 use conclave_storage::disk::SpawnedFuture;
 use conclave_storage::{LOG_DIRECTORY, LogFile, SnapshotTempDir, Spawner, ThreadPriority};
 use conclave_testkit::{FatalErrorRecorder, SMALL_LOG, SimDisk};
@@ -80,6 +84,24 @@ pub(crate) fn with_checksums(input: &[u8]) -> (Vec<u8>, [u8; 32], &[u8]) {
     let digest = *blake3::hash(&bytes).as_bytes();
     bytes.extend(frame(&[&[SNAPSHOT_TRAILER][..], &records.to_le_bytes(), &digest].concat()));
     (bytes, digest, rest)
+}
+
+/// `node.json`, `node.key`, the auto-unseal file, and the messages of the process that decrypts it.
+pub fn identity_files(input: &[u8]) -> bool {
+    [
+        conclave_server::fuzzing::identity(input),
+        conclave_server::fuzzing::unseal_message(input),
+        NodeKey::from_stored(input).is_ok(),
+        is_stored_keys_file(input),
+    ]
+    .contains(&true)
+}
+
+/// A record of the state: its table's number, the length of its key, the key and the value.
+pub fn records(input: &[u8]) -> bool {
+    let Some(([table, length], rest)) = input.split_first_chunk() else { return false };
+    let record = Table::from_number(*table).zip(rest.split_at_checked(usize::from(*length)));
+    record.is_some_and(|(table, (key, value))| is_well_formed(table, key, value))
 }
 
 /// A table number, then a record of data format 1. Any other first byte means a log entry.

@@ -1,5 +1,6 @@
 //! Targets for shares, credentials and private keys.
 
+use crate::input::{Files, runtime};
 use conclave_crypto::hierarchy::wrapping_keys_codec;
 use conclave_crypto::key_pair::import::ParsedPrivateKey;
 use conclave_crypto::seal::share::Share;
@@ -56,4 +57,9 @@ pub fn private_keys(input: &[u8]) -> bool {
         );
     }
     ParsedPrivateKey::parse(input).and_then(|key| key.material(key.algorithm(None)?)).is_ok()
+}
+
+/// The files with an approver's key or with import parameters.
+pub fn key_files(input: &[u8]) -> bool {
+    runtime().block_on(conclave_cli::fuzzing::key_file(&Files::new().write("key", input)))
 }

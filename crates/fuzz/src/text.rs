@@ -42,8 +42,10 @@ pub fn text(input: &[u8]) -> bool {
     .contains(&true)
 }
 
-/// A node's configuration file.
+/// A node's configuration file, and its proxy variables.
 pub fn configuration(input: &[u8]) -> bool {
+    let [proxy, exceptions] = parts(input).map(String::from_utf8_lossy);
+    conclave_server::fuzzing::proxy_variables(&proxy, &exceptions);
     conclave_server::fuzzing::configuration(&Files::new().write("conclave.toml", input))
 }
 

@@ -7,6 +7,8 @@ pub mod authority;
 mod messages;
 mod provider;
 
+pub use provider::parse_timeout;
+
 use conclave_client::Client;
 use conclave_proto::dispatch::Server;
 use hyper::server::conn::http2;

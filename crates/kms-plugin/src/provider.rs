@@ -128,7 +128,7 @@ fn key_id(key: &str, version: u32) -> String {
 }
 
 /// Parses the header `grpc-timeout`: up to eight digits and a unit.
-fn parse_timeout(text: &str) -> Option<Duration> {
+pub fn parse_timeout(text: &str) -> Option<Duration> {
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1).filter(|at| *at <= 8)?)?;
     let unit = match unit {
         "H" => Duration::from_secs(3600),

@@ -190,7 +190,7 @@ fn read_wrapped(file: &Path, params: &Path) -> Result<v1::WrappedMaterial, CliEr
 }
 
 /// Reads the parameter id and the wrapping scheme from an import parameters file.
-fn read_params(path: &Path) -> Result<(String, v1::ImportScheme), CliError> {
+pub(crate) fn read_params(path: &Path) -> Result<(String, v1::ImportScheme), CliError> {
     let known = [
         (ImportWrapSchemeArg::RsaOaepSha256, v1::ImportScheme::RsaOaepSha256),
         (ImportWrapSchemeArg::AesKwp, v1::ImportScheme::AesKwp),

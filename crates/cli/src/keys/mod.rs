@@ -8,7 +8,7 @@ mod enable_all;
 mod history;
 mod impact;
 mod impact_summary;
-mod import_export;
+pub(crate) mod import_export;
 mod json;
 mod list;
 mod policy;

@@ -51,6 +51,11 @@ pub(super) fn decode<T: for<'a> Decode<'a, ()>>(line: &[u8]) -> Option<T> {
     minicbor::decode(&Zeroizing::new(bytes)).ok()
 }
 
+/// Returns whether `line` is a message of either side.
+pub(crate) fn is_message(line: &[u8]) -> bool {
+    decode::<HelperRequest>(line).is_some() || decode::<HelperResponse>(line).is_some()
+}
+
 pub(super) fn timed_out(timeout_s: u64) -> DeviceError {
     DeviceError::new(
         format!("the device did not respond within {timeout_s} s"),

@@ -4,7 +4,7 @@
 //! `conclave unseal-helper`. systemd starts it if the socket unit is enabled; otherwise it is a child process.
 
 pub(crate) mod helper;
-mod messages;
+pub(crate) mod messages;
 mod pkcs11;
 mod tpm;
 

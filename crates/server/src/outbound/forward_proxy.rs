@@ -31,7 +31,7 @@ fn variable(name: &str) -> String {
     values.into_iter().find(|value| !value.is_empty()).unwrap_or_default()
 }
 
-fn matcher(proxy: &str, exceptions: &str) -> Matcher {
+pub(crate) fn matcher(proxy: &str, exceptions: &str) -> Matcher {
     let exceptions: Vec<_> = exceptions.split(',').map(exception).collect();
     Matcher::builder().https(with_escaped_login(proxy)).no(exceptions.join(",")).build()
 }

@@ -147,6 +147,12 @@ impl Description {
     }
 }
 
+/// Returns whether `json` describes a key that can be copied.
+pub(crate) fn is_portable(json: &[u8]) -> bool {
+    let Ok(described) = serde_json::from_slice::<Description>(json) else { return false };
+    described.portable("key").map(|key| described.notes(&key, &CopyOutcome::Updated)).is_ok()
+}
+
 impl KeyCopier<'_> {
     /// Returns notes for the user, and what was done.
     pub(super) async fn copy(&self, name: &str) -> Result<(Vec<String>, CopyOutcome), CopyError> {

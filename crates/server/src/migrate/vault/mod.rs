@@ -1,7 +1,7 @@
 //! `conclave migrate vault`: copies the keys of a transit engine. It keeps no state of its own, so it can be repeated.
 
-mod copy_key;
-mod source;
+pub(crate) mod copy_key;
+pub(crate) mod source;
 mod verify;
 
 use conclave_cli::offline::{OfflineResult, VaultSource};

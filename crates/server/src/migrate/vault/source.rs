@@ -156,7 +156,7 @@ impl Source {
 }
 
 /// Returns the messages of an error response as one line of limited length.
-fn errors(body: &[u8]) -> String {
+pub(crate) fn errors(body: &[u8]) -> String {
     let body: Value = serde_json::from_slice(body).unwrap_or_default();
     let Some(messages) = body["errors"].as_array() else {
         return "the response is not Vault's".to_owned();
@@ -169,7 +169,7 @@ fn errors(body: &[u8]) -> String {
 }
 
 /// Returns the scheme and authority of a URL. Keys and the token may travel in the clear only on loopback.
-fn address(url: &str) -> Result<String, Error> {
+pub(crate) fn address(url: &str) -> Result<String, Error> {
     let invalid = |problem: &str| {
         Error::new(
             Reason::InvalidArgument,

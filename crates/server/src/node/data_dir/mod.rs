@@ -319,7 +319,7 @@ pub fn create_identity(
     write(disk, &DataDirIdentity::new(cluster_name, node_id, random_member_id(entropy)))
 }
 
-fn parse(bytes: &[u8]) -> Result<DataDirIdentity, String> {
+pub(crate) fn parse(bytes: &[u8]) -> Result<DataDirIdentity, String> {
     let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
     if !has_valid_checksum(text) {
         return Err("checksum mismatch".to_owned());

@@ -5,6 +5,7 @@ mod job;
 mod stored_keys;
 
 pub(crate) use job::AutoUnsealJob;
+pub use stored_keys::is_stored_keys_file;
 
 use super::CeremonyCoordinator;
 use crate::error::ApiError;

@@ -74,6 +74,11 @@ impl StoredKeys {
     }
 }
 
+/// Returns whether `bytes` have the format of an auto-unseal file.
+pub fn is_stored_keys_file(bytes: &[u8]) -> bool {
+    StoredKeys::decode(bytes).is_ok()
+}
+
 pub(super) fn context(seal: &SealRecord) -> StoredKeyContext {
     StoredKeyContext { keyspace_id: seal.keyspace.0, seal_generation: seal.generation }
 }
