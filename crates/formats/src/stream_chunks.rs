@@ -20,12 +20,13 @@ pub struct Chunk {
     pub bytes: Zeroizing<Vec<u8>>,
 }
 
-/// Reads chunks one by one, holding at most two.
+/// Reads chunks one by one, holding at most two and the buffers that were [recycled](Self::recycle).
 pub struct Chunks<R> {
     reader: R,
     chunk_len: usize,
     least: usize,
     ahead: Option<Zeroizing<Vec<u8>>>,
+    spare: Vec<Zeroizing<Vec<u8>>>,
     next_counter: Option<u32>,
 }
 
@@ -41,7 +42,7 @@ impl<R: Read> Chunks<R> {
     }
 
     fn new(reader: R, chunk_len: usize, least: usize) -> Chunks<R> {
-        Chunks { reader, chunk_len, least, ahead: None, next_counter: Some(0) }
+        Chunks { reader, chunk_len, least, ahead: None, spare: Vec::new(), next_counter: Some(0) }
     }
 
     /// The next chunk, `None` after the last. After an error there is nothing more to read.
@@ -66,9 +67,17 @@ impl<R: Read> Chunks<R> {
         Ok(Some(Chunk { counter, last, bytes }))
     }
 
+    /// Takes back a chunk of this stream to reuse its buffer. Allocating and zeroizing one costs as much as encrypting it.
+    pub fn recycle(&mut self, chunk: Chunk) {
+        if chunk.bytes.capacity() >= self.chunk_len + TAG_LEN {
+            self.spare.push(chunk.bytes);
+        }
+    }
+
     /// Reads up to one chunk. A short result means that the reader has reached its end.
     fn read_one(&mut self) -> Result<Zeroizing<Vec<u8>>, StreamError> {
-        let mut bytes = Zeroizing::new(Vec::with_capacity(self.chunk_len + TAG_LEN));
+        let allocate = || Zeroizing::new(Vec::with_capacity(self.chunk_len + TAG_LEN));
+        let mut bytes = self.spare.pop().unwrap_or_else(allocate);
         bytes.resize(self.chunk_len, 0);
         let mut filled = 0;
         while filled < self.chunk_len {
@@ -175,6 +184,9 @@ mod tests {
                 ended = chunk.last;
                 prop_assert!(chunk.bytes.capacity() >= 1024 + TAG_LEN);
                 joined.extend_from_slice(&chunk.bytes);
+                if chunk.counter % 3 != 1 {
+                    chunks.recycle(chunk);
+                }
             }
             prop_assert!(ended);
             prop_assert_eq!(joined, data);

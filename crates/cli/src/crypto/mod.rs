@@ -13,7 +13,9 @@ mod verify;
 
 pub(crate) use decrypt::envelope_of;
 
+use std::fs::File;
 use std::io::Write;
+use std::os::fd::AsFd;
 
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
@@ -92,7 +94,10 @@ impl OutputTarget {
     fn writer(&self) -> Result<Box<dyn Write + Send>, CliError> {
         Ok(match self {
             Self::File(file) => Box::new(file.handle()?),
-            Self::Stdout => Box::new(std::io::stdout()),
+            // `Stdout` would search each chunk for line ends, and split it there.
+            Self::Stdout => Box::new(File::from(
+                std::io::stdout().as_fd().try_clone_to_owned().map_err(stdout_error)?,
+            )),
         })
     }
 
@@ -122,10 +127,7 @@ impl OutputTarget {
     fn put(mut self, bytes: &[u8]) -> Result<(), CliError> {
         match &mut self {
             Self::File(file) => file.write(bytes)?,
-            Self::Stdout => output::to_stdout(bytes).map_err(|error| {
-                let text = format!("cannot write to stdout: {error}");
-                Error::new(Reason::LocalFile, text, "write to a file with --out")
-            })?,
+            Self::Stdout => output::to_stdout(bytes).map_err(stdout_error)?,
         }
         self.finish()
     }
@@ -137,4 +139,9 @@ impl OutputTarget {
         }
         Ok(())
     }
+}
+
+fn stdout_error(error: std::io::Error) -> Error {
+    let text = format!("cannot write to stdout: {error}");
+    Error::new(Reason::LocalFile, text, "write to a file with --out")
 }

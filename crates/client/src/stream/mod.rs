@@ -5,19 +5,22 @@
 //! are bound to each chunk, and [`decrypt`] detects chunks that were modified, reordered, dropped, duplicated, added or
 //! truncated.
 
+mod pipeline;
+
 use std::io::{Read, Write};
 
 use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, Nonce, UnboundKey};
 use conclave_formats::Algorithm;
 use conclave_formats::limits::STREAM_CHUNK;
 use conclave_formats::stream::{NONCE_PREFIX_LEN, StreamError, StreamHeader};
-use conclave_formats::stream_chunks::Chunks;
+use conclave_formats::stream_chunks::{Chunk, Chunks};
 use uuid::Uuid;
 use zeroize::Zeroizing;
 
 use crate::client::Client;
 use crate::error::Error;
 use crate::error_reason::Reason;
+use pipeline::Parallelism;
 
 /// The result of encrypting or decrypting a whole stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,7 +45,7 @@ pub struct DataKey {
 
 impl Client {
     /// Encrypts all of `reader` to `writer` with a new data key wrapped under `key`. Reading, encrypting and writing
-    /// run on tokio's blocking pool; dropping the future does not stop them. Returns `writer`, flushed.
+    /// overlap on up to four threads; dropping the future does not stop them. Returns `writer`, flushed.
     ///
     /// # Errors
     /// As for [`Client::generate_data_key`]; `LOCAL_FILE` if `reader` or `writer` fails.
@@ -50,7 +53,7 @@ impl Client {
         &self,
         key: &str,
         associated_data: Vec<u8>,
-        reader: R,
+        mut reader: R,
         mut writer: W,
     ) -> Result<(Summary, W), Error>
     where
@@ -66,7 +69,10 @@ impl Client {
             key_id: key_id(&answer.key_id)?,
         };
         blocking(move || {
-            let plain_bytes = encrypt(&data_key, &associated_data, reader, &mut writer)?;
+            let cipher =
+                ChunkCipher::start(&data_key, &associated_data, STREAM_CHUNK, &mut writer)?;
+            let plain_bytes =
+                cipher.run_parallel(&mut reader, &mut writer, cipher.parallelism())?;
             Ok((Summary { key_id: data_key.key_id, version, plain_bytes }, writer))
         })
         .await
@@ -90,7 +96,7 @@ impl Client {
         R: Read + Send + 'static,
         W: Write + Send + 'static,
     {
-        let (header, reader) = blocking(move || {
+        let (header, mut reader) = blocking(move || {
             let header = StreamHeader::read_from(&mut reader).map_err(stream_error)?;
             Ok((header, reader))
         })
@@ -103,63 +109,32 @@ impl Client {
         }
         let version = answer.version;
         blocking(move || {
-            let plain_bytes = decrypt(&header, &plain, &associated_data, reader, &mut writer)?;
+            let cipher = ChunkCipher::new(Direction::Decrypt, &header, &plain, &associated_data)?;
+            let plain_bytes =
+                cipher.run_parallel(&mut reader, &mut writer, cipher.parallelism())?;
             Ok((Summary { key_id: header.key_id, version, plain_bytes }, writer))
         })
         .await
     }
 }
 
-/// Encrypts all of `reader` under `data_key`, writing the header and then the chunks. Returns the number of plaintext
-/// bytes.
+/// Encrypts all of `reader` under `data_key` on this thread, writing the header and then the chunks. Returns the number
+/// of plaintext bytes.
 ///
 /// # Errors
 /// `LOCAL_FILE` if `reader` or `writer` fails; `TOO_LARGE` for a stream of more than 2^32 chunks.
 pub fn encrypt(
     data_key: &DataKey,
     associated_data: &[u8],
-    reader: impl Read,
-    writer: impl Write,
-) -> Result<u64, Error> {
-    encrypt_chunked(data_key, associated_data, STREAM_CHUNK, reader, writer)
-}
-
-fn encrypt_chunked(
-    data_key: &DataKey,
-    associated_data: &[u8],
-    chunk_size: u32,
-    reader: impl Read,
+    mut reader: impl Read,
     mut writer: impl Write,
 ) -> Result<u64, Error> {
-    let mut nonce_prefix = [0; NONCE_PREFIX_LEN];
-    aws_lc_rs::rand::fill(&mut nonce_prefix)
-        .map_err(|_| internal("the random number generator failed"))?;
-    let header = StreamHeader {
-        algorithm: Algorithm::Aes256GcmSiv,
-        chunk_size,
-        key_id: data_key.key_id,
-        nonce_prefix,
-        wrapped_data_key: data_key.wrapped.clone(),
-    };
-    let cipher = cipher(&data_key.plain)?;
-    let bound = header.associated_data(associated_data).map_err(stream_error)?;
-    writer.write_all(&header.encode().map_err(stream_error)?).map_err(write_error)?;
-    let mut chunks = Chunks::plain(&header, reader);
-    let mut total = 0;
-    while let Some(mut chunk) = chunks.next_chunk().map_err(stream_error)? {
-        total += chunk.bytes.len() as u64;
-        let nonce = Nonce::assume_unique_for_key(header.chunk_nonce(chunk.counter, chunk.last));
-        cipher
-            .seal_in_place_append_tag(nonce, Aad::from(bound), &mut *chunk.bytes)
-            .map_err(|_| internal("a chunk could not be encrypted"))?;
-        writer.write_all(&chunk.bytes).map_err(write_error)?;
-    }
-    writer.flush().map_err(write_error)?;
-    Ok(total)
+    ChunkCipher::start(data_key, associated_data, STREAM_CHUNK, &mut writer)?
+        .run_serial(&mut reader, &mut writer)
 }
 
-/// Decrypts the chunks that follow `header` and returns the number of plaintext bytes. Each chunk is written as soon as
-/// it is authenticated; **if this fails, discard all output**.
+/// Decrypts the chunks that follow `header` on this thread and returns the number of plaintext bytes. Each chunk is
+/// written as soon as it is authenticated; **if this fails, discard all output**.
 ///
 /// # Errors
 /// `CIPHERTEXT_INVALID` if the stream or the associated data was modified in any way; `LOCAL_FILE` if `reader` or
@@ -168,30 +143,113 @@ pub fn decrypt(
     header: &StreamHeader,
     data_key: &[u8],
     associated_data: &[u8],
-    reader: impl Read,
+    mut reader: impl Read,
     mut writer: impl Write,
 ) -> Result<u64, Error> {
-    let cipher = cipher(data_key)?;
-    let bound = header.associated_data(associated_data).map_err(stream_error)?;
-    let mut chunks = Chunks::encrypted(header, reader);
-    let mut total = 0;
-    while let Some(mut chunk) = chunks.next_chunk().map_err(stream_error)? {
-        let nonce = Nonce::assume_unique_for_key(header.chunk_nonce(chunk.counter, chunk.last));
-        let plain =
-            cipher.open_in_place(nonce, Aad::from(bound), &mut chunk.bytes).map_err(|_| {
-                invalid("the data was modified or truncated, or the associated data does not match")
-            })?;
-        writer.write_all(plain).map_err(write_error)?;
-        total += plain.len() as u64;
-    }
-    writer.flush().map_err(write_error)?;
-    Ok(total)
+    ChunkCipher::new(Direction::Decrypt, header, data_key, associated_data)?
+        .run_serial(&mut reader, &mut writer)
 }
 
-fn cipher(data_key: &[u8]) -> Result<LessSafeKey, Error> {
-    let key = UnboundKey::new(&AES_256_GCM_SIV, data_key)
-        .map_err(|_| invalid("the data key is not 32 bytes long"))?;
-    Ok(LessSafeKey::new(key))
+#[derive(Clone, Copy)]
+enum Direction {
+    Encrypt,
+    Decrypt,
+}
+
+/// Encrypts or decrypts the chunks of one stream.
+struct ChunkCipher {
+    direction: Direction,
+    header: StreamHeader,
+    key: LessSafeKey,
+    /// The digest of the header and the caller's associated data.
+    bound: [u8; 32],
+}
+
+impl ChunkCipher {
+    fn new(
+        direction: Direction,
+        header: &StreamHeader,
+        data_key: &[u8],
+        associated_data: &[u8],
+    ) -> Result<Self, Error> {
+        let key = UnboundKey::new(&AES_256_GCM_SIV, data_key)
+            .map_err(|_| invalid("the data key is not 32 bytes long"))?;
+        let bound = header.associated_data(associated_data).map_err(stream_error)?;
+        Ok(Self { direction, header: header.clone(), key: LessSafeKey::new(key), bound })
+    }
+
+    /// Starts a new stream by writing its header.
+    fn start(
+        data_key: &DataKey,
+        associated_data: &[u8],
+        chunk_size: u32,
+        writer: &mut dyn Write,
+    ) -> Result<Self, Error> {
+        let mut nonce_prefix = [0; NONCE_PREFIX_LEN];
+        aws_lc_rs::rand::fill(&mut nonce_prefix)
+            .map_err(|_| internal("the random number generator failed"))?;
+        let header = StreamHeader {
+            algorithm: Algorithm::Aes256GcmSiv,
+            chunk_size,
+            key_id: data_key.key_id,
+            nonce_prefix,
+            wrapped_data_key: data_key.wrapped.clone(),
+        };
+        let cipher = Self::new(Direction::Encrypt, &header, &data_key.plain, associated_data)?;
+        writer.write_all(&header.encode().map_err(stream_error)?).map_err(write_error)?;
+        Ok(cipher)
+    }
+
+    fn parallelism(&self) -> Parallelism {
+        Parallelism::available(self.header.chunk_size)
+    }
+
+    fn run_serial(&self, reader: &mut dyn Read, writer: &mut dyn Write) -> Result<u64, Error> {
+        pipeline::run_serial(self.chunks(reader), writer, &|chunk| self.transform(chunk))
+    }
+
+    fn run_parallel(
+        &self,
+        reader: &mut (dyn Read + Send),
+        writer: &mut (dyn Write + Send),
+        parallelism: Parallelism,
+    ) -> Result<u64, Error> {
+        pipeline::run_parallel(
+            self.chunks(reader),
+            writer,
+            &|chunk| self.transform(chunk),
+            parallelism,
+        )
+    }
+
+    fn chunks<R: Read>(&self, reader: R) -> Chunks<R> {
+        match self.direction {
+            Direction::Encrypt => Chunks::plain(&self.header, reader),
+            Direction::Decrypt => Chunks::encrypted(&self.header, reader),
+        }
+    }
+
+    /// Transforms a chunk in place, and returns the length of its plaintext.
+    fn transform(&self, chunk: &mut Chunk) -> Result<usize, Error> {
+        let nonce =
+            Nonce::assume_unique_for_key(self.header.chunk_nonce(chunk.counter, chunk.last));
+        let (aad, bytes) = (Aad::from(self.bound), &mut *chunk.bytes);
+        match self.direction {
+            Direction::Encrypt => {
+                let length = bytes.len();
+                let sealed = self.key.seal_in_place_append_tag(nonce, aad, bytes);
+                sealed.map(|()| length).map_err(|_| internal("a chunk could not be encrypted"))
+            }
+            Direction::Decrypt => {
+                let length = self.key.open_in_place(nonce, aad, bytes).map(|plain| plain.len());
+                length.inspect(|length| bytes.truncate(*length)).map_err(|_| {
+                    invalid(
+                        "the data was modified or truncated, or the associated data does not match",
+                    )
+                })
+            }
+        }
+    }
 }
 
 fn key_id(text: &str) -> Result<Uuid, Error> {

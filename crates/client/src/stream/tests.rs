@@ -13,19 +13,35 @@ fn data_key() -> DataKey {
     }
 }
 
-fn sealed(plain: &[u8]) -> Vec<u8> {
+/// With these, batches end before, at and after the end of the streams below.
+const THREADS: [Parallelism; 3] = [
+    Parallelism { workers: 1, chunks_per_batch: 3 },
+    Parallelism { workers: 2, chunks_per_batch: 1 },
+    Parallelism { workers: 3, chunks_per_batch: 2 },
+];
+
+fn sealed_on(threads: Parallelism, plain: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
-    let total = encrypt_chunked(&data_key(), AAD, MIN_STREAM_CHUNK, plain, &mut out).unwrap();
-    assert_eq!(total, plain.len() as u64);
+    let cipher = ChunkCipher::start(&data_key(), AAD, MIN_STREAM_CHUNK, &mut out).unwrap();
+    assert_eq!(cipher.run_parallel(&mut { plain }, &mut out, threads).unwrap(), plain.len() as u64);
     out
 }
 
+fn sealed(plain: &[u8]) -> Vec<u8> {
+    sealed_on(THREADS[2], plain)
+}
+
+/// Decrypts on one thread, and checks that several write the same bytes and end in the same way, also after an error.
 fn open_with(key: &[u8], aad: &[u8], stream: &[u8]) -> Result<Vec<u8>, Error> {
     let mut reader = stream;
     let header = StreamHeader::read_from(&mut reader).map_err(stream_error)?;
+    let cipher = ChunkCipher::new(Direction::Decrypt, &header, key, aad)?;
     let mut out = Vec::new();
-    decrypt(&header, key, aad, reader, &mut out)?;
-    Ok(out)
+    let result = decrypt(&header, key, aad, reader, &mut out);
+    let mut again = Vec::new();
+    let other = cipher.run_parallel(&mut reader, &mut again, THREADS[stream.len() % THREADS.len()]);
+    assert_eq!((format!("{other:?}"), &again), (format!("{result:?}"), &out));
+    result.map(|_| out)
 }
 
 fn open(stream: &[u8]) -> Result<Vec<u8>, Error> {
@@ -42,8 +58,53 @@ fn header_len() -> usize {
 
 #[test]
 fn every_length_around_the_chunk_size_comes_back() {
-    for len in [0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 2 * CHUNK, 3 * CHUNK + 5] {
-        assert_eq!(open(&sealed(&pattern(len))).unwrap(), pattern(len), "{len} bytes");
+    for len in (0..14).flat_map(|chunks| [0, 1, CHUNK - 1].map(|more| chunks * CHUNK + more)) {
+        for threads in THREADS {
+            assert_eq!(
+                open(&sealed_on(threads, &pattern(len))).unwrap(),
+                pattern(len),
+                "{len} bytes"
+            );
+        }
+    }
+}
+
+#[test]
+fn nothing_after_a_damaged_chunk_is_written() {
+    let (plain, stream) = (pattern(12 * CHUNK), sealed(&pattern(12 * CHUNK)));
+    for damaged in 0..12 {
+        let mut changed = stream.clone();
+        changed[header_len() + damaged * (CHUNK + TAG_LEN)] ^= 1;
+        let (mut reader, mut out) = (&changed[..], Vec::new());
+        let header = StreamHeader::read_from(&mut reader).unwrap();
+        let cipher = ChunkCipher::new(Direction::Decrypt, &header, &data_key().plain, AAD).unwrap();
+        let error = cipher.run_parallel(&mut reader, &mut out, THREADS[2]).unwrap_err();
+        assert_eq!(
+            (error.reason, &out[..]),
+            (Reason::CiphertextInvalid, &plain[..damaged * CHUNK])
+        );
+    }
+}
+
+#[test]
+fn a_writer_that_fails_or_panics_stops_all_threads() {
+    struct PanickingWriter(usize);
+    impl Write for PanickingWriter {
+        fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+            self.0 = self.0.checked_sub(1).unwrap();
+            Ok(bytes.len())
+        }
+        fn flush(&mut self) -> std::io::Result<()> {
+            Ok(())
+        }
+    }
+    let cipher = ChunkCipher::start(&data_key(), AAD, MIN_STREAM_CHUNK, &mut Vec::new()).unwrap();
+    for chunks in 0..8 {
+        let (mut endless, mut room) = (std::io::repeat(1), vec![0; chunks * CHUNK]);
+        let error = cipher.run_parallel(&mut endless, &mut &mut room[..], THREADS[2]).unwrap_err();
+        assert_eq!(error.reason, Reason::LocalFile);
+        let panics = || cipher.run_parallel(&mut endless, &mut PanickingWriter(chunks), THREADS[2]);
+        assert!(std::panic::catch_unwind(std::panic::AssertUnwindSafe(panics)).is_err());
     }
 }
 
