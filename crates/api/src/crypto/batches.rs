@@ -1,5 +1,5 @@
-//! Batches of cryptographic calls. Each item is authorized, rate limited and audited as a separate call and fails
-//! independently, but the items share one read barrier and one audit log write.
+//! Batches of cryptographic calls. Each item is rate limited and audited as a separate call and fails independently, but
+//! the items share a [`CallBatch`] and one audit log write.
 
 use super::{AuditedByteCount, CryptoService};
 use conclave_core::audit::journal::Operation;
@@ -7,8 +7,10 @@ use conclave_proto::dispatch::MAX_ITEMS;
 use conclave_proto::v1;
 use conclave_service::audit::journal_writer::{AuditDraft, Unaudited};
 use conclave_service::error::ApiError;
+use conclave_service::request::call_batch::CallBatch;
 use conclave_service::request::call_context::CallContext;
 use futures::future::join_all;
+use std::sync::Arc;
 use tonic::{Code, Request, Response, Status};
 
 /// Generates the handler of each batch from that of its single call.
@@ -18,10 +20,10 @@ macro_rules! batches {
             $(pub(super) async fn $batch(&self, request: Request<v1::$request>) -> Result<Response<v1::$answer>, Status> {
                 use v1::$module::Result::{Done, Refused};
                 let (items, request) = self.split_batch(concat!("Batch", stringify!($operation)), request, |all| all.items)?;
-                let request = &request;
+                let (request, batch) = (&request, &self.begin_batch(&request, items.len()).await);
                 let runs = items.into_iter().map(|item| {
                     let draft = AuditDraft::new(Operation::$operation, item.size());
-                    self.one_of(request, draft, async move |call, draft| self.$single(call, item, draft).await)
+                    self.one_of(request, batch.as_ref(), draft, async move |call, draft| self.$single(call, item, draft).await)
                 });
                 let results = served(join_all(runs).await)?.into_iter().map(|item| v1::$result {
                     result: Some(item.map_or_else(|error| Refused(refusal(&error)), Done)),
@@ -41,14 +43,27 @@ batches! {
 }
 
 impl CryptoService {
+    /// Returns what `count` items share. A single item shares nothing, and each item reports invalid metadata itself.
+    pub(super) async fn begin_batch(
+        &self,
+        request: &Request<()>,
+        count: usize,
+    ) -> Option<Arc<CallBatch>> {
+        let call = (count > 1).then(|| self.ctx.call(request).ok())??;
+        // Boxed, so that the future of a single item stays small.
+        Some(Box::pin(CallBatch::begin(&self.ctx, call)).await)
+    }
+
     /// Runs one batch item as a separate call, with its own rate limit charge and audit record.
     pub(super) async fn one_of<T>(
         &self,
         request: &Request<()>,
+        batch: Option<&Arc<CallBatch>>,
         mut draft: AuditDraft,
         use_it: impl AsyncFnOnce(&CallContext, &mut AuditDraft) -> Result<Unaudited<T>, ApiError>,
     ) -> Result<T, ApiError> {
-        let outcome = match draft.requested(request).and_then(|()| self.ctx.call(request)) {
+        let call = |()| batch.map_or_else(|| self.ctx.call(request), CallBatch::item);
+        let outcome = match draft.requested(request).and_then(call) {
             Ok(call) => {
                 let outcome = use_it(&call, &mut draft).await;
                 outcome.map_err(|error| draft.failed(&self.ctx, &call, error))

@@ -50,10 +50,11 @@ impl CryptoService {
         let mut shared = take(request.get_mut());
         let (items, request) =
             self.split_batch("UseTransitKey", request, |_| take(&mut shared.items))?;
+        let batch = self.begin_batch(&request, items.len()).await;
         let (request, shared) = (&request, &shared);
         let runs = items.into_iter().map(|item| {
             let draft = AuditDraft::new(operation(shared.operation()), item.data.len());
-            self.one_of(request, draft, async move |call, draft| {
+            self.one_of(request, batch.as_ref(), draft, async move |call, draft| {
                 self.transit_item(call, shared, item, draft).await
             })
         });

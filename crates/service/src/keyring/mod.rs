@@ -11,13 +11,14 @@ mod usage_reservation;
 
 use crate::audit::journal_writer::AuditDraft;
 use crate::error::ApiError;
+use crate::request::call_batch::AuthorizedKey;
 use crate::request::call_context::CallContext;
 use crate::request::mutation::{MutationPipeline, unexpected_effect};
 use crate::request::node_context::NodeContext;
 use crate::request::read_point::{AccessTarget, KeyLookup, ViewAndTime};
 use crate::request::validate::KeySelector;
 use conclave_core::access::roles::Action;
-use conclave_core::access::{Authenticated, Authorized, Resource};
+use conclave_core::access::{Authenticated, Resource};
 use conclave_core::ids::{InstanceId, KeyId, KeyspaceId};
 use conclave_core::keys::model::{KeyRecord, VersionRecord};
 use conclave_core::keys::operation::Operation;
@@ -222,7 +223,10 @@ impl KeyUseAuthorizer {
             self.ctx.fresh(call).await?;
             return decided;
         }
-        let point = self.ctx.fresh(call).await?;
+        let point = match &call.batch {
+            Some(batch) => batch.point.clone()?,
+            None => self.ctx.fresh(call).await?,
+        };
         self.decide(call, purpose, target, point, draft).await
     }
 
@@ -408,13 +412,20 @@ impl KeyUseAuthorizer {
         action: Action,
         selector: &KeySelector,
         point: &ViewAndTime,
-    ) -> Result<(Arc<KeyRecord>, Authorized), KeyUseBlocker> {
+    ) -> Result<AuthorizedKey, KeyUseBlocker> {
+        let (on, batch) = (AccessTarget::Key(selector), call.batch_at(point));
+        if let Some((key, authorized)) = batch.and_then(|it| it.authorized(action, selector)) {
+            point.seen(call, action, on, Some(Resource::of_key(&key)), Ok(()))?;
+            return Ok((key, authorized));
+        }
         let key = point.key_in(call, &CachedKeyLookup(self, point), selector)?;
         let place = key.as_deref().map(Resource::of_key);
-        let on = AccessTarget::Key(selector);
         let authorized = point.permit(call, who, action, on, place)?;
-        let key = key.ok_or_else(|| on.missing(call))?;
-        Ok((key, authorized))
+        let usable = (key.ok_or_else(|| on.missing(call))?, authorized);
+        if let Some(batch) = batch {
+            batch.remember(action, selector, &usable);
+        }
+        Ok(usable)
     }
 
     fn version(

@@ -1,9 +1,11 @@
 //! Per-call metadata apart from the request message: credential, deadline, minimum log index and connection.
 
 use super::barrier_batcher::ReadBarrierBatcher;
+use super::call_batch::CallBatch;
 use super::call_rate_limits::CallRateLimits;
 use super::deadline::Deadline;
 use super::node_context::NodeContext;
+use super::read_point::ViewAndTime;
 use super::selector::{self, InstanceSelector};
 use super::validate;
 use crate::access::client_identity::PeerIdentity;
@@ -48,7 +50,9 @@ pub(crate) enum RefusalAuditTarget {
 
 /// The parsed metadata of one RPC, and the state that is collected while it is authenticated and authorized.
 pub struct CallContext {
-    claim: Result<PresentedCredential, ApiError>,
+    claim: Arc<Result<PresentedCredential, ApiError>>,
+    /// Set if the call is an item of a batch.
+    pub(crate) batch: Option<Arc<CallBatch>>,
     /// The client's connection: certificate and source address.
     pub peer: PeerIdentity,
     /// The time by which the call must complete.
@@ -67,6 +71,12 @@ pub struct CallContext {
     pub(super) wrapping_keys: Option<Arc<WrappingKeyStore>>,
     quota: Arc<CallRateLimits>,
     entropy: Arc<dyn Entropy>,
+    progress: CallProgress,
+}
+
+/// What is collected while a call is authenticated and authorized.
+#[derive(Default)]
+struct CallProgress {
     principal: OnceLock<PrincipalId>,
     /// The key or instance that the call targets, once resolved.
     object: OnceLock<RefusalAuditTarget>,
@@ -116,7 +126,8 @@ impl CallContext {
         let peer: PeerIdentity = extensions.get().cloned().unwrap_or_default();
         quota.count_source(peer.source, clock.elapsed_ms())?;
         Ok(Self {
-            claim: PresentedCredential::of(headers, signature, &peer, config, &**clock),
+            claim: Arc::new(PresentedCredential::of(headers, signature, &peer, config, &**clock)),
+            batch: None,
             peer,
             deadline: Deadline::of(headers, clock)?,
             min_index: min_index(headers)?,
@@ -130,66 +141,92 @@ impl CallContext {
             wrapping_keys: signature.map(|_| node.wrapping_keys.clone()),
             quota: quota.clone(),
             entropy: node.entropy.clone(),
-            principal: OnceLock::new(),
-            object: OnceLock::new(),
-            is_in_chain: AtomicBool::new(false),
-            revokes: AtomicBool::new(false),
-            is_metered: AtomicBool::new(false),
-            counted: OnceLock::new(),
-            counted_in: OnceLock::new(),
-            leaves: OnceLock::new(),
+            progress: CallProgress::default(),
         })
+    }
+
+    /// Returns a context with the same metadata, in which nothing is counted or resolved yet.
+    pub(super) fn for_item_of(&self, batch: Arc<CallBatch>) -> Self {
+        Self {
+            claim: self.claim.clone(),
+            batch: Some(batch),
+            peer: self.peer.clone(),
+            deadline: self.deadline.clone(),
+            min_index: self.min_index,
+            instance: self.instance.clone(),
+            reason: self.reason.clone(),
+            rounds: self.rounds.clone(),
+            issuers: self.issuers.clone(),
+            wrapping_keys: self.wrapping_keys.clone(),
+            quota: self.quota.clone(),
+            entropy: self.entropy.clone(),
+            progress: CallProgress::default(),
+        }
+    }
+
+    /// Returns the call's batch if what it has checked holds at `point`.
+    pub(crate) fn batch_at(&self, point: &ViewAndTime) -> Option<&CallBatch> {
+        self.batch.as_deref().filter(|batch| batch.is_at(point))
+    }
+
+    /// Counts one more call against the rate limit of its source.
+    pub(super) fn count_source(&self) -> Result<(), ApiError> {
+        self.quota.count_source(self.peer.source, self.deadline.elapsed_ms())
     }
 
     /// Returns the principal whose credential was presented, if it has been identified.
     pub fn principal(&self) -> Option<PrincipalId> {
-        self.principal.get().copied()
+        self.progress.principal.get().copied()
     }
 
     /// Returns the key or instance that the call targets, if it has been resolved.
     pub(crate) fn object(&self) -> Option<RefusalAuditTarget> {
-        self.object.get().copied()
+        self.progress.object.get().copied()
     }
 
     /// Records the key or instance that the call targets. Only the first value is kept.
     pub(crate) fn is_about(&self, object: RefusalAuditTarget) {
-        self.object.get_or_init(|| object);
+        self.progress.object.get_or_init(|| object);
     }
 
     /// Whether the state machine has recorded the outcome, so that the node need not record a refusal.
     pub(crate) fn is_in_chain(&self) -> bool {
-        self.is_in_chain.load(Ordering::Relaxed)
+        self.progress.is_in_chain.load(Ordering::Relaxed)
     }
 
     /// Sets whether the state machine has recorded the outcome; see [`CallContext::is_in_chain`].
     pub(crate) fn set_in_chain(&self, is_in_chain: bool) {
-        self.is_in_chain.store(is_in_chain, Ordering::Relaxed);
+        self.progress.is_in_chain.store(is_in_chain, Ordering::Relaxed);
     }
 
     /// Exempts the call from the quota of its instance, so that a client that exhausts the quota cannot block a revocation.
     pub fn revokes(&self) {
-        self.revokes.store(true, Ordering::Relaxed);
+        self.progress.revokes.store(true, Ordering::Relaxed);
     }
 
     /// Records the principal whose credential was presented, whether or not the credential is still valid.
     pub(crate) fn shows(&self, principal: PrincipalId) {
-        self.principal.get_or_init(|| principal);
+        self.progress.principal.get_or_init(|| principal);
     }
 
     /// Marks the call as a sign-out, which exempts it from the session's network restriction.
     pub fn leaves(&self) {
-        self.leaves.get_or_init(|| ());
+        self.progress.leaves.get_or_init(|| ());
     }
 
     /// Returns whether the call may use a session that was started in `network`. A sign-out always may.
     pub(crate) fn may_use_session_from(&self, network: &str) -> bool {
-        self.leaves.get().is_some() || credential::network(&self.peer).as_deref() == Some(network)
+        self.progress.leaves.get().is_some()
+            || credential::network(&self.peer).as_deref() == Some(network)
     }
 
     /// Counts the call, at most once, against the principal's rate limit.
     pub(crate) fn count(&self, principal: PrincipalId) -> Result<(), ApiError> {
         let now_ms = || self.deadline.elapsed_ms();
-        self.counted.get_or_init(|| self.quota.count_principal(principal, now_ms())).clone()
+        self.progress
+            .counted
+            .get_or_init(|| self.quota.count_principal(principal, now_ms()))
+            .clone()
     }
 
     /// Counts the call, at most once, against an instance's quota of `per_second` calls. Revocations are exempt.
@@ -198,24 +235,24 @@ impl CallContext {
         instance: InstanceId,
         per_second: NonZeroU32,
     ) -> Result<(), ApiError> {
-        if self.revokes.load(Ordering::Relaxed) {
+        if self.progress.revokes.load(Ordering::Relaxed) {
             return Ok(());
         }
         let now_ms = || self.deadline.elapsed_ms();
         let count = || self.quota.count_instance(instance, per_second, now_ms());
-        self.counted_in.get_or_init(count).clone()
+        self.progress.counted_in.get_or_init(count).clone()
     }
 
     /// Counts this call, once, for the metric of an instance's requests.
     pub(crate) fn meter(&self, instance: InstanceId) {
-        if !self.is_metered.swap(true, Ordering::Relaxed) {
+        if !self.progress.is_metered.swap(true, Ordering::Relaxed) {
             *self.quota.requests.lock().entry(instance).or_default() += 1;
         }
     }
 
     /// Returns the presented credential, or the error from parsing it.
     pub(crate) fn claim(&self) -> Result<&PresentedCredential, ApiError> {
-        self.claim.as_ref().map_err(Clone::clone)
+        (*self.claim).as_ref().map_err(Clone::clone)
     }
 
     /// Returns the presented credential, or an error if there is none. This rejects anonymous callers before any other

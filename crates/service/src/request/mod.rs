@@ -2,6 +2,7 @@
 
 pub(crate) mod authenticate;
 pub mod barrier_batcher;
+pub mod call_batch;
 pub mod call_context;
 pub mod call_rate_limits;
 pub(crate) mod deadline;

@@ -197,7 +197,7 @@ impl ViewAndTime {
     }
 
     /// Reports missing and invisible targets alike as `NOT_FOUND`. Counts permitted calls against the instance quota.
-    fn seen<T>(
+    pub(crate) fn seen<T>(
         &self,
         call: &CallContext,
         action: Action,
@@ -408,8 +408,19 @@ impl ViewAndTime {
         draft: &mut AuditDraft,
     ) -> Result<Authenticated, ApiError> {
         draft.set_view_index(self.view.index());
+        let batch = call.batch_at(self);
+        if let Some(who) = batch.and_then(|batch| batch.caller.get()) {
+            let principal = who.caller().principal();
+            call.shows(principal);
+            draft.by(principal);
+            return call.count(principal).map(|()| who.clone());
+        }
         let caller = self.identify(call)?;
         draft.by(caller.principal());
-        self.good(call, &caller)
+        let who = self.good(call, &caller)?;
+        if let Some(batch) = batch {
+            batch.caller.get_or_init(|| who.clone());
+        }
+        Ok(who)
     }
 }

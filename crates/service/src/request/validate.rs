@@ -18,7 +18,7 @@ use std::net::IpAddr;
 use uuid::Uuid;
 
 /// A caller's reference to a key, by id or alias.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(missing_docs, reason = "the names say what they hold")]
 pub enum KeySelector {
     Id(KeyId),

@@ -1,3 +1,4 @@
+mod batches;
 mod cluster_time;
 mod key_pairs;
 mod key_use;
