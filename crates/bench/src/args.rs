@@ -13,6 +13,9 @@ pub struct BenchArgs {
     /// Duration of each measurement in each of the five rounds, in seconds
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]
     pub seconds: u64,
+    /// Writes to send to each cluster before writes are measured, so that its bounded queues are full
+    #[arg(long, value_name = "N", default_value_t = 200_000)]
+    pub warm_up: u64,
     /// Measure only these rows and their baselines
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub only: Vec<String>,
@@ -38,6 +41,8 @@ pub struct BenchOptions {
     pub token_file: Option<PathBuf>,
     /// How long each workload is measured in each round.
     pub span: Duration,
+    /// The number of writes before writes are measured.
+    pub warm_up: u64,
     /// Names of the report rows to measure. Empty means all rows.
     pub only: Vec<String>,
 }

@@ -3,8 +3,8 @@
 //! Absolute times depend as much on the machine as on the program. Each round therefore measures every workload next to
 //! its baseline, and the report gives the medians of the values and ratios over several rounds. The baselines are
 //! *echo* (a no-op call to the same server, through the same TLS, runtime and request handling), *fsync* (a durable
-//! append on the same disk), *cipher* and *rsa2048* (the bare library calls) and, if installed, *etcd* (three nodes on loopback) and
-//! *OpenBao* (one or three nodes on loopback).
+//! append on the same disk), *cipher* and *rsa2048* (the bare library calls) and, if installed, *age*, *etcd* (three nodes on
+//! loopback) and *OpenBao* (one or three nodes on loopback).
 //!
 //! Reading order: [`plan`] (the measurements and their baselines), [`rounds`], [`report`], then the workloads.
 
@@ -13,6 +13,8 @@
 mod args;
 mod aws;
 pub mod baseline;
+mod batches;
+mod files;
 mod json;
 pub mod key_count_scaling;
 pub mod load;
@@ -61,7 +63,7 @@ pub fn measure<'a>(
         }
         let measured = plan::chosen(&options.only)?;
         let target = target_cluster::TargetCluster::find(options).await?;
-        let report = rounds::run(&target, &measured, options.span, progress).await?;
+        let report = rounds::run(&target, &measured, options, progress).await?;
         Ok(RenderedBenchReport { json: json!(report), text: text::of_report(&report) })
     })
 }

@@ -79,6 +79,15 @@ pub async fn measure(
     Ok(MeasurementSample { syncs, ..sample })
 }
 
+/// Makes `calls` calls without measuring them.
+pub(crate) async fn warm_up(
+    subject: &impl BenchWorkload,
+    in_flight: usize,
+    calls: u64,
+) -> Result<(), Error> {
+    drive(subject, LoadPacing::InFlight(in_flight), StopCondition::Calls(calls)).await.map(drop)
+}
+
 /// Measures `subject` until `work` completes, and returns both results.
 ///
 /// # Errors
@@ -133,10 +142,11 @@ pub(crate) async fn measure_blocking(
     Ok(timed.sample(meter.end()))
 }
 
-/// When the load generator stops: after a duration, or once a flag is set.
+/// When the load generator stops: after a duration or a number of calls, or once a flag is set.
 #[derive(Clone, Copy)]
 enum StopCondition<'a> {
     After(Duration),
+    Calls(u64),
     Once(&'a Cell<bool>),
 }
 
@@ -165,6 +175,7 @@ async fn drive(
                     };
                     let is_over = match end {
                         StopCondition::After(span) => due >= timed.begun + span,
+                        StopCondition::Calls(calls) => number >= calls,
                         StopCondition::Once(is_done) => is_done.get(),
                     };
                     if is_over {
@@ -270,6 +281,13 @@ mod tests {
         assert_eq!(sample.calls, slow.calls.get());
         assert!(sample.median_us >= 1_000.0 && sample.p99_us >= sample.median_us, "{sample:?}");
         assert!(sample.seconds >= 0.05, "{sample:?}");
+    }
+
+    #[tokio::test]
+    async fn a_warm_up_makes_its_number_of_calls() {
+        let slow = SlowWorkload::default();
+        warm_up(&slow, 5, 23).await.unwrap();
+        assert_eq!((slow.calls.get(), slow.most.get()), (23, 5));
     }
 
     #[tokio::test]

@@ -61,6 +61,7 @@ async fn run(args: Args) -> Result<String, Error> {
         ca_cert: args.ca_cert,
         token_file: args.token_file,
         span: Duration::from_secs(args.bench.seconds),
+        warm_up: args.bench.warm_up,
         only: args.bench.only,
     };
     // Opened before the measurement, so that a wrong path fails at once.

@@ -6,6 +6,8 @@ use conclave_client::{Error, Reason};
 use conclave_formats::Algorithm;
 use conclave_proto::v1::EchoDepth;
 
+use crate::files::{FileOperation, FileTool};
+
 /// A named workload and the load at which it is measured.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct MeasurementSpec {
@@ -30,6 +32,12 @@ pub(crate) enum WorkloadKind {
     EncryptAws,
     /// Encrypt of 64 bytes on the leader, while it generates one RSA-4096 key after another.
     EncryptBesideKeyGeneration,
+    /// BatchEncrypt of 1 KiB items on the leader.
+    Batch,
+    /// The same items encrypted in this process.
+    BareBatch,
+    /// A large file encrypted or decrypted by a program.
+    File(FileTool, FileOperation),
     /// Encrypt of 64 bytes by OpenBao.
     BaoEncrypt,
     /// A signature of 64 bytes on the leader.
@@ -137,7 +145,7 @@ const ETCD: &str = "etcd_put_64";
 const FSYNC: &str = "fsync";
 
 /// All measurements in the order that a round runs them. Each is placed close to its baseline.
-pub const MEASUREMENTS: [MeasurementSpec; 32] = [
+pub const MEASUREMENTS: [MeasurementSpec; 38] = [
     measure("idle", WorkloadKind::Idle, 0),
     measure("cipher", WorkloadKind::Cipher, 1),
     measure(ECHO, WorkloadKind::Echo(EchoDepth::Bare), 64),
@@ -164,6 +172,12 @@ pub const MEASUREMENTS: [MeasurementSpec; 32] = [
     measure("bao_sign_ed25519", WorkloadKind::BaoSign("ed25519"), 64),
     measure("sign_rsa2048", WorkloadKind::Sign(Algorithm::Rsa2048), 64),
     measure("rsa2048", WorkloadKind::BareRsa, 1),
+    measure("batch_encrypt", WorkloadKind::Batch, 4),
+    measure("cipher_1k", WorkloadKind::BareBatch, 1),
+    measure("file_encrypt", WorkloadKind::File(FileTool::Conclave, FileOperation::Encrypt), 1),
+    measure("age_encrypt", WorkloadKind::File(FileTool::Age, FileOperation::Encrypt), 1),
+    measure("file_decrypt", WorkloadKind::File(FileTool::Conclave, FileOperation::Decrypt), 1),
+    measure("age_decrypt", WorkloadKind::File(FileTool::Age, FileOperation::Decrypt), 1),
     measure(FSYNC, WorkloadKind::Fsync, 1),
     measure("lifecycle_1", WorkloadKind::Lifecycle, 1),
     measure(ETCD_ONE, WorkloadKind::EtcdPut, 1),
@@ -173,7 +187,7 @@ pub const MEASUREMENTS: [MeasurementSpec; 32] = [
 ];
 
 /// All rows of the report.
-pub const ROWS: [ReportRowSpec; 39] = [
+pub const ROWS: [ReportRowSpec; 43] = [
     row("echo", ECHO, RowMetric::Rate),
     row("echo_authenticated", "echo_authenticated", RowMetric::Rate).beside(ECHO),
     row("echo_barrier", "echo_barrier", RowMetric::Rate).beside(ECHO),
@@ -182,7 +196,7 @@ pub const ROWS: [ReportRowSpec; 39] = [
     row("echo_audited", "echo_audited", RowMetric::Rate).beside(ECHO),
     row(ENCRYPT, ENCRYPT, RowMetric::Rate).beside(ECHO).least(0.7),
     row("encrypt_leader_64_cpu", ENCRYPT, RowMetric::Cpu).beside(ECHO).most(1.5),
-    row("encrypt_64_bao", ENCRYPT, RowMetric::PerCpuSecond).beside(BAO).least(8.0),
+    row("encrypt_64_bao", ENCRYPT, RowMetric::PerCpuSecond).beside(BAO).least(10.0),
     row("encrypt_json_64_cpu", JSON, RowMetric::Cpu).beside(ENCRYPT).most(2.0),
     row("encrypt_json_64_bao", JSON, RowMetric::PerCpuSecond).beside(BAO).least(1.0),
     row("encrypt_json_1_bao", "encrypt_json_1", RowMetric::Median).beside(BAO_ONE).most(1.0),
@@ -199,17 +213,21 @@ pub const ROWS: [ReportRowSpec; 39] = [
         .beside("bao_sign_ed25519")
         .least(4.0),
     row("sign_rsa2048", "sign_rsa2048", RowMetric::PerCpuSecond).beside("rsa2048").least(0.85),
+    row("batch_encrypt", "batch_encrypt", RowMetric::PerCpuSecond).beside("cipher_1k").least(0.5),
+    row("file_encrypt", "file_encrypt", RowMetric::Median).beside("age_encrypt").most(0.6),
+    row("file_decrypt", "file_decrypt", RowMetric::Median).beside("age_decrypt").most(0.6),
+    row("file_memory", "file_encrypt", RowMetric::Memory).most(32.0),
     row("cipher", "cipher", RowMetric::Rate),
     row(FSYNC, FSYNC, RowMetric::Median),
     row("lifecycle_1", "lifecycle_1", RowMetric::Median).beside(FSYNC).most(10.0),
-    row("lifecycle_1_etcd", "lifecycle_1", RowMetric::Median).beside(ETCD_ONE).most(1.1),
+    row("lifecycle_1_etcd", "lifecycle_1", RowMetric::Median).beside(ETCD_ONE).most(1.0),
     row("lifecycle_1_p99", "lifecycle_1", RowMetric::P99).beside(ETCD_ONE),
     row("lifecycle_1_syncs", "lifecycle_1", RowMetric::Syncs).beside(ETCD_ONE),
     row(ETCD_ONE, ETCD_ONE, RowMetric::Median),
-    row("lifecycle_64", "lifecycle_64", RowMetric::Rate).beside(ETCD).least(1.0),
+    row("lifecycle_64", "lifecycle_64", RowMetric::Rate).beside(ETCD).least(1.25),
     row("lifecycle_64_median", "lifecycle_64", RowMetric::Median).beside(ETCD),
     row("lifecycle_64_p99", "lifecycle_64", RowMetric::P99).beside(ETCD),
-    row("lifecycle_64_cpu", "lifecycle_64", RowMetric::Cpu).beside(ETCD).most(1.2),
+    row("lifecycle_64_cpu", "lifecycle_64", RowMetric::Cpu).beside(ETCD).most(0.9),
     row("lifecycle_64_syncs", "lifecycle_64", RowMetric::Syncs).beside(ETCD),
     row("lifecycle_64_bao", "lifecycle_64", RowMetric::Rate).beside(BAO_PUT).least(4.0),
     row(ETCD, ETCD, RowMetric::Rate),

@@ -5,8 +5,8 @@ use crate::baseline::cipher::cipher;
 use crate::baseline::etcd::{self, EtcdBaseline};
 use crate::baseline::openbao::{self, OpenBaoBaseline, OpenBaoOperation, OpenBaoWorkload};
 use crate::baseline::{fsync, rsa};
+use crate::files::FileWorkload;
 use crate::load::{self, LoadPacing, MeasurementSample};
-use crate::machine;
 use crate::plan::{LoadLevel, MeasurementSpec, NodeSelector, ROUNDS, WorkloadKind};
 use crate::report::{BenchReport, RoundSamples};
 use crate::signing::{self, SignWorkload};
@@ -14,17 +14,21 @@ use crate::target_cluster::TargetCluster;
 use crate::workloads::{
     self, ClusterConnections, EchoWorkload, EncryptJsonWorkload, EncryptWorkload, KeyToggleWorkload,
 };
+use crate::{BenchOptions, batches, machine};
 use conclave_client::Error;
 use std::time::Duration;
 
 /// `expect` message: only measurements for which `BenchRunner::can` returned true are run.
 const POSSIBLE: &str = "it was found to be possible";
 
+const WARM_UP_IN_FLIGHT: usize = 64;
+
 /// The cluster under test, and the workloads and baseline servers prepared for a run.
 struct BenchRunner<'a> {
     target: &'a TargetCluster,
     wires: &'a ClusterConnections,
     lifecycle: Option<KeyToggleWorkload<'a>>,
+    files: Option<FileWorkload<'a>>,
     etcd: Option<EtcdBaseline>,
     bao: Option<OpenBaoBaseline>,
     bao_cluster: Option<OpenBaoBaseline>,
@@ -35,12 +39,14 @@ struct BenchRunner<'a> {
 pub(crate) async fn run(
     target: &TargetCluster,
     measured: &[MeasurementSpec],
-    span: Duration,
+    options: &BenchOptions,
     progress: impl Fn(&str),
 ) -> Result<BenchReport, Error> {
     progress("preparing");
     let wires = ClusterConnections::open(target).await?;
     let bench = BenchRunner::prepare(target, &wires, measured).await?;
+    progress("warming up");
+    bench.warm_up(options.warm_up).await?;
     let have_echo = wires.have_echo().await;
     let possible = |measurement: &&MeasurementSpec| bench.can(measurement.work, have_echo);
     let measured: Vec<_> = measured.iter().filter(possible).collect();
@@ -49,7 +55,7 @@ pub(crate) async fn run(
         let mut round = RoundSamples::new();
         for measurement in &measured {
             progress(&format!("round {number} of {ROUNDS}: {}", measurement.name));
-            let sample = bench.measure(measurement, &round, span).await;
+            let sample = bench.measure(measurement, &round, options.span).await;
             let sample = sample.map_err(|error| while_measured(measurement, error))?;
             round.insert(measurement.name, sample);
         }
@@ -74,7 +80,10 @@ impl<'a> BenchRunner<'a> {
         };
         let keys = in_flight(WorkloadKind::Lifecycle).max();
         let lifecycle = match keys {
-            Some(keys) => Some(KeyToggleWorkload::prepare(&target.client, wires, keys).await?),
+            Some(keys) => Some(
+                KeyToggleWorkload::prepare(&target.client, wires, keys.max(WARM_UP_IN_FLIGHT))
+                    .await?,
+            ),
             None => None,
         };
         let mut etcd = None;
@@ -99,7 +108,28 @@ impl<'a> BenchRunner<'a> {
         {
             bao_cluster = Some(OpenBaoBaseline::replicated(&program, disk).await?);
         }
-        Ok(BenchRunner { target, wires, lifecycle, etcd, bao, bao_cluster })
+        let mut files = None;
+        if target.disk.is_some()
+            && measured.iter().any(|it| matches!(it.work, WorkloadKind::File(..)))
+        {
+            files = FileWorkload::prepare(target).await?;
+        }
+        Ok(BenchRunner { target, wires, lifecycle, files, etcd, bao, bao_cluster })
+    }
+
+    /// Brings each cluster to its steady state, in which a write also removes old data.
+    async fn warm_up(&self, writes: u64) -> Result<(), Error> {
+        if let Some(keys) = &self.lifecycle {
+            load::warm_up(keys, WARM_UP_IN_FLIGHT, writes).await?;
+        }
+        if let Some(etcd) = &self.etcd {
+            load::warm_up(etcd, WARM_UP_IN_FLIGHT, writes).await?;
+        }
+        if let Some(bao) = &self.bao_cluster {
+            load::warm_up(&OpenBaoWorkload(bao, OpenBaoOperation::Put), WARM_UP_IN_FLIGHT, writes)
+                .await?;
+        }
+        Ok(())
     }
 
     fn can(&self, work: WorkloadKind, have_echo: bool) -> bool {
@@ -110,14 +140,16 @@ impl<'a> BenchRunner<'a> {
             | WorkloadKind::EncryptTransit
             | WorkloadKind::EncryptAws
             | WorkloadKind::EncryptBesideKeyGeneration
+            | WorkloadKind::Batch
             | WorkloadKind::Sign(_) => true,
+            WorkloadKind::File(tool, _) => self.files.as_ref().is_some_and(|it| it.has(tool)),
             WorkloadKind::Lifecycle => self.lifecycle.is_some(),
             WorkloadKind::EtcdPut => self.etcd.is_some(),
             WorkloadKind::BaoEncrypt | WorkloadKind::BaoSign(_) => self.bao.is_some(),
             WorkloadKind::BaoPut => self.bao_cluster.is_some(),
             WorkloadKind::Fsync => self.target.disk.is_some(),
             WorkloadKind::Idle => !self.target.pids.is_empty(),
-            WorkloadKind::Cipher | WorkloadKind::BareRsa => true,
+            WorkloadKind::Cipher | WorkloadKind::BareBatch | WorkloadKind::BareRsa => true,
         }
     }
 
@@ -178,12 +210,17 @@ impl<'a> BenchRunner<'a> {
                 let bao = bao.as_ref().expect(POSSIBLE);
                 load::measure(&OpenBaoWorkload(bao, operation), pace, span, &bao.pids()).await
             }
+            WorkloadKind::Batch => batches::measure(wires, pace, span, pids).await,
+            WorkloadKind::BareBatch => batches::measure_bare(span).await,
+            WorkloadKind::File(tool, operation) => {
+                self.files.as_ref().expect(POSSIBLE).measure(tool, operation).await
+            }
             WorkloadKind::BareRsa => rsa::measure(span).await,
             WorkloadKind::Fsync => {
                 let disk = self.target.disk.as_deref().expect(POSSIBLE);
                 load::measure_blocking(fsync::probe(disk)?, span).await
             }
-            WorkloadKind::Cipher => load::measure_blocking(cipher(), span).await,
+            WorkloadKind::Cipher => load::measure_blocking(cipher(workloads::PAYLOAD), span).await,
             WorkloadKind::Idle => Ok(load::rest(span, pids).await),
         }
     }

@@ -30,7 +30,7 @@ fn a_run_reports_all_rounds_and_compares_within_them() -> Result<()> {
     let binary = BinaryUnderTest::new(Path::new(PROGRAM).with_file_name("conclave"))?;
     let mut dev = DevClusterProcess::start(&binary, &here.join("d"))?;
 
-    let only = "encrypt_leader_64_cpu,idle_memory";
+    let only = "encrypt_leader_64_cpu,idle_memory,batch_encrypt";
     let run = ["--dir", "d", "--seconds", "1", "--only", only, "--json", "bench.json"];
     let out = bench(here, &run)?;
     let shown = String::from_utf8_lossy(&out.stdout).into_owned();
@@ -45,7 +45,10 @@ fn a_run_reports_all_rounds_and_compares_within_them() -> Result<()> {
     for round in &rounds {
         let measured: Vec<_> = round.as_array().into_iter().flatten().collect();
         let names: Vec<_> = measured.iter().map(|measured| &measured["name"]).collect();
-        ensure(names == ["idle", "echo", "encrypt_leader_64"], || round.to_string())?;
+        ensure(
+            names == ["idle", "echo", "encrypt_leader_64", "batch_encrypt", "cipher_1k"],
+            || round.to_string(),
+        )?;
         let worked = |measured: &&Value| {
             measured["calls"].as_u64() > Some(50) && measured["cpu_s"].as_f64() > Some(0.0)
         };

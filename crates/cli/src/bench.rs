@@ -20,6 +20,7 @@ pub(crate) async fn run(args: BenchArgs, globals: &GlobalArgs) -> CliResult {
         ca_cert: globals.ca_cert.clone(),
         token_file: globals.token_file.clone(),
         span: Duration::from_secs(args.seconds),
+        warm_up: args.warm_up,
         only: args.only,
     };
     // Created before the measurement, so that a wrong path fails at once.

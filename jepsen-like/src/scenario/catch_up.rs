@@ -127,6 +127,7 @@ pub(super) async fn connect(cluster: &Cluster) -> Result<(TargetCluster, Cluster
         ca_cert: Some(cluster.pki().cert("ca")),
         token_file: Some(cluster.token_file()),
         span: SPAN,
+        warm_up: 0,
         only: Vec::new(),
     };
     let target = TargetCluster::find(&options).await.map_err(failed)?;

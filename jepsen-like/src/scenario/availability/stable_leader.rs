@@ -34,7 +34,7 @@ pub fn under_load(context: &ScenarioContext) -> Result<ScenarioReport> {
             .collect();
         while Instant::now() < until {
             let seconds = context.scale.pick(1, 4).to_string();
-            let rows = ["--only", "lifecycle_64", "--only", "encrypt_all_64"];
+            let rows = ["--warm-up", "0", "--only", "lifecycle_64", "--only", "encrypt_all_64"];
             cluster.cli().ok(&[&["bench", "--seconds", &seconds], &rows[..]].concat())?;
             benchmarks += 1;
         }
