@@ -139,13 +139,13 @@ async fn a_removed_member_that_still_runs_does_not_block_a_snapshot() {
     wait_until(|| State(&*node.state()).machine().feature_level() >= operator_commands::SINCE)
         .await;
     digests(&members).await;
-    cut(removed, true);
     cut(first, true);
+    cut(second, true);
     let member = node.members().into_iter().find(|it| it.node_id == removed as u32 + 1).unwrap();
     let removal = ChangeMember { member, to: MemberChange::Removed };
     operator_commands::wish(node, Command::ChangeMember(removal)).await;
     wait_until(|| node.members().len() == 5).await;
-    cut(second, true);
+    cut(removed, true);
     for number in 1_000..1_000 + MANY {
         propose(node, number).await.unwrap();
     }
