@@ -11,10 +11,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
 
 mod args;
-mod aws;
 pub mod baseline;
-mod batches;
-mod files;
 mod json;
 pub mod key_count_scaling;
 pub mod load;
@@ -23,7 +20,6 @@ pub mod plan;
 pub mod report;
 mod resource_usage;
 mod rounds;
-mod signing;
 pub mod sigv4;
 pub mod target_cluster;
 pub mod workloads;

@@ -6,8 +6,6 @@ use conclave_client::{Error, Reason};
 use conclave_formats::Algorithm;
 use conclave_proto::v1::EchoDepth;
 
-use crate::files::{FileOperation, FileTool};
-
 /// A named workload and the load at which it is measured.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct MeasurementSpec {
@@ -15,6 +13,18 @@ pub struct MeasurementSpec {
     pub name: &'static str,
     pub(crate) work: WorkloadKind,
     pub(crate) load: LoadLevel,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum FileTool {
+    Conclave,
+    Age,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum FileOperation {
+    Encrypt,
+    Decrypt,
 }
 
 /// The operation that a measurement repeats.

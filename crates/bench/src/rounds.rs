@@ -5,16 +5,18 @@ use crate::baseline::cipher::cipher;
 use crate::baseline::etcd::{self, EtcdBaseline};
 use crate::baseline::openbao::{self, OpenBaoBaseline, OpenBaoOperation, OpenBaoWorkload};
 use crate::baseline::{fsync, rsa};
-use crate::files::FileWorkload;
 use crate::load::{self, LoadPacing, MeasurementSample};
 use crate::plan::{LoadLevel, MeasurementSpec, NodeSelector, ROUNDS, WorkloadKind};
 use crate::report::{BenchReport, RoundSamples};
-use crate::signing::{self, SignWorkload};
 use crate::target_cluster::TargetCluster;
+use crate::workloads::aws::EncryptAwsWorkload;
+use crate::workloads::files::FileWorkload;
+use crate::workloads::signing::{self, SignWorkload};
 use crate::workloads::{
-    self, ClusterConnections, EchoWorkload, EncryptJsonWorkload, EncryptWorkload, KeyToggleWorkload,
+    self, ClusterConnections, EchoWorkload, EncryptJsonWorkload, EncryptWorkload,
+    KeyToggleWorkload, batches,
 };
-use crate::{BenchOptions, batches, machine};
+use crate::{BenchOptions, machine};
 use conclave_client::Error;
 use std::time::Duration;
 
@@ -178,8 +180,7 @@ impl<'a> BenchRunner<'a> {
                 load::measure(&workloads::EncryptTransitWorkload(wires), pace, span, pids).await
             }
             WorkloadKind::EncryptAws => {
-                let workload =
-                    crate::aws::EncryptAwsWorkload::new(wires, &self.target.leader).await?;
+                let workload = EncryptAwsWorkload::new(wires, &self.target.leader).await?;
                 load::measure(&workload, pace, span, pids).await
             }
             WorkloadKind::Lifecycle => {

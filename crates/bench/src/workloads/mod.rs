@@ -1,5 +1,10 @@
 //! The requests sent to the Conclave cluster under test.
 
+pub(crate) mod aws;
+pub(crate) mod batches;
+pub(crate) mod files;
+pub(crate) mod signing;
+
 use conclave_formats::Algorithm;
 use conclave_formats::text::InputText;
 use conclave_formats::token::find_bearer;

@@ -14,6 +14,7 @@ use tokio::process::Command;
 
 use crate::baseline::etcd::found_in_path;
 use crate::load::MeasurementSample;
+use crate::plan::{FileOperation, FileTool};
 use crate::resource_usage::ResourceUsage;
 use crate::target_cluster::TargetCluster;
 use crate::workloads::KEY;
@@ -24,18 +25,6 @@ const MEMORY_FOLDER: &str = "/dev/shm";
 const NEEDED_BYTES: u64 = 4 * FILE_BYTES;
 /// How often a program's peak memory is read, which is impossible once it has ended.
 const MEMORY_POLL: Duration = Duration::from_millis(25);
-
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum FileTool {
-    Conclave,
-    Age,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum FileOperation {
-    Encrypt,
-    Decrypt,
-}
 
 pub(crate) struct FileWorkload<'a> {
     target: &'a TargetCluster,
