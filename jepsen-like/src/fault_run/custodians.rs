@@ -154,9 +154,10 @@ impl<'a> Renewals<'a> {
                 Some(give(&cli, &["rotate-wrapping-key", "share"], &current, THRESHOLD)?)
             }
             (_, Some("proving")) => {
-                let proof = self
-                    .shares
-                    .of_epoch(epoch + 1)
+                // Each distribution of new shares has an epoch of its own.
+                let proof = renewal["epoch"]
+                    .as_u64()
+                    .and_then(|new| self.shares.of_epoch(u32::try_from(new).ok()?))
                     .map(|new| give(&cli, &["rekey", "prove"], &new, SHARES))
                     .transpose()?;
                 // The response with the new shares was lost.
