@@ -12,7 +12,7 @@ use parking_lot::RwLock;
 use crate::binary::BinaryUnderTest;
 use crate::cli::CliRunner;
 use crate::cluster::Cluster;
-use crate::failure::{Failure, Result};
+use crate::failure::{Failure, Result, require};
 use crate::status::Status;
 use crate::workload::block_on;
 
@@ -99,6 +99,7 @@ impl ClusterAccess {
                     .await
                     .map_err(|error| Failure::violation(error.to_string()))
             })?;
+            require(!created.secret.is_empty(), || "the response to a retry has no secret".into())?;
             self.cli("admin").ok(&[
                 "instance",
                 "create",
