@@ -120,6 +120,13 @@ impl FakeNode {
 
     /// Simulates a process restart, which only the replicated state survives.
     pub fn restart(self: &Arc<Self>) {
+        self.drop_services();
+        self.attach();
+        self.catch_up();
+    }
+
+    /// Discards the node's in-memory parts. Its services refer back to it, so the node is never freed without this.
+    pub fn drop_services(&self) {
         let restarts = self.restarts.fetch_add(1, Ordering::SeqCst) as u64 + 1;
         let fresh = VolatileNodeState {
             shared: shared(self.id, self.settings, restarts, &self.clock),
@@ -127,8 +134,6 @@ impl FakeNode {
             audit_writer: None,
         };
         *self.running.write() = fresh;
-        self.attach();
-        self.catch_up();
     }
 
     /// Restarts the node on a seal record that `change` has tampered with, as if its files had been modified.

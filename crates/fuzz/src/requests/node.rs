@@ -107,3 +107,26 @@ impl Node {
         Some(tokio::time::timeout(RESPONSE_TIMEOUT, response).await.ok()?.map(Vec::from))
     }
 }
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.cluster.nodes[0].drop_services();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::input::runtime;
+
+    /// A long run replaces its node thousands of times.
+    #[test]
+    fn a_discarded_node_is_freed() {
+        runtime().block_on(async {
+            let node = Node::new(Api::Transit).await;
+            let fake = Arc::downgrade(&node.cluster.nodes[0]);
+            drop(node);
+            assert_eq!(fake.strong_count(), 0);
+        });
+    }
+}
