@@ -107,12 +107,21 @@ class Site:
     def unseal(self):
         self.run("operator", "unseal", "--share-file", "shares/share-1.txt", "--share-file", "shares/share-2.txt")
 
+    def unseal_all(self):
+        """A node that has just started may miss a ceremony. Then the shares are needed again."""
+
+        def is_unsealed():
+            self.unseal()
+            return all(node["sealed"] is False for node in self.json("status", check=False)["nodes"])
+
+        wait("all nodes are unsealed", is_unsealed)
+
     def cluster(self, count=1, extra="", api="", environment=()):
         """Starts an unsealed cluster with the key `orders`."""
         self.configure(count, extra, api)
         self.start(environment=environment)
         self.init()
-        self.unseal()
+        self.unseal_all()
         self.run("key", "create", "orders")
 
     def alarm(self, kind):

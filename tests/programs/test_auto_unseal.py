@@ -31,7 +31,7 @@ class Hosts:
                 file.write(f'helper_socket = "{site.directory}/unused.sock"\n{self.provide(node)}\n')
         self.restart()
         site.init()
-        site.unseal()
+        site.unseal_all()
         site.run("key", "create", "orders")
         self.ciphertext = site.run("encrypt", "orders", input="data").stdout
         first = site.json("operator", "auto-unseal", "enable", *self.options, OLD_SHARES[0])
@@ -52,7 +52,13 @@ class Hosts:
         return json.loads(status.stdout).get("nodes", [])
 
     def wait_for(self, *states):
-        wait(states, lambda: [it["state"] for it in self.nodes()] == list(states))
+        try:
+            wait(states, lambda: [it["state"] for it in self.nodes()] == list(states))
+        except AssertionError as error:
+            error.add_note(f"{self.nodes()}")
+            for node in NODES:
+                error.add_note(read(self.site.directory / f"node-{node}.log")[-2_000:])
+            raise
 
     def wait_ready(self):
         self.wait_for("ready", "ready", "ready")
@@ -77,7 +83,7 @@ class Hosts:
         wait(why, lambda: any(why in (it["problem"] or "") for it in self.nodes() if it["id"] == 2))
         assert why in self.site.alarm("auto_unseal_fails") and why in read(self.site.directory / "node-2.log")
         assert not self.serves(2)
-        self.site.unseal()
+        self.site.unseal_all()
         assert self.serves(2)
 
 
@@ -156,7 +162,7 @@ def test_a_seal_outlasts_restarts_even_of_a_node_that_missed_it(site):
     wait("the last file is erased", lambda: not hosts.files())
     hosts.wait_for("sealed", "sealed", "sealed")
     assert not any(map(hosts.serves, NODES))
-    site.unseal()
+    site.unseal_all()
     hosts.wait_ready()
     hosts.check_restart_of_all()
 
@@ -207,7 +213,7 @@ def test_a_wrong_pin_is_not_tried_again_until_a_reload(site):
     (site.directory / "pin-2").unlink()
     site.run("operator", "seal", "--yes")
     hosts.wait_for("sealed", "sealed", "sealed")
-    site.unseal()
+    site.unseal_all()
     hosts.wait_for("ready", "failing", "ready")
     assert "rejected the PIN" in hosts.nodes()[1]["problem"]
     (site.directory / "pin-2").touch(0o600)

@@ -1,10 +1,12 @@
 """Certificate chains that OpenSSL makes, as a company's CA would."""
 
-import datetime
+import glob
 
 import pytest
 from support import read, wait
 
+# Not the command `faketime`, which fails if a killed process with its ID has left a semaphore behind.
+[LIBFAKETIME] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
 CA = "basicConstraints = critical, CA:true\nkeyUsage = critical, keyCertSign\n"
 USAGES = "extendedKeyUsage = serverAuth, clientAuth\n"
 
@@ -15,8 +17,8 @@ def certify(site, name, issuer, days, extensions):
     request = site.execute("openssl", "req", "-new", *key, "-subj", f"/O=Shop/CN={name}").stdout
     signer = ["-CA", f"{issuer}.pem", "-CAkey", f"{issuer}.key"] if issuer else ["-key", f"{name}.key"]
     # Valid from a week ago, so that a negative number of days makes a certificate that has expired.
-    command = ["faketime", str(datetime.date.today() - datetime.timedelta(7)), "openssl", "x509", "-req", *signer]
-    site.execute(*command, "-days", days + 7, "-extfile", "extensions", "-out", f"{name}.pem", input=request)
+    command = ["openssl", "x509", "-req", *signer, "-days", days + 7, "-extfile", "extensions", "-out", f"{name}.pem"]
+    site.execute(*command, input=request, env=site.environment | {"LD_PRELOAD": LIBFAKETIME, "FAKETIME": "-7d"})
     return read(site.directory / f"{name}.pem")
 
 
