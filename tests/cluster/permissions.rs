@@ -226,6 +226,7 @@ rules! { |client, world|
             key: "orders".into(), resource: "db".into(), ..Default::default()
         }).await
     };
+    SetKeyExpiry => client.set_key_expiry(of_orders!(SetKeyExpiryRequest));
     TrimKey => client.trim_key(v1::TrimKeyRequest { min_available_version: 1, ..of_orders!(TrimKeyRequest) });
     SyncKey => client.sync_key(v1::KeyRequest { key: "orders".into(), ..Default::default() });
     GetHistory => client.get_history("orders");

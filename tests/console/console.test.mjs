@@ -1,15 +1,18 @@
 // People at the console, in a real browser. `.ci/run console` runs it.
 import assert from "node:assert/strict";
 import { verify } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import http from "node:http";
 import https from "node:https";
 import { after, before, test } from "node:test";
-import { admin, asks, cli, faults, here, person, picture, pki, press, signIn, start, stop, tls, use, visitor } from "./world.mjs";
+import { startProvider } from "./provider.mjs";
+import { admin, asks, cli, faults, here, nodes, person, picture, pki, press, restart, signIn, start, stop, tls, use, visitor } from "./world.mjs";
 
 const axe = readFileSync(new URL("./node_modules/axe-core/axe.min.js", import.meta.url), "utf8");
 const scripts = ["<script>alert(1)</script>", "\"><img src=x onerror=alert(2)>", "'-alert(3)-'", "{{7*7}}"];
-let mary, max;
+/** The only node with single sign-on. */
+const sso = `http://${nodes[2].local}`;
+let mary, max, provider, node;
 
 before(async () => {
     await start();
@@ -18,8 +21,18 @@ before(async () => {
     mary = person("mary", [["Manager", "instance:default"], ["Manager", "instance:vault"]]);
     max = person("max", [["Manager", "instance:vault"], ["KeyPurge", "instance:vault"]]);
     cli("policy", "set", "instance:vault", "--preset", "dual-delete", "--yes");
+    const [secret, file] = ["a secret: 100% & more", pki("sso-secret")];
+    provider = await startProvider(secret, [`${sso}/console/sso/callback`]);
+    cli("issuer", "add", "corp", "--url", provider.url, "--audience", "console");
+    cli("principal", "credential", "add", "mary", "--jwt-sub", "corp:mary-7");
+    writeFileSync(file, `${secret}\r\n`, { mode: 0o600 });
+    node = await restart(3, { CONCLAVE__CONSOLE__SSO_ISSUER: "corp", CONCLAVE__CONSOLE__SSO_CLIENT_SECRET_FILE: file });
 });
-after(stop);
+after(async () => {
+    node?.kill();
+    provider?.server.close();
+    await stop();
+});
 
 const state = (page, name) => page.getByRole("heading", { level: 1, name }).waitFor();
 const said = (page, text) => page.getByRole("status").filter({ hasText: text }).waitFor();
@@ -132,6 +145,186 @@ test("a signing key is created, signs, verifies and shows its public key", async
     await page.getByRole("alert").filter({ hasText: "not valid" }).waitFor();
 });
 
+const refused = (page, text) => page.getByRole("alert").filter({ hasText: text }).waitFor();
+
+/** Returns a browser at the provider's login form. `change` may edit the authorization request. */
+async function atProvider(change = () => {}) {
+    const page = await visitor();
+    await page.goto(`${sso}/console/keys`);
+    const start = await page.getByRole("link", { name: "Continue with corp" }).getAttribute("href");
+    const url = new URL((await page.request.get(`${sso}${start}`, { maxRedirects: 0 })).headers().location);
+    change(url.searchParams);
+    await page.goto(url.href);
+    return page;
+}
+
+async function logIn(page, account) {
+    await page.getByLabel("Account").fill(account);
+    await press(page, "Log in");
+}
+
+for (const javaScriptEnabled of [true, false]) {
+    test(`single sign-on keeps the deep link, ${javaScriptEnabled ? "with" : "without"} scripts`, async () => {
+        const page = await visitor({ javaScriptEnabled });
+        const link = `${sso}/console/keys?search=demo&order=newest`;
+        await page.goto(link);
+        await page.getByLabel("Token").fill("wrong");
+        await page.getByRole("button", { name: "Sign in" }).click();
+        await page.getByRole("alert").waitFor();
+        await press(page, "Continue with corp");
+        await logIn(page, "mary-7");
+        await page.waitForURL(link);
+        await page.getByRole("banner").getByText("mary").waitFor();
+        const ours = (await page.context().cookies(sso)).map((it) => it.name);
+        assert.deepEqual(ours, ["conclave"]);
+    });
+}
+
+test("single sign-on refuses a wrong state, nonce, challenge, redirect, browser or account", async () => {
+    for (const [name, value, account, text] of [
+        ["state", "another", "mary-7", "not started in this browser"],
+        ["nonce", "another", "mary-7", "not started in this browser"],
+        ["code_challenge", "A".repeat(43), "mary-7", "did not confirm"],
+        ["ui_locales", "en", "", "did not sign you in"],
+        ["ui_locales", "en", "stranger", /./],
+    ]) {
+        const page = await atProvider((query) => query.set(name, value));
+        await logIn(page, account);
+        await refused(page, text);
+        assert.ok(!(await page.context().cookies(sso)).some((it) => it.name === "conclave"), name);
+    }
+    const elsewhere = await atProvider((query) => query.set("redirect_uri", `${here}/console/sso/callback`));
+    await elsewhere.getByText("The provider refuses: invalid_redirect_uri").waitFor();
+
+    const page = await atProvider();
+    const [callback] = await Promise.all([page.waitForRequest(/sso\/callback/), logIn(page, "mary-7")]);
+    await state(page, "Keys");
+    const other = await visitor();
+    await other.goto(callback.url());
+    await refused(other, "not started in this browser");
+    await page.goto(`${sso}/console/sso?to=${encodeURIComponent("//127.0.0.2/")}`);
+    await page.waitForURL(`${sso}/console`);
+});
+
+test("a key is edited with the keyboard alone, and keeps what others have changed meanwhile", async () => {
+    cli("key", "create", "edited", "--label", "old=1", "--label", "kept=1");
+    const page = await visitor();
+    await signIn(page, mary);
+    const tabTo = async (target) => {
+        await target.waitFor();
+        for (let tabs = 0; !(await target.evaluate((it) => it === document.activeElement)); tabs += 1) {
+            assert.ok(tabs < 80, "not reachable with Tab");
+            await page.keyboard.press("Tab");
+        }
+    };
+    const activate = async (target) => { await tabTo(target); await page.keyboard.press("Enter"); };
+    const edit = async (fields, button, meanwhile = () => {}) => {
+        await activate(page.getByRole("link", { name: "Edit…" }));
+        for (const [label, text] of Object.entries(fields)) {
+            await tabTo(page.getByLabel(label, { exact: true }));
+            await page.keyboard.press("Control+A");
+            await page.keyboard.press("Delete");
+            await page.keyboard.insertText(text);
+        }
+        meanwhile();
+        await activate(page.getByRole("button", { name: button }));
+        await said(page, "The key was changed.");
+        return cli("key", "show", "edited").key;
+    };
+    await open(page, "edited");
+    const texts = { Description: scripts[1], Labels: `kept=1\nnew=</textarea>${scripts[0]}` };
+    let key = await edit(texts, "Save description", () => cli("key", "update", "edited", "--label", "kept=2"));
+    assert.deepEqual([key.description, key.labels], [scripts[1], { kept: "2", new: `</textarea>${scripts[0]}` }]);
+    assert.deepEqual((await edit({ "New alias": "renamed" }, "Add alias")).aliases, ["edited", "renamed"]);
+    assert.equal((await edit({ "Rotate every (days)": "30" }, "Save rotation")).rotation.every_s, 30 * 86_400);
+    assert.match((await edit({ "Expires (UTC)": "2090-03-01" }, "Save expiry")).expires_at, /^2090-03-01T00:00/);
+    assert.equal((await edit({ "Expires (UTC)": "" }, "Save expiry")).expires_at, null);
+    await press(page, "Edit…");
+    await page.getByLabel("Expires (UTC)").fill("soon");
+    await press(page, "Save expiry");
+    await refused(page, "Expiry:");
+    assert.equal(await page.getByLabel("Expires (UTC)").inputValue(), "soon");
+    await activate(page.locator("summary", { hasText: "renamed" }));
+    await activate(page.getByRole("button", { name: "Remove alias" }));
+    await said(page, "The key was changed.");
+    assert.deepEqual(cli("key", "show", "edited").key.aliases, ["edited"]);
+});
+
+test("an instance, a key ring and keys of every algorithm are created, sorted and found", async () => {
+    const page = await visitor();
+    await signIn(page, admin);
+    await page.goto(`${here}/console/instances`);
+    await press(page, "New instance");
+    await page.getByLabel("Name").fill("shop");
+    await page.getByLabel("Deletion policy").selectOption("scheduled");
+    await press(page, "Create instance");
+    await page.getByText("this instance (scheduled)").waitFor();
+    const sam = await visitor();
+    sam.setDefaultTimeout(120_000);
+    await signIn(sam, person("sam", [["Manager", "instance:shop"]]));
+    await sam.goto(`${here}/console/instances/shop`);
+    await sam.getByLabel("New key ring").fill("till");
+    await press(sam, "Create key ring");
+    await said(sam, "The key ring was created.");
+    await sam.goto(`${here}/console/keys/new?instance=shop`);
+    const algorithms = await sam.locator("#algorithm option").evaluateAll((all) => all.map((it) => it.value));
+    assert.ok(algorithms.length > 20);
+    for (const algorithm of algorithms) {
+        await sam.goto(`${here}/console/keys/new?instance=shop&ring=till`);
+        await sam.getByLabel("Name").fill(algorithm);
+        await sam.getByLabel("Description").fill(`Made for ${algorithm.toUpperCase()}.`);
+        await sam.getByLabel("Algorithm").selectOption(algorithm);
+        await press(sam, "Create key");
+        await said(sam, "The key was created.");
+    }
+    const access = sam.getByRole("region", { name: "Who has access" }).getByRole("rowheader");
+    assert.deepEqual(await access.allTextContents(), ["principal:sam"]);
+    cli("--instance", "shop", "key", "update", "ed25519", "--label", "team=Build");
+    const shows = async (names) => sam.waitForFunction(
+        (expected) => [...document.querySelectorAll("#found tbody th a")].map((it) => it.textContent).join() === expected,
+        names.slice(0, 25).join(),
+    );
+    await sam.goto(`${here}/console/keys?instance=shop`);
+    await sam.getByLabel("Order").selectOption("Newest first");
+    await shows(algorithms.toReversed());
+    await sam.getByLabel("Order").selectOption("By name");
+    await shows(algorithms.toSorted());
+    await sam.getByLabel("Description or label").fill("for rsa-2048.");
+    await shows(["rsa-2048"]);
+    await sam.getByLabel("Description or label").fill("team=build");
+    await shows(["ed25519"]);
+});
+
+test("a text is encrypted and decrypted, and a purged key leads to its receipts", async () => {
+    cli("--instance", "vault", "key", "create", "tried");
+    const { id } = cli("--instance", "vault", "key", "show", "tried").key;
+    const page = await visitor();
+    await signIn(page, max);
+    await open(page, "tried", "vault");
+    await press(page, "Encrypt or decrypt…");
+    const [text, button] = [`\n</textarea>${scripts[0]}\n`, (name) => page.getByRole("button", { name }).click()];
+    await page.getByLabel("Plaintext").fill(text);
+    await page.getByLabel("Associated data").fill("row 7");
+    await button("Encrypt");
+    await said(page, "Encrypted with version 1.");
+    await page.getByLabel("Plaintext").fill("");
+    await button("Decrypt");
+    await said(page, "Decrypted with version 1.");
+    assert.equal(await page.getByLabel("Plaintext").inputValue(), text);
+    await page.getByLabel("Associated data").fill("row 8");
+    await button("Decrypt");
+    await page.getByRole("alert").waitFor();
+
+    await page.goto(`${here}/console/approvals/${asks("--instance", "vault", "key", "delete", "tried", "--yes")}`);
+    await page.getByRole("button", { name: "Approve" }).click();
+    await open(page, "tried", "vault&state=destroyed");
+    await confirm(page, "tried", "Purge");
+    await said(page, "The key was purged.");
+    await page.goto(`${here}/console/keys/${id}`);
+    await state(page, "Erasure");
+    await page.getByRole("rowheader", { name: "Node 1" }).waitFor();
+});
+
 test("whoever goes back and sends a form again is told that nothing has changed", async () => {
     for (const javaScriptEnabled of [true, false]) {
         cli("key", "create", `again-${javaScriptEnabled}`);
@@ -160,6 +353,7 @@ test("every page can be read by everybody, in light, in the dark and on a phone"
     cli("key", "create", "signer", "--algorithm", "ecdsa-p256");
     const pages = {
         sign: "/keys/signer/sign", "public-key": "/keys/signer/public-key",
+        edit: `/keys/${id}/edit`, encrypt: `/keys/${id}/encrypt`, "new-instance": "/new-instance", erasures: "/erasures",
         overview: "", keys: "/keys", "no-keys": "/keys?search=nothing", "new-key": "/keys/new", key: `/keys/${id}`,
         disable: `/keys/${id}/disable`, delete: `/keys/${id}/delete`, approvals: "/approvals",
         approval: `/approvals/${asked}`, instances: "/instances", instance: "/instances/vault", access: "/access",
@@ -179,8 +373,10 @@ test("every page can be read by everybody, in light, in the dark and on a phone"
             assert.deepEqual(wrong, [], `${name}, ${look}`);
             const wide = await page.evaluate("document.documentElement.scrollWidth > innerWidth");
             assert.ok(!wide, `${name}, ${look}: wider than the window`);
+            const hidden = await page.locator("nav a").evaluateAll((all) => all.filter((it) => it.getBoundingClientRect().right > innerWidth).length);
+            assert.equal(hidden, 0, `${name}, ${look}: a menu item is out of sight`);
         };
-        await page.goto(`${here}/console`);
+        await page.goto(`${sso}/console`);
         await check("sign-in");
         await signIn(page, admin);
         for (const [name, path] of Object.entries(pages)) {

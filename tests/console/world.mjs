@@ -1,6 +1,7 @@
 // A development cluster, its command line, and browsers.
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { mkdirSync, readFileSync } from "node:fs";
+import { setTimeout as pause } from "node:timers/promises";
 import { chromium } from "playwright-core";
 
 const [binary, dir] = [process.env.CONCLAVE, process.env.CONCLAVE_DEV];
@@ -9,6 +10,8 @@ export const nodes = JSON.parse(readFileSync(`${dir}/dev.json`)).nodes;
 export const here = `http://${nodes[0].local}`;
 /** As everybody reaches a node. */
 export const tls = (node) => `https://${nodes[node - 1].api}`;
+/** Another site, as browsers see it. */
+export const PROVIDER_HOST = "127.0.0.2";
 export const pki = (name) => `${dir}/pki/${name}`;
 export const admin = readFileSync(`${dir}/admin.token`, "utf8").trim();
 
@@ -50,6 +53,22 @@ export function person(name, roles) {
     return readFileSync(file, "utf8").trim();
 }
 
+/** Restarts a node with these environment variables, and returns its process once its peers have unsealed it. */
+export async function restart(id, settings) {
+    const isReady = () => fetch(`http://${nodes[id - 1].local}/readyz`).then((it) => it.ok, () => false);
+    const pid = Number(readFileSync(`${dir}/node-${id}/pid`, "utf8"));
+    const isRunning = () => { try { return process.kill(pid, 0); } catch { return false; } };
+    process.kill(pid);
+    while (isRunning()) await pause(50);
+    const env = { PATH: process.env.PATH, ...settings };
+    const node = spawn(binary, ["server", "--config", `${dir}/node-${id}/conclave.toml`], { env, stdio: "ignore" });
+    while (!(await isReady())) {
+        if (node.exitCode !== null) throw new Error(`node ${id} has exited with ${node.exitCode}`);
+        await pause(100);
+    }
+    return node;
+}
+
 let browser;
 export async function start() {
     const args = ["--disable-background-networking", "--disable-component-update", "--disable-sync"];
@@ -72,7 +91,7 @@ export async function visitor(options = {}) {
     page.on("pageerror", (error) => faults.push(String(error)));
     page.on("dialog", (dialog) => { faults.push(`a script has run: ${dialog.message()}`); dialog.dismiss(); });
     page.on("request", (request) => {
-        if (new URL(request.url()).hostname !== "127.0.0.1") faults.push(`asked ${request.url()}`);
+        if (!["127.0.0.1", PROVIDER_HOST].includes(new URL(request.url()).hostname)) faults.push(`asked ${request.url()}`);
     });
     return page;
 }

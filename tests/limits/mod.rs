@@ -24,6 +24,7 @@ const INTERNAL_SUFFIXES: &[&str] = &[
     "_DEFAULT",
     "_PER_TICK",
     "_PER_ENTRY",
+    "_PER_SEGMENT",
     "_PER_PURGE",
     "_PER_CHECKPOINT",
     "_PER_SCAN_PAGE",

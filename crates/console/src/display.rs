@@ -168,6 +168,11 @@ pub(crate) fn name_of(key: &Key) -> &str {
     key.aliases.first().unwrap_or(&key.id)
 }
 
+/// Returns a key's labels as `name=value`.
+pub(crate) fn labels_of(key: &Key) -> Vec<String> {
+    key.labels.iter().map(|(name, value)| format!("{name}={value}")).collect()
+}
+
 /// Encodes the fields that are not empty as a URL query.
 pub(crate) fn query_string(fields: &[(&str, &str)]) -> String {
     let given = fields.iter().filter(|(_, value)| !value.is_empty());

@@ -2,6 +2,7 @@
 
 use crate::display::{in_words, sentence};
 use crate::response::ConsoleResponse;
+use crate::single_sign_on::SsoError;
 use conclave_formats::Reason;
 use conclave_front::CallError;
 use http::StatusCode;
@@ -84,6 +85,34 @@ impl From<CallError> for PageError {
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };
         PageError::new(http, &sentence(error.message()), &sentence(&in_words(error.next())))
+    }
+}
+
+impl From<SsoError> for PageError {
+    fn from(error: SsoError) -> PageError {
+        let (status, message, next) = match error {
+            SsoError::UnknownIssuer => (
+                StatusCode::SERVICE_UNAVAILABLE,
+                "Single sign-on is not set up: the cluster has no issuer with the name in console.sso_issuer.",
+                "An Administrator can add it with: conclave issuer add",
+            ),
+            SsoError::Provider => (
+                StatusCode::BAD_GATEWAY,
+                "The identity provider is unreachable, or did not confirm the sign-in.",
+                "Try again. The node's log has the cause.",
+            ),
+            SsoError::Denied => (
+                StatusCode::UNAUTHORIZED,
+                "The identity provider did not sign you in.",
+                "Try again.",
+            ),
+            SsoError::NotStartedHere => (
+                StatusCode::BAD_REQUEST,
+                "This sign-in has expired, or was not started in this browser.",
+                "Try again.",
+            ),
+        };
+        PageError::new(status, message, next)
     }
 }
 

@@ -89,12 +89,15 @@ impl HtmlSafe for HiddenFormFields {}
 pub(crate) struct FlashMessage(&'static str);
 
 impl FlashMessage {
-    const ALL: [(&'static str, &'static str); 19] = [
+    const ALL: [(&'static str, &'static str); 22] = [
         (
             FlashMessage::BEFORE,
             "This form was already submitted, so nothing was changed again. The current state is shown below.",
         ),
         ("created", "The key was created."),
+        ("changed", "The key was changed."),
+        ("instance-created", "The instance was created. To use its keys, grant a role on it."),
+        ("ring-created", "The key ring was created."),
         ("rotated", "The key was rotated. The new version will be used for new data."),
         ("enabled", "The key was enabled."),
         ("disabled", "The key was disabled. It can no longer be used."),

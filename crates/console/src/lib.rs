@@ -12,6 +12,7 @@ mod pages;
 mod request;
 mod response;
 mod session;
+mod single_sign_on;
 
 use conclave_core::ports::platform::Clock;
 use conclave_front::{FrontEnd, InProcessClient, ResponseFuture};
@@ -26,6 +27,7 @@ use std::sync::Arc;
 use tonic::body::Body;
 
 pub use session::ConsoleTlsMode;
+pub use single_sign_on::{SingleSignOn, SsoError, SsoResponse, SsoStart};
 
 /// Maximum size of a form body in bytes. The largest form has a description and a few names.
 pub const FORM_BYTES: usize = 64 * 1024;
@@ -34,12 +36,19 @@ pub const FORM_BYTES: usize = 64 * 1024;
 pub struct Console {
     transport: ConsoleTlsMode,
     clock: Arc<dyn Clock>,
+    sso: Option<Arc<dyn SingleSignOn>>,
 }
 
 impl Console {
     /// Creates the front end.
     pub fn new(transport: ConsoleTlsMode, clock: Arc<dyn Clock>) -> Console {
-        Console { transport, clock }
+        Console { transport, clock, sso: None }
+    }
+
+    /// Offers sign-in through this identity provider, if there is one.
+    #[must_use]
+    pub fn with_single_sign_on(self, sso: Option<Arc<dyn SingleSignOn>>) -> Console {
+        Console { sso, ..self }
     }
 
     async fn answer(&self, parts: Parts, body: Body, client: InProcessClient) -> Response<Body> {
@@ -52,8 +61,8 @@ impl Console {
         let Ok(body) = Limited::new(body, FORM_BYTES).collect().await else {
             return ConsoleResponse::too_long(FORM_BYTES).into_http();
         };
-        let (form, clock) = (body.to_bytes(), self.clock.clone());
-        let visit = ConsoleRequest::new(parts, &form, client, self.transport, clock);
+        let (form, clock, sso) = (body.to_bytes(), self.clock.clone(), self.sso.clone());
+        let visit = ConsoleRequest::new(parts, &form, client, self.transport, clock, sso);
         pages::respond(visit).await.into_http()
     }
 }

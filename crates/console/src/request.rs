@@ -3,6 +3,7 @@
 use crate::error::{ConsoleError, PageError, if_permitted};
 use crate::response::ROOT;
 use crate::session::ConsoleTlsMode;
+use crate::single_sign_on::SingleSignOn;
 use conclave_core::ports::platform::Clock;
 use conclave_formats::approval_reason;
 use conclave_formats::token::Token;
@@ -35,6 +36,11 @@ pub(crate) struct ConsoleRequest {
     /// The id of the session in the request's cookie, if any.
     pub(crate) session: Option<Uuid>,
     pub(crate) transport: ConsoleTlsMode,
+    /// The host and port by which the browser has reached this node.
+    pub(crate) host: String,
+    pub(crate) sso: Option<Arc<dyn SingleSignOn>>,
+    /// The cookie of a single sign-on that this browser has started.
+    pub(crate) sso_cookie: Option<String>,
     /// Whether the request is same-origin, that is, sent by a page of this console.
     is_from_here: bool,
     /// Whether the request is cross-site, in which case the browser withholds the session cookie.
@@ -53,6 +59,7 @@ impl ConsoleRequest {
         client: InProcessClient,
         transport: ConsoleTlsMode,
         clock: Arc<dyn Clock>,
+        sso: Option<Arc<dyn SingleSignOn>>,
     ) -> ConsoleRequest {
         let Parts { method, uri, headers, .. } = parts;
         let secret = transport.secret(&headers);
@@ -67,6 +74,9 @@ impl ConsoleRequest {
             without_session: client,
             session: secret.and_then(|it| Token::parse(it).ok()).map(|token| token.token_id()),
             transport,
+            host: host(&headers, &uri).unwrap_or_default().to_owned(),
+            sso,
+            sso_cookie: transport.sso_value(&headers).map(str::to_owned),
             is_from_here: is_from_here(&headers, &uri),
             is_from_elsewhere: headers.get(SITE).is_some_and(|site| site == "cross-site"),
             refused: None,
@@ -98,6 +108,14 @@ impl ConsoleRequest {
     /// Like [`Self::form`], with the spaces around the value.
     pub(crate) fn exact_form(&self, name: &str) -> &str {
         self.form.get(name).map_or("", String::as_str)
+    }
+
+    /// Returns a form field, or else the query parameter of the same name.
+    pub(crate) fn given(&self, name: &str) -> &str {
+        match self.form(name) {
+            "" => self.query(name),
+            typed => typed,
+        }
     }
 
     /// Whether the form's checkbox `name` was ticked.
@@ -166,9 +184,12 @@ fn is_from_here(headers: &HeaderMap, uri: &Uri) -> bool {
     if let Some(site) = headers.get(SITE) {
         return site == "same-origin";
     }
-    let host = headers.get(HOST).and_then(|host| host.to_str().ok());
-    let host = host.or_else(|| uri.authority().map(|authority| authority.as_str()));
     let origin = headers.get(ORIGIN).and_then(|origin| origin.to_str().ok());
     let origin = origin.and_then(|origin| origin.split_once("://")).map(|(_, host)| host);
-    origin.is_some() && origin == host
+    origin.is_some() && origin == host(headers, uri)
+}
+
+fn host<'a>(headers: &'a HeaderMap, uri: &'a Uri) -> Option<&'a str> {
+    let host = headers.get(HOST).and_then(|host| host.to_str().ok());
+    host.or_else(|| uri.authority().map(|authority| authority.as_str()))
 }

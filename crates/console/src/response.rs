@@ -73,7 +73,7 @@ impl ConsoleResponse {
     }
 
     pub(crate) fn with_cookie(mut self, cookie: HeaderValue) -> ConsoleResponse {
-        self.0.headers_mut().insert(SET_COOKIE, cookie);
+        self.0.headers_mut().append(SET_COOKIE, cookie);
         self
     }
 

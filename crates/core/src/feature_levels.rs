@@ -6,8 +6,8 @@
 
 /// The highest feature level that this release supports. Level 2 added approvals, 3 clock jump detection, 4 command
 /// signatures, 5 key import and export, 6 backup schedules and quotas, 7 audit files, 8 usage counts and notifications,
-/// 9 sessions, 10 drills, and 11 renewals, recoveries and usage limits. The constants below describe level 12.
-pub const SUPPORTED: u32 = 12;
+/// 9 sessions, 10 drills, and 11 renewals, recoveries and usage limits. The constants below describe later ones.
+pub const SUPPORTED: u32 = 13;
 
 /// From this level on, approval policies exist.
 pub const APPROVALS: u32 = 2;
@@ -77,3 +77,7 @@ pub const AUTO_UNSEAL: u32 = 12;
 
 /// From this level on there are access keys, keys that wait for an import, and the other additions for the AWS KMS API.
 pub const AWS_KMS: u32 = 12;
+
+/// From this level on, a command's audit record, event and history entry are one record, queues are dropped by the
+/// segment, and a key's expiry can be changed.
+pub const SEGMENTS: u32 = 13;

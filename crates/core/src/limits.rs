@@ -22,6 +22,9 @@ pub const REGISTRATIONS_PER_KEY: usize = 1_000;
 pub const RESOURCE_BYTES: usize = texts::MAX_RESOURCE;
 /// Maximum entries in a key's history. The oldest are dropped first.
 pub const HISTORY_PER_KEY: u64 = 1_000;
+/// A key is busy if its last change is fewer log entries ago. At that rate, its history entries are dropped no later
+/// than their audit records.
+pub(crate) const BUSY_KEY_ENTRIES: u64 = AUDIT_RECORDS / HISTORY_PER_KEY;
 /// Maximum instances (tenants) per cluster. Each is an administrative boundary that requests refer to.
 pub const INSTANCES: u32 = 1_000;
 /// How long a closed instance can be reopened, unless the cluster's deletion floor is longer. Equal to the default
@@ -181,6 +184,16 @@ pub const REQUESTS_DROPPED_PER_TICK: usize = 256;
 pub const FOLDER_BYTES: usize = 4_096;
 /// The number of recent audit records kept in the replicated state.
 pub const AUDIT_RECORDS: u64 = 100_000;
+/// Change records that are dropped together. Few enough that one entry can read them all, to keep their events and
+/// history entries.
+pub const CHANGES_PER_SEGMENT: u64 = 256;
+/// Maximum idempotency records that are dropped together.
+pub const REQUESTS_PER_SEGMENT: u64 = 512;
+/// The longest time span of a segment of idempotency records, and thus the longest that one outlives its retention.
+pub const REQUEST_SEGMENT_MS: u64 = 60_000;
+/// How far the time in a request id may be ahead of cluster time for the request to join a segment. A later one would
+/// keep the principal's next requests out of the segments.
+pub const REQUEST_ID_LEAD_MS: u64 = 5_000;
 /// How long a command signature is valid: the command must be applied within this time.
 pub const COMMAND_SIGNATURE_MS: u64 = 10 * 60 * 1_000;
 /// The lifetime of an unseal ceremony. It allows time to wake up custodians.

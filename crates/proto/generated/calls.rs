@@ -179,6 +179,15 @@ type Answer = crate::v1::KeyAnswer;
 const PATH: &'static str = "/conclave.v1.Keys/SetKeyPolicy";
 const EFFECT: Effect = Effect::Change;
 }
+/// `conclave.v1.Keys/SetKeyExpiry`.
+#[derive(Clone, Copy, Debug)]
+pub struct SetKeyExpiry;
+impl Rpc for SetKeyExpiry {
+type Request = crate::v1::SetKeyExpiryRequest;
+type Answer = crate::v1::KeyAnswer;
+const PATH: &'static str = "/conclave.v1.Keys/SetKeyExpiry";
+const EFFECT: Effect = Effect::Change;
+}
 /// `conclave.v1.Keys/TrimKey`.
 #[derive(Clone, Copy, Debug)]
 pub struct TrimKey;
@@ -283,6 +292,7 @@ purge_key(KeyRequest) -> KeyAnswer: PurgeKey;
 add_alias(AliasRequest) -> KeyAnswer: AddAlias;
 remove_alias(AliasRequest) -> KeyAnswer: RemoveAlias;
 set_key_policy(SetKeyPolicyRequest) -> KeyAnswer: SetKeyPolicy;
+set_key_expiry(SetKeyExpiryRequest) -> KeyAnswer: SetKeyExpiry;
 trim_key(TrimKeyRequest) -> KeyAnswer: TrimKey;
 sync_key(KeyRequest) -> KeyAnswer: SyncKey;
 register_resource(RegisterResourceRequest) -> KeyAnswer: RegisterResource;
@@ -1510,6 +1520,9 @@ fn request_id(&mut self) -> &mut String { &mut self.request_id }
 impl Change for crate::v1::SetInstancePolicyRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
+impl Change for crate::v1::SetKeyExpiryRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
 impl Change for crate::v1::SetKeyPolicyRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
@@ -1566,6 +1579,7 @@ purge_key(KeyRequest) -> KeyAnswer: PurgeKey;
 add_alias(AliasRequest) -> KeyAnswer: AddAlias;
 remove_alias(AliasRequest) -> KeyAnswer: RemoveAlias;
 set_key_policy(SetKeyPolicyRequest) -> KeyAnswer: SetKeyPolicy;
+set_key_expiry(SetKeyExpiryRequest) -> KeyAnswer: SetKeyExpiry;
 trim_key(TrimKeyRequest) -> KeyAnswer: TrimKey;
 sync_key(KeyRequest) -> KeyAnswer: SyncKey;
 register_resource(RegisterResourceRequest) -> KeyAnswer: RegisterResource;

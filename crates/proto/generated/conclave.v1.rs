@@ -150,6 +150,18 @@ pub struct TransitChange {
     pub min_decryption_version: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetKeyExpiryRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub key: ::prost::alloc::string::String,
+    /// If unset, the key never expires.
+    #[prost(message, optional, tag = "3")]
+    pub expires_at: ::core::option::Option<::prost_types::Timestamp>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TrimKeyRequest {
     /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
     /// generates one if this field is empty.
@@ -813,6 +825,12 @@ pub struct ListKeysRequest {
     /// Return only the key with this ID and keys with an alias that contains this string.
     #[prost(string, tag = "5")]
     pub search: ::prost::alloc::string::String,
+    /// Return only keys whose description or a label, written as `name=value`, contains this string in any case. Earlier
+    /// releases ignore this field and `order`.
+    #[prost(string, tag = "6")]
+    pub text: ::prost::alloc::string::String,
+    #[prost(enumeration = "KeyOrder", tag = "7")]
+    pub order: i32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListUpcomingRequest {
@@ -1092,6 +1110,40 @@ impl ImportScheme {
             "IMPORT_SCHEME_UNSPECIFIED" => Some(Self::Unspecified),
             "IMPORT_SCHEME_RSA_OAEP_SHA256" => Some(Self::RsaOaepSha256),
             "IMPORT_SCHEME_AES_KWP" => Some(Self::AesKwp),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum KeyOrder {
+    /// By alias when searching a whole instance, and otherwise oldest first.
+    Unspecified = 0,
+    OldestFirst = 1,
+    NewestFirst = 2,
+    /// By alias, upper case first, followed by the keys without one. Requires a role on the whole instance.
+    Alias = 3,
+}
+impl KeyOrder {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "KEY_ORDER_UNSPECIFIED",
+            Self::OldestFirst => "KEY_ORDER_OLDEST_FIRST",
+            Self::NewestFirst => "KEY_ORDER_NEWEST_FIRST",
+            Self::Alias => "KEY_ORDER_ALIAS",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "KEY_ORDER_UNSPECIFIED" => Some(Self::Unspecified),
+            "KEY_ORDER_OLDEST_FIRST" => Some(Self::OldestFirst),
+            "KEY_ORDER_NEWEST_FIRST" => Some(Self::NewestFirst),
+            "KEY_ORDER_ALIAS" => Some(Self::Alias),
             _ => None,
         }
     }
@@ -1641,6 +1693,29 @@ pub mod keys_client {
                 .insert(GrpcMethod::new("conclave.v1.Keys", "SetKeyPolicy"));
             self.inner.unary(req, path, codec).await
         }
+        /// Changes or removes the expiry time of a key that has not expired. An earlier time needs approval by a second
+        /// principal if it comes before a deletion's restore window would end, because an expired key cannot be restored.
+        pub async fn set_key_expiry(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetKeyExpiryRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Keys/SetKeyExpiry",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Keys", "SetKeyExpiry"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Deletes a key's oldest versions, which must be below both minimum versions of its `TransitSettings`. They are erased
         /// after the key's grace period and restore window; until then, a lower number takes the call back.
         pub async fn trim_key(
@@ -1961,6 +2036,12 @@ pub mod keys_server {
         async fn set_key_policy(
             &self,
             request: tonic::Request<super::SetKeyPolicyRequest>,
+        ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
+        /// Changes or removes the expiry time of a key that has not expired. An earlier time needs approval by a second
+        /// principal if it comes before a deletion's restore window would end, because an expired key cannot be restored.
+        async fn set_key_expiry(
+            &self,
+            request: tonic::Request<super::SetKeyExpiryRequest>,
         ) -> std::result::Result<tonic::Response<super::KeyAnswer>, tonic::Status>;
         /// Deletes a key's oldest versions, which must be below both minimum versions of its `TransitSettings`. They are erased
         /// after the key's grace period and restore window; until then, a lower number takes the call back.
@@ -2950,6 +3031,49 @@ pub mod keys_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetKeyPolicySvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Keys/SetKeyExpiry" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetKeyExpirySvc<T: Keys>(pub Arc<T>);
+                    impl<T: Keys> tonic::server::UnaryService<super::SetKeyExpiryRequest>
+                    for SetKeyExpirySvc<T> {
+                        type Response = super::KeyAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetKeyExpiryRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Keys>::set_key_expiry(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetKeyExpirySvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -10941,7 +11065,7 @@ pub struct BindingAnswer {
     #[prost(bool, tag = "3")]
     pub replayed: bool,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListBindingsRequest {
     /// Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page.
     #[prost(uint32, tag = "1")]
@@ -10949,6 +11073,10 @@ pub struct ListBindingsRequest {
     /// The `next_cursor` of the previous page. Unset for the first page.
     #[prost(uint64, optional, tag = "2")]
     pub cursor: ::core::option::Option<u64>,
+    /// Optional key ID or alias. If set, returns only the bindings that apply to this key, from the scopes in which the
+    /// caller may list access. Earlier releases ignore this field.
+    #[prost(string, tag = "3")]
+    pub key: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListBindingsAnswer {

@@ -41,6 +41,8 @@ pub struct ApiConfig {
     pub audit: AuditLogHandles,
     /// The transport for mail and webhook notifications.
     pub notices: NotificationTransportHandle,
+    /// The URL of the console, which mails link to.
+    pub console_url: Option<String>,
     /// Ids of nodes whose messages this node rejects, whatever their cluster membership.
     pub refused: BlockedNodeIds,
     /// Rate limit per source address, in calls per second; `None` is unlimited.
@@ -84,6 +86,7 @@ impl ApiConfig {
             diagnose: HostCheckHook::default(),
             audit: AuditLogHandles::default(),
             notices: NotificationTransportHandle::default(),
+            console_url: None,
             refused: BlockedNodeIds::default(),
             calls_per_source: None,
             calls_per_principal: None,

@@ -465,7 +465,7 @@ fn farewell(loot: &AttackerKnowledge) -> [Command; 5] {
 }
 
 /// Rekey and recovery commands. They need a command key, so they cannot be dry-run on a state without one.
-fn renewal(loot: &AttackerKnowledge) -> [Command; 16] {
+fn renewal(loot: &AttackerKnowledge) -> [Command; 17] {
     let (ceremony, key) = (CeremonyId(id(70)), KeyId(id(71)));
     let command_key = conclave_core::seal::command_signing_key::CommandKey {
         public: [7; 32],
@@ -509,6 +509,7 @@ fn renewal(loot: &AttackerKnowledge) -> [Command; 16] {
             runs: vec![RemovedRun::at(1, &[0; 32])],
         })),
         Command::SyncKey(SyncKey { key }),
+        Command::SetKeyExpiry(SetKeyExpiry { key, expires_at_ms: None }),
         Command::TrimKey(TrimKey { key, min_available_version: 1 }),
         Command::ReserveUses(ReserveUses { key, version: 1, set_at: 1, left: 1 }),
         Command::RotateAtLimit(RotateAtLimit(RotateKey {

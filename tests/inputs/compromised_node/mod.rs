@@ -12,17 +12,14 @@ mod plan;
 mod variants;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 use std::time::Duration;
 
 use conclave_core::access::model::BindingRecord;
 use conclave_core::access::roles::Role;
-use conclave_core::audit::AuditRecord;
-use conclave_core::codec;
 use conclave_core::machine::command::Command;
 use conclave_core::machine::entry::Proposal;
 use conclave_core::machine::outcome::{Outcome, Refusal};
-use conclave_core::state::record_store::{RecordsRead, Table};
+use conclave_core::state::State;
 use conclave_formats::token::Token;
 use conclave_harness::cli::CliRunner;
 use conclave_harness::workload::block_on;
@@ -246,9 +243,7 @@ fn had_no_effect(disk: &StolenDisk, proposals: &[Proposal]) -> Result<()> {
     let given: BTreeMap<_, _> = proposals.iter().map(|it| (it.request, it)).collect();
     let mut judged = BTreeSet::new();
     let read = disk.state.read();
-    for (_, record) in read.range(Table::Audit, Bound::Unbounded, Bound::Unbounded, usize::MAX) {
-        let record: AuditRecord =
-            codec::decode(&record).map_err(|error| Failure::harness(error.to_string()))?;
+    for record in State(&read).audit(0, usize::MAX) {
         let Some(proposal) = given.get(&record.request) else { continue };
         let is_refused = match record.refused.as_deref() {
             Some(why) => !proposal.needs_proof() || why == Refusal::NotProven.reason().as_str(),

@@ -8,6 +8,7 @@ mod new_material;
 pub mod parse_deletion_policy;
 pub(crate) mod parse_options;
 mod read;
+mod scan;
 mod state_and_metadata;
 mod usage;
 

@@ -6,8 +6,8 @@ use conclave_core::ids::KeyId;
 use conclave_core::limits::MAX_WINDOW_MS;
 use conclave_core::machine::command::{
     AliasRelease, CancelDeletion, Command, DeleteKey, DeleteNow, DisableKey, EnableKey, PurgeKey,
-    RegisterResource, RestoreKey, RotationChange, SetAlias, SetKeyPolicy, SetVersionEnabled,
-    SyncKey, TrimKey, UnregisterResource, UpdateKey, UsageLimitChange,
+    RegisterResource, RestoreKey, RotationChange, SetAlias, SetKeyExpiry, SetKeyPolicy,
+    SetVersionEnabled, SyncKey, TrimKey, UnregisterResource, UpdateKey, UsageLimitChange,
 };
 use conclave_formats::Reason;
 use conclave_proto::rpc::{self, Rpc};
@@ -152,6 +152,21 @@ impl KeysService {
         let change = KeyChangeRequest { asked, key: &key, action };
         self.change_key(call, change, &|_, key| {
             Ok(Command::DeleteKey(DeleteKey { key, force, aliases, min_grace_ms }))
+        })
+        .await
+    }
+
+    pub(super) async fn set_key_expiry(
+        &self,
+        call: &CallContext,
+        request: v1::SetKeyExpiryRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let asked = call.asked::<rpc::SetKeyExpiry>(&request)?;
+        let key = validate::key(&request.key)?;
+        let expires_at_ms = validate::time("expires_at", request.expires_at)?;
+        let change = KeyChangeRequest { asked, key: &key, action: Action::SetKeyPolicy };
+        self.change_key(call, change, &|_, key| {
+            Ok(Command::SetKeyExpiry(SetKeyExpiry { key, expires_at_ms }))
         })
         .await
     }

@@ -95,7 +95,11 @@ pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult
             let (bindings, next) = match args.wanted() {
                 Some((limit, cursor)) => {
                     let page = client
-                        .list_bindings_page(v1::ListBindingsRequest { limit, cursor })
+                        .list_bindings_page(v1::ListBindingsRequest {
+                            limit,
+                            cursor,
+                            ..Default::default()
+                        })
                         .await?;
                     (page.bindings, page.next_cursor)
                 }

@@ -19,6 +19,7 @@ pub(super) enum KeyChange {
     Updated,
     AliasesChanged,
     PolicyChanged,
+    ExpiryChanged,
     DualAuthRequired,
     Registered { resource: String, prevent_deletion: bool },
     Unregistered { resource: String },
@@ -54,6 +55,10 @@ fn action(change: &KeyChange, key: &v1::Key) -> String {
         C::Updated => format!("Updated key {name}."),
         C::AliasesChanged => format!("Changed the aliases of key {}.", key.id),
         C::PolicyChanged | C::DualAuthRequired => format!("Changed the policy of key {name}."),
+        C::ExpiryChanged => match time_text(key.expires_at) {
+            Some(at) => format!("Key {name} expires at {at}."),
+            None => format!("Key {name} does not expire."),
+        },
         C::Registered { resource, .. } => format!("Registered {resource} with key {name}."),
         C::Unregistered { resource } => format!("Unregistered {resource} from key {name}."),
         C::Deleted if key.state() == KeyState::Destroyed => format!("Destroyed key {name}."),
@@ -92,7 +97,9 @@ fn consequence(change: &KeyChange, key: &v1::Key) -> String {
             "The key cannot be deleted until you remove this registration.".to_owned()
         }
         C::Registered { .. } => "Deleting the key now requires --force.".to_owned(),
-        C::VersionEnabled(_) | C::Updated | C::Unregistered { .. } => String::new(),
+        C::VersionEnabled(_) | C::Updated | C::ExpiryChanged | C::Unregistered { .. } => {
+            String::new()
+        }
     }
 }
 

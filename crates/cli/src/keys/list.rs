@@ -45,6 +45,7 @@ pub(super) async fn run(args: ListArgs, client: &Client) -> CliResult {
         cursor: args.cursor,
         ring: args.ring,
         search: args.search,
+        ..Default::default()
     };
     let page = client.list_keys(request).await?;
     Ok(CommandOutput::new(list_json(&page), list_text(&page)))

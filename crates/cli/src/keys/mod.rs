@@ -72,7 +72,7 @@ pub enum KeySubcommand {
     /// Add or remove aliases of a key
     #[command(subcommand)]
     Alias(update::AliasSubcommand),
-    /// Set a key's rotation schedule or usage limit, change its deletion periods, or require dual authorization
+    /// Set a key's rotation schedule, usage limit or expiry, change its deletion periods, or require dual authorization
     Policy(policy::PolicyArgs),
     /// Register a resource that a key protects, or change its registration
     Register {

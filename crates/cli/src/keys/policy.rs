@@ -8,14 +8,14 @@ use crate::globals::GlobalArgs;
 use crate::io::choice;
 use crate::io::confirm::ConfirmationPrompt;
 use crate::io::output::CliResult;
-use crate::io::value_formats::parse_duration;
+use crate::io::value_formats::{parse_duration, parse_time};
 use clap::Args;
 use conclave_client::{Client, v1};
 
 /// Arguments of `key policy`.
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true)
-    .args(["rotate_every", "max_uses", "dual_auth"]).args(WINDOW_FLAGS))]
+    .args(["rotate_every", "max_uses", "dual_auth", "expires"]).args(WINDOW_FLAGS))]
 pub struct PolicyArgs {
     /// Key ID (UUID) or alias
     key: String,
@@ -34,14 +34,31 @@ pub struct PolicyArgs {
     /// Require two principals to delete this key. Cannot be undone, or combined with other changes
     #[arg(long, conflicts_with = "rotate_every", conflicts_with = "max_uses", conflicts_with_all = WINDOW_FLAGS)]
     dual_auth: bool,
+    /// Change when the key expires, such as 2027-03-01 or "in 90d"; `never` removes the date. Cannot be combined with
+    /// other changes
+    #[arg(long, value_name = "TIME|never", value_parser = parse_expiry,
+        conflicts_with_all = ["rotate_every", "max_uses", "dual_auth"], conflicts_with_all = WINDOW_FLAGS)]
+    expires: Option<NewExpiry>,
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
 
+/// The value of `--expires`; `None` for never.
+#[derive(Clone, Copy, Debug)]
+struct NewExpiry(Option<prost_types::Timestamp>);
+
 pub(super) async fn run(args: PolicyArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
     if args.dual_auth {
         return dual_auth(args, globals, client).await;
+    }
+    if let Some(NewExpiry(expires_at)) = args.expires {
+        let request =
+            v1::SetKeyExpiryRequest { request_id: globals.request_id(), key: args.key, expires_at };
+        return Ok(change_output(
+            &KeyChange::ExpiryChanged,
+            &client.set_key_expiry(request).await?,
+        ));
     }
     let refuses = args.at_limit.as_deref() == Some("refuse");
     let request = v1::SetKeyPolicyRequest {
@@ -76,6 +93,11 @@ async fn dual_auth(args: PolicyArgs, globals: &GlobalArgs, client: &Client) -> C
         // The policy was set even if the key cannot be read: an Administrator may set it without seeing the key.
         Err(_) => policy::shown(&scope, &done),
     })
+}
+
+fn parse_expiry(text: &str) -> Result<NewExpiry, String> {
+    let date = (!text.trim().eq_ignore_ascii_case("never")).then(|| parse_time(text));
+    date.transpose().map(NewExpiry)
 }
 
 /// Parses a positive number of uses, or `off` as 0.

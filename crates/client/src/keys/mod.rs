@@ -98,6 +98,12 @@ impl Client {
         /// has no room for more versions, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn set_key_policy(SetKeyPolicyRequest) -> KeyAnswer = change(SetKeyPolicy);
 
+        /// Changes or removes the expiry time of a key that has not expired.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `KEY_STATE`, `EXPIRED`, `APPROVAL_REQUIRED`, or a [common error](crate#common-errors).
+        fn set_key_expiry(SetKeyExpiryRequest) -> KeyAnswer = change(SetKeyExpiry);
+
         /// Deletes a key's oldest versions, after the key's grace period and restore window.
         ///
         /// # Errors

@@ -2,9 +2,9 @@
 
 use crate::display::{HtmlTime, counted, span, time, words};
 use crate::error::{PageResult, if_permitted};
-use crate::layout::PageLayout;
+use crate::layout::{FlashMessage, PageLayout, UserPermissions};
 use crate::request::ConsoleRequest;
-use crate::response::ConsoleResponse;
+use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;
 use conclave_core::feature_levels;
 use conclave_core::keys::lifecycle::{
@@ -32,6 +32,9 @@ struct InstancePage {
     closes: Option<HtmlTime>,
     policy: PolicyComparison,
     rings: Vec<(String, String)>,
+    may: UserPermissions,
+    /// The name in a rejected form for a new key ring.
+    new_ring: String,
     /// The instance's approval policy: covered actions, number of approvers, and their required role.
     approvals: Option<(String, u32, String)>,
 }
@@ -64,11 +67,13 @@ pub(super) async fn list(visit: &ConsoleRequest) -> PageResult {
 pub(super) async fn show(visit: &ConsoleRequest, name: &str) -> PageResult {
     let within = visit.within(name)?;
     let policy = v1::GetApprovalPolicyRequest { scope: format!("instance:{name}") };
-    let (frame, found, rings, approvals) = try_join!(
+    let scope = v1::ListPermissionsRequest { scope: format!("instance:{name}") };
+    let (frame, found, rings, approvals, permitted) = try_join!(
         PageLayout::of(visit, "instances"),
         visit.call::<rpc::GetInstance>(v1::GetInstanceRequest { instance: name.to_owned() }),
         async { if_permitted(within.call::<rpc::ListKeyRings>(Default::default()).await) },
         visit.peek::<rpc::GetApprovalPolicy>(policy),
+        visit.peek::<rpc::ListPermissions>(scope),
     )?;
     let instance = found.instance.unwrap_or_default();
     let approvals = approvals.policy.map(|policy| {
@@ -93,10 +98,20 @@ pub(super) async fn show(visit: &ConsoleRequest, name: &str) -> PageResult {
         closes: time(closes),
         policy: PolicyComparison::with(policy),
         rings: rings.rings.into_iter().map(|it| (it.name, counted(it.keys, "key"))).collect(),
+        may: UserPermissions::of(&permitted),
+        new_ring: visit.form("ring").to_owned(),
         approvals,
         name: instance.name,
         created_by: instance.created_by,
     }))
+}
+
+pub(super) async fn create_ring(visit: &ConsoleRequest, instance: &str) -> PageResult {
+    let (request_id, name) = (visit.form("request_id").to_owned(), visit.form("ring").to_owned());
+    let caller = visit.with_reason(visit.within(instance)?)?;
+    let answer = caller.call::<rpc::CreateKeyRing>(v1::KeyRingRequest { request_id, name }).await?;
+    let said = FlashMessage::done("ring-created", answer.replayed);
+    Ok(ConsoleResponse::go(&format!("{ROOT}/instances/{instance}?said={said}")))
 }
 
 impl PolicyComparison {

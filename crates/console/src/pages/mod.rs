@@ -6,14 +6,12 @@ mod audit;
 mod cluster;
 mod erasures;
 mod instances;
-mod key_actions;
-mod key_detail;
-mod key_list;
+mod keys;
+mod new_instance;
 mod overview;
-mod public_key;
 mod recent_uses;
 mod sign_in;
-mod signatures;
+mod single_sign_on;
 mod upcoming_key_events;
 
 use crate::error::{ConsoleError, PageError, PageResult};
@@ -56,6 +54,8 @@ async fn route(visit: &ConsoleRequest) -> PageResult {
     match (visit.is_change(), &path[..]) {
         (false, ["sign-in"]) => return sign_in::show(visit).await,
         (true, ["sign-in"]) => return sign_in::sign_in(visit).await,
+        (false, ["sso"]) => return single_sign_on::start(visit).await,
+        (false, ["sso", "callback"]) => return single_sign_on::finish(visit).await,
         // A client certificate alone is not enough: any site could make the browser present it (CSRF).
         _ if visit.session.is_none() => return Err(ConsoleError::Session),
         (true, _) => visit.check_session()?,
@@ -64,19 +64,15 @@ async fn route(visit: &ConsoleRequest) -> PageResult {
     match (visit.is_change(), &path[..]) {
         (true, ["sign-out"]) => sign_in::sign_out(visit).await,
         (false, []) => overview::show(visit).await,
-        (false, ["keys"]) => key_list::list(visit).await,
-        (false, ["keys", "new"]) => key_list::new(visit).await,
-        (true, ["keys", "new"]) => key_list::create(visit).await,
-        (false, ["keys", key]) => key_detail::show(visit, key).await,
-        (false, ["keys", key, "public-key"]) => public_key::show(visit, key).await,
-        (_, ["keys", key, "sign"]) => signatures::show(visit, key).await,
-        (false, ["keys", key, deed]) => key_actions::ask(visit, key, deed).await,
-        (true, ["keys", key, deed]) => key_actions::act(visit, key, deed).await,
+        (_, ["keys", rest @ ..]) => keys::route(visit, rest).await,
         (false, ["approvals"]) => approvals::list(visit).await,
         (false, ["approvals", id]) => approvals::show(visit, id).await,
         (true, ["approvals", id]) => approvals::decide(visit, id).await,
         (false, ["instances"]) => instances::list(visit).await,
+        (false, ["new-instance"]) => new_instance::show(visit).await,
+        (true, ["new-instance"]) => new_instance::create(visit).await,
         (false, ["instances", name]) => instances::show(visit, name).await,
+        (true, ["instances", name]) => instances::create_ring(visit, name).await,
         (false, ["access"]) => access::show(visit).await,
         (true, ["access"]) => access::change(visit).await,
         (false, ["audit"]) => audit::show(visit).await,

@@ -15,6 +15,8 @@ use uuid::Uuid;
 struct SignInPage {
     /// The principal that the browser's client certificate identifies, if any.
     certificate: Option<String>,
+    /// The identity provider's name and the URL that starts a sign-in there.
+    provider: Option<(String, String)>,
     /// The URL to redirect to after sign-in.
     to: String,
     said: Option<FlashMessage>,
@@ -33,6 +35,8 @@ struct CrossSiteLandingPage {
 #[derive(Template)]
 #[template(path = "waiting.html")]
 struct ClusterNotReadyPage {
+    /// The URL of the sign-in page, which is polled.
+    sign_in: String,
     is_initialized: bool,
     has_quorum: bool,
     threshold: u32,
@@ -42,10 +46,22 @@ struct ClusterNotReadyPage {
 
 /// Shows the sign-in page or, if the cluster is not ready for sign-in, a page that says why.
 pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
+    form(visit, visit.given("to"), visit.refused.clone()).await
+}
+
+/// Like [`show`], with the page to open after sign-in, and the error of an earlier attempt.
+pub(super) async fn form(
+    visit: &ConsoleRequest,
+    to: &str,
+    refused: Option<PageError>,
+) -> PageResult {
+    let to = within_console(to);
+    let query = query_string(&[("to", to)]);
     let status = visit.without_session.call::<rpc::Status>(v1::StatusRequest::default()).await?;
     let (cluster, seal) = (status.cluster.unwrap_or_default(), status.seal.unwrap_or_default());
     if !cluster.initialized || cluster.sealed || !cluster.quorum {
         return Ok(ConsoleResponse::page(&ClusterNotReadyPage {
+            sign_in: format!("{ROOT}/sign-in?{query}"),
             is_initialized: cluster.initialized,
             has_quorum: cluster.quorum,
             threshold: seal.threshold,
@@ -63,15 +79,19 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     }
     Ok(ConsoleResponse::page(&SignInPage {
         certificate,
-        to: within_console(visit.query("to")).to_owned(),
+        provider: visit
+            .sso
+            .as_ref()
+            .map(|it| (it.issuer().to_owned(), format!("{ROOT}/sso?{query}"))),
+        to: to.to_owned(),
         said: FlashMessage::of(visit),
-        refused: visit.refused.clone(),
+        refused,
         request_id: visit.request_id,
     }))
 }
 
 /// Returns `to` if it is a URL of the console, so that sign-in never redirects to another site.
-fn within_console(to: &str) -> &str {
+pub(super) fn within_console(to: &str) -> &str {
     if to.starts_with(ROOT) { to } else { ROOT }
 }
 

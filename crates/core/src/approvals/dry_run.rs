@@ -24,6 +24,8 @@ pub(crate) fn dry_run_command(
         machine: &mut step.machine.clone(),
         key: step.key.clone(),
         approved_by: vec![PrincipalId::NOBODY],
+        held_event: None,
+        held_history: None,
         ..*step
     };
     command.apply(&mut rehearsal, who).map(|_| ())

@@ -17,10 +17,10 @@ const CHANGES: &str = "\
     RejectApproval Rekey RemoveAlias RemoveIssuer RemoveMember RemoveSubscription RenewToken ReopenInstance \
     ReserveUses RestoreBackup RestoreKey RetireWrappingKey RevokeCertificate RevokeCredential RevokeToken \
     RewrapSecrets RotateAtLimit RotateKey RotateWrappingKey ScheduleBackups ScheduledRotation Seal SetApprovalPolicy \
-    SetDeletionFloor SetGroupMember SetInstancePolicy SetKeyPolicy SetMail SetQuota SetVersionEnabled SettleMember \
-    SettleTime SignAutoUnseal SignIn SignOut SignRecovery StageRenewal StartRecovery StopRecovery SwitchShares \
-    SyncKey TakeImportParams TellAlarms Tick TransferLeadership TrimKey UnbindRole UnregisterResource UpdateKey \
-    UseKey UseWrappingKey WithdrawApproval";
+    SetDeletionFloor SetGroupMember SetInstancePolicy SetKeyExpiry SetKeyPolicy SetMail SetQuota SetVersionEnabled \
+    SettleMember SettleTime SignAutoUnseal SignIn SignOut SignRecovery StageRenewal StartRecovery StopRecovery \
+    SwitchShares SyncKey TakeImportParams TellAlarms Tick TransferLeadership TrimKey UnbindRole UnregisterResource \
+    UpdateKey UseKey UseWrappingKey WithdrawApproval";
 
 /// Returns the action names of uses and changes. A refused call is recorded under the name of its RPC instead.
 pub fn names() -> impl Iterator<Item = &'static str> {

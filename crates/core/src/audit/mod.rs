@@ -14,6 +14,7 @@ use crate::ids::{KeyId, PrincipalId, RequestId};
 use crate::limits;
 use crate::machine::model::{MachineRecord, RetainedAuditRange};
 use crate::state::StateMut;
+use crate::state::changes::ChangeParts;
 use crate::state::record_store::Table;
 use attributes::AuditFacts;
 pub use model::{AuditFileProgress, AuditRecord, WorkerAuditLogHead};
@@ -48,6 +49,28 @@ pub(crate) fn append_with(
     journals: Option<Vec<WorkerAuditLogHead>>,
     about: AuditFacts,
 ) {
+    let record = extend_chain(machine, draft, journals, about);
+    store(state, machine, record, ChangeParts::default());
+}
+
+/// Like `append_with`, but also stores the event and the history entry that were held back for this record.
+pub(crate) fn append_with_parts(
+    state: &mut StateMut<'_>,
+    machine: &mut MachineRecord,
+    draft: AuditRecordDraft<'_>,
+    about: AuditFacts,
+    parts: ChangeParts,
+) {
+    let record = extend_chain(machine, draft, None, about);
+    store(state, machine, record, parts);
+}
+
+fn extend_chain(
+    machine: &mut MachineRecord,
+    draft: AuditRecordDraft<'_>,
+    journals: Option<Vec<WorkerAuditLogHead>>,
+    about: AuditFacts,
+) -> AuditRecord {
     debug_assert!(
         actions::names().any(|name| name == draft.action),
         "{} is not in actions.rs",
@@ -71,24 +94,47 @@ pub(crate) fn append_with(
     };
     machine.audit_head = record.hash();
     machine.next_audit += 1;
-    state.insert(Table::Audit, &record.seq.to_be_bytes(), &record);
+    record
+}
+
+fn store(
+    state: &mut StateMut<'_>,
+    machine: &mut MachineRecord,
+    record: AuditRecord,
+    parts: ChangeParts,
+) {
+    match machine.has_changes() {
+        true => state.append_change(machine, record, parts),
+        false => state.insert(Table::Audit, &record.seq.to_be_bytes(), &record),
+    }
+    prune(state, machine);
+}
+
+/// Drops old records: first those from before the change records, one by one, and then whole segments.
+fn prune(state: &mut StateMut<'_>, machine: &mut MachineRecord) {
     let enough = machine.next_audit.saturating_sub(limits::AUDIT_RECORDS);
-    match &mut machine.kept_audit {
+    let first_change = machine.changes.map_or(u64::MAX, |changes| changes.first);
+    let Some(mut kept) = machine.kept_audit else {
         // Members do not keep audit files yet, so drop the oldest record to stay within the bound.
-        None => {
-            if let Some(fallen) = enough.checked_sub(1) {
+        return match enough.checked_sub(1) {
+            Some(fallen) if fallen < first_change => {
                 state.0.delete(Table::Audit, &fallen.to_be_bytes());
             }
+            _ => state.drop_changes_before(machine, enough),
+        };
+    };
+    let end = kept.floor.min(enough);
+    if kept.first < first_change {
+        // Up to two records per append: this clears a backlog after a member's outage, yet keeps entries fast.
+        for seq in kept.first..end.min(kept.first + 2).min(first_change) {
+            state.0.delete(Table::Audit, &seq.to_be_bytes());
+            kept.first += 1;
         }
-        // Prune up to two records per append: this clears a backlog after a member's outage, yet keeps entries fast.
-        Some(kept) => {
-            let end = (kept.first + 2).min(kept.floor).min(enough);
-            while kept.first < end {
-                state.0.delete(Table::Audit, &kept.first.to_be_bytes());
-                kept.first += 1;
-            }
-        }
+    } else {
+        state.drop_changes_before(machine, end);
+        kept.first = machine.changes.map_or(kept.first, |changes| changes.first);
     }
+    machine.kept_audit = Some(kept);
 }
 
 /// Notes that members have written the audit records before `floor` to files, so the state may prune them.

@@ -1,7 +1,7 @@
 //! Runs due key timers, both before a command on the key and during ticks.
 
 use super::history::{EventKind, HistoryRecord};
-use super::lifecycle::TransitionTarget;
+use super::lifecycle::{KeyState, TransitionTarget};
 use super::model::KeyRecord;
 use super::store;
 use super::timers::{self, FiredTimer};
@@ -93,6 +93,10 @@ pub(crate) fn tick(step: &mut ApplyContext) -> u32 {
         }
         if let Some(key) = step.read().key(id) {
             records += records_of(&key);
+            if timers::next(&key).map(|(instant, _)| instant) != Some(at_ms) {
+                // The expiry of a disabled key.
+                step.state.move_instant(Table::Deadlines, id.0, Some(at_ms), None);
+            }
             run(step, &key);
         } else {
             records += store::forget(step.state, id, Some(at_ms), at_ms, left);
@@ -116,7 +120,7 @@ pub(crate) fn warn(step: &mut ApplyContext) -> u32 {
     let due = step.read().due(Table::Warnings, step.now_ms, limits::WARNINGS_PER_TICK);
     let mut told = 0;
     for (at_ms, id) in due {
-        let key = step.read().key(KeyId(id));
+        let key = step.read().key(KeyId(id)).filter(|key| key.state != KeyState::Disabled);
         match key.and_then(|key| Some((key.expires_at_ms?, key))) {
             Some((expires_at_ms, key)) => {
                 step.raise(&key, step.now_ms, EventKind::ExpiresSoon { at_ms: expires_at_ms });

@@ -89,7 +89,7 @@ pub(crate) fn changed(
     let mut entry = step.history(name);
     (entry.from, entry.to) = (Some(before.state), Some(after.state));
     entry.version = after.primary_version;
-    step.note(&mut after, &entry);
+    step.note_command(&mut after, before.changed_at, entry);
     store::change(step, before, &after, step.now_ms);
     effect(&after)
 }
@@ -128,7 +128,7 @@ pub(crate) fn note_unchanged(
     entry.refused = refused.map(|why| why.as_str().to_owned());
     (entry.from, entry.to) = (Some(before.state), Some(before.state));
     entry.version = before.primary_version;
-    step.note(&mut noted, &entry);
+    step.note_command(&mut noted, before.changed_at, entry);
     store::put(step.state, Some(&before), &noted);
 }
 

@@ -112,6 +112,9 @@ pub struct KeyRecord {
     /// Set while the first version is a disabled placeholder, which an import will replace.
     #[n(31)]
     pub awaits_import: Option<bool>,
+    /// The sequence number of the newest change record with an entry of the key's history.
+    #[n(32)]
+    pub latest_change: Option<u64>,
 }
 
 /// A limit on the number of encryptions or signatures with each version of a key.
@@ -154,6 +157,11 @@ pub struct ImportExportFlags {
 impl Encodable for KeyRecord {}
 
 impl KeyRecord {
+    /// Returns when the restore window would end if the key were deleted at `now_ms`.
+    pub(crate) fn restorable_until_ms(&self, now_ms: u64) -> u64 {
+        now_ms.saturating_add(self.policy.grace_ms).saturating_add(self.policy.restore_window_ms)
+    }
+
     /// Whether nobody can be given a role on the key at present.
     pub(crate) fn has_locked_grants(&self) -> bool {
         self.state == KeyState::PendingDeletion && self.policy.locks_grants == Some(true)

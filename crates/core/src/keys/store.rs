@@ -75,14 +75,18 @@ fn index(
 ) {
     let deadline = |key: &KeyRecord| timers::next(key).map(|(instant, _)| instant);
     let (was, is) = (before.and_then(deadline), after.and_then(deadline));
-    state.move_instant(Table::Deadlines, id.0, was, is);
+    let paused = [before, after].map(|key| key.and_then(|key| paused_expiry(state, key)));
+    move_deadline(state, Table::Deadlines, id, [was, is], paused.map(|it| it.map(|it| it.0)));
     let (was, is) =
         (before.and_then(timers::rotation_due_ms), after.and_then(timers::rotation_due_ms));
     state.move_instant(Table::Rotations, id.0, was, is);
     let (was, is) = (before.and_then(timers::warning_ms), after.and_then(timers::warning_ms));
     // Members of older releases do not maintain this table.
-    if was != is && state.read().machine().feature_level() >= feature_levels::NOTICES {
-        state.move_instant(Table::Warnings, id.0, was, is);
+    let paused = paused.map(|it| it.and_then(|(_, warning_ms)| warning_ms));
+    if (was != is || paused[0] != paused[1])
+        && state.read().machine().feature_level() >= feature_levels::NOTICES
+    {
+        move_deadline(state, Table::Warnings, id, [was, is], paused);
     }
     let (was, is) =
         (before.and_then(|it| it.approvals.as_ref()), after.and_then(|it| it.approvals.as_ref()));
@@ -98,6 +102,34 @@ fn index(
         }
     }
     count(state, before, after);
+}
+
+/// Returns the times of a disabled key's expiry and of its warning. Neither timer runs, but their entries may stay, so
+/// that disabling and enabling a key changes no further pages. A tick removes such an entry when it is due.
+fn paused_expiry(state: &StateMut<'_>, key: &KeyRecord) -> Option<(u64, Option<u64>)> {
+    let expires_at_ms = key.expires_at_ms.filter(|_| key.state == KeyState::Disabled)?;
+    let may_stay = state.read().machine().has_changes();
+    may_stay.then(|| (expires_at_ms, timers::warning_before(key, expires_at_ms)))
+}
+
+/// Updates a key's entries in a table of deadlines. `running` has the entry that must exist, and `paused` the one that
+/// may, each before and after the change.
+fn move_deadline(
+    state: &mut StateMut<'_>,
+    table: Table,
+    id: KeyId,
+    running: [Option<u64>; 2],
+    paused: [Option<u64>; 2],
+) {
+    let [was, is] = running;
+    for old in [was, paused[0]].into_iter().filter(|old| ![is, paused[1]].contains(old)) {
+        state.move_instant(table, id.0, old, None);
+    }
+    let has_stayed =
+        is == paused[0] && is.is_some_and(|at_ms| state.read().has_instant(table, id.0, at_ms));
+    if is != was && !has_stayed {
+        state.move_instant(table, id.0, None, is);
+    }
 }
 
 /// Moves a key to `ring` because its own key ring is being deleted.

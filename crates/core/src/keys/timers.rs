@@ -147,7 +147,11 @@ pub fn rotation_due_ms(key: &KeyRecord) -> Option<u64> {
 /// Returns when to send the key's expiry warning: after 90% of its lifetime, but at most two weeks before expiry.
 /// Returns `None` if the key does not expire or the warning was already raised.
 pub fn warning_ms(key: &KeyRecord) -> Option<u64> {
-    let expires_at_ms = instant(key, KeyTimer::ExpiryReached)?;
+    warning_before(key, instant(key, KeyTimer::ExpiryReached)?)
+}
+
+/// Like [`warning_ms`], whether or not the key's expiry timer runs.
+pub(crate) fn warning_before(key: &KeyRecord, expires_at_ms: u64) -> Option<u64> {
     if key.told_end_ms == Some(expires_at_ms) {
         return None;
     }

@@ -69,13 +69,15 @@ pub fn apply(
         request: entry.proposal.request,
         key: None,
         approved_by: Vec::new(),
+        held_event: None,
+        held_history: None,
     };
     let applied = match (command_signature::check(&step, &entry.proposal), &entry.proposal.caller) {
         (Err(refusal), _) => unproven(&mut step, entry, refusal),
         (Ok(()), Caller::Cluster) => apply_cluster_command(&mut step, entry),
         (Ok(()), _) => judge(&mut step, entry),
     };
-    state.put_machine(&machine);
+    step.finish();
     (applied, changes)
 }
 
@@ -323,7 +325,8 @@ fn permit(
 fn append_audit_record(step: &mut ApplyContext, entry: &Entry, outcome: &Outcome) {
     let draft = audited(entry, step.index, outcome);
     let about = facts(step, &entry.proposal.command).with_source(entry.proposal.source);
-    audit::append_with(step.state, step.machine, draft, None, about);
+    let parts = step.take_held_parts();
+    audit::append_with_parts(step.state, step.machine, draft, about, parts);
 }
 
 /// The audit attributes of a command; empty until the feature level at which all members record them.

@@ -137,6 +137,7 @@ commands! {
     84 = TrimKey since 12,
     85 = DisableAutoUnseal since 12,
     86 = RecordAutoUnseal since 12,
+    87 = SetKeyExpiry since 13,
 }
 
 impl Encodable for Command {}

@@ -5,6 +5,7 @@ use super::outcome::Refusal;
 use crate::ids::{PrincipalId, RequestId};
 use crate::keys::history::{EventKind, EventRecord, HistoryRecord};
 use crate::keys::model::KeyRecord;
+use crate::state::changes::{ChangeParts, NewHistoryEntry};
 use crate::state::{State, StateMut};
 use crate::time::EntryTime;
 use crate::{feature_levels, limits};
@@ -24,6 +25,17 @@ pub(crate) struct ApplyContext<'s, 'r> {
     pub(crate) key: Option<KeyRecord>,
     /// The principals other than the requester who approved the command. Empty if no approval was needed.
     pub(crate) approved_by: Vec<PrincipalId>,
+    /// The newest event, which is held back to share a record with the command's audit record.
+    pub(crate) held_event: Option<HeldEvent>,
+    /// A history entry that is held back likewise.
+    pub(crate) held_history: Option<NewHistoryEntry>,
+}
+
+/// An event that is not stored yet.
+pub(crate) struct HeldEvent {
+    event: EventRecord,
+    /// The only audit record that it can join. With a later one, events would be out of order among the records.
+    audit_seq: u64,
 }
 
 impl ApplyContext<'_, '_> {
@@ -78,21 +90,63 @@ impl ApplyContext<'_, '_> {
             by: Some(self.principal).filter(|by| says_all && *by != PrincipalId::NOBODY),
             queued_at_ms: Some(self.now_ms).filter(|now_ms| says_all && *now_ms != at_ms),
         };
-        self.state.add_event(&event);
         self.machine.next_event += 1;
+        if self.machine.has_changes() {
+            self.store_held_event();
+            self.held_event = Some(HeldEvent { event, audit_seq: self.machine.next_audit });
+            return;
+        }
+        self.state.add_event(&event);
         if let Some(fallen) = seq.checked_sub(limits::EVENTS) {
             self.state.delete_event(fallen);
         }
+    }
+
+    /// Takes what can join the next audit record.
+    pub(crate) fn take_held_parts(&mut self) -> ChangeParts {
+        let next = self.machine.next_audit;
+        let event = self.held_event.take_if(|held| held.audit_seq == next).map(|held| held.event);
+        ChangeParts { event, history: self.held_history.take() }
+    }
+
+    fn store_held_event(&mut self) {
+        if let Some(held) = self.held_event.take() {
+            self.state.add_event(&held.event);
+            self.state.delete_old_events(self.machine, 2);
+        }
+    }
+
+    /// Stores what is still held in memory. Every context that changes the state must end with this.
+    pub(crate) fn finish(mut self) {
+        self.store_held_event();
+        if let Some(entry) = self.held_history.take() {
+            self.state.add_unattached_history(&entry);
+        }
+        self.state.put_machine(self.machine);
     }
 
     /// Appends an entry to a key's history, and drops the oldest entry if the history is full. The caller must still
     /// write the key record.
     pub(crate) fn note(&mut self, key: &mut KeyRecord, entry: &HistoryRecord) {
         self.state.add_history(key.id, key.history, entry);
-        if let Some(fallen) = key.history.checked_sub(limits::HISTORY_PER_KEY) {
-            self.state.delete_history(key.id, fallen);
-        }
         key.history += 1;
+    }
+
+    /// Like `note`, for the entry of a command on a key that was last changed at the log index `changed_at`.
+    pub(crate) fn note_command(
+        &mut self,
+        key: &mut KeyRecord,
+        changed_at: u64,
+        entry: HistoryRecord,
+    ) {
+        let is_busy = self.index.saturating_sub(changed_at) < limits::BUSY_KEY_ENTRIES;
+        if !is_busy || !self.machine.has_changes() || self.held_history.is_some() {
+            return self.note(key, &entry);
+        }
+        let (number, seq) = (key.history, self.machine.next_audit);
+        let previous = key.latest_change.replace(seq);
+        key.history += 1;
+        self.held_history = Some(NewHistoryEntry { key: key.id, number, seq, previous, entry });
     }
 
     /// Builds a key history entry for `action`, attributed to this entry's caller.

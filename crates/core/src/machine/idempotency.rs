@@ -4,28 +4,12 @@
 use super::context::ApplyContext;
 use super::model::{IdempotencySummary, MachineRecord};
 use super::outcome::{Applied, Outcome, Refusal};
-use crate::codec::Encodable;
 use crate::ids::{PrincipalId, RequestId};
-use crate::limits;
 use crate::mutants::Mutant;
 use crate::state::record_store::Table;
+use crate::state::requests::IdempotencyRecord;
 use crate::state::{State, StateMut};
-use minicbor::{Decode, Encode};
-
-/// The stored outcome of a request, which is returned to retries.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-struct IdempotencyRecord {
-    #[cbor(n(0), with = "minicbor::bytes")]
-    digest: [u8; 32],
-    #[n(1)]
-    index: u64,
-    #[n(2)]
-    at_ms: u64,
-    #[n(3)]
-    outcome: Outcome,
-}
-
-impl Encodable for IdempotencyRecord {}
+use crate::{feature_levels, limits};
 
 /// Returns the stored response to the request with this id and body digest, if there is one.
 pub fn stored_response(
@@ -34,7 +18,7 @@ pub fn stored_response(
     request: RequestId,
     digest: [u8; 32],
 ) -> Option<Applied> {
-    let first: IdempotencyRecord = state.read(Table::Requests, &memory_key(principal, request))?;
+    let first = state.request(principal, request)?;
     let outcome = first.outcome;
     (first.digest == digest).then_some(Applied { index: first.index, replayed: true, outcome })
 }
@@ -60,8 +44,7 @@ pub fn mark_used(state: &mut StateMut<'_>, used: &UsedRequestId) {
     let UsedRequestId { principal, request, digest, index, at_ms } = *used;
     let outcome = Outcome::Refused(Refusal::RequestIdReused);
     let remembered = IdempotencyRecord { digest, index, at_ms, outcome };
-    state.insert(Table::Requests, &memory_key(principal, request), &remembered);
-    state.add_to_order(principal, index, request);
+    state.add_single_request(principal, request, &remembered);
     let before = state.read().memory(principal);
     let oldest_ms = if before.requests == 0 { at_ms } else { before.oldest_ms };
     let memory = IdempotencySummary { requests: before.requests + 1, oldest_ms, ..before };
@@ -88,9 +71,7 @@ pub(crate) fn recall(
         return None;
     }
     let principal = asked.principal;
-    let key = memory_key(principal, asked.request);
-    let found: Option<IdempotencyRecord> = state.read().read(Table::Requests, &key);
-    match found {
+    match state.read().request(principal, asked.request) {
         Some(first) if first.digest != asked.digest => Some(Err(Refusal::RequestIdReused)),
         Some(first) => {
             Some(Ok(Applied { index: first.index, replayed: true, outcome: first.outcome }))
@@ -113,14 +94,16 @@ pub(crate) fn remember(step: &mut ApplyContext, asked: RequestFingerprint, outco
         at_ms: step.time.unscaled_ms,
         outcome: outcome.clone(),
     };
-    // Plain inserts are safe: the lookup found no such request, and each log index is stored only once.
-    match Mutant::ForgetRequests.active() {
-        true => step.state.put(Table::Requests, &memory_key(principal, request), &remembered),
-        false => step.state.insert(Table::Requests, &memory_key(principal, request), &remembered),
+    // Storage relies on each request being new, which the mutant has not checked.
+    if Mutant::ForgetRequests.active() && step.read().request(principal, request).is_some() {
+        return;
     }
-    step.state.add_to_order(principal, remembered.index, request);
     let before = step.read().memory(principal);
     let mut memory = before;
+    match step.machine.feature_level() >= feature_levels::SEGMENTS {
+        true => step.state.add_request(principal, &mut memory.queue, request, &remembered),
+        false => step.state.add_single_request(principal, request, &remembered),
+    }
     if memory.requests == 0 {
         memory.oldest_ms = remembered.at_ms;
     }
@@ -148,37 +131,32 @@ pub(crate) fn forget_old(step: &mut ApplyContext) -> u32 {
     principals
 }
 
-/// Evicts up to `most` of a principal's oldest records, and returns how many. Reads nothing unless a record has expired
-/// or the principal is over its limit.
+/// Evicts up to `most` of a principal's oldest records or segments, and returns how many. Reads nothing unless a record
+/// has expired or the principal is over its limit.
 fn forget(
     step: &mut ApplyContext,
     principal: PrincipalId,
     memory: &mut IdempotencySummary,
     most: usize,
 ) -> usize {
+    // With this margin, the principal still has its newest records after a whole segment is dropped.
+    let margin = memory.queue.map_or(0, |_| limits::REQUESTS_PER_SEGMENT);
     for forgotten in 0..most {
-        let are_too_many = memory.requests > room(step.machine);
+        let are_too_many = memory.requests > room(step.machine) + margin;
         let is_too_old = |at_ms: u64| {
             step.time.unscaled_ms >= at_ms.saturating_add(limits::IDEMPOTENCY_RETENTION_MS)
         };
         if !are_too_many && !is_too_old(memory.oldest_ms) {
             return forgotten;
         }
-        // Start at the eviction floor, so that the scan does not pass over already deleted records.
-        let Some((index, request)) = step.read().request_after(principal, memory.floor) else {
+        let Some(oldest) = step.read().oldest_requests(principal, memory) else {
             return forgotten;
         };
-        let key = memory_key(principal, request);
-        let found: Option<IdempotencyRecord> = step.read().read(Table::Requests, &key);
-        memory.oldest_ms = found.map_or(0, |found| found.at_ms);
+        memory.oldest_ms = oldest.at_ms();
         if !are_too_many && !is_too_old(memory.oldest_ms) {
             return forgotten;
         }
-        step.state.0.delete(Table::Requests, &key);
-        step.state.delete_from_order(principal, index);
-        memory.requests -= 1;
-        memory.floor = index;
-        step.machine.remembered -= 1;
+        step.machine.remembered -= step.state.evict_requests(principal, memory, &oldest);
     }
     most
 }
@@ -190,11 +168,4 @@ fn room(machine: &MachineRecord) -> u64 {
         true => limits::MIN_REQUESTS_PER_PRINCIPAL,
         false => limits::REQUESTS_PER_PRINCIPAL,
     }
-}
-
-fn memory_key(principal: PrincipalId, request: RequestId) -> [u8; 32] {
-    let mut key = [0; 32];
-    key[..16].copy_from_slice(principal.bytes());
-    key[16..].copy_from_slice(request.bytes());
-    key
 }

@@ -2,7 +2,8 @@
 
 use crate::approvals::policy::ApprovalPolicy;
 use crate::codec::Encodable;
-use crate::ids::KeyId;
+use crate::ids::{KeyId, RequestId};
+use crate::state::digest::StateDigest;
 use crate::{feature_levels, limits};
 use minicbor::{Decode, Encode};
 use uuid::Uuid;
@@ -16,9 +17,12 @@ pub struct IdempotencySummary {
     /// The log index of the newest record that was evicted.
     #[n(1)]
     pub floor: u64,
-    /// A lower bound on the time of the principal's oldest record, in unscaled cluster time.
+    /// A lower bound on the time of the principal's oldest record or segment, in unscaled cluster time.
     #[n(2)]
     pub oldest_ms: u64,
+    /// Present once the principal has used a time-ordered request id.
+    #[n(3)]
+    pub queue: Option<RequestQueue>,
 }
 
 impl Encodable for IdempotencySummary {}
@@ -30,6 +34,56 @@ impl IdempotencySummary {
         let end_ms = self.oldest_ms.checked_add(limits::IDEMPOTENCY_RETENTION_MS);
         end_ms?.checked_next_multiple_of(limits::HOUR_MS).filter(|_| self.requests > 0)
     }
+}
+
+/// Idempotency records of one principal that are dropped together. Their ids are above those of all earlier segments.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RequestSegment {
+    /// The highest request id.
+    #[n(0)]
+    pub last: RequestId,
+    /// The number of records.
+    #[n(1)]
+    pub requests: u64,
+    /// The log index of the newest record.
+    #[n(2)]
+    pub index: u64,
+    /// The time of the newest record, in unscaled cluster time.
+    #[n(3)]
+    pub at_ms: u64,
+    /// The digest of the records.
+    #[n(4)]
+    pub digest: StateDigest,
+}
+
+/// The new end of a principal's queue of idempotency records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RequestQueue {
+    /// The highest request id of all closed and dropped segments.
+    #[n(0)]
+    pub closed: RequestId,
+    /// The segment that new records join.
+    #[n(1)]
+    pub open: Option<RequestSegment>,
+    /// When the open segment got its first record, in unscaled cluster time.
+    #[n(2)]
+    pub opened_ms: u64,
+}
+
+impl Encodable for RequestSegment {}
+
+/// Both ends of the queue of change records.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct ChangeQueue {
+    /// The sequence number of the oldest record.
+    #[n(0)]
+    pub first: u64,
+    /// The digest of the records after the last closed segment.
+    #[n(1)]
+    pub open: StateDigest,
+    /// Whether one of those records has a history entry.
+    #[n(2)]
+    pub has_history: bool,
 }
 
 /// The state machine's cluster-wide counters and settings.
@@ -99,6 +153,9 @@ pub struct MachineRecord {
     /// When the last manual backup was saved, in cluster time.
     #[n(20)]
     pub backup_saved_ms: Option<u64>,
+    /// Present from [`feature_levels::SEGMENTS`] on.
+    #[n(21)]
+    pub changes: Option<ChangeQueue>,
 }
 
 /// The range of control-plane audit records that the replicated state retains.
@@ -154,12 +211,18 @@ impl MachineRecord {
     /// Returns the sequence number of the oldest audit record in the state.
     pub fn audit_begins(&self) -> u64 {
         let newest = self.next_audit.saturating_sub(limits::AUDIT_RECORDS);
-        self.kept_audit.map_or(newest, |kept| kept.first)
+        let first = self.kept_audit.map_or(newest, |kept| kept.first);
+        self.changes.map_or(first, |changes| first.min(changes.first))
     }
 
     /// Returns the feature level of the cluster, which every member supports; see [`crate::feature_levels`].
     pub fn feature_level(&self) -> u32 {
         self.feature_level.unwrap_or(1)
+    }
+
+    /// Whether new audit records are stored as change records.
+    pub(crate) fn has_changes(&self) -> bool {
+        self.changes.is_some() || self.feature_level() >= feature_levels::SEGMENTS
     }
 
     /// Whether expiry warnings still have to be scheduled for keys that older releases created.

@@ -44,7 +44,7 @@ impl Command {
             Self::SetKeyPolicy(it) if it.extras.is_some() => {
                 Holds(&[R::KeyPolicies, R::ApprovalPolicies])
             }
-            Self::SetKeyPolicy(_) => Holds(&[R::KeyPolicies]),
+            Self::SetKeyPolicy(_) | Self::SetKeyExpiry(_) => Holds(&[R::KeyPolicies]),
             Self::ReserveUses(_) => Holds(&[R::UseCounts]),
             Self::RegisterResource(_) => Holds(&[R::Registrations]),
 

@@ -74,9 +74,11 @@ impl ForceNewClusterParams {
             request: RequestId::NONE,
             key: None,
             approved_by: Vec::new(),
+            held_event: None,
+            held_history: None,
         };
         let done = work(&mut step);
-        state.put_machine(&machine);
+        step.finish();
         done
     }
 }

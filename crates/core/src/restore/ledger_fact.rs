@@ -151,6 +151,8 @@ pub(super) struct KeyLedgerFact {
     /// The minimum versions for encryption and decryption, and the version below which all are erased.
     #[n(8)]
     pub(super) min_versions: Option<[u32; 3]>,
+    #[n(9)]
+    pub(super) expires_at_ms: Option<u64>,
 }
 
 /// The part of a [`DeletionPolicy`] that delays destruction.
@@ -286,7 +288,11 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
         | Table::RequestOrder
         | Table::Memories
         | Table::MemoryEnds
+        | Table::OrderedRequests
+        | Table::RequestSegments
         | Table::Audit
+        | Table::Changes
+        | Table::ChangeSegments
         | Table::History
         | Table::Events
         | Table::Usage
@@ -339,6 +345,7 @@ fn key(key: &KeyRecord) -> Option<LedgerFact> {
             .transit
             .map(|it| [it.min_encryption_version, it.min_decryption_version, it.erased_below])
             .filter(|it| *it != [0; 3]),
+        expires_at_ms: key.expires_at_ms,
     }))
 }
 

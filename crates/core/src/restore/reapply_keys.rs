@@ -131,6 +131,14 @@ fn policies(
         key.rotation = Some(rotation::schedule(every_ms, step.now_ms));
         merge.count(ReappliedChange::KeyPolicies);
     }
+    // An expiry is permanent, and a ledger is not signed. So the key keeps the time to be restored after a deletion.
+    let earliest_ms = key.restorable_until_ms(step.now_ms);
+    if let Some(end_ms) = later.expires_at_ms.map(|end_ms| end_ms.max(earliest_ms))
+        && key.expires_at_ms.is_none_or(|old_ms| end_ms < old_ms)
+    {
+        key.expires_at_ms = Some(end_ms);
+        merge.count(ReappliedChange::KeyPolicies);
+    }
     merge.tighten(step, &mut key.approvals, later.approvals.clone());
 }
 

@@ -7,7 +7,7 @@ use super::record_store::{Record, Records, RecordsRead, Table};
 use crate::codec::canonical_hash::CanonicalHasher;
 use minicbor::{Decode, Encode};
 use std::fmt;
-use std::ops::Bound;
+use std::ops::{AddAssign, Bound, SubAssign};
 
 /// Sum of the contributions of all records, modulo 2^256. Little-endian limbs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -17,20 +17,12 @@ pub struct StateDigest(#[n(0)] [u64; 4]);
 impl StateDigest {
     /// Adds the contribution of a record.
     pub fn add(&mut self, table: Table, key: &[u8], value: &[u8]) {
-        self.combine(contribution(table, key, value), |a, b, carry| {
-            let (sum, over) = a.overflowing_add(b);
-            let (sum, again) = sum.overflowing_add(u64::from(carry));
-            (sum, over || again)
-        });
+        *self += contribution(table, key, value);
     }
 
     /// Removes the contribution of a record.
     pub fn subtract(&mut self, table: Table, key: &[u8], value: &[u8]) {
-        self.combine(contribution(table, key, value), |a, b, borrow| {
-            let (rest, under) = a.overflowing_sub(b);
-            let (rest, again) = rest.overflowing_sub(u64::from(borrow));
-            (rest, under || again)
-        });
+        *self -= contribution(table, key, value);
     }
 
     /// Computes the digest from scratch over all records of a state.
@@ -54,11 +46,23 @@ impl StateDigest {
         digest
     }
 
-    fn combine(&mut self, other: [u64; 4], step: impl Fn(u64, u64, bool) -> (u64, bool)) {
+    fn combine(&mut self, other: Self, step: impl Fn(u64, u64, bool) -> (u64, bool)) {
         let mut carry = false;
-        for (limb, add) in self.0.iter_mut().zip(other) {
+        for (limb, add) in self.0.iter_mut().zip(other.0) {
             (*limb, carry) = step(*limb, add, carry);
         }
+    }
+}
+
+impl AddAssign for StateDigest {
+    fn add_assign(&mut self, other: Self) {
+        self.combine(other, u64::carrying_add);
+    }
+}
+
+impl SubAssign for StateDigest {
+    fn sub_assign(&mut self, other: Self) {
+        self.combine(other, u64::borrowing_sub);
     }
 }
 
@@ -69,7 +73,7 @@ impl fmt::Display for StateDigest {
     }
 }
 
-fn contribution(table: Table, key: &[u8], value: &[u8]) -> [u64; 4] {
+fn contribution(table: Table, key: &[u8], value: &[u8]) -> StateDigest {
     let hash = CanonicalHasher::new("conclave state digest v1")
         .number(u64::from(table.number()))
         .bytes(key)
@@ -79,7 +83,7 @@ fn contribution(table: Table, key: &[u8], value: &[u8]) -> [u64; 4] {
     for (limb, chunk) in limbs.iter_mut().zip(hash.chunks_exact(8)) {
         *limb = u64::from_le_bytes(chunk.try_into().expect("chunks of eight bytes"));
     }
-    limbs
+    StateDigest(limbs)
 }
 
 /// A wrapper around records that updates the state digest and collects the keys of changed records.
@@ -89,7 +93,8 @@ pub struct DigestTrackingRecords<'a> {
     touched: &'a mut Vec<TouchedRecordKey>,
 }
 
-/// Identifies a record that an entry changed, so that caches can evict it.
+/// Identifies a record that an entry changed, so that caches can evict it. Of a dropped segment, only the last record is
+/// reported.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TouchedRecordKey {
     /// Table of the record.
@@ -147,5 +152,18 @@ impl Records for DigestTrackingRecords<'_> {
 
     fn delete(&mut self, table: Table, key: &[u8]) {
         self.change(table, key, None);
+    }
+
+    fn append(&mut self, table: Table, key: &[u8], value: Vec<u8>, segment: &mut StateDigest) {
+        let before = *self.digest;
+        self.insert(table, key, value);
+        *segment += *self.digest;
+        *segment -= before;
+    }
+
+    fn drop_segment(&mut self, table: Table, last: &[u8], segment: StateDigest) {
+        self.touched.push(TouchedRecordKey { table, key: last.to_vec() });
+        *self.digest -= segment;
+        self.records.drop_segment(table, last, segment);
     }
 }

@@ -2,9 +2,11 @@
 
 mod approvals;
 mod bindings;
+pub mod changes;
 pub mod digest;
 mod erasure;
 pub mod record_store;
+pub(crate) mod requests;
 mod table_keys;
 mod usage_and_notifications;
 pub mod validate;
@@ -18,16 +20,13 @@ use crate::access::issuers::IssuerRecord;
 use crate::access::model::{PrincipalRecord, TokenRecord};
 use crate::approvals::policy::ApprovalPolicy;
 use crate::approvals::request_record::ApprovalRecord;
-use crate::audit::model::AuditRecord;
 use crate::codec::{self, Encodable};
-use crate::ids::{
-    ApprovalId, ImportId, InstanceId, KeyId, PrincipalId, RequestId, RingId, TokenId,
-};
+use crate::ids::{ApprovalId, ImportId, InstanceId, KeyId, PrincipalId, RingId, TokenId};
 use crate::instances::model::{ImportParams, InstanceRecord, KeyStateCounts, RingRecord};
-use crate::keys::history::{EventRecord, HistoryRecord, Tombstone};
+use crate::keys::history::Tombstone;
 use crate::keys::model::{KeyRecord, RegistrationRecord, VersionRecord};
 use crate::keys::timers::HELD;
-use crate::machine::model::{IdempotencySummary, MachineRecord};
+use crate::machine::model::MachineRecord;
 use crate::membership::MembersRecord;
 use crate::seal::model::SealRecord;
 use crate::time::EntryTime;
@@ -207,13 +206,6 @@ impl State<'_> {
         self.page(Table::Registrations, from, to, limit)
     }
 
-    /// The history of a key, oldest first.
-    pub fn history(&self, key: KeyId) -> Vec<HistoryRecord> {
-        let limit = usize::try_from(crate::limits::HISTORY_PER_KEY).unwrap_or(usize::MAX);
-        let (from, to) = (numbered_key(key.bytes(), 0), numbered_key(key.bytes(), u64::MAX));
-        self.page(Table::History, Bound::Included(&from), Bound::Included(&to), limit)
-    }
-
     /// Returns the table keys of up to `limit` history and usage records of a key, oldest first in each table.
     pub(crate) fn history_and_usage_keys(&self, key: KeyId, limit: usize) -> Vec<(Table, Vec<u8>)> {
         let (from, to) = (numbered_key(key.bytes(), 0), numbered_key(key.bytes(), u64::MAX));
@@ -229,18 +221,6 @@ impl State<'_> {
     /// Returns the tombstone of a purged key or a deleted instance.
     pub fn tombstone(&self, id: Uuid) -> Option<Tombstone> {
         self.read(Table::Tombstones, id.as_bytes())
-    }
-
-    /// Returns up to `limit` events, starting at sequence number `from`.
-    pub fn events(&self, from: u64, limit: usize) -> Vec<EventRecord> {
-        let from = from.to_be_bytes();
-        self.page(Table::Events, Bound::Included(&from), Bound::Unbounded, limit)
-    }
-
-    /// Returns up to `limit` control-plane audit records, starting at sequence number `from`.
-    pub fn audit(&self, from: u64, limit: usize) -> Vec<AuditRecord> {
-        let from = from.to_be_bytes();
-        self.page(Table::Audit, Bound::Included(&from), Bound::Unbounded, limit)
     }
 
     /// Returns the earliest deadline of any key timer, in milliseconds since the Unix epoch.
@@ -270,7 +250,8 @@ impl State<'_> {
         any && self.instances().iter().any(|instance| instance.is_over(now_ms))
     }
 
-    /// Returns up to `limit` keys with a timer due by `now_ms`, with their deadlines, earliest first.
+    /// Returns up to `limit` keys with a timer due by `now_ms`, with their deadlines, earliest first. A disabled
+    /// key may be listed with its expiry, although that timer does not run.
     pub fn due_timers(&self, now_ms: u64, limit: usize) -> Vec<(u64, KeyId)> {
         keys(self.due(Table::Deadlines, now_ms, limit))
     }
@@ -293,6 +274,11 @@ impl State<'_> {
         let to = instant_key(now_ms, Uuid::max());
         let found = self.0.range(table, Bound::Unbounded, Bound::Included(&to), limit);
         found.iter().filter_map(|(key, _)| instant_of(key)).collect()
+    }
+
+    /// Whether a deadline table has this entry.
+    pub(crate) fn has_instant(&self, table: Table, id: Uuid, at_ms: u64) -> bool {
+        self.0.get(table, &instant_key(at_ms, id)).is_some()
     }
 
     /// A version of a key.
@@ -364,25 +350,6 @@ impl State<'_> {
     pub fn tokens(&self, after: Option<TokenId>, limit: usize) -> Vec<TokenRecord> {
         let from = after.as_ref().map_or(Bound::Unbounded, |id| Bound::Excluded(&id.bytes()[..]));
         self.page(Table::Tokens, from, Bound::Unbounded, limit)
-    }
-
-    /// Returns the summary of a principal's entries in the idempotency table.
-    pub fn memory(&self, principal: PrincipalId) -> IdempotencySummary {
-        self.read(Table::Memories, principal.bytes()).unwrap_or_default()
-    }
-
-    /// Returns the log index and request id of a principal's first idempotency record after log index `index`.
-    pub(crate) fn request_after(
-        &self,
-        principal: PrincipalId,
-        index: u64,
-    ) -> Option<(u64, RequestId)> {
-        let from = numbered_key(principal.bytes(), index);
-        let to = numbered_key(principal.bytes(), u64::MAX);
-        let (from, to) = (Bound::Excluded(&from[..]), Bound::Included(&to[..]));
-        let (key, request) = self.0.range(Table::RequestOrder, from, to, 1).pop()?;
-        let index = u64::from_be_bytes(key.get(16..)?.try_into().ok()?);
-        Some((index, RequestId(Uuid::from_slice(&request).ok()?)))
     }
 
     /// Returns the cluster-wide approval policy.
@@ -514,29 +481,9 @@ impl StateMut<'_> {
         self.0.delete(Table::Registrations, &resource_key(key, resource));
     }
 
-    /// Adds an entry to a key's history. `number` must not have been used for this key before.
-    pub fn add_history(&mut self, key: KeyId, number: u64, entry: &HistoryRecord) {
-        self.insert(Table::History, &numbered_key(key.bytes(), number), entry);
-    }
-
-    /// Removes an entry of a key's history.
-    pub fn delete_history(&mut self, key: KeyId, number: u64) {
-        self.0.delete(Table::History, &numbered_key(key.bytes(), number));
-    }
-
     /// Writes the tombstone of a purged key or a deleted instance.
     pub fn put_tombstone(&mut self, id: Uuid, tombstone: &Tombstone) {
         self.put(Table::Tombstones, id.as_bytes(), tombstone);
-    }
-
-    /// Adds an event. Its sequence number must not have been used before.
-    pub fn add_event(&mut self, event: &EventRecord) {
-        self.insert(Table::Events, &event.seq.to_be_bytes(), event);
-    }
-
-    /// Removes an event.
-    pub fn delete_event(&mut self, seq: u64) {
-        self.0.delete(Table::Events, &seq.to_be_bytes());
     }
 
     /// Moves `id` from deadline `before` to deadline `after` in a deadline table. `None` means no entry.
@@ -620,28 +567,6 @@ impl StateMut<'_> {
     fn move_token(&mut self, token: TokenId, after: Option<u64>) {
         let before = self.read().token(token).and_then(|token| token.next_ms());
         self.move_instant(Table::TokenEnds, token.0, before, after);
-    }
-
-    /// Replaces a principal's idempotency table summary, `before`, with `memory`, and updates the expiry index.
-    pub(crate) fn put_idempotency_summary(
-        &mut self,
-        principal: PrincipalId,
-        before: &IdempotencySummary,
-        memory: &IdempotencySummary,
-    ) {
-        self.move_instant(Table::MemoryEnds, principal.0, before.next_ms(), memory.next_ms());
-        self.put(Table::Memories, principal.bytes(), memory);
-    }
-
-    /// Adds a request to the principal's eviction queue for idempotency records.
-    pub(crate) fn add_to_order(&mut self, principal: PrincipalId, index: u64, request: RequestId) {
-        let place = numbered_key(principal.bytes(), index);
-        self.0.insert(Table::RequestOrder, &place, request.bytes().to_vec());
-    }
-
-    /// Removes a request from the principal's eviction queue for idempotency records.
-    pub(crate) fn delete_from_order(&mut self, principal: PrincipalId, index: u64) {
-        self.0.delete(Table::RequestOrder, &numbered_key(principal.bytes(), index));
     }
 
     /// Writes an approval request and updates the indexes by deadline and by requester.

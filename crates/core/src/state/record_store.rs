@@ -4,6 +4,7 @@
 //! tests over a `BTreeMap`. The methods cannot fail: a backend that cannot read or write terminates the process
 //! (invariant 5), because a diverging replica is worse than a stopped one.
 
+use super::digest::StateDigest;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
@@ -38,7 +39,7 @@ crate::named_enum::named_enum! {
     Requests = 9 => "requests",
     /// Principal id (16 bytes), log index (u64 big endian) -> request id, to evict the oldest first.
     RequestOrder = 10 => "request_order",
-    /// Audit sequence number (u64 big endian) -> audit record.
+    /// Audit sequence number (u64 big endian) -> audit record from before the first one in `Changes`.
     Audit = 11 => "audit",
     /// Instance id (16 bytes) -> instance record.
     Instances = 12 => "instances",
@@ -56,7 +57,7 @@ crate::named_enum::named_enum! {
     RingKeys = 18 => "ring_keys",
     /// Key id (16 bytes), resource (UTF-8) -> registration record.
     Registrations = 19 => "registrations",
-    /// Key id (16 bytes), number (u64 big endian) -> history record.
+    /// Key id (16 bytes), number (u64 big endian) -> history entry that is not part of a record in `Changes`.
     History = 20 => "history",
     /// Key or instance id (16 bytes) -> tombstone. Ids are never reused.
     Tombstones = 21 => "tombstones",
@@ -64,7 +65,7 @@ crate::named_enum::named_enum! {
     Deadlines = 22 => "deadlines",
     /// Due date in ms (u64 big endian), key id (16 bytes) -> nothing: scheduled rotations.
     Rotations = 23 => "rotations",
-    /// Event number (u64 big endian) -> event record.
+    /// Event number (u64 big endian) -> event that is not part of a record in `Changes`.
     Events = 24 => "events",
     /// Principal id (16 bytes) -> the count and age of the principal's idempotency records.
     Memories = 25 => "memories",
@@ -107,6 +108,14 @@ crate::named_enum::named_enum! {
     Erasures = 42 => "erasures",
     /// Member id and the last log index that the receipt covers (u64 big endian each) -> erasure receipt.
     ErasureReceipts = 43 => "erasure_receipts",
+    /// Audit sequence number (u64 big endian) -> change record. A queue.
+    Changes = 44 => "changes",
+    /// Sequence number of its last record (u64 big endian) -> closed segment of `Changes`.
+    ChangeSegments = 45 => "change_segments",
+    /// Principal id (16 bytes), request id (16 bytes) -> idempotency record. One queue per principal.
+    OrderedRequests = 46 => "ordered_requests",
+    /// Principal id (16 bytes), its highest request id (16 bytes) -> closed segment of `OrderedRequests`.
+    RequestSegments = 47 => "request_segments",
 }
 
 impl Table {
@@ -118,6 +127,17 @@ impl Table {
     /// The number that identifies the table in digests and snapshots.
     pub const fn number(self) -> u8 {
         self as u8
+    }
+
+    /// If this table holds queues, returns the prefix that `key` shares with all keys of its queue.
+    ///
+    /// A record leaves a queue only together with all lower keys of that queue, and none of them is written again.
+    pub fn queue_of(self, key: &[u8]) -> Option<&[u8]> {
+        match self {
+            Self::Changes => Some(&[]),
+            Self::OrderedRequests => key.get(..16),
+            _ => None,
+        }
     }
 }
 
@@ -160,6 +180,24 @@ pub trait Records: RecordsRead {
             None => self.delete(table, key),
         }
         old
+    }
+
+    /// Inserts a record into a queue, and adds it to the digest of its segment.
+    fn append(&mut self, table: Table, key: &[u8], value: Vec<u8>, segment: &mut StateDigest) {
+        segment.add(table, key, &value);
+        self.insert(table, key, value);
+    }
+
+    /// Removes the records of a queue up to and including the key `last`. `segment` must be their digest, so that they
+    /// need not be read.
+    fn drop_segment(&mut self, table: Table, last: &[u8], segment: StateDigest) {
+        let from = Bound::Included(table.queue_of(last).unwrap_or(last));
+        let mut found = StateDigest::default();
+        for (key, value) in self.range(table, from, Bound::Included(last), usize::MAX) {
+            found.add(table, &key, &value);
+            self.delete(table, &key);
+        }
+        debug_assert_eq!(found, segment, "{table:?} up to {last:02x?}");
     }
 }
 

@@ -1,6 +1,8 @@
 //! Validation of records that this node did not write. [`super::State`] assumes that every record decodes.
 
+use super::changes::{ChangeRecord, ChangeSegment};
 use super::record_store::Table;
+use super::requests::IdempotencyRecord;
 use super::{MACHINE, MEMBERS, SEAL, alias_of, subject_of};
 use crate::access::issuers::IssuerRecord;
 use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
@@ -16,7 +18,7 @@ use crate::instances::model::{ImportParams, InstanceRecord, KeyStateCounts, Ring
 use crate::keys::history::{EventRecord, HistoryRecord, Tombstone};
 use crate::keys::model::{KeyRecord, RegistrationRecord, VersionRecord};
 use crate::keys::usage_counts::{LastUse, UsageRecord};
-use crate::machine::model::{IdempotencySummary, MachineRecord};
+use crate::machine::model::{IdempotencySummary, MachineRecord, RequestSegment};
 use crate::membership::MembersRecord;
 use crate::seal::model::SealRecord;
 
@@ -61,6 +63,12 @@ pub fn is_well_formed(table: Table, key: &[u8], value: &[u8]) -> bool {
         Table::KeyPolicies => is::<ApprovalPolicy>(value),
         Table::Erasures => is::<ErasureRecord>(value),
         Table::ErasureReceipts => is::<SignedErasureReceipt>(value),
+        Table::Changes => is::<ChangeRecord>(value),
+        Table::ChangeSegments => {
+            codec::decode::<ChangeSegment>(value).is_ok_and(|segment| is_counter(segment.last))
+        }
+        Table::Requests | Table::OrderedRequests => is::<IdempotencyRecord>(value),
+        Table::RequestSegments => is::<RequestSegment>(value),
         _ => true,
     }
 }

@@ -289,7 +289,8 @@ fn of_a_purged_key_only_a_tombstone_is_left() {
         let left = s.machine.records.range(table, Bound::Unbounded, Bound::Unbounded, usize::MAX);
         let id = key_id("orders");
         let names_it = |key: &[u8]| key.windows(16).any(|part| part == id.bytes());
-        let by_itself = [Table::Tombstones, Table::Events, Table::Audit, Table::Requests];
+        let by_itself =
+            [Table::Tombstones, Table::Events, Table::Audit, Table::Changes, Table::Requests];
         let found = left.iter().any(|(key, value)| names_it(key) || names_it(value));
         assert!(!found || by_itself.contains(&table), "{} names the key", table.name());
     }

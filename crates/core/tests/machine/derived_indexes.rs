@@ -24,11 +24,15 @@ pub fn assert_follow_from_the_keys(records: &dyn RecordsRead) {
     let is_purged = |id: &[u8]| !ids.contains(id);
     for (table, expected) in expected(&keys) {
         let mut found = all(table);
-        match table {
+        if table == Table::Deadlines {
             // A purged key keeps its deadline entry until its remaining records are deleted.
-            Table::Deadlines => found.retain(|place| !is_purged(&place[8..])),
-            Table::History => found.retain(|place| !is_purged(&place[..16])),
-            _ => {}
+            found.retain(|place| !is_purged(&place[8..]));
+            // A disabled key may keep the entry of its expiry.
+            for key in keys.iter().filter(|key| key.state == KeyState::Disabled) {
+                let entry =
+                    key.expires_at_ms.map(|at| [&at.to_be_bytes()[..], key.id.bytes()].concat());
+                entry.filter(|it| !expected.contains(it)).map(|it| found.remove(&it));
+            }
         }
         assert_eq!(found, expected, "{}", table.name());
     }
@@ -73,15 +77,8 @@ fn assert_key_policies(
 fn expected(keys: &[KeyRecord]) -> BTreeMap<Table, BTreeSet<Vec<u8>>> {
     let instant = |at_ms: u64, id: KeyId| [&at_ms.to_be_bytes()[..], id.bytes()].concat();
     let mut tables = BTreeMap::from(
-        [
-            Table::Deadlines,
-            Table::Rotations,
-            Table::InstanceKeys,
-            Table::RingKeys,
-            Table::Aliases,
-            Table::History,
-        ]
-        .map(|table| (table, BTreeSet::new())),
+        [Table::Deadlines, Table::Rotations, Table::InstanceKeys, Table::RingKeys, Table::Aliases]
+            .map(|table| (table, BTreeSet::new())),
     );
     let mut add = |table, place| {
         tables.entry(table).or_default().insert(place);
@@ -98,14 +95,14 @@ fn expected(keys: &[KeyRecord]) -> BTreeMap<Table, BTreeSet<Vec<u8>>> {
         for alias in &key.aliases {
             add(Table::Aliases, [key.instance.bytes(), alias.as_bytes()].concat());
         }
-        for number in key.history.saturating_sub(limits::HISTORY_PER_KEY)..key.history {
-            add(Table::History, [key.id.bytes(), &number.to_be_bytes()[..]].concat());
-        }
     }
     tables
 }
 
 fn assert_whole(state: &State<'_>, key: &KeyRecord) {
+    let history = state.history(key.id);
+    assert_eq!(history.len() as u64, key.history.min(limits::HISTORY_PER_KEY), "{key:?}");
+    assert!(history.is_sorted_by_key(|entry| entry.index), "{history:?}");
     let erased = key.deletion.as_ref().is_some_and(|deletion| deletion.erased);
     let numbers = (1..=key.primary_version).filter(|number| !key.has_skipped(*number));
     for (number, version) in numbers.zip(state.versions(key.id)) {
@@ -136,18 +133,18 @@ fn assert_tokens_and_memories(state: &State<'_>, all: &dyn Fn(Table) -> BTreeSet
             |token: &&TokenRecord| token.principal == principal.id && token.over_ms.is_none();
         assert_eq!(principal.tokens as usize, tokens.iter().filter(live).count(), "{principal:?}");
     }
-    let order = all(Table::RequestOrder);
+    let (order, queued) = (all(Table::RequestOrder), all(Table::OrderedRequests));
     let of = |place: &[u8]| PrincipalId(Uuid::from_slice(&place[..16]).unwrap());
     let mut ends = BTreeSet::new();
     for principal in all(Table::Memories).iter().map(|place| of(place)) {
         let memory = state.memory(principal);
-        let remembered = order.iter().filter(|place| of(place) == principal);
+        let remembered = order.iter().chain(&queued).filter(|place| of(place) == principal);
         assert_eq!(remembered.count() as u64, memory.requests, "{principal} {memory:?}");
         ends.extend(memory.next_ms().map(|at_ms| instant(at_ms, principal.bytes())));
     }
     assert_eq!(all(Table::MemoryEnds), ends);
     assert_eq!(all(Table::Requests).len(), order.len());
-    assert_eq!(state.machine().remembered, order.len() as u64);
+    assert_eq!(state.machine().remembered, (order.len() + queued.len()) as u64);
 }
 
 fn assert_instances_and_rings(state: &State<'_>, keys: &[KeyRecord]) {

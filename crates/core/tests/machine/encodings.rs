@@ -6,7 +6,6 @@ use crate::script::*;
 use conclave_core::access::roles::Role;
 use conclave_core::audit::model::AuditRecord;
 use conclave_core::codec::{self, DecodeError, Encodable};
-use conclave_core::feature_levels;
 use conclave_core::keys::history::Tombstone;
 use conclave_core::keys::lifecycle::DeletionPreset;
 use conclave_core::keys::model::KeyRecord;
@@ -15,7 +14,9 @@ use conclave_core::machine::entry::Entry;
 use conclave_core::machine::model::MachineRecord;
 use conclave_core::machine::outcome::{Applied, Outcome};
 use conclave_core::seal::model::SealRecord;
+use conclave_core::state::MACHINE;
 use conclave_core::state::record_store::{MemoryRecords, Table};
+use conclave_core::{feature_levels, limits};
 use minicbor::{Decode, Encode};
 use proptest::prelude::*;
 
@@ -140,6 +141,28 @@ fn a_state_as_bytes() {
     }
     table.push_str(&format!("digest {}\n", script.machine.digest));
     insta::assert_snapshot!("state", table);
+}
+
+/// Pins the encoding of the queues that are dropped by the segment, and of the records that point into them.
+#[test]
+fn segments_as_bytes() {
+    let mut script = ScriptedCluster::unsealed();
+    crate::approvals::raise(&mut script, feature_levels::SEGMENTS);
+    script.admin().create_key("orders").unwrap();
+    script.unchecked = true;
+    for number in 0..limits::REQUESTS_PER_SEGMENT + 1 {
+        let admin = script.admin().request(crate::segments::ordered_id(START_MS, number));
+        if number % 2 == 0 { admin.disable("orders") } else { admin.enable("orders") }.unwrap();
+    }
+    let (mut table, records) = (String::new(), script.machine.dump());
+    for of in [Table::Meta, Table::Memories].iter().chain(&Table::ALL[44..48]) {
+        let is_wanted = |key: &[u8]| *of != Table::Meta || key == MACHINE;
+        let (_, (key, value)) =
+            records.iter().rfind(|(table, (key, _))| table == of && is_wanted(key)).unwrap();
+        let key: String = key.iter().map(|byte| format!("{byte:02x}")).collect();
+        hex(&mut table, &format!("{} {key}", of.name()), value);
+    }
+    insta::assert_snapshot!("segments", table);
 }
 
 /// Whether `key` is the last in its table. One sample is enough for tables that grow with every entry.

@@ -92,6 +92,13 @@ impl PreApplyState {
             _ if applied.replayed => false,
             Table::Audit | Table::Requests | Table::RequestOrder => true,
             Table::Memories | Table::MemoryEnds => true,
+            Table::OrderedRequests | Table::RequestSegments => true,
+            Table::Changes | Table::ChangeSegments => {
+                after.machine().next_event == self.machine.next_event || !self.due.is_empty()
+            }
+            // Older history entries and events move out of a dropped segment, or leave their queue.
+            Table::History if after.machine().audit_begins() > self.machine.audit_begins() => true,
+            Table::Events if touched.key[..] < self.machine.next_event.to_be_bytes()[..] => true,
             Table::Keys | Table::History if key.is_none_or(|key| !self.due.contains(&key)) => {
                 self.key.as_ref().is_some_and(|before| is_only_noted(before, after))
             }
@@ -103,6 +110,8 @@ impl PreApplyState {
 
 /// Whether the key is unchanged except for one new history entry.
 fn is_only_noted(before: &KeyRecord, after: &State<'_>) -> bool {
-    let noted = KeyRecord { history: before.history + 1, ..before.clone() };
-    after.key(before.id) == Some(noted)
+    after.key(before.id).is_some_and(|key| {
+        let latest_change = key.latest_change;
+        key == KeyRecord { history: before.history + 1, latest_change, ..before.clone() }
+    })
 }

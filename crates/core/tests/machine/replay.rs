@@ -216,6 +216,13 @@ fn the_random_log_reaches_what_can_be_reached() {
             seen.note(&Entry { stamp, proposal }, &answer);
         }
     }
+    let mut script = crate::approvals::current_company();
+    script.admin().create_key("orders").unwrap();
+    for command in ["orders", "unknown"].map(|key| crate::expiry::expire(key, None)) {
+        let proposal = script.admin().proposal(command);
+        let answer = script.apply(proposal.clone());
+        seen.note(&Entry { stamp: script.machine.counters().time(), proposal }, &answer);
+    }
     for (entry, answer) in crate::erasure::log() {
         seen.note(&entry, &answer);
     }

@@ -105,16 +105,32 @@ impl StateScrub {
         let (view, since) = self.changes.take(&self.state);
         let before = std::mem::replace(&mut self.view, view);
         match since {
-            ChangedRecords::Records(records) => {
-                for (table, key) in records {
-                    if self.has_added(table, &key) {
-                        before.get(table, &key).inspect(|old| self.sum.subtract(table, &key, old));
-                        self.view.get(table, &key).inspect(|new| self.sum.add(table, &key, new));
-                    }
-                }
-            }
+            ChangedRecords::Records(records) => self.correct(&before, &records),
             ChangedRecords::Nothing | ChangedRecords::Everything => {
                 (self.sum, self.tables, self.last) = (StateDigest::default(), 0, None);
+            }
+        }
+    }
+
+    /// Replaces the values that the changed records had in `before` with their current ones.
+    fn correct(&mut self, before: &ReadTxn, changed: &BTreeSet<(Table, Vec<u8>)>) {
+        let mut last_dropped: Option<(Table, &[u8])> = None;
+        for (table, key) in changed.iter().map(|(table, key)| (*table, key.as_slice())) {
+            // Only the last record of a dropped segment is certain to be reported.
+            if let Some(queue) = table.queue_of(key)
+                && self.view.get(table, key).is_none()
+            {
+                let done = last_dropped.replace((table, key));
+                let done = done.filter(|(of, done)| *of == table && done.starts_with(queue));
+                let from = done.map_or(Bound::Included(queue), |(_, done)| Bound::Excluded(done));
+                for (key, old) in before.range(table, from, Bound::Included(key), usize::MAX) {
+                    if self.has_added(table, &key) {
+                        self.sum.subtract(table, &key, &old);
+                    }
+                }
+            } else if self.has_added(table, key) {
+                before.get(table, key).inspect(|old| self.sum.subtract(table, key, old));
+                self.view.get(table, key).inspect(|new| self.sum.add(table, key, new));
             }
         }
     }
@@ -201,6 +217,8 @@ pub(crate) fn scrub(
 mod tests {
     use super::*;
     use crate::apply::backlog::{LONG_BACKLOG, MAX_CHECK_DELAY};
+    use conclave_core::codec::{decode, encode};
+    use conclave_core::state::digest::DigestTrackingRecords;
     use conclave_core::state::record_store::Records;
     use conclave_storage::LogFile;
     use conclave_testkit::{
@@ -232,9 +250,29 @@ mod tests {
             }
             touched.push(TouchedRecordKey { table, key });
         }
+        let mut tracked = DigestTrackingRecords::new(&mut batch, digest, &mut touched);
+        change_queue(&mut tracked, Table::Changes, &[], dice);
+        change_queue(&mut tracked, Table::OrderedRequests, &[dice.below(2) as u8; 16], dice);
         let mut since = changes.lock();
         batch.commit(&[]);
         since.changed(&touched);
+    }
+
+    /// Appends to a queue, and may drop some of its records.
+    fn change_queue(records: &mut dyn Records, table: Table, queue: &[u8], dice: &mut SeededRng) {
+        let key = |number: u64| [queue, &number.to_be_bytes()].concat();
+        let next = records.get(Table::Meta, b"next").map_or(0, |it| decode(&it).unwrap());
+        for number in next..next + 8 {
+            records.append(table, &key(number), dice.bytes(8), &mut StateDigest::default());
+        }
+        records.put(Table::Meta, b"next", encode(&(next + 8)));
+        let (from, to) = (Bound::Included(queue), key(u64::MAX));
+        let segment = records.range(table, from, Bound::Included(&to), dice.below(8) as usize);
+        let mut digest = StateDigest::default();
+        segment.iter().for_each(|(key, value)| digest.add(table, key, value));
+        if let Some((last, _)) = segment.last() {
+            records.drop_segment(table, last, digest);
+        }
     }
 
     #[test]

@@ -167,6 +167,14 @@ settings! {
         /// Whether the node serves the web console at `/console` on `api.listen`. A development cluster also serves it
         /// on `local.listen`, without TLS. Default: false.
         pub enabled: bool = false => Flag,
+        /// The console's URL in mails. Default: `/console` at `api.advertise`, if the console is enabled.
+        pub url: Option<String> = None => Url,
+        /// The name of the issuer through which users can sign in. Its audience is the console's client ID. Default: none.
+        pub sso_issuer: Option<String> = None => Text,
+        /// The file that holds the client secret, if the provider requires one. Default: none.
+        pub sso_client_secret_file: Option<PathBuf> = None => Path,
+        /// Scopes to request besides `openid`, separated by spaces. Default: none.
+        pub sso_scopes: Option<String> = None => Text,
     }
 
     /// The `[key_protect]` configuration section: the IBM Key Protect front end.
@@ -468,6 +476,12 @@ pub enum LogFormat {
 }
 
 impl Config {
+    /// Returns the URL of the console without a trailing slash, if there is one.
+    pub fn console_url(&self) -> Option<String> {
+        let own = self.console.enabled.then(|| format!("https://{}/console", self.api_advertise()));
+        self.console.url.as_ref().map(|url| url.trim_end_matches('/').to_owned()).or(own)
+    }
+
     /// Reads the file, applies environment overrides (`CONCLAVE__A__B`), and runs every check that needs no other file.
     ///
     /// # Errors

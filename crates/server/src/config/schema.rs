@@ -10,6 +10,7 @@ use conclave_formats::limits::MAX_INITIAL_MEMBERS;
 use conclave_formats::values::duration;
 
 use conclave_formats::{names, nearest};
+use conclave_service::request::validate::is_safe_url;
 use toml::{Table, Value};
 
 use super::error::ConfigError;
@@ -70,6 +71,8 @@ pub enum ValueKind {
     Host,
     /// An email address.
     Mail,
+    /// An HTTPS URL, or an HTTP URL on loopback.
+    Url,
     /// An HTTP header name or authentication scheme.
     HttpToken,
     /// Any non-empty string.
@@ -131,6 +134,7 @@ impl ValueKind {
                     .to_owned()
             }
             Self::Number(least, most) => format!("an integer from {least} to {most}"),
+            Self::Url => "a URL such as \"https://kms.example.org/console\"".to_owned(),
             Self::Flag => "true or false".to_owned(),
             Self::OneOf(words) => format!("\"{}\"", words.join("\", \"")),
             Self::Members => {
@@ -263,6 +267,7 @@ impl ValueKind {
             Self::HttpToken => {
                 http::HeaderName::try_from(text).is_err().then_some("not a single word")
             }
+            Self::Url => (!is_safe_url(text)).then_some("not an https URL"),
             Self::Host => (!is_host(text)).then_some("not a host"),
             Self::Mail => names::mail(text).is_err().then_some("not an email address"),
             Self::Listen => listen_address(text).is_none().then_some("not a valid listen address"),

@@ -3,7 +3,7 @@
 use crate::listen::health_probes::HealthProbes;
 use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
 use conclave_aws_kms::AwsKms;
-use conclave_console::{Console, ConsoleTlsMode};
+use conclave_console::{Console, ConsoleTlsMode, SingleSignOn};
 use conclave_core::ports::platform::random_uuid;
 use conclave_front::{Connect, Disabled, FrontEnd, Router};
 use conclave_key_protect::KeyProtect;
@@ -25,7 +25,12 @@ pub(super) struct EnabledFrontEnds {
 }
 
 /// Returns the router of the API listener. The first front end that matches a request serves it.
-pub(super) fn api(routes: Routes, on: EnabledFrontEnds, services: Services) -> axum::Router {
+pub(super) fn api(
+    routes: Routes,
+    on: EnabledFrontEnds,
+    services: Services,
+    sso: Option<Arc<dyn SingleSignOn>>,
+) -> axum::Router {
     let switch = |is_on, setting, front_end: Box<dyn FrontEnd>| -> Box<dyn FrontEnd> {
         if is_on { front_end } else { Box::new(Disabled { front_end, setting }) }
     };
@@ -33,7 +38,7 @@ pub(super) fn api(routes: Routes, on: EnabledFrontEnds, services: Services) -> a
     let transit = Transit::new(Arc::new(SystemClock), health_probe(services.clone()));
     let front_ends = vec![
         Box::new(HealthProbes(services)),
-        switch(on.console, "console.enabled", console(ConsoleTlsMode::Tls)),
+        switch(on.console, "console.enabled", console(ConsoleTlsMode::Tls, sso)),
         switch(on.key_protect, "key_protect.enabled", Box::new(key_protect)),
         switch(on.transit, "transit.enabled", Box::new(transit)),
         switch(on.aws_kms, "aws_kms.enabled", Box::new(AwsKms::new(Arc::new(SystemClock)))),
@@ -43,8 +48,8 @@ pub(super) fn api(routes: Routes, on: EnabledFrontEnds, services: Services) -> a
 }
 
 /// Returns the console's paths for the loopback listener, where a browser needs no TLS certificate.
-pub(super) fn loopback_console(routes: Routes) -> axum::Router {
-    let router = router(routes, vec![console(ConsoleTlsMode::Loopback)]);
+pub(super) fn loopback_console(routes: Routes, sso: Option<Arc<dyn SingleSignOn>>) -> axum::Router {
+    let router = router(routes, vec![console(ConsoleTlsMode::Loopback, sso)]);
     let paths = ["/console", "/console/{*page}"].into_iter();
     paths.fold(axum::Router::new(), |it, path| it.route_service(path, router.clone()))
 }
@@ -63,8 +68,8 @@ fn health_probe(services: Services) -> NodeHealthProbe {
     })
 }
 
-fn console(transport: ConsoleTlsMode) -> Box<dyn FrontEnd> {
-    Box::new(Console::new(transport, Arc::new(SystemClock)))
+fn console(transport: ConsoleTlsMode, sso: Option<Arc<dyn SingleSignOn>>) -> Box<dyn FrontEnd> {
+    Box::new(Console::new(transport, Arc::new(SystemClock)).with_single_sign_on(sso))
 }
 
 fn router(routes: Routes, front_ends: Vec<Box<dyn FrontEnd>>) -> Router {

@@ -23,6 +23,7 @@ use crate::limits::{
     FINAL_USAGE_REPORT_TIMEOUT, FINAL_WRITES_TIMEOUT, LEADERSHIP_TRANSFER_TIMEOUT,
 };
 use crate::listen::{self, ApiWorkerPool, DrainSignal, health_probes};
+use crate::outbound::openid_sign_in::OpenIdSignIn;
 use crate::process::clock_and_entropy::{SystemClock, SystemEntropy};
 use crate::process::logging;
 use crate::process::signals::{self, StopSignals};
@@ -143,13 +144,15 @@ async fn live(
         aws_kms: config.aws_kms.enabled,
         json: config.json.enabled,
     };
+    let sso = OpenIdSignIn::of(&config.console, services.clone());
     let routes = |journal| conclave_api::routes(&services, journal);
     let routers = journals.of_workers().map(|journal| {
-        let router = front_ends::api(routes(journal), on, services.clone());
+        let router = front_ends::api(routes(journal), on, services.clone(), sso.clone());
         listen::behind_proxies(router, &config.api.trusted_proxies)
     });
     let refusals = journals.records().refusals.filter(|_| on.console && config.development.enabled);
-    let console_here = refusals.map(routes).map(front_ends::loopback_console);
+    let console_here =
+        refusals.map(routes).map(|routes| front_ends::loopback_console(routes, sso.clone()));
     let workers = ApiWorkerPool::start(api_tls, routers.collect(), drain_signal)
         .map_err(|error| cannot_run(&error))?;
     let notifier = NotifierThread::start(services.clone()).map_err(|error| cannot_run(&error))?;
@@ -364,7 +367,7 @@ fn api_config(files: &ReloadableConfig, journals: &NodeAuditLogs) -> ApiConfig {
         version: VERSION.to_owned(),
         syncs: conclave_storage::syncs,
         dropped_log_lines: logging::dropped_lines,
-        fetch_keys: outbound::issuer_keys::fetch,
+        fetch_keys: outbound::openid_provider::fetch_keys,
         readmissions_per_day: match config.seal.readmission {
             true => config.seal.readmissions_per_day,
             false => 0,
@@ -375,6 +378,7 @@ fn api_config(files: &ReloadableConfig, journals: &NodeAuditLogs) -> ApiConfig {
         audit: journals.records(),
         notices: events::of(config),
         refused,
+        console_url: config.console_url(),
         calls_per_source: NonZeroU32::new(config.limits.calls_per_source),
         calls_per_principal: NonZeroU32::new(config.limits.calls_per_principal),
         ..ApiConfig::new(&config.cluster.name, config.node.id)

@@ -2,7 +2,8 @@
 
 pub mod forward_proxy;
 pub mod http_client;
-pub mod issuer_keys;
+pub mod openid_provider;
+pub mod openid_sign_in;
 
 use std::error::Error;
 use std::fmt::Debug;

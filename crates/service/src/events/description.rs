@@ -38,6 +38,8 @@ pub(super) struct EventDescription {
     details: String,
     /// CLI commands that the reader may want to run.
     commands: Vec<String>,
+    /// The path of the console's page about the event, below the console's URL.
+    page: Option<String>,
     /// The machine-readable fields for the webhook payload.
     facts: Map<String, Value>,
 }
@@ -52,6 +54,7 @@ impl EventDescription {
             meaning,
             details: String::new(),
             commands,
+            page: None,
             facts,
         }
     }
@@ -105,6 +108,10 @@ pub(super) fn say(state: &State<'_>, point: &ViewAndTime, event: &EventRecord) -
         None => of_cluster(state, event, &by_whom(by.as_deref())),
     };
     let mut said = said.fact("by", by);
+    said.page = match (&event.kind, event.key) {
+        (EventKind::ApprovalWaits { approval }, _) => Some(format!("approvals/{approval}")),
+        (_, key) => key.map(|key| format!("keys/{key}")),
+    };
     // Only principals who can approve the request receive this event, and they may see the details of its key.
     if let EventKind::ApprovalWaits { approval } = event.kind
         && let Some(record) = state.approval(approval)
@@ -449,6 +456,7 @@ pub(super) fn subject(cluster: &str, said: &[EventDescription]) -> String {
 /// Returns the body of a mail about these events.
 pub(super) fn mail(
     cluster: &str,
+    console_url: Option<&str>,
     to: &MailRecipient<'_>,
     said: &[EventDescription],
     has_missed: bool,
@@ -465,6 +473,9 @@ pub(super) fn mail(
         text.push_str(&wrapped(&said.sentences()));
         if !said.details.is_empty() {
             text.push_str(&format!("\n{}", said.details));
+        }
+        if let Some((console, page)) = console_url.zip(said.page.as_ref()) {
+            text.push_str(&format!("\n    {console}/{page}\n"));
         }
         if !said.commands.is_empty() {
             text.push('\n');

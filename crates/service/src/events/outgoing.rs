@@ -122,7 +122,8 @@ impl NotificationBuilder<'_> {
                 let first = said.first().map_or(0, |(seq, _)| *seq);
                 let said: Vec<_> = said.into_iter().map(|(_, said)| said).collect();
                 let subject = description::subject(cluster, &said);
-                let text = description::mail(cluster, reader, &said, has_missed);
+                let console_url = self.ctx.config.console_url.as_deref();
+                let text = description::mail(cluster, console_url, reader, &said, has_missed);
                 let id = format!("{}.{}@{cluster}.conclave", id(first), id(next));
                 NotificationPayload::Mail(
                     MailNotification { to: address.clone(), subject, text, id, is_test: false },

@@ -20,10 +20,12 @@ use crate::request::proposal_signer::ProposalSigner;
 use crate::seal::CeremonyCoordinator;
 use crate::seal::auto_unseal::{AutoUnsealJob, UnsealHardware};
 use apply_observer::NodeApplyObserver;
+use conclave_core::access::issuers::IssuerRecord;
 use conclave_core::audit::journal::search::AuditSearchRecord;
 use conclave_core::health::alarms::Alarms;
 use conclave_core::ports::platform::{Clock, Entropy};
 use conclave_core::ports::replica::{ApplyObserver, PeerSealHandler, Replica};
+use conclave_core::state::State;
 use conclave_crypto::identity::node_key::NodeKey;
 use conclave_proto::v1;
 use futures::future::BoxFuture;
@@ -123,6 +125,11 @@ impl Services {
     pub fn new(shared: NodeComponents, replica: Arc<dyn Replica>) -> Self {
         shared.ctx.attach(replica);
         Self(shared)
+    }
+
+    /// Returns the JWT issuer with this name, as of the newest applied entry.
+    pub fn issuer(&self, name: &str) -> Option<IssuerRecord> {
+        State(&*self.0.ctx.replica().state()).issuer(name)
     }
 
     /// Renders an audit record for an audit sink, with principal ids resolved to names.

@@ -113,6 +113,7 @@ fn record(id: KeyId, primary_version: u32, changed_at: u64) -> KeyRecord {
         origin: None,
         updated_at_ms: None,
         told_end_ms: None,
+        latest_change: None,
         usage_limit: None,
         skipped_versions: None,
         annotations: None,

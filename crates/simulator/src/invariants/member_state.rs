@@ -10,6 +10,7 @@ use conclave_core::keys::model::{KeyRecord, VersionRecord};
 use conclave_core::machine::model::MachineRecord;
 use conclave_core::seal::model::SealRecord;
 use conclave_core::state::State;
+use conclave_core::state::changes::ChangeRecord;
 use conclave_core::state::record_store::{Record, RecordsRead, Table};
 use conclave_formats::Reason;
 
@@ -69,9 +70,13 @@ impl MemberAuditLog {
     }
 }
 
-/// Returns a member's audit records in their stored encoding, oldest first.
+/// Returns a member's audit records, encoded, oldest first.
 pub(super) fn stored(end: &MemberFinalState) -> Vec<Record> {
-    end.records.range(Table::Audit, Bound::Unbounded, Bound::Unbounded, usize::MAX)
+    let all = |table| end.records.range(table, Bound::Unbounded, Bound::Unbounded, usize::MAX);
+    let changes = all(Table::Changes).into_iter().map(|(key, bytes)| {
+        (key, codec::decode(&bytes).map_or(bytes, |it: ChangeRecord| codec::encode(&it.audit)))
+    });
+    all(Table::Audit).into_iter().chain(changes).collect()
 }
 
 /// Whether this record's outcome is stored in the idempotency table, and so decides the response to a retry. Timer

@@ -5,9 +5,11 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::ops::Bound;
 
+use conclave_core::state::digest::StateDigest;
 use conclave_core::state::record_store::{Record, Records, RecordsRead, Table};
 use foldhash::fast::FixedState;
 
+use super::dropped::DroppedSegments;
 use super::lock::StateLockGuard;
 use super::overlay::{BatchChanges, LiveKeyLowerBounds, MergedRecords, change_of, is_empty};
 use super::{ReadTxn, StateFile};
@@ -20,6 +22,7 @@ pub struct ApplyTxn {
     ranges: RefCell<HashMap<RangeCacheKey, Vec<Record>, FixedState>>,
     fronts: RefCell<LiveKeyLowerBounds>,
     changes: BatchChanges,
+    dropped: DroppedSegments,
     state: StateFile,
     turn: StateLockGuard,
 }
@@ -36,8 +39,8 @@ impl ApplyTxn {
         let base = state.read();
         let fronts = RefCell::new(base.version.overlay.fronts().clone());
         let seen = RefCell::new(array::from_fn(|_| HashMap::default()));
-        let ranges = RefCell::default();
-        Self { base, seen, ranges, fronts, changes: BatchChanges::new(), state, turn }
+        let (ranges, changes, dropped) = Default::default();
+        Self { base, seen, ranges, fronts, changes, dropped, state, turn }
     }
 
     /// Returns the applied-state metadata record `name` as it was before this transaction.
@@ -48,8 +51,8 @@ impl ApplyTxn {
     /// Atomically publishes the changes together with the `applied` metadata records. They are not durable until
     /// [`super::StateFile::sync`].
     pub fn commit(self, applied: &[(&str, Vec<u8>)]) {
-        let Self { base, changes, state, turn, fronts, seen: _, ranges: _ } = self;
-        state.replace(&base, &changes, applied, fronts.into_inner());
+        let Self { base, changes, dropped, state, turn, fronts, seen: _, ranges: _ } = self;
+        state.replace(&base, &changes, dropped, applied, fronts.into_inner());
         drop(turn);
     }
 
@@ -82,9 +85,11 @@ impl ApplyTxn {
         if is_empty(from, to) {
             return Vec::new();
         }
-        let base = || self.base.iter(table, from, to);
+        let is_kept = |key: &[u8]| !self.dropped.hides(table, key);
+        let base = || self.base.iter(table, from, to).filter(|(key, _)| is_kept(key));
         if let Some(changes) = self.changes.get(&table) {
             let changes = changes.range::<[u8], _>((from, to)).map(change_of);
+            let changes = changes.filter(|(key, _)| is_kept(key));
             return MergedRecords::new(base(), changes).take(limit).collect();
         }
         // Cache range reads: every command reads its caller's roles.
@@ -96,6 +101,9 @@ impl ApplyTxn {
 
 impl RecordsRead for ApplyTxn {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
+        if self.dropped.hides(table, key) {
+            return None;
+        }
         match self.change(table, key) {
             Some(change) => change.clone(),
             None => self.get_committed(table, key),
@@ -140,5 +148,10 @@ impl Records for ApplyTxn {
         // Move the old value out of the cache, since later reads will see the new one.
         let seen = || self.seen.get_mut()[usize::from(table.number())].remove(key);
         changed.or_else(seen).unwrap_or_else(|| self.base.get(table, key))
+    }
+
+    fn drop_segment(&mut self, table: Table, last: &[u8], _: StateDigest) {
+        self.dropped.add(table, last);
+        self.ranges.get_mut().retain(|(of, ..), _| *of != table);
     }
 }

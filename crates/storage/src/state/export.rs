@@ -95,7 +95,8 @@ impl SnapshotStream {
             self.stage = ExportStage::Trailer;
             return Ok(());
         };
-        let is_memory = |table| matches!(table, Table::Requests | Table::RequestOrder);
+        let is_memory =
+            |table| matches!(table, Table::Requests | Table::RequestOrder | Table::OrderedRequests);
         for (place, table, key, value) in self.read.together(tables, after.as_deref()) {
             if is_memory(table) && Mutant::MemoryLostInSnapshot.active() {
                 continue;

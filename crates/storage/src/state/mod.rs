@@ -5,6 +5,7 @@
 //! changes of many entries once, in key order. After a crash the file holds the state and metadata of the last sync.
 
 mod apply;
+mod dropped;
 mod export;
 mod install_snapshot;
 mod lock;
@@ -22,6 +23,7 @@ use crate::limits::{STATE_CACHE_BYTES, UNSYNCED_BYTES};
 use crate::redb_open::{self, DatabaseOptions};
 use crate::tables;
 use conclave_core::ports::platform::Clock;
+use dropped::DroppedSegments;
 use lock::{StateLock, StateLockGuard};
 use on_disk::OnDiskState;
 use overlay::{BatchChanges, LiveKeyLowerBounds, UnsyncedOverlay};
@@ -178,12 +180,13 @@ impl StateFile {
         &self,
         newest: &ReadTxn,
         changes: &BatchChanges,
+        dropped: DroppedSegments,
         applied: &[(&str, Vec<u8>)],
         fronts: LiveKeyLowerBounds,
     ) {
         let StateVersion { base, frozen, overlay } = &*newest.version;
         let mut overlay = overlay.clone();
-        overlay.commit(changes, applied, fronts);
+        overlay.commit(changes, dropped, applied, fronts);
         let version = StateVersion { base: base.clone(), frozen: frozen.clone(), overlay };
         let version = Arc::new(version);
         self.shared.current.write().version = version;

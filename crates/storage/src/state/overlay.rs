@@ -8,6 +8,7 @@ use std::sync::Arc;
 use conclave_core::mutants::Mutant;
 use conclave_core::state::record_store::Table;
 
+use super::dropped::DroppedSegments;
 use super::sorted_runs::{RecordChange, SortedRuns};
 
 /// The changes of one batch of entries: the new value of each record, or `None` if it was removed.
@@ -22,6 +23,7 @@ pub(super) fn change_of<'a>((key, value): (&'a Vec<u8>, &'a Option<Vec<u8>>)) ->
 #[derive(Clone)]
 pub(super) struct UnsyncedOverlay {
     tables: [SortedRuns; Table::ALL.len()],
+    dropped: Arc<DroppedSegments>,
     /// All applied-state metadata records, including those already in the file.
     applied: Arc<BTreeMap<String, Vec<u8>>>,
     /// Commits since the last sync.
@@ -35,6 +37,7 @@ impl UnsyncedOverlay {
         let tables = array::from_fn(|_| SortedRuns::default());
         Self {
             tables,
+            dropped: Arc::default(),
             applied: Arc::new(applied),
             commits: 0,
             fronts: LiveKeyLowerBounds::default(),
@@ -55,11 +58,15 @@ impl UnsyncedOverlay {
     pub(super) fn commit(
         &mut self,
         changes: &BatchChanges,
+        dropped: DroppedSegments,
         applied: &[(&str, Vec<u8>)],
         fronts: LiveKeyLowerBounds,
     ) {
         for (table, records) in changes {
             self.tables[usize::from(table.number())].add(records.iter().map(change_of));
+        }
+        if !dropped.is_empty() {
+            Arc::make_mut(&mut self.dropped).extend(dropped);
         }
         if !applied.is_empty() {
             let named = applied.iter().map(|(name, value)| ((*name).to_owned(), value.clone()));
@@ -67,6 +74,11 @@ impl UnsyncedOverlay {
         }
         self.commits += 1;
         self.fronts = fronts;
+    }
+
+    /// Returns the dropped segments. [`Self::get`] and [`Self::range`] do not take them into account.
+    pub(super) fn dropped(&self) -> &DroppedSegments {
+        &self.dropped
     }
 
     /// Returns the known lower bound on the keys of each table.

@@ -27,6 +27,12 @@ impl StateVersion {
         self.overlay.get(table, key).or_else(frozen)
     }
 
+    /// Returns whether a record belongs to a segment that was dropped since the last sync.
+    fn is_dropped(&self, table: Table, key: &[u8]) -> bool {
+        let hides = |overlay: &UnsyncedOverlay| overlay.dropped().hides(table, key);
+        hides(&self.overlay) || self.frozen().is_some_and(hides)
+    }
+
     /// Returns the changes that a running sync is writing to the file, if any.
     fn frozen(&self) -> Option<&UnsyncedOverlay> {
         if Mutant::BlindToSync.active() { None } else { self.frozen.as_deref() }
@@ -80,7 +86,7 @@ impl ReadTxn {
             let written = MergedRecords::new(base.iter(table, from, to), frozen);
             MergedRecords::new(written, overlay.range(table, from, to))
         });
-        records.into_iter().flatten()
+        records.into_iter().flatten().filter(move |(key, _)| !self.version.is_dropped(table, key))
     }
 
     /// Iterates in file order over `tables`, which must share one redb table, starting after the redb key `after`. This
@@ -105,7 +111,7 @@ impl ReadTxn {
                 placed.skip_while(move |(place, ..)| Some(place.as_slice()) <= after).peekable()
             })
             .collect();
-        std::iter::from_fn(move || {
+        let merged = std::iter::from_fn(move || {
             loop {
                 let places =
                     changes.iter_mut().filter_map(|changes| Some(changes.peek()?.0.clone()));
@@ -123,12 +129,16 @@ impl ReadTxn {
                     return Some((place, table, key.to_vec(), value.to_vec()));
                 }
             }
-        })
+        });
+        merged.filter(|(_, table, key, _)| !self.version.is_dropped(*table, key))
     }
 }
 
 impl RecordsRead for ReadTxn {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
+        if self.version.is_dropped(table, key) {
+            return None;
+        }
         match self.version.change(table, key) {
             Some((_, value)) => value.map(<[u8]>::to_vec),
             None => self.version.base.get(table, key),

@@ -68,6 +68,13 @@ pub(super) fn write(database: &Database, committed: &UnsyncedOverlay) -> Result<
             write_alike(&mut file, changes)?;
         }
     }
+    // After the changes, which may include records of these segments.
+    for (table, first, last) in committed.dropped().ranges() {
+        rest();
+        let (first, last) = (tables::file_key(table, first), tables::file_key(table, last));
+        let mut file = write.open_table(tables::file_table(table))?;
+        file.retain_in(first.as_slice()..=last.as_slice(), |_, _| false)?;
+    }
     let mut applied = write.open_table(tables::APPLIED)?;
     for (name, value) in committed.applied() {
         let stored = with_checksum(tables::APPLIED_NAME, name.as_bytes(), value);

@@ -1,8 +1,10 @@
 //! Helpers shared by this crate's tests.
 
 use std::future::Future;
+use std::ops::Bound::Included;
 use std::sync::Arc;
 
+use conclave_core::state::digest::StateDigest;
 use conclave_core::state::record_store::{MemoryRecords, Records, RecordsRead, Table};
 use conclave_storage::{LogFile, OpenError, StateFile};
 use conclave_testkit::{
@@ -54,6 +56,26 @@ pub fn apply_batch(records: &mut impl Records, number: u64) {
         }
     }
     records.put(Table::Meta, b"newest", number.to_be_bytes().to_vec());
+    let queues: [(Table, &[u8]); 3] = [
+        (Table::Changes, &[]),
+        (Table::OrderedRequests, &[1; 16]),
+        (Table::OrderedRequests, &[2; 16]),
+    ];
+    for (table, queue) in queues {
+        let key = |number: u64| [queue, &number.to_be_bytes()].concat();
+        records.append(table, &key(number), dice.bytes(20), &mut StateDigest::default());
+        let held = records.range(table, Included(queue), Included(&key(number)), usize::MAX);
+        if dice.chance(20) {
+            let (segment, mut digest) =
+                (&held[..=dice.below(held.len() as u64) as usize], StateDigest::default());
+            segment.iter().for_each(|(key, value)| digest.add(table, key, value));
+            let (last, _) = segment.last().unwrap();
+            records.drop_segment(table, last, digest);
+            assert_eq!(records.get(table, last), None);
+            let left = records.range(table, Included(queue), Included(&key(number)), usize::MAX);
+            assert_eq!(left, held[segment.len()..]);
+        }
+    }
 }
 
 /// Commits batch `number` to the state file, storing the number in the `applied` metadata record.

@@ -121,7 +121,7 @@ fn a_snapshot_holds_every_table() {
 fn the_mutant_that_leaves_the_request_memory_out_is_caught() {
     use conclave_core::mutants::{Mutant, with};
     let found = with(Mutant::MemoryLostInSnapshot, tables_in_a_snapshot);
-    let memory = [Table::Requests, Table::RequestOrder];
+    let memory = [Table::Requests, Table::RequestOrder, Table::OrderedRequests];
     let expected: Vec<Table> = Table::ALL.into_iter().filter(|t| !memory.contains(t)).collect();
     assert_eq!(found, expected);
 }

@@ -8,7 +8,7 @@ use conclave_formats::Reason;
 
 const ERRORS: &str = "docs/errors/";
 /// The limits on the size of the manual, in words.
-const MAX_WORDS: usize = 67_000;
+const MAX_WORDS: usize = 67_500;
 const MAX_ARCHITECTURE_WORDS: usize = 2_000;
 
 pub fn findings(files: &[(String, String)]) -> Vec<String> {

@@ -22,6 +22,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("console", &["core", "formats", "front", "proto"]),
     ("client", &["proto", "formats"]),
     ("kms-plugin", &["client", "proto"]),
+    // The Python SDK has an exception for each error reason.
+    ("protogen", &["formats"]),
     ("bench", &["client", "formats", "proto"]),
     // Signed approvals are verified without a cluster.
     ("cli", &["bench", "client", "proto", "formats", "core"]),

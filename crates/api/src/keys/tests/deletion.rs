@@ -328,7 +328,7 @@ async fn what_is_refused_on_the_way_says_why_and_until_when() {
     enable in the cool-down: TOO_EARLY action=Enable not_before=2027-01-01T00:00:30Z | Enable is not allowed before 2027-01-01T00:00:30Z | send a new request after that time
     delete twice: KEY_STATE action=Delete allowed=Restore,Purge key_id=01a2ce8b-d400-7cb3-b89d-41bdcb822e2a state=Destroyed | the key bills is Destroyed; Delete is not allowed in this state (allowed: Restore, Purge) | no action is needed: the key is already deleted
     restore in the cool-down: TOO_EARLY action=Restore not_before=2027-01-01T00:00:30Z | Restore is not allowed before 2027-01-01T00:00:30Z | send a new request after that time
-    restore an expired one: EXPIRED | the key has expired and cannot be restored | create a new key; the expired key can still be purged
+    restore an expired one: EXPIRED | the key has expired, so it cannot be restored or get a new expiry date | create a new key; the expired key can still be deleted and purged
     rotate in the cool-down: TOO_EARLY action=Rotate not_before=2027-01-01T01:00:30Z | Rotate is not allowed before 2027-01-01T01:00:30Z | send a new request after that time
     ");
 }

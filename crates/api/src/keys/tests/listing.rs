@@ -175,3 +175,71 @@ async fn what_time_changes_next_comes_first() {
     let nobody = admin.colleague("nobody", "").await;
     assert!(upcoming(&nobody).await.is_empty());
 }
+
+/// Fetches all pages, and returns each key's description.
+async fn descriptions(actor: &TestCaller, mut request: v1::ListKeysRequest) -> Vec<String> {
+    let mut seen = Vec::new();
+    loop {
+        let page = actor.list_keys(request.clone()).await.unwrap();
+        seen.extend(page.keys.into_iter().map(|key| key.description));
+        if page.next_cursor.is_empty() {
+            return seen;
+        }
+        request.cursor = page.next_cursor;
+    }
+}
+
+#[tokio::test]
+async fn keys_are_sorted_and_found_by_description_and_label() {
+    use v1::KeyOrder::{Alias, NewestFirst, OldestFirst};
+    let (cluster, admin, _) = FakeCluster::unsealed(1).await;
+    // More than one batch of ids. Aliases run backwards, and every tenth key has none.
+    for number in 0..600 {
+        let alias =
+            if number % 10 == 0 { String::new() } else { format!("key-{}", 2_000 - number) };
+        let labels = [("team".to_owned(), format!("T{}", number % 200))].into();
+        let description = format!("Öl {number}");
+        let request = v1::CreateKeyRequest { alias, description, labels, ..Default::default() };
+        admin.key_with(request).await.unwrap();
+        cluster.clock.advance_ms(1 + number % 3 * 1_000);
+    }
+    let named = (0..600).rev().filter(|number| number % 10 > 0);
+    let cases: [(_, _, Vec<u64>); 6] = [
+        (OldestFirst, "", (0..600).collect()),
+        (NewestFirst, "", (0..600).rev().collect()),
+        (Alias, "", named.chain((0..600).step_by(10)).collect()),
+        (NewestFirst, "TEAM=t199", vec![599, 399, 199]),
+        (Alias, "öL 59", (591..600).rev().chain([59, 590]).collect()),
+        (OldestFirst, "key-", vec![]),
+    ];
+    for (order, text, numbers) in cases {
+        let expected: Vec<_> = numbers.iter().map(|number| format!("Öl {number}")).collect();
+        for limit in [10, 540, 1_000] {
+            let (order, text) = (order.into(), text.to_owned());
+            let request = v1::ListKeysRequest { order, text, limit, ..list() };
+            assert_eq!(descriptions(&admin, request.clone()).await, expected, "{request:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_role_on_one_ring_shows_no_alias_and_no_binding_beyond_it() {
+    let (_, admin, _) = FakeCluster::unsealed(1).await;
+    admin.ring("billing").await;
+    admin.key_in("billing", "bills").await;
+    admin.key("orders").await;
+    let manager = admin.colleague_in("ring:billing", "mary", "Manager").await;
+    admin.colleague_in("key:orders", "rita", "Reader").await;
+    let by_alias = v1::ListKeysRequest { order: v1::KeyOrder::Alias.into(), ..list() };
+    assert_eq!(reason(&manager.list_keys(by_alias).await.unwrap_err()), "INVALID_ARGUMENT");
+    let subjects = async |actor: &TestCaller, key: &str| {
+        let request = v1::ListBindingsRequest { key: key.to_owned(), ..Default::default() };
+        let found = actor.list_bindings(request).await?.bindings.into_iter().map(|it| it.subject);
+        Ok::<_, tonic::Status>(
+            found.collect::<std::collections::BTreeSet<_>>().into_iter().collect::<Vec<_>>(),
+        )
+    };
+    assert_eq!(subjects(&admin, "bills").await.unwrap(), ["principal:admin", "principal:mary"]);
+    assert_eq!(subjects(&manager, "bills").await.unwrap(), ["principal:mary"]);
+    assert_eq!(reason(&subjects(&manager, "orders").await.unwrap_err()), "NOT_FOUND");
+}

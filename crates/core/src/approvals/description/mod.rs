@@ -72,6 +72,10 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         Command::TrimKey(TrimKey { key, min_available_version }) => {
             format!("delete the versions of {} below {min_available_version}", words.key(key))
         }
+        Command::SetKeyExpiry(SetKeyExpiry { key, expires_at_ms }) => match expires_at_ms {
+            Some(at_ms) => format!("let {} expire {}", words.key(key), words.0.time(*at_ms)),
+            None => format!("remove the expiry date of {}", words.key(key)),
+        },
         Command::CancelDeletion(CancelDeletion { key }) => {
             format!("cancel the deletion of {}", words.key(key))
         }

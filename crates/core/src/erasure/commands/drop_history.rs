@@ -4,7 +4,6 @@ use super::DropHistory;
 use crate::audit::removal::{DROP_HISTORY, RemovedRun};
 use crate::limits;
 use crate::machine::prelude::*;
-use crate::state::record_store::Table;
 
 impl CommandRules for DropHistory {
     fn about(&self) -> CommandSpec {
@@ -35,7 +34,7 @@ impl CommandRules for DropHistory {
             removed.push(record.emptied());
         }
         for record in removed {
-            step.state.put(Table::Audit, &record.seq.to_be_bytes(), &record);
+            step.state.replace_audit_record(step.machine, record);
         }
         Ok(Effect::HistoryDropped)
     }

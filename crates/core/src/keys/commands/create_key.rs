@@ -108,6 +108,7 @@ impl CommandRules for CreateKey {
             origin: self.origin,
             updated_at_ms: None,
             told_end_ms: None,
+            latest_change: None,
             usage_limit: UsageLimit::of(self.algorithm, 0, true, step.index),
             skipped_versions: (self.first_version() > 1)
                 .then(|| vec![(1, self.first_version() - 1)]),

@@ -18,6 +18,7 @@ mod rotate_at_limit;
 mod rotate_key;
 mod scheduled_rotation;
 mod set_alias;
+mod set_key_expiry;
 mod set_key_policy;
 mod set_version_enabled;
 mod sync_key;
@@ -437,6 +438,17 @@ pub struct TrimKey {
     /// The oldest version to keep.
     #[n(1)]
     pub min_available_version: u32,
+}
+
+/// Changes when a key expires.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SetKeyExpiry {
+    /// The key, which must not have expired.
+    #[n(0)]
+    pub key: KeyId,
+    /// The new expiry time; `None` for never.
+    #[n(1)]
+    pub expires_at_ms: Option<u64>,
 }
 
 /// Notifies a key's subscribers of its present state again.

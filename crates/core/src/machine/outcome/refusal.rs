@@ -266,7 +266,7 @@ pub enum Refusal {
         ends_at_ms: u64,
     },
     /// The key has expired and cannot be restored.
-    #[error("the key has expired and cannot be restored")]
+    #[error("the key has expired, so it cannot be restored or get a new expiry date")]
     #[n(19)]
     Expired,
     /// The window for restoring the key, or for reopening the instance, has passed.

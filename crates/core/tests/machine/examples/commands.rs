@@ -241,6 +241,10 @@ pub fn commands() -> Vec<Command> {
         Command::TrimKey(TrimKey { key: key_id("orders"), min_available_version: 2 }),
         Command::DisableAutoUnseal(DisableAutoUnseal),
         Command::RecordAutoUnseal(RecordAutoUnseal { node: 2 }),
+        Command::SetKeyExpiry(SetKeyExpiry {
+            key: key_id("orders"),
+            expires_at_ms: Some(START_MS + 400 * DAY),
+        }),
     ]
 }
 
@@ -368,6 +372,7 @@ pub fn position_of_command(command: &Command) -> usize {
         Command::TrimKey(_) => 84,
         Command::DisableAutoUnseal(_) => 85,
         Command::RecordAutoUnseal(_) => 86,
+        Command::SetKeyExpiry(_) => 87,
     }
 }
 

@@ -90,6 +90,7 @@ pub fn key_record() -> KeyRecord {
         origin: Some(ImportExportFlags { imported: true, exportable: true }),
         updated_at_ms: Some(START_MS + 5),
         told_end_ms: Some(START_MS + 365 * DAY),
+        latest_change: None,
         usage_limit: Some(UsageLimit { uses: 10_000, rotates: true, set_at: 300 }),
         skipped_versions: Some(vec![(3, 4)]),
         annotations: None,
@@ -469,7 +470,7 @@ pub fn seal_record() -> SealRecord {
 }
 
 pub fn memory_record() -> IdempotencySummary {
-    IdempotencySummary { requests: 300, floor: 200, oldest_ms: START_MS }
+    IdempotencySummary { requests: 300, floor: 200, oldest_ms: START_MS, queue: None }
 }
 
 pub fn machine_record() -> MachineRecord {
@@ -500,6 +501,7 @@ pub fn machine_record() -> MachineRecord {
         sweeps_policies: Some(true),
         releases_holds: Some(true),
         backup_saved_ms: Some(START_MS),
+        changes: None,
     }
 }
 

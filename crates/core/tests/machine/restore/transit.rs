@@ -1,9 +1,10 @@
-//! Minimum versions, trims and extended tokens, before and after a restore.
+//! Minimum versions, trims, expiry dates and extended tokens, before and after a restore.
 
 use super::*;
 use conclave_core::keys::operation::Operation;
 use conclave_core::keys::transit::TransitChange;
 use conclave_core::machine::outcome::TransitProblem;
+use conclave_core::state::record_store::{Records, Table};
 
 /// The grace period and the restore window of the preset.
 const DELAY_MS: u64 = 33 * DAY;
@@ -122,4 +123,18 @@ fn an_extended_token_survives_a_restore_and_one_that_revoked_itself_does_not() {
     assert!(lost.admin().send(revoke()).is_err());
     lost.by("app").send(revoke()).unwrap();
     assert!(record(&lost).revoked && record(&restored(&backup, Some(&lost)).0).revoked);
+}
+
+#[test]
+fn a_restore_keeps_an_earlier_expiry_but_leaves_time_to_restore_the_key() {
+    let backup = with_versions(1);
+    for (set_ms, kept_ms) in [(90 * DAY, 90 * DAY), (DAY, DELAY_MS)] {
+        let mut lost = backup.clone();
+        let mut key = lost.key("stock");
+        key.expires_at_ms = Some(START_MS + set_ms);
+        key.revision += 1;
+        lost.machine.records.put(Table::Keys, key.id.bytes(), conclave_core::codec::encode(&key));
+        let (s, _) = restored(&backup, Some(&lost));
+        assert_eq!(s.key("stock").expires_at_ms, Some(START_MS + kept_ms));
+    }
 }

@@ -22,9 +22,8 @@ use conclave_core::machine::outcome::{Applied, Effect, Outcome, Refusal};
 use conclave_core::seal::model::SealRecord;
 use conclave_core::state::StateMut;
 use conclave_core::state::digest::DigestTrackingRecords;
-use conclave_core::state::record_store::{MemoryRecords, Records, RecordsRead, Table};
+use conclave_core::state::record_store::{MemoryRecords, Records, Table};
 use std::collections::BTreeMap;
-use std::ops::Bound;
 use uuid::Uuid;
 
 pub type CommandResult = Result<Effect, Refusal>;
@@ -169,7 +168,13 @@ impl ScriptedCluster {
         let (applied, changes) = self.machine.step(&entry);
         self.machine.assert_recomputable();
         for place in changed_places(&before.records, &self.machine.records) {
-            let told = changes.touched.iter().any(|t| (t.table, &t.key) == (place.0, &place.1));
+            let (table, key) = (place.0, &place.1);
+            let is_in_segment = |last: &[u8]| {
+                let is_in_queue = table.queue_of(key).is_some_and(|it| last.starts_with(it));
+                is_in_queue && key.as_slice() < last
+            };
+            let mut of_table = changes.touched.iter().filter(|it| it.table == table);
+            let told = of_table.any(|it| it.key == *key || is_in_segment(&it.key));
             assert!(told, "{place:?} changed, but it is not among what was touched");
         }
         applied
@@ -210,13 +215,7 @@ impl ScriptedCluster {
 
     /// The audit records in the state, oldest first.
     pub fn audit(&self) -> Vec<AuditRecord> {
-        let all = self.machine.records.range(
-            Table::Audit,
-            Bound::Unbounded,
-            Bound::Unbounded,
-            usize::MAX,
-        );
-        all.iter().map(|(_, bytes)| codec::decode(bytes).unwrap()).collect()
+        self.machine.state().audit(0, usize::MAX)
     }
 }
 

@@ -95,7 +95,7 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
             KeyKindProblem::Generated => "rotate the key instead: `RotateKey`",
         },
         Refusal::InstanceClosing { .. } => "reopen the instance first: `ReopenInstance`",
-        Refusal::Expired => "create a new key; the expired key can still be purged",
+        Refusal::Expired => "create a new key; the expired key can still be deleted and purged",
         Refusal::WindowOver { .. } => "the deletion is permanent; create a new key or instance",
         Refusal::Retention { .. } => {
             "ask the principal that registered each resource to unregister it; list the resources: `GetImpact`"

@@ -96,6 +96,7 @@ pub fn key(from: &mut PostcardReader<'_>) -> PostcardResult<KeyRecord> {
         origin: None,
         updated_at_ms: None,
         told_end_ms: None,
+        latest_change: None,
         usage_limit: None,
         skipped_versions: None,
         annotations: None,

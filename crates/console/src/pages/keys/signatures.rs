@@ -10,7 +10,6 @@ use conclave_formats::signature::{self, Hash, SignatureText};
 use conclave_formats::text::InputText;
 use conclave_formats::{Algorithm, KeyKind};
 use conclave_proto::{rpc, v1};
-use futures::try_join;
 
 #[derive(Template)]
 #[template(path = "sign.html")]
@@ -30,21 +29,14 @@ struct SignPage {
 
 /// Shows the form, with the result if it was submitted.
 pub(super) async fn show(visit: &ConsoleRequest, key: &str) -> PageResult {
-    let (frame, found, permitted) = try_join!(
-        PageLayout::of(visit, "keys"),
-        visit.call::<rpc::GetKey>(v1::GetKeyRequest { key: key.to_owned() }),
-        visit.call::<rpc::ListPermissions>(v1::ListPermissionsRequest {
-            scope: format!("key:{key}")
-        }),
-    )?;
-    let key = found.key.unwrap_or_default();
+    let (frame, key, may) = super::load(visit, key).await?;
     let algorithm: Algorithm = key.algorithm.parse().map_err(|_| PageError::nothing_here())?;
     let mut page = SignPage {
         frame,
         name: name_of(&key).to_owned(),
         id: key.id,
         hash: Hash::default_for(algorithm),
-        may: UserPermissions::of(&permitted),
+        may,
         message: visit.exact_form("message").to_owned(),
         digest: visit.form("digest").to_owned(),
         signature: visit.form("signature").to_owned(),

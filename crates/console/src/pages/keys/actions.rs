@@ -1,9 +1,9 @@
 //! Lifecycle actions on a key: their confirmation pages and their execution.
 
-use super::recent_uses::RecentUses;
 use crate::display::{HtmlTime, name_of, span, time};
 use crate::error::{ConsoleError, PageError, PageResult, if_permitted};
 use crate::layout::{FlashMessage, PageLayout, UserPermissions};
+use crate::pages::recent_uses::RecentUses;
 use crate::request::ConsoleRequest;
 use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;

@@ -1,29 +1,23 @@
 //! The page of one key: its properties, versions, history, usage and available actions.
 
-use super::key_actions::{self, KeyActionSpec};
-use super::upcoming_key_events;
-use crate::display::{HtmlTime, KeyStateLabel, name_of, span, time, words};
-use crate::error::PageResult;
-use crate::layout::PageLayout;
+use super::actions::{self, KeyActionSpec};
+use super::usage_chart::{self, UsageChart};
+use crate::display::{HtmlTime, KeyStateLabel, labels_of, name_of, span, time, words};
+use crate::error::{ConsoleError, PageResult};
+use crate::layout::{PageLayout, UserPermissions};
+use crate::pages::upcoming_key_events;
 use crate::request::ConsoleRequest;
-use crate::response::ConsoleResponse;
+use crate::response::{ConsoleResponse, ROOT};
 use askama::Template;
 use conclave_formats::{Algorithm, KeyKind, Reason};
 use conclave_proto::{rpc, v1};
 use futures::try_join;
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use http::StatusCode;
 
-/// Number of days in the usage chart.
-const DAYS: u64 = 30;
-const DAY_MS: u64 = 24 * 3_600 * 1_000;
 /// Maximum number of history entries shown; the audit log has all of them.
 const HISTORY: usize = 30;
-/// Number of colours in the usage chart, assigned to the principals that use the key most.
-const COLOURS: usize = 5;
-/// Height of the usage chart (`HEIGHT`) and width of one day in it (`WIDTH`).
-const HEIGHT: u64 = 80;
-const WIDTH: usize = 20;
+/// Maximum number of role bindings shown.
+const BINDINGS: u32 = 200;
 
 #[derive(Template)]
 #[template(path = "key.html")]
@@ -37,6 +31,12 @@ struct KeyPage {
     used: Option<HtmlTime>,
     choices: Vec<(&'static KeyActionSpec, u32)>,
     signs: bool,
+    encrypts: bool,
+    is_editable: bool,
+    /// Whether a part of the key was erased, and the user may see the receipts.
+    has_erasure: bool,
+    /// The role bindings that apply to the key; `None` if the user may see none.
+    access: Option<v1::ListBindingsAnswer>,
     is_key_pair: bool,
     usage: UsageChart,
     versions: Vec<KeyVersionRow>,
@@ -61,26 +61,23 @@ struct KeyHistoryRow {
     approvals: String,
 }
 
-#[derive(Default)]
-struct UsageChart {
-    bars: Vec<UsageChartSegment>,
-    /// The legend rows: colour index, principal, operation and use count.
-    users: Vec<(usize, String, String, u64)>,
-    total: u64,
-    data_keys: u64,
-}
-
-/// One segment of a stacked bar in the usage chart: the uses of one colour's principals on one day.
-struct UsageChartSegment {
-    x: usize,
-    y: u64,
-    height: u64,
-    colour: usize,
-    day: String,
-    count: u64,
-}
-
+/// Shows a key or, once it is purged, its erasure.
 pub(super) async fn show(visit: &ConsoleRequest, key: &str) -> PageResult {
+    let page = show_key(visit, key).await;
+    let is_missing =
+        matches!(&page, Err(ConsoleError::Refused(it)) if it.status == StatusCode::NOT_FOUND);
+    if is_missing && has_erasure(visit, key).await {
+        return Ok(ConsoleResponse::go(&format!("{ROOT}/erasures/{key}")));
+    }
+    page
+}
+
+async fn has_erasure(visit: &ConsoleRequest, key: &str) -> bool {
+    let request = v1::GetErasureRequest { key: key.to_owned(), wrapping_key: 0 };
+    visit.call::<rpc::GetErasure>(request).await.is_ok()
+}
+
+async fn show_key(visit: &ConsoleRequest, key: &str) -> PageResult {
     let named = || v1::GetKeyRequest { key: key.to_owned() };
     let scope = v1::ListPermissionsRequest { scope: format!("key:{key}") };
     let (frame, found, permitted, history, usage) = try_join!(
@@ -91,6 +88,16 @@ pub(super) async fn show(visit: &ConsoleRequest, key: &str) -> PageResult {
         visit.peek::<rpc::GetUsage>(named()),
     )?;
     let (key, now_ms) = (found.key.unwrap_or_default(), visit.clock.wall_ms());
+    // These two are asked for only if permitted, because every refusal is audited.
+    let may = UserPermissions::of(&permitted);
+    let has_erasure = may.has("ReadErasure") && has_erasure(visit, &key.id).await;
+    let bindings = v1::ListBindingsRequest { key: key.id.clone(), limit: BINDINGS, cursor: None };
+    let access = match may.has("ListAccess") {
+        true => Some(visit.peek::<rpc::ListBindings>(bindings).await?),
+        false => None,
+    };
+    let is_usable = key.versions.iter().any(|it| it.usable);
+    let is_live = !matches!(key.state(), v1::KeyState::PendingDeletion | v1::KeyState::Destroyed);
     let coming = upcoming_key_events::of(&key, now_ms).into_iter();
     let kind = key.algorithm.parse().map_or(KeyKind::Secret, |it: Algorithm| it.spec().kind);
     // An expired key protects no new data.
@@ -111,11 +118,15 @@ pub(super) async fn show(visit: &ConsoleRequest, key: &str) -> PageResult {
         facts: facts(&key),
         created: time(key.created_at.as_ref()),
         used: time(key.last_used_at.as_ref()),
-        choices: key_actions::choices(&permitted),
-        signs: matches!(kind, KeyKind::Signing | KeyKind::Mac)
-            && key.versions.iter().any(|it| it.usable),
+        choices: actions::choices(&permitted),
+        signs: matches!(kind, KeyKind::Signing | KeyKind::Mac) && is_usable,
+        encrypts: kind == KeyKind::Aead && is_usable,
+        is_editable: is_live
+            && ["UpdateKey", "ManageAliases", "SetKeyPolicy"].iter().any(|it| may.has(it)),
+        has_erasure,
+        access,
         is_key_pair: KeyKind::PAIRS.contains(&kind),
-        usage: counted(&usage, now_ms),
+        usage: usage_chart::of(&usage, now_ms),
         versions: key.versions.iter().rev().map(|it| version(it, protecting, kind)).collect(),
         coming: coming.map(|(at, what)| (at, what, at.from(now_ms))).collect(),
         past: past.collect(),
@@ -125,7 +136,7 @@ pub(super) async fn show(visit: &ConsoleRequest, key: &str) -> PageResult {
 
 /// Describes a history entry in the past tense, such as "Rotated". Refused entries keep their action name.
 fn happened(entry: &v1::HistoryEntry) -> String {
-    const WORDS: [(&str, &str); 17] = [
+    const WORDS: [(&str, &str); 18] = [
         ("CreateKey", "Created"),
         ("RotateKey", "Rotated"),
         ("ScheduledRotation", "Rotated on schedule"),
@@ -137,6 +148,7 @@ fn happened(entry: &v1::HistoryEntry) -> String {
         ("DeleteNow", "Destroyed immediately"),
         ("RestoreKey", "Restored"),
         ("SetAlias", "Aliases changed"),
+        ("SetKeyExpiry", "Expiry changed"),
         ("SetKeyPolicy", "Policy changed"),
         ("RegisterResource", "Resource registered"),
         ("UnregisterResource", "Resource unregistered"),
@@ -174,7 +186,6 @@ fn version(version: &v1::KeyVersion, primary: u32, kind: KeyKind) -> KeyVersionR
 
 fn facts(key: &v1::Key) -> Vec<(&'static str, String)> {
     let rotation = key.rotation.as_ref().filter(|rotation| rotation.on);
-    let labels: Vec<_> = key.labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
     let origin = match key.origin() {
         v1::KeyOrigin::Imported => "imported",
         _ => "generated by Conclave",
@@ -190,51 +201,8 @@ fn facts(key: &v1::Key) -> Vec<(&'static str, String)> {
             rotation.map_or("manual".to_owned(), |it| format!("every {}", span(it.every_s))),
         ),
         ("Key material", format!("{origin}{}", if key.exportable { ", exportable" } else { "" })),
-        ("Labels", labels.join(", ")),
+        ("Labels", labels_of(key).join(", ")),
         ("Created by", key.created_by.clone()),
     ];
     facts.into_iter().filter(|(_, value)| !value.is_empty()).collect()
-}
-
-/// Builds the usage chart and its legend for the last `DAYS` days, grouped by day and principal.
-fn counted(usage: &v1::UsageAnswer, now_ms: u64) -> UsageChart {
-    let day = |back: u64| HtmlTime::ms(now_ms.saturating_sub(back * DAY_MS)).map(HtmlTime::day);
-    let days: Vec<_> = (0..DAYS).rev().map(|back| day(back).unwrap_or_default()).collect();
-    let shown = || usage.days.iter().filter(|used| days.contains(&used.date));
-    let mut users = BTreeMap::new();
-    for used in shown() {
-        *users.entry((&used.principal, &used.operation)).or_insert(0) += used.count;
-    }
-    let mut people = BTreeMap::new();
-    users.iter().for_each(|((who, _), count)| *people.entry(*who).or_insert(0) += count);
-    let mut people: Vec<_> = people.into_iter().collect();
-    people.sort_by_key(|(_, count)| Reverse(*count));
-    // The less active principals all share the last colour.
-    let colour =
-        |who: &String| people.iter().position(|it| it.0 == who).unwrap_or(0).min(COLOURS - 1);
-
-    let mut counts = vec![[0; COLOURS]; days.len()];
-    for used in shown() {
-        if let Some(at) = days.iter().position(|day| *day == used.date) {
-            counts[at][colour(&used.principal)] += used.count;
-        }
-    }
-    let sum = |day: &[u64; COLOURS]| day.iter().sum::<u64>();
-    let most = counts.iter().map(sum).max().unwrap_or_default().max(1);
-    let bars = counts.iter().zip(&days).enumerate().flat_map(|(at, (counts, day))| {
-        let mut y = HEIGHT;
-        counts.iter().enumerate().filter(|(_, count)| **count > 0).map(move |(colour, count)| {
-            // Round up, so that even a single use is visible.
-            let height = (count * HEIGHT).div_ceil(most);
-            y = y.saturating_sub(height);
-            UsageChartSegment { x: at * WIDTH, y, height, colour, day: day.clone(), count: *count }
-        })
-    });
-    let mut rows: Vec<_> = users
-        .iter()
-        .map(|((who, what), count)| (colour(who), (*who).clone(), words(what), *count))
-        .collect();
-    rows.sort_by_key(|(.., count)| Reverse(*count));
-    let total = counts.iter().map(sum).sum();
-    UsageChart { bars: bars.collect(), users: rows, total, data_keys: usage.data_keys }
 }

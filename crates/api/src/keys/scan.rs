@@ -1,0 +1,244 @@
+//! Finds one page of the keys that match a filter, reading a bounded number of records.
+
+use conclave_core::access::roles::Action;
+use conclave_core::access::{HeldRoles, Resource};
+use conclave_core::ids::{InstanceId, KeyId, RingId};
+use conclave_core::keys::lifecycle::KeyState;
+use conclave_core::keys::model::KeyRecord;
+use conclave_core::keys::timers;
+use conclave_core::state::{AliasEntry, State};
+use conclave_proto::v1::KeyOrder;
+use conclave_service::error::ApiError;
+use conclave_service::limits::{ALIASES_SEARCHED, LIST_REGISTRATIONS, LIST_SCANNED};
+use conclave_service::request::validate;
+use uuid::Uuid;
+
+/// Number of key ids read from the state per batch.
+const PAGE: usize = 256;
+/// Number of aliases read from the state per batch.
+const ALIASES: usize = 4_096;
+/// Starts a cursor that has passed all aliases, and continues with the keys that have none. No alias contains it.
+const UNNAMED: &str = "~";
+
+/// The criteria that a key must meet to appear in a listing.
+pub(super) struct KeyListFilter {
+    pub(super) instance: InstanceId,
+    pub(super) ring: Option<RingId>,
+    pub(super) states: Vec<KeyState>,
+    /// A substring of an alias, or a key id. Empty matches every key.
+    pub(super) wanted: String,
+    /// A substring of the description or of a label, in lower case.
+    pub(super) text: String,
+    pub(super) held: HeldRoles,
+    pub(super) now_ms: u64,
+}
+
+impl KeyListFilter {
+    /// Returns the next batch of key ids after `after`, in ascending order.
+    fn ids(&self, state: &State<'_>, after: Option<KeyId>) -> Vec<KeyId> {
+        match self.ring {
+            Some(ring) => state.keys_in(ring, after, PAGE),
+            None => state.keys_of(self.instance, after, PAGE),
+        }
+    }
+
+    /// Returns the next batch of key ids below `before`, in descending order. The state can only be read forwards, so this
+    /// bisects the id space until a batch reaches `before`.
+    fn ids_below(&self, state: &State<'_>, before: Option<KeyId>) -> Vec<KeyId> {
+        let before = before.map_or(u128::MAX, |id| id.0.as_u128());
+        let (mut low, mut high, mut start) = (0, before, 0);
+        loop {
+            let mut ids = self.ids(state, Some(KeyId(Uuid::from_u128(start))));
+            ids.retain(|id| id.0.as_u128() < before);
+            match ids.len() {
+                PAGE => low = start,
+                0 if start > 0 => high = start,
+                _ => return ids.into_iter().rev().collect(),
+            }
+            start = low.midpoint(high);
+        }
+    }
+
+    fn has_text(&self, key: &KeyRecord) -> bool {
+        let has = |text: &str| text.to_lowercase().contains(&self.text);
+        self.text.is_empty()
+            || has(&key.description)
+            || key.labels.iter().any(|(name, value)| has(&format!("{name}={value}")))
+    }
+
+    /// Returns the key with due timers applied, if the caller may list it and it matches the filter.
+    fn select(&self, key: &KeyRecord) -> Option<KeyRecord> {
+        self.has_text(key).then_some(())?;
+        self.held.permit(Action::ListKeys, Resource::of_key(key)).ok()?;
+        let key = timers::as_of(key, self.now_ms)?;
+        let is_wanted = self.wanted.is_empty()
+            || key.aliases.iter().any(|alias| contains(alias, &self.wanted))
+            || key.id.to_string().eq_ignore_ascii_case(&self.wanted);
+        let is_here = self.ring.is_none_or(|ring| key.ring == ring);
+        (is_here && is_wanted && self.states.contains(&key.state)).then_some(key)
+    }
+}
+
+/// Returns up to `limit` keys by age, and the cursor of the next page. The page may be short if many non-matching keys
+/// had to be scanned.
+pub(super) fn by_id(
+    state: &State<'_>,
+    order: KeyOrder,
+    after: Option<KeyId>,
+    limit: usize,
+    listed: &KeyListFilter,
+) -> (Vec<KeyRecord>, Option<KeyId>) {
+    let ids = |after| match order {
+        KeyOrder::NewestFirst => listed.ids_below(state, after),
+        _ => listed.ids(state, after),
+    };
+    page(&ids, after, limit, &|id| listed.select(&state.key(id)?))
+}
+
+/// Like [`by_id`], but in alias order, followed by the keys without an alias.
+pub(super) fn by_alias(
+    state: &State<'_>,
+    cursor: &str,
+    limit: usize,
+    listed: &KeyListFilter,
+) -> Result<(Vec<KeyRecord>, Option<String>), ApiError> {
+    let (mut found, after) = match cursor.strip_prefix(UNNAMED) {
+        Some(after) => (Vec::new(), validate::cursor(after)?.map(KeyId)),
+        None => match search(state, &listed.wanted, cursor, limit, listed) {
+            (found, None) if listed.wanted.is_empty() => (found, None),
+            done => return Ok(done),
+        },
+    };
+    let unnamed = |id| listed.select(&state.key(id).filter(|key| key.aliases.is_empty())?);
+    let start = after.or(Some(KeyId(Uuid::nil())));
+    let (rest, next) =
+        page(&|after| listed.ids(state, after), start, limit - found.len(), &unnamed);
+    found.extend(rest);
+    Ok((found, next.map(|id| format!("{UNNAMED}{id}"))))
+}
+
+fn page(
+    ids: &dyn Fn(Option<KeyId>) -> Vec<KeyId>,
+    mut after: Option<KeyId>,
+    limit: usize,
+    select: &dyn Fn(KeyId) -> Option<KeyRecord>,
+) -> (Vec<KeyRecord>, Option<KeyId>) {
+    let mut found = Vec::new();
+    let (mut scanned, mut registrations) = (0, 0);
+    while scanned < LIST_SCANNED {
+        let ids = ids(after);
+        if ids.is_empty() {
+            return (found, None);
+        }
+        for id in ids {
+            // Return a cursor only if another key follows the full page.
+            if found.len() == limit || registrations >= LIST_REGISTRATIONS {
+                return (found, after);
+            }
+            scanned += 1;
+            after = Some(id);
+            found.extend(select(id).inspect(|key| registrations += key.registrations));
+        }
+    }
+    (found, after)
+}
+
+/// Returns the key whose id is `text`, or up to `limit` keys with an alias containing `text`, in alias order, and the
+/// next cursor.
+fn search(
+    state: &State<'_>,
+    text: &str,
+    after: &str,
+    limit: usize,
+    listed: &KeyListFilter,
+) -> (Vec<KeyRecord>, Option<String>) {
+    if let Ok(id) = Uuid::try_parse(text) {
+        let here = state.key(KeyId(id)).filter(|key| key.instance == listed.instance);
+        return (here.and_then(|key| listed.select(&key)).into_iter().collect(), None);
+    }
+    let (mut found, mut read, mut registrations) = (Vec::new(), 0, 0);
+    let mut after = after.to_owned();
+    for _ in 0..ALIASES_SEARCHED / ALIASES {
+        let aliases = state.aliases(listed.instance, &after, ALIASES);
+        let is_last = aliases.len() < ALIASES;
+        let mut last = None;
+        for entry in aliases {
+            if contains(entry.name(), text) {
+                if found.len() >= limit
+                    || read == LIST_SCANNED
+                    || registrations >= LIST_REGISTRATIONS
+                {
+                    return (
+                        found,
+                        last.map_or(Some(after), |it: AliasEntry| Some(it.name().to_owned())),
+                    );
+                }
+                read += 1;
+                // A key with several matching aliases is listed once, under the first of them.
+                let is_first = |key: &KeyRecord| {
+                    let first = key.aliases.iter().filter(|it| contains(it, text)).min();
+                    first.is_some_and(|first| first == entry.name())
+                };
+                let key = state.key(entry.key()).filter(is_first);
+                let key = key.and_then(|key| listed.select(&key));
+                found.extend(key.inspect(|key| registrations += key.registrations));
+            }
+            last = Some(entry);
+        }
+        after = last.map_or(after, |last| last.name().to_owned());
+        if is_last {
+            return (found, None);
+        }
+    }
+    (found, Some(after))
+}
+
+/// Returns whether `name` contains `text`, ignoring ASCII case.
+fn contains(name: &str, text: &str) -> bool {
+    let mut parts = name.as_bytes().windows(text.len().max(1));
+    text.is_empty() || parts.any(|part| part.eq_ignore_ascii_case(text.as_bytes()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::FakeCluster;
+    use conclave_core::codec;
+    use conclave_core::state::record_store::{MemoryRecords, Records, Table};
+    use std::collections::BTreeSet;
+    use std::ops::Bound::Unbounded;
+
+    #[tokio::test]
+    async fn a_page_ends_early_when_its_keys_have_many_registrations() {
+        let (cluster, admin, _) = FakeCluster::unsealed(1).await;
+        for alias in ["key-1", "key-2", "key-3"] {
+            admin.key(alias).await;
+        }
+        let snapshot = cluster.nodes[0].shared().ctx.replica().state();
+        let mut records = MemoryRecords::default();
+        for table in Table::ALL {
+            for (key, value) in snapshot.range(table, Unbounded, Unbounded, usize::MAX) {
+                records.put(table, &key, value);
+            }
+        }
+        let keys = State(&records).keys(None, 3);
+        for key in &keys {
+            let crowded = KeyRecord { registrations: LIST_REGISTRATIONS / 2, ..key.clone() };
+            records.put(Table::Keys, key.id.bytes(), codec::encode(&crowded));
+        }
+        let (state, now_ms) = (State(&records), keys[2].created_at_ms);
+        let listed = KeyListFilter {
+            instance: keys[0].instance,
+            ring: None,
+            states: vec![KeyState::Enabled],
+            wanted: String::new(),
+            text: String::new(),
+            held: HeldRoles::by(&state, keys[0].created_by, &BTreeSet::new(), now_ms),
+            now_ms,
+        };
+        let (found, next) = by_id(&state, KeyOrder::OldestFirst, None, 100, &listed);
+        assert_eq!((found.len(), next), (2, Some(keys[1].id)));
+        let (found, next) = search(&state, "key", "", 100, &listed);
+        assert_eq!((found.len(), next.as_deref()), (2, Some("key-2")));
+    }
+}

@@ -1,0 +1,47 @@
+//! Changing when a key expires.
+
+use super::SetKeyExpiry;
+use crate::approvals::PrivilegeImpact;
+use crate::keys::lifecycle::{KeyAction, KeyState};
+use crate::keys::{decide, on_key};
+use crate::machine::prelude::*;
+
+impl CommandRules for SetKeyExpiry {
+    fn about(&self) -> CommandSpec {
+        CommandSpec::of_key("SetKeyExpiry", Action::SetKeyPolicy, self.key)
+    }
+
+    fn facts(&self) -> AuditFacts {
+        match self.expires_at_ms {
+            Some(at_ms) => AuditFacts::one("expires_at_ms", at_ms),
+            None => AuditFacts::one("expires_at_ms", "never"),
+        }
+    }
+
+    fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
+        let Some(key) = &step.key else { return PrivilegeImpact::Nothing };
+        let [old, new] = [key.expires_at_ms, self.expires_at_ms].map(|it| it.unwrap_or(u64::MAX));
+        // An expired key cannot be restored, so an early expiry would shorten the restore window of a deletion.
+        if new >= old {
+            PrivilegeImpact::Like(Action::EnableKey)
+        } else if key.policy.restore_window_ms > 0 && new < key.restorable_until_ms(step.now_ms) {
+            PrivilegeImpact::Promise
+        } else {
+            PrivilegeImpact::Like(Action::DisableKey)
+        }
+    }
+
+    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+        on_key(step, self, |step, key| {
+            let next = decide(key, KeyAction::SetPolicy, step.now_ms)?;
+            if key.state == KeyState::Deactivated || key.situation(step.now_ms).expired {
+                return Err(Refusal::Expired);
+            }
+            if self.expires_at_ms.is_some_and(|end| end <= step.now_ms) {
+                return Err(Refusal::ExpiryInThePast);
+            }
+            key.expires_at_ms = self.expires_at_ms;
+            Ok(next)
+        })
+    }
+}
