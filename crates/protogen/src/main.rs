@@ -1,4 +1,4 @@
-//! `cargo protogen` generates `crates/proto/generated` and `docs/openapi.json` from `proto/`;
+//! `cargo protogen` generates `crates/proto/generated`, `docs/openapi.json` and most of the Python SDK from `proto/`;
 //! `cargo protogen --check` fails if they are out of date.
 //!
 //! The output is committed, so that users of the SDK build no generator and the crate can be packaged. The protos are
@@ -6,7 +6,9 @@
 
 #![allow(clippy::print_stderr)]
 
+mod comments;
 mod openapi;
+mod python;
 mod rpc_types;
 
 use prost::Message;
@@ -28,6 +30,7 @@ const PROTOS: [&str; 10] = [
     "conclave/v1/bench.proto",
     "peer/v1/peer.proto",
 ];
+const PYTHON: &str = "sdk/python/conclave";
 const GENERATED: &str = "crates/proto/generated";
 /// Messages that must keep the `Eq` and `Hash` of earlier releases. prost omits these once a message contains a map.
 const HASHABLE: [&str; 4] =
@@ -80,6 +83,9 @@ fn generate(protos: &Path) -> Result<Vec<GeneratedFile>, Box<dyn Error>> {
         ("docs/openapi.json".to_owned(), openapi.clone()),
         (format!("{GENERATED}/openapi.json"), openapi),
         (format!("{GENERATED}/calls.rs"), calls.into_bytes()),
+        (format!("{PYTHON}/v1.py"), python::messages(&public).into_bytes()),
+        (format!("{PYTHON}/services.py"), python::services(&public).into_bytes()),
+        (format!("{PYTHON}/errors.py"), python::errors().into_bytes()),
         (format!("{GENERATED}/public.fds"), FileDescriptorSet { file: public }.encode_to_vec()),
     ];
 

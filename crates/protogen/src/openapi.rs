@@ -1,5 +1,6 @@
 //! The OpenAPI description of the public calls, from the descriptors and the comments of the protos.
 
+use crate::comments::{ENUMS, MESSAGES, PARTS, ProtoComments, SERVICES};
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{
     DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto,
@@ -7,12 +8,6 @@ use prost_types::{
 };
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
-
-/// Field numbers in protobuf descriptors, which form the source location paths that identify comments.
-const MESSAGES: i32 = 4;
-const ENUMS: i32 = 5;
-const SERVICES: i32 = 6;
-const PARTS: i32 = 2;
 
 /// Builds the OpenAPI document for the RPCs in `files`.
 pub fn describe(files: &[FileDescriptorProto], version: &str) -> Value {
@@ -209,23 +204,4 @@ fn reference(name: &str) -> Value {
 /// `.conclave.v1.KeyAnswer` -> `KeyAnswer`.
 fn last(full: &str) -> &str {
     full.rsplit('.').next().unwrap_or(full)
-}
-
-/// The leading comments of a `.proto` file, by source location path.
-struct ProtoComments(BTreeMap<Vec<i32>, String>);
-
-impl ProtoComments {
-    fn of(file: &FileDescriptorProto) -> ProtoComments {
-        let places = file.source_code_info.iter().flat_map(|info| &info.location);
-        let told = places.filter_map(|place| {
-            let lines = place.leading_comments().lines().map(str::trim);
-            let text = lines.collect::<Vec<_>>().join("\n").trim().to_owned();
-            (!text.is_empty()).then(|| (place.path.clone(), text))
-        });
-        ProtoComments(told.collect())
-    }
-
-    fn at(&self, place: &[i32]) -> Option<&str> {
-        self.0.get(place).map(String::as_str)
-    }
 }

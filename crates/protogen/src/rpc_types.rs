@@ -50,7 +50,7 @@ fn calls<'a>(
 ///
 /// Connect clients may send a method without side effects as a GET, with the request in the URL. A read that carries a
 /// secret is therefore declared idempotent instead, and differs from a mutation by having no request id.
-fn effect(method: &MethodDescriptorProto, has_request_id: bool) -> &'static str {
+pub fn effect(method: &MethodDescriptorProto, has_request_id: bool) -> &'static str {
     match method.options.as_ref().map(|options| options.idempotency_level()) {
         Some(IdempotencyLevel::NoSideEffects) => "None",
         Some(IdempotencyLevel::Idempotent) if has_request_id => "Change",
@@ -100,12 +100,12 @@ fn write_list<'a>(
 }
 
 /// `.conclave.v1.KeyAnswer` -> `KeyAnswer`.
-fn message(full: &str) -> &str {
+pub fn message(full: &str) -> &str {
     full.rsplit('.').next().unwrap_or(full)
 }
 
 /// `GetKey` -> `get_key`.
-fn snake(name: &str) -> String {
+pub fn snake(name: &str) -> String {
     let mut snake = String::new();
     for letter in name.chars() {
         if letter.is_uppercase() && !snake.is_empty() {

@@ -9,7 +9,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from cryptography.hazmat.primitives.ciphers import aead  # type: ignore[import-not-found]
+from cryptography.hazmat.primitives.ciphers import aead
 
 MESSAGE, NONCE, ASSOCIATED_DATA = b"known answer", b"twelve bytes", b"associated data"
 RSA = "RSA -pkeyopt rsa_keygen_bits:2048"
@@ -39,7 +39,7 @@ def symmetric() -> Iterator[Vector]:
         ("chacha20-poly1305", aead.ChaCha20Poly1305, 32),
     ]:
         key = os.urandom(length)
-        yield name, key, MESSAGE, cipher(key).encrypt(NONCE, MESSAGE, ASSOCIATED_DATA)
+        yield name, key, MESSAGE, cipher(key).encrypt(NONCE, MESSAGE, ASSOCIATED_DATA)  # type: ignore[attr-defined]
     key = os.urandom(64)
     sealed = aead.AESSIV(key).encrypt(MESSAGE, [ASSOCIATED_DATA])
     yield "aes-256-siv", key, MESSAGE, sealed[16:] + sealed[:16]

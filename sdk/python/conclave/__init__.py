@@ -1,0 +1,7 @@
+"""The Python client of Conclave, a distributed key management service."""
+
+from . import errors, v1
+from ._client import Client
+from ._error import ConclaveError, ConfigurationError, UnreachableError
+
+__all__ = ["Client", "ConclaveError", "ConfigurationError", "UnreachableError", "errors", "v1"]

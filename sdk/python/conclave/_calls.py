@@ -1,0 +1,186 @@
+"""Failover and retries. A change is sent with one request ID, so it runs at most once however often it is sent."""
+
+import enum
+import json
+import os
+import time
+import uuid
+from dataclasses import dataclass, field
+from typing import Any
+
+from . import _codec, _settings, errors
+from ._codec import Message
+from ._error import ConclaveError, UnreachableError
+from ._node import Node, Response, ResponseLostError
+
+FIRST_PAUSE_S, MAX_PAUSE_S = 0.05, 0.5
+MIN_INDEX = "x-conclave-min-index"
+# Another node may serve the call. Of several such errors, the one that comes last here is reported.
+NODE_ERRORS = (
+    UnreachableError,
+    errors.NotInitializedError,
+    errors.SealedError,
+    errors.AuditBlockedError,
+    errors.NoQuorumError,
+    errors.OutcomeUnknownError,
+)
+CREDENTIAL_ERRORS = (errors.UnauthenticatedError, errors.TokenExpiredError)
+# A node gives these before it looks for the outcome of an earlier attempt.
+EARLY_ERRORS = (*CREDENTIAL_ERRORS, errors.RateLimitedError)
+
+
+class Effect(enum.Enum):
+    NONE = "may be repeated"
+    CHANGE = "may be repeated with its request ID"
+    ONCE = "must not be repeated"
+
+
+@dataclass(repr=False)
+class Cluster:
+    """What a client and its copies share."""
+
+    nodes: list[Node]
+    token: str | None
+    token_file: _settings.StrPath | None
+    preferred: int = 0
+    index: int = 0
+    """The log index of the latest response."""
+
+    def reread_token(self, refused: str | None) -> bool:
+        """Returns whether there is a token other than the one that was refused."""
+        if self.token_file:
+            self.token = _settings.token_in(self.token_file)
+        return self.token != refused
+
+
+@dataclass
+class Caller:
+    cluster: Cluster
+    timeout: float
+    headers: dict[str, str] = field(default_factory=dict)
+
+
+class Service:
+    """The base of the generated services."""
+
+    def __init__(self, caller: Caller) -> None:
+        self._caller = caller
+
+    def _call(self, method: str, effect: Effect, request: Any, answer: type[Message]) -> Message:
+        _codec.check_bytes(request)
+        return _codec.decode(answer, Call(self._caller, method, effect, _codec.encode(request)).run())
+
+
+class Call:
+    """One call, with all its attempts."""
+
+    def __init__(self, caller: Caller, method: str, effect: Effect, request: dict[str, Any]) -> None:
+        self._caller, self._cluster, self._method, self._effect = caller, caller.cluster, method, effect
+        self._deadline = time.monotonic() + caller.timeout
+        self._may_have_run = False
+        self._id = ""
+        self._is_new = not request.get("requestId")
+        # A log index from before the first attempt. With it, a node refuses a retry that it could no longer recognize.
+        self._seen: int | None = None
+        if effect is Effect.CHANGE:
+            self._id, _, seen = (request.get("requestId") or str(_time_ordered_id())).partition("@")
+            self._seen = int(seen) if seen else None
+            request["requestId"] = self._id
+        self._is_repeat = self._seen is not None
+        self._body = json.dumps(request).encode()
+
+    def run(self) -> dict[str, Any]:
+        try:
+            return self._try_nodes()
+        except ConclaveError as error:
+            if self._id:
+                error.request_id = f"{self._id}@{self._seen}" if self._seen else self._id
+            raise
+
+    def _try_nodes(self) -> dict[str, Any]:
+        nodes, pause = self._cluster.nodes, FIRST_PAUSE_S
+        while True:
+            failures: list[ConclaveError] = []
+            first = self._cluster.preferred
+            for tried in range(len(nodes)):
+                place = (first + tried) % len(nodes)
+                try:
+                    # A share of the time, so that a node that hangs leaves time for the others.
+                    body = self._attempt(nodes[place], 1 if self._effect is Effect.ONCE else len(nodes) - tried)
+                except NODE_ERRORS as error:
+                    failures.append(error)
+                    if self._may_have_run and self._effect is Effect.ONCE:
+                        raise self._verdict(error) from None
+                    continue
+                except EARLY_ERRORS as error:
+                    raise self._verdict(error) from None
+                self._cluster.preferred = place
+                return body
+            may_pass = any(isinstance(it, errors.NoQuorumError | ResponseLostError) for it in failures)
+            if not (may_pass or self._may_have_run) or time.monotonic() + 2 * pause > self._deadline:
+                raise self._verdict(max(failures, key=_rank))
+            time.sleep(pause)
+            pause = min(2 * pause, MAX_PAUSE_S)
+
+    def _attempt(self, node: Node, shares: int) -> dict[str, Any]:
+        is_first = self._effect is Effect.CHANGE and not self._is_repeat and not self._may_have_run
+        if is_first:
+            self._seen = self._cluster.index or self._fetch_index(node, shares)
+        try:
+            return self._send_request(node, shares)
+        except (errors.RequestTooOldError, errors.InvalidArgumentError) as error:
+            # The index is stale after many changes by others, or ahead of a cluster that was restored.
+            is_stale = self._is_new and isinstance(error, errors.RequestTooOldError)
+            if not (is_first and (is_stale or error.details.get("field") == MIN_INDEX)):
+                raise
+        self._seen = self._fetch_index(node, shares)
+        return self._send_request(node, shares)
+
+    def _send_request(self, node: Node, shares: int) -> dict[str, Any]:
+        try:
+            return self._send(node, self._method, self._body, self._seen, shares).body
+        except (ResponseLostError, errors.OutcomeUnknownError):
+            self._may_have_run = True
+            raise
+
+    def _fetch_index(self, node: Node, shares: int) -> int:
+        try:
+            return self._send(node, "Access/GetCaller", b"{}", None, shares).index
+        except NODE_ERRORS:
+            raise
+        except ConclaveError:
+            # An earlier release lacks this call, and an operator's certificate may not make it.
+            return 0
+
+    def _send(self, node: Node, method: str, body: bytes, seen: int | None, shares: int) -> Response:
+        while True:
+            token, timeout = self._cluster.token, max(self._deadline - time.monotonic(), 0.01) / shares
+            headers = {"content-type": "application/json", "connect-timeout-ms": str(int(timeout * 1_000) + 1)}
+            headers |= self._caller.headers
+            headers |= {"authorization": f"Bearer {token}"} if token else {}
+            headers |= {MIN_INDEX: str(seen)} if seen else {}
+            try:
+                response = node.post(method, body, headers, timeout, reuse=self._effect is not Effect.ONCE)
+            except CREDENTIAL_ERRORS:
+                if time.monotonic() < self._deadline and self._cluster.reread_token(token):
+                    continue
+                raise
+            self._cluster.index = response.index or self._cluster.index
+            return response
+
+    def _verdict(self, last: ConclaveError) -> ConclaveError:
+        if not self._may_have_run or self._effect is Effect.NONE:
+            return last
+        advice = "repeat it with this error's request_id" if self._id else "check the current state"
+        return errors.OutcomeUnknownError(f"the call may have taken effect: {last.args[0]}", {"next": advice})
+
+
+def _rank(error: ConclaveError) -> int:
+    return next(rank for rank, kind in enumerate(NODE_ERRORS) if isinstance(error, kind))
+
+
+def _time_ordered_id() -> uuid.UUID:
+    """Returns a UUID of version 7, which the cluster stores more cheaply than a random one."""
+    data = bytearray((time.time_ns() // 1_000_000).to_bytes(6) + os.urandom(10))
+    data[6], data[8] = data[6] & 0x0F | 0x70, data[8] & 0x3F | 0x80
+    return uuid.UUID(bytes=bytes(data))

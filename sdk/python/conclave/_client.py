@@ -1,0 +1,147 @@
+"""The client, and shortcuts for the most common calls."""
+
+import copy
+import dataclasses
+import os
+import time
+import urllib.parse
+from collections.abc import Iterable, Iterator
+from typing import IO, Self
+
+from . import _settings, _streams, services, v1
+from ._calls import Caller, Cluster
+from ._node import Node
+from ._settings import StrPath
+
+APPROVAL_POLL_S = 0.5
+
+
+class Client:
+    """A connection to a cluster. Threads can share it.
+
+    An argument that is left out is read from the environment, as the command line does: `CONCLAVE_ADDR`,
+    `CONCLAVE_CA_CERT`, `CONCLAVE_TOKEN_FILE`, `CONCLAVE_CLIENT_CERT`, `CONCLAVE_CLIENT_KEY` and `CONCLAVE_INSTANCE`.
+    `timeout` is the time in seconds for one call, including its retries.
+
+    The attributes `keys`, `crypto`, `approvals`, `instances`, `access`, `audit`, `events` and `operator` have every
+    call of the API.
+    """
+
+    def __init__(
+        self,
+        addrs: str | Iterable[str] | None = None,
+        *,
+        ca_cert: StrPath | None = None,
+        token: str | None = None,
+        token_file: StrPath | None = None,
+        client_cert: StrPath | None = None,
+        client_key: StrPath | None = None,
+        instance: str | None = None,
+        timeout: float = 10.0,
+    ) -> None:
+        addresses = _settings.addresses(addrs)
+        if token is None and not token_file and not client_cert:
+            token_file = os.environ.get("CONCLAVE_TOKEN_FILE")
+            client_cert, client_key = os.environ.get("CONCLAVE_CLIENT_CERT"), os.environ.get("CONCLAVE_CLIENT_KEY")
+        tls = _settings.tls(ca_cert or os.environ.get("CONCLAVE_CA_CERT"), client_cert, client_key)
+        nodes = [Node(host, port, tls) for host, port in addresses]
+        if token is not None:
+            cluster = Cluster(nodes, _settings.checked_token(token), None)
+        elif token_file:
+            cluster = Cluster(nodes, _settings.token_in(token_file), os.path.abspath(token_file))
+        else:
+            cluster = Cluster(nodes, None, None)
+        instance = instance or os.environ.get("CONCLAVE_INSTANCE")
+        self._attach(Caller(cluster, timeout, {"x-conclave-instance": instance} if instance else {}))
+
+    def _attach(self, caller: Caller) -> None:
+        self._caller = caller
+        self.keys = services.Keys(caller)
+        self.crypto = services.Crypto(caller)
+        self.approvals = services.Approvals(caller)
+        self.instances = services.Instances(caller)
+        self.access = services.Access(caller)
+        self.audit = services.Audit(caller)
+        self.events = services.Events(caller)
+        self.operator = services.Operator(caller)
+
+    def in_instance(self, instance: str) -> Self:
+        """Returns a client that names and creates keys in this instance. Both share their connections."""
+        return self._with_header("x-conclave-instance", instance)
+
+    def with_approval_reason(self, reason: str) -> Self:
+        """Returns a client whose requests give approvers this justification."""
+        return self._with_header("x-conclave-reason", urllib.parse.quote(reason))
+
+    def _with_header(self, name: str, value: str) -> Self:
+        other = copy.copy(self)
+        other._attach(dataclasses.replace(self._caller, headers=self._caller.headers | {name: value}))
+        return other
+
+    def encrypt(self, key: str, plaintext: bytes, associated_data: bytes = b"") -> bytes:
+        """Encrypts up to 64 KiB with the key that has this alias or ID."""
+        return self.crypto.encrypt(key=key, plaintext=plaintext, associated_data=associated_data).ciphertext
+
+    def decrypt(self, ciphertext: bytes | str, associated_data: bytes = b"", *, key: str = "") -> bytes:
+        """Decrypts a ciphertext, also as `conclave:v1:…` text. With `key`, that of another key is refused."""
+        ciphertext = _streams.envelope(ciphertext)
+        return self.crypto.decrypt(ciphertext=ciphertext, associated_data=associated_data, key=key).plaintext
+
+    def sign(self, key: str, message: bytes) -> v1.SignAnswer:
+        """Signs with the algorithm's default hash and padding. Keep the answer's `version` with its `signature`."""
+        return self.crypto.sign(key=key, message=message)
+
+    def verify(self, key: str, message: bytes, signature: bytes, *, version: int = 0) -> bool:
+        """Returns whether a signature or MAC is valid."""
+        return self.crypto.verify(key=key, message=message, signature=signature, version=version).valid
+
+    def encrypt_stream(self, key: str, source: IO[bytes], target: IO[bytes], associated_data: bytes = b"") -> None:
+        """Encrypts any amount of data in constant memory, in the format that `conclave decrypt` reads."""
+        _streams.encrypt(self.crypto, key, source, target, associated_data)
+
+    def decrypt_stream(
+        self, source: IO[bytes], target: IO[bytes], associated_data: bytes = b"", *, key: str = ""
+    ) -> None:
+        """Decrypts what `conclave encrypt` wrote. Discard the output if this fails: only the end proves it complete."""
+        _streams.decrypt(self.crypto, key, source, target, associated_data)
+
+    def encrypt_file(self, key: str, source: StrPath, target: StrPath, associated_data: bytes = b"") -> None:
+        """Like `encrypt_stream`. `target` is created or replaced only on success, with mode 0600."""
+        with _streams.replacing(target) as writer, open(source, "rb") as reader:
+            self.encrypt_stream(key, reader, writer, associated_data)
+
+    def decrypt_file(self, source: StrPath, target: StrPath, associated_data: bytes = b"", *, key: str = "") -> None:
+        """Like `decrypt_stream`. `target` is created or replaced only on success, with mode 0600."""
+        with _streams.replacing(target) as writer, open(source, "rb") as reader:
+            self.decrypt_stream(reader, writer, associated_data, key=key)
+
+    def list_keys(self, *, ring: str = "", search: str = "", states: Iterable[v1.KeyState] = ()) -> Iterator[v1.Key]:
+        """Yields the keys of all pages."""
+        cursor, wanted = "", list(states)
+        while True:
+            page = self.keys.list_keys(ring=ring, search=search, states=wanted, limit=1_000, cursor=cursor)
+            yield from page.keys
+            if not (cursor := page.next_cursor):
+                return
+
+    def wait_for_approval(self, approval_id: str, timeout: float) -> v1.Approval:
+        """Returns an approval request once it is no longer open. Raises `TimeoutError` after `timeout` seconds."""
+        deadline = time.monotonic() + timeout
+        while True:
+            approval = self.approvals.get_approval(id=approval_id).approval
+            if approval and approval.state != "open":
+                return approval
+            if time.monotonic() >= deadline:
+                raise TimeoutError(f"the approval request {approval_id} is still open")
+            time.sleep(APPROVAL_POLL_S)
+
+    def close(self) -> None:
+        """Closes the idle connections. Further calls open new ones."""
+        for node in self._caller.cluster.nodes:
+            node.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()

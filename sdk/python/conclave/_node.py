@@ -1,0 +1,108 @@
+"""One attempt at one node, over a pool of HTTPS connections."""
+
+import http.client
+import json
+import os
+import ssl
+import threading
+from dataclasses import dataclass
+from typing import Any
+
+from . import errors
+from ._error import ConclaveError, UnreachableError
+
+BY_REASON = {kind.reason: kind for kind in ConclaveError.__subclasses__() if kind.__module__ == errors.__name__}
+MAX_IDLE_CONNECTIONS = 16
+
+
+class ResponseLostError(UnreachableError):
+    """The request was sent, but no response of a node has arrived."""
+
+
+@dataclass
+class Response:
+    body: dict[str, Any]
+    index: int
+
+
+class Node:
+    def __init__(self, host: str, port: int, tls: ssl.SSLContext) -> None:
+        self._host, self._port, self._tls = host, port, tls
+        self._idle: list[http.client.HTTPSConnection] = []
+        self._lock = threading.Lock()
+        self._process = os.getpid()
+
+    def post(self, method: str, body: bytes, headers: dict[str, str], timeout: float, *, reuse: bool) -> Response:
+        """Raises the node's refusal, `ResponseLostError`, or `UnreachableError` if nothing was sent."""
+        connection = (self._take_idle() if reuse else None) or self._connect(timeout)
+        try:
+            connection.sock.settimeout(timeout)
+            connection.request("POST", f"/conclave.v1.{method}", body, headers)
+            response = connection.getresponse()
+            data = response.read()
+        except (OSError, http.client.HTTPException) as error:
+            connection.close()
+            # The other connections are likely to be dead too.
+            self.close()
+            raise self._failure(ResponseLostError, error) from None
+        self._give_back(connection)
+        try:
+            parsed = json.loads(data)
+        except ValueError:
+            parsed = None
+        if not isinstance(parsed, dict):
+            raise self._foreign(response.status)
+        if response.status != http.HTTPStatus.OK:
+            raise self._refusal(response.status, parsed)
+        return Response(parsed, int(response.getheader("x-conclave-index", "0")))
+
+    def close(self) -> None:
+        while connection := self._take_idle():
+            connection.close()
+
+    def _connect(self, timeout: float) -> http.client.HTTPSConnection:
+        connection = http.client.HTTPSConnection(self._host, self._port, timeout=timeout, context=self._tls)
+        try:
+            connection.connect()
+        except OSError as error:
+            connection.close()
+            raise self._failure(UnreachableError, error) from None
+        return connection
+
+    def _take_idle(self) -> http.client.HTTPSConnection | None:
+        # A forked process must not share its parent's TLS sessions.
+        if self._process != os.getpid():
+            self._idle, self._lock, self._process = [], threading.Lock(), os.getpid()
+        with self._lock:
+            return self._idle.pop() if self._idle else None
+
+    def _give_back(self, connection: http.client.HTTPSConnection) -> None:
+        with self._lock:
+            if connection.sock and len(self._idle) < MAX_IDLE_CONNECTIONS:
+                self._idle.append(connection)
+                return
+        connection.close()
+
+    def _failure(self, kind: type[UnreachableError], cause: object) -> UnreachableError:
+        advice = "check the address, the CA certificate, and that the node runs"
+        return kind(f"{self._host}:{self._port}: {cause}", {"next": advice})
+
+    def _foreign(self, status: int) -> ConclaveError:
+        """Returns the error for a response that is no node's, such as a load balancer's."""
+        if status >= http.HTTPStatus.INTERNAL_SERVER_ERROR:
+            return self._failure(ResponseLostError, f"HTTP {status}")
+        advice = "check the address, and that the node has json.enabled = true"
+        return ConclaveError(f"{self._host}:{self._port} responded with HTTP {status}", {"next": advice})
+
+    def _refusal(self, status: int, body: dict[str, Any]) -> ConclaveError:
+        facts: dict[str, Any] = {}
+        for detail in body.get("details", []):
+            facts |= detail.get("debug", {})
+        if "reason" not in facts and ("code" not in body or status >= http.HTTPStatus.INTERNAL_SERVER_ERROR):
+            return self._foreign(status)
+        reason = facts.get("reason") or str(body["code"]).upper()
+        error: ConclaveError = BY_REASON.get(reason, ConclaveError)(body.get("message", ""), facts.get("metadata"))
+        error.reason = reason
+        if "retryDelay" in facts:
+            error.retry_after = float(facts["retryDelay"].rstrip("s"))
+        return error

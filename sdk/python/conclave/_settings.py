@@ -1,0 +1,71 @@
+"""Reads the client's settings and credential files."""
+
+import codecs
+import os
+import re
+import ssl
+import urllib.parse
+from collections.abc import Iterable
+from pathlib import Path
+
+from ._error import ConfigurationError
+
+StrPath = str | os.PathLike[str]
+DEFAULT_PORT = 7400
+MAX_FILE_BYTES = 1 << 20
+
+
+def addresses(given: str | Iterable[str] | None) -> list[tuple[str, int]]:
+    """Parses `HOST[:PORT]`, with or without `https://`."""
+    given = os.environ.get("CONCLAVE_ADDR", "") if given is None else given
+    found = []
+    for text in given.replace(",", " ").split() if isinstance(given, str) else given:
+        try:
+            url = urllib.parse.urlsplit(text if "//" in text else f"https://{text}")
+            port = url.port or DEFAULT_PORT
+        except ValueError:
+            url = None
+        if not url or url.scheme != "https" or not url.hostname or "@" in url.netloc or url.path.strip("/"):
+            raise ConfigurationError("an address is not HOST:PORT", {"next": "correct addrs or CONCLAVE_ADDR"})
+        found.append((url.hostname, port))
+    if not found:
+        raise ConfigurationError("no node is given", {"next": "pass addrs, or set CONCLAVE_ADDR"})
+    return found
+
+
+def tls(ca_cert: StrPath | None, client_cert: StrPath | None, client_key: StrPath | None) -> ssl.SSLContext:
+    """Trusts only `ca_cert`, or the system's CAs if there is none."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.minimum_version = ssl.TLSVersion.TLSv1_3
+    try:
+        if ca_cert:
+            context.load_verify_locations(cadata=_text("ca_cert", ca_cert).encode("ascii", "ignore").decode())
+        else:
+            context.load_default_certs()
+        if client_cert:
+            context.load_cert_chain(client_cert, client_key)
+    except (OSError, ValueError) as error:
+        advice = "check that ca_cert, client_cert and client_key name PEM files"
+        raise ConfigurationError(f"a certificate cannot be loaded: {error}", {"next": advice}) from None
+    return context
+
+
+def token_in(path: StrPath) -> str:
+    return checked_token(_text("token_file", path))
+
+
+def checked_token(text: str) -> str:
+    if not re.fullmatch(r"[A-Za-z0-9_.=-]+", text.strip()):
+        raise ConfigurationError("the token is empty or has foreign characters", {"next": "provide only the token"})
+    return text.strip()
+
+
+def _text(setting: str, path: StrPath) -> str:
+    """Reads a file as editors and shells save it. Errors omit the path, which may be a secret given by mistake."""
+    try:
+        with Path(path).open("rb") as file:
+            data = file.read(MAX_FILE_BYTES)
+    except OSError as error:
+        raise ConfigurationError(f"{setting} cannot be read: {error.strerror}", {"next": "check its path"}) from None
+    is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    return data.decode("utf-16" if is_utf16 else "utf-8-sig", "replace")
