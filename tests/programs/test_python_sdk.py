@@ -194,7 +194,7 @@ def test_a_replaced_token_file_is_read_again(site):
     site.cluster()
     add_principal(site, "app", "Reader")
     client, file = client_of(site, token_file="app.token"), site.directory / "app.token"
-    site.run("token", "revoke", client.access.get_caller().token.id, "--yes")
+    site.run("token", "revoke", client.access.get_caller().token.id)
     with pytest.raises(errors.UnauthenticatedError):
         client.encrypt("orders", b"")
     site.run("token", "create", "app", "--token-out", "new.token")
