@@ -323,6 +323,7 @@ rules! { |client, world|
         let subject = Some(v1::unbind_role_request::Subject::Group("team".into()));
         client.unbind_role(v1::UnbindRoleRequest { role, subject, scope, ..Default::default() }).await
     };
+    ListKeyBindings => client.list_key_bindings(v1::ListKeyBindingsRequest { key: "orders".into(), ..Default::default() });
     ListBindings => client.list_bindings();
     CheckRole => client.check_role(v1::CheckRoleRequest {
         principal: "spare".into(), action: "Encrypt".into(), key: "orders".into(),

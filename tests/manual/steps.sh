@@ -129,7 +129,7 @@ start-api-server() {
 copy-clone() {
     mkdir -p "$1"
     cp -r /run/manual/clone/{deploy,proto} "$1"
-    ln -s /run/manual/clone/{Cargo.toml,crates,docs,tests} "$1"
+    ln -s /run/manual/clone/{Cargo.toml,crates,docs,sdk,tests} "$1"
 }
 
 provide-packages() {

@@ -135,6 +135,12 @@ impl Client {
         /// `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn list_bindings_page(ListBindingsRequest) -> ListBindingsAnswer = call(ListBindings);
 
+        /// Returns one page of the role bindings that apply to a key, as far as the caller may list them.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, or a [common error](crate#common-errors).
+        fn list_key_bindings(ListKeyBindingsRequest) -> ListBindingsAnswer = call(ListKeyBindings);
+
         /// Checks whether a principal may perform an action (for example `Encrypt`), and returns the reason.
         ///
         /// # Errors
@@ -199,8 +205,7 @@ impl Client {
     /// # Errors
     /// Only the [common errors](crate#common-errors).
     pub async fn list_bindings(&self) -> Result<Vec<v1::Binding>, Error> {
-        let request =
-            |cursor| v1::ListBindingsRequest { limit: PAGE, cursor, ..Default::default() };
+        let request = |cursor| v1::ListBindingsRequest { limit: PAGE, cursor };
         let mut bindings = Vec::new();
         let take = |page: v1::ListBindingsAnswer| {
             bindings.extend(page.bindings);

@@ -1131,6 +1131,15 @@ type Answer = crate::v1::ListBindingsAnswer;
 const PATH: &'static str = "/conclave.v1.Access/ListBindings";
 const EFFECT: Effect = Effect::None;
 }
+/// `conclave.v1.Access/ListKeyBindings`.
+#[derive(Clone, Copy, Debug)]
+pub struct ListKeyBindings;
+impl Rpc for ListKeyBindings {
+type Request = crate::v1::ListKeyBindingsRequest;
+type Answer = crate::v1::ListBindingsAnswer;
+const PATH: &'static str = "/conclave.v1.Access/ListKeyBindings";
+const EFFECT: Effect = Effect::None;
+}
 /// `conclave.v1.Access/CheckRole`.
 #[derive(Clone, Copy, Debug)]
 pub struct CheckRole;
@@ -1167,6 +1176,7 @@ renew_token(RenewTokenRequest) -> CreateTokenAnswer: RenewToken;
 bind_role(BindRoleRequest) -> BindingAnswer: BindRole;
 unbind_role(UnbindRoleRequest) -> BindingAnswer: UnbindRole;
 list_bindings(ListBindingsRequest) -> ListBindingsAnswer: ListBindings;
+list_key_bindings(ListKeyBindingsRequest) -> ListBindingsAnswer: ListKeyBindings;
 check_role(CheckRoleRequest) -> CheckRoleAnswer: CheckRole;
 } }; }
 /// `conclave.v1.Approvals/ListApprovalPolicies`.
@@ -1673,6 +1683,7 @@ renew_token(RenewTokenRequest) -> CreateTokenAnswer: RenewToken;
 bind_role(BindRoleRequest) -> BindingAnswer: BindRole;
 unbind_role(UnbindRoleRequest) -> BindingAnswer: UnbindRole;
 list_bindings(ListBindingsRequest) -> ListBindingsAnswer: ListBindings;
+list_key_bindings(ListKeyBindingsRequest) -> ListBindingsAnswer: ListKeyBindings;
 check_role(CheckRoleRequest) -> CheckRoleAnswer: CheckRole;
 list_approval_policies(ListApprovalPoliciesRequest) -> ListApprovalPoliciesAnswer: ListApprovalPolicies;
 list_key_approval_policies(ListKeyApprovalPoliciesRequest) -> ListKeyApprovalPoliciesAnswer: ListKeyApprovalPolicies;

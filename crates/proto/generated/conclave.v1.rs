@@ -11065,7 +11065,7 @@ pub struct BindingAnswer {
     #[prost(bool, tag = "3")]
     pub replayed: bool,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListBindingsRequest {
     /// Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page.
     #[prost(uint32, tag = "1")]
@@ -11073,10 +11073,18 @@ pub struct ListBindingsRequest {
     /// The `next_cursor` of the previous page. Unset for the first page.
     #[prost(uint64, optional, tag = "2")]
     pub cursor: ::core::option::Option<u64>,
-    /// Optional key ID or alias. If set, returns only the bindings that apply to this key, from the scopes in which the
-    /// caller may list access. Earlier releases ignore this field.
-    #[prost(string, tag = "3")]
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListKeyBindingsRequest {
+    /// Key ID or alias.
+    #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
+    /// Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page.
+    #[prost(uint32, tag = "2")]
+    pub limit: u32,
+    /// The `next_cursor` of the previous page. Unset for the first page.
+    #[prost(uint64, optional, tag = "3")]
+    pub cursor: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListBindingsAnswer {
@@ -11767,6 +11775,31 @@ pub mod access_client {
                 .insert(GrpcMethod::new("conclave.v1.Access", "ListBindings"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the role bindings that apply to a key, from the scopes in which the caller may list access.
+        pub async fn list_key_bindings(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListKeyBindingsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListBindingsAnswer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Access/ListKeyBindings",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Access", "ListKeyBindings"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Checks whether a principal's roles permit an action.
         pub async fn check_role(
             &mut self,
@@ -11942,6 +11975,14 @@ pub mod access_server {
         async fn list_bindings(
             &self,
             request: tonic::Request<super::ListBindingsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListBindingsAnswer>,
+            tonic::Status,
+        >;
+        /// Lists the role bindings that apply to a key, from the scopes in which the caller may list access.
+        async fn list_key_bindings(
+            &self,
+            request: tonic::Request<super::ListKeyBindingsRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ListBindingsAnswer>,
             tonic::Status,
@@ -13072,6 +13113,51 @@ pub mod access_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListBindingsSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Access/ListKeyBindings" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListKeyBindingsSvc<T: Access>(pub Arc<T>);
+                    impl<
+                        T: Access,
+                    > tonic::server::UnaryService<super::ListKeyBindingsRequest>
+                    for ListKeyBindingsSvc<T> {
+                        type Response = super::ListBindingsAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListKeyBindingsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Access>::list_key_bindings(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListKeyBindingsSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

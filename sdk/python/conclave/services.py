@@ -461,8 +461,12 @@ class Access(Service):
         """Removes a role binding."""
         return self._call("Access/UnbindRole", Effect.CHANGE, v1.UnbindRoleRequest(request_id=request_id, role=role, principal=principal, group=group, scope=scope), v1.BindingAnswer)
 
-    def list_bindings(self, *, limit: int = 0, cursor: int | None = None, key: str = "") -> v1.ListBindingsAnswer:
-        return self._call("Access/ListBindings", Effect.NONE, v1.ListBindingsRequest(limit=limit, cursor=cursor, key=key), v1.ListBindingsAnswer)
+    def list_bindings(self, *, limit: int = 0, cursor: int | None = None) -> v1.ListBindingsAnswer:
+        return self._call("Access/ListBindings", Effect.NONE, v1.ListBindingsRequest(limit=limit, cursor=cursor), v1.ListBindingsAnswer)
+
+    def list_key_bindings(self, *, key: str = "", limit: int = 0, cursor: int | None = None) -> v1.ListBindingsAnswer:
+        """Lists the role bindings that apply to a key, from the scopes in which the caller may list access."""
+        return self._call("Access/ListKeyBindings", Effect.NONE, v1.ListKeyBindingsRequest(key=key, limit=limit, cursor=cursor), v1.ListBindingsAnswer)
 
     def check_role(self, *, principal: str = "", action: str = "", key: str = "") -> v1.CheckRoleAnswer:
         """Checks whether a principal's roles permit an action."""

@@ -2518,8 +2518,16 @@ class ListBindingsRequest:
     """Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page."""
     cursor: int | None = None
     """The `next_cursor` of the previous page. Unset for the first page."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListKeyBindingsRequest:
     key: str = ""
-    """Optional key ID or alias. If set, returns only the bindings that apply to this key, from the scopes in which the caller may list access. Earlier releases ignore this field."""
+    """Key ID or alias."""
+    limit: int = 0
+    """Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page."""
+    cursor: int | None = None
+    """The `next_cursor` of the previous page. Unset for the first page."""
 
 
 @dataclasses.dataclass(kw_only=True)

@@ -88,19 +88,34 @@ impl AccessService {
         request: &v1::ListBindingsRequest,
     ) -> Result<v1::ListBindingsAnswer, ApiError> {
         let page = PageRequest::new(request.limit, request.cursor)?;
-        let key = validate::optional_key(&request.key)?;
+        let point = self.ctx.fresh(call).await?;
+        point.judge(call, Action::ListAccess)?;
+        let (bindings, next_cursor) = page.select(point.view.bindings(), |binding| binding.id);
+        let snapshot = self.ctx.replica().state();
+        let shown = |binding| render::binding(&State(&*snapshot), &point.view, binding);
+        Ok(v1::ListBindingsAnswer {
+            bindings: bindings.into_iter().map(shown).collect(),
+            next_cursor,
+        })
+    }
+
+    pub(super) async fn list_key_bindings(
+        &self,
+        call: &CallContext,
+        request: &v1::ListKeyBindingsRequest,
+    ) -> Result<v1::ListBindingsAnswer, ApiError> {
+        let page = PageRequest::new(request.limit, request.cursor)?;
+        let key = validate::key(&request.key)?;
         let point = self.ctx.fresh(call).await?;
         let snapshot = self.ctx.replica().state();
-        let state = State(&*snapshot);
-        let on = key.as_ref().map_or(AccessTarget::Cluster, AccessTarget::Key);
+        let (state, on) = (State(&*snapshot), AccessTarget::Key(&key));
         let held = point.held(&point.authorize_on(call, Action::ListAccess, &state, on)?);
-        let place = key.as_ref().and_then(|_| point.place(call, &state, on));
-        let is_listed = |binding: &&BindingRecord| {
+        let place = point.place(call, &state, on).ok_or_else(|| on.missing(call))?;
+        let listed = point.view.bindings().filter(|binding| {
             let scope = binding.grant.scope;
-            let may_see = || held.permit(Action::ListAccess, Resource::of_scope(&state, scope));
-            key.is_none() || place.is_some_and(|place| place.is_in(scope) && may_see().is_ok())
-        };
-        let listed = point.view.bindings().filter(is_listed);
+            place.is_in(scope)
+                && held.permit(Action::ListAccess, Resource::of_scope(&state, scope)).is_ok()
+        });
         let (bindings, next_cursor) = page.select(listed, |binding| binding.id);
         let shown = |binding| render::binding(&state, &point.view, binding);
         Ok(v1::ListBindingsAnswer {

@@ -95,11 +95,7 @@ pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult
             let (bindings, next) = match args.wanted() {
                 Some((limit, cursor)) => {
                     let page = client
-                        .list_bindings_page(v1::ListBindingsRequest {
-                            limit,
-                            cursor,
-                            ..Default::default()
-                        })
+                        .list_bindings_page(v1::ListBindingsRequest { limit, cursor })
                         .await?;
                     (page.bindings, page.next_cursor)
                 }

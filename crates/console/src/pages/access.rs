@@ -44,11 +44,7 @@ struct TokenRow {
 pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     let cursor = visit.query("after").to_owned();
     let after = |name: &str| visit.query(name).parse().ok();
-    let bindings = v1::ListBindingsRequest {
-        limit: LONG_PAGE,
-        cursor: after("roles-after"),
-        ..Default::default()
-    };
+    let bindings = v1::ListBindingsRequest { limit: LONG_PAGE, cursor: after("roles-after") };
     let tokens = v1::ListTokensRequest {
         limit: LONG_PAGE,
         cursor: after("tokens-after"),

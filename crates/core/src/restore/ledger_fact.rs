@@ -151,6 +151,7 @@ pub(super) struct KeyLedgerFact {
     /// The minimum versions for encryption and decryption, and the version below which all are erased.
     #[n(8)]
     pub(super) min_versions: Option<[u32; 3]>,
+    /// `u64::MAX` for never. Earlier releases, in which the date cannot change, do not record it.
     #[n(9)]
     pub(super) expires_at_ms: Option<u64>,
 }
@@ -345,7 +346,7 @@ fn key(key: &KeyRecord) -> Option<LedgerFact> {
             .transit
             .map(|it| [it.min_encryption_version, it.min_decryption_version, it.erased_below])
             .filter(|it| *it != [0; 3]),
-        expires_at_ms: key.expires_at_ms,
+        expires_at_ms: Some(key.expires_at_ms.unwrap_or(u64::MAX)),
     }))
 }
 

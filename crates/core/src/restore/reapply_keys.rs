@@ -131,15 +131,25 @@ fn policies(
         key.rotation = Some(rotation::schedule(every_ms, step.now_ms));
         merge.count(ReappliedChange::KeyPolicies);
     }
-    // An expiry is permanent, and a ledger is not signed. So the key keeps the time to be restored after a deletion.
-    let earliest_ms = key.restorable_until_ms(step.now_ms);
-    if let Some(end_ms) = later.expires_at_ms.map(|end_ms| end_ms.max(earliest_ms))
-        && key.expires_at_ms.is_none_or(|old_ms| end_ms < old_ms)
-    {
-        key.expires_at_ms = Some(end_ms);
-        merge.count(ReappliedChange::KeyPolicies);
-    }
+    expiry(step, merge, key, later);
     merge.tighten(step, &mut key.approvals, later.approvals.clone());
+}
+
+/// Reapplies a changed expiry, also a later one: at the old date, the key would otherwise expire for good.
+fn expiry(
+    step: &ApplyContext,
+    merge: &mut RestoreContext,
+    key: &mut KeyRecord,
+    later: &KeyLedgerFact,
+) {
+    let Some(end_ms) = later.expires_at_ms.filter(|_| !key.situation(step.now_ms).expired) else {
+        return;
+    };
+    // A ledger is not signed, so it sets no date that would have needed approval at the time of the backup.
+    let earliest_ms =
+        key.restorable_until_ms(step.now_ms).min(key.expires_at_ms.unwrap_or(u64::MAX));
+    let end_ms = Some(end_ms.max(earliest_ms)).filter(|end_ms| *end_ms < u64::MAX);
+    merge.set(ReappliedChange::KeyPolicies, &mut key.expires_at_ms, end_ms);
 }
 
 /// Raises the minimum versions, and erases trimmed versions again. The primary version stays, even if it is too old to be

@@ -27,6 +27,8 @@ pub(super) struct DiscoveryDocument {
     pub(super) token_endpoint: Option<String>,
     #[serde(default)]
     pub(super) token_endpoint_auth_methods_supported: Option<Vec<String>>,
+    #[serde(default)]
+    pub(super) authorization_response_iss_parameter_supported: Option<bool>,
 }
 
 impl DiscoveryDocument {

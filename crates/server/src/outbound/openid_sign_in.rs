@@ -101,19 +101,18 @@ impl OpenIdSignIn {
             ("code", response.code),
             ("redirect_uri", response.redirect_uri),
             ("code_verifier", response.secret),
-            ("client_id", client_id),
         ];
         let methods = provider.token_endpoint_auth_methods_supported.as_ref();
         let secret = self.client_secret().await?;
         match &secret {
-            None => {}
+            None => fields.push(("client_id", client_id)),
             Some(secret)
                 if methods.is_none_or(|all| all.iter().any(|it| it == "client_secret_basic")) =>
             {
                 request =
                     request.header(AUTHORIZATION, basic_credentials(client_id, secret).as_str());
             }
-            Some(secret) => fields.push(("client_secret", secret)),
+            Some(secret) => fields.extend([("client_id", client_id), ("client_secret", secret)]),
         }
         let request = request.body(Full::from(form(&fields))).map_err(|error| error.to_string())?;
         let (status, body) = send(request).await.map_err(|why| format!("{url}: {why}"))?;
@@ -162,20 +161,24 @@ impl SingleSignOn for OpenIdSignIn {
             if response.state != hash("state ", response.secret) {
                 return Err(SsoError::NotStartedHere);
             }
-            if response.code.is_empty() {
-                return Err(SsoError::Denied);
-            }
             let (issuer, provider) = self.provider().await?;
             // RFC 9207: the code of another provider must not be sent to this one.
-            if !response.issuer.is_empty() && response.issuer != issuer.url {
+            let is_named = provider.authorization_response_iss_parameter_supported == Some(true)
+                || !response.issuer.is_empty();
+            if is_named && response.issuer != issuer.url {
                 return Err(SsoError::NotStartedHere);
+            }
+            if response.code.is_empty() {
+                return Err(SsoError::Denied);
             }
             let token = in_time(self.redeem(&issuer.audience, &provider, &response)).await?;
             // Signing in verifies the signature, the audience and the times, for whichever issuer the token names.
             let claims = claims_of(&token).unwrap_or_default();
+            let has_other_audiences = claims["aud"].as_array().is_some_and(|all| all.len() > 1);
+            let needs_party = has_other_audiences || !claims["azp"].is_null();
             let is_for_this_sign_in = claims["iss"] == issuer.url.as_str()
                 && claims["nonce"] == hash("nonce ", response.secret).as_str()
-                && (claims["azp"].is_null() || claims["azp"] == issuer.audience.as_str());
+                && (!needs_party || claims["azp"] == issuer.audience.as_str());
             is_for_this_sign_in.then(|| token.to_string()).ok_or(SsoError::NotStartedHere)
         })
     }

@@ -233,8 +233,9 @@ async fn a_role_on_one_ring_shows_no_alias_and_no_binding_beyond_it() {
     let by_alias = v1::ListKeysRequest { order: v1::KeyOrder::Alias.into(), ..list() };
     assert_eq!(reason(&manager.list_keys(by_alias).await.unwrap_err()), "INVALID_ARGUMENT");
     let subjects = async |actor: &TestCaller, key: &str| {
-        let request = v1::ListBindingsRequest { key: key.to_owned(), ..Default::default() };
-        let found = actor.list_bindings(request).await?.bindings.into_iter().map(|it| it.subject);
+        let request = v1::ListKeyBindingsRequest { key: key.to_owned(), ..Default::default() };
+        let found =
+            actor.list_key_bindings(request).await?.bindings.into_iter().map(|it| it.subject);
         Ok::<_, tonic::Status>(
             found.collect::<std::collections::BTreeSet<_>>().into_iter().collect::<Vec<_>>(),
         )

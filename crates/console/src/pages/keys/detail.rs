@@ -91,9 +91,10 @@ async fn show_key(visit: &ConsoleRequest, key: &str) -> PageResult {
     // These two are asked for only if permitted, because every refusal is audited.
     let may = UserPermissions::of(&permitted);
     let has_erasure = may.has("ReadErasure") && has_erasure(visit, &key.id).await;
-    let bindings = v1::ListBindingsRequest { key: key.id.clone(), limit: BINDINGS, cursor: None };
+    let bindings =
+        v1::ListKeyBindingsRequest { key: key.id.clone(), limit: BINDINGS, cursor: None };
     let access = match may.has("ListAccess") {
-        true => Some(visit.peek::<rpc::ListBindings>(bindings).await?),
+        true => Some(visit.peek::<rpc::ListKeyBindings>(bindings).await?),
         false => None,
     };
     let is_usable = key.versions.iter().any(|it| it.usable);

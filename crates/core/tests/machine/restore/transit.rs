@@ -138,3 +138,14 @@ fn a_restore_keeps_an_earlier_expiry_but_leaves_time_to_restore_the_key() {
         assert_eq!(s.key("stock").expires_at_ms, Some(START_MS + kept_ms));
     }
 }
+
+#[test]
+fn a_restore_keeps_a_later_or_removed_expiry() {
+    let mut backup = with_versions(1);
+    backup.admin().send(crate::expiry::expire("stock", Some(START_MS + 50 * DAY))).unwrap();
+    for end in [Some(START_MS + 90 * DAY), None] {
+        let mut lost = backup.clone();
+        lost.admin().send(crate::expiry::expire("stock", end)).unwrap();
+        assert_eq!(restored(&backup, Some(&lost)).0.key("stock").expires_at_ms, end);
+    }
+}
