@@ -1,4 +1,4 @@
-//! Generates the messages, service stubs and error classes of the Python SDK.
+//! Generates the messages, service classes and error classes of the Python SDK.
 
 use crate::comments::{ENUMS, MESSAGES, PARTS, ProtoComments, SERVICES};
 use crate::rpc_types::{effect, message, snake};

@@ -135,7 +135,7 @@ fn policies(
     merge.tighten(step, &mut key.approvals, later.approvals.clone());
 }
 
-/// Reapplies a changed expiry, also a later one: at the old date, the key would otherwise expire for good.
+/// Reapplies a changed expiry, also a later one: at the old date, the key would otherwise expire permanently.
 fn expiry(
     step: &ApplyContext,
     merge: &mut RestoreContext,
