@@ -13,6 +13,7 @@ import socket
 import ssl
 import sys
 import threading
+import uuid
 from pathlib import Path
 
 import pytest
@@ -74,6 +75,34 @@ def test_keys_cryptography_and_errors_are_typed(site):
     with pytest.raises(errors.NotFoundError):
         client.in_instance("other").encrypt("orders", b"")
     assert client.operator.status().cluster.quorum
+
+
+def test_a_value_that_is_not_bytes_is_not_encrypted_or_signed_as_an_empty_message():
+    client = conclave.Client("127.0.0.1:1", token="unused")
+    for value in (None, {}, [], 7):
+        for call in (client.encrypt, client.sign):
+            with pytest.raises(TypeError, match="must be bytes"):
+                call("orders", value)
+        with pytest.raises(TypeError, match="plaintext must be bytes"):
+            client.crypto.batch_encrypt(items=[v1.EncryptRequest(key="orders", plaintext=value)])
+
+
+def test_none_as_associated_data_a_uuid_as_request_id_and_oversized_requests(site):
+    site.cluster()
+    client = client_of(site)
+    assert client.decrypt(client.encrypt("orders", bytearray(b"x"), None)) == b"x"
+    client.encrypt_stream("orders", io.BytesIO(b"x"), stream := io.BytesIO(), None)
+    client.decrypt_stream(io.BytesIO(stream.getvalue()), plain := io.BytesIO())
+    assert plain.getvalue() == b"x"
+
+    request_id = uuid.uuid4()
+    assert [client.keys.create_key(request_id=it).replayed for it in (request_id, str(request_id))] == [False, True]
+
+    for size in (65_537, 2_000_000, 30_000_000):
+        with pytest.raises(errors.TooLargeError):
+            client.encrypt("orders", bytes(size))
+    with pytest.raises(errors.TooLargeError):
+        client.keys.create_key(description="x" * 30_000_000)
 
 
 def test_approvals(site):

@@ -14,6 +14,7 @@ from ._error import ConclaveError, UnreachableError
 from ._node import Node, Response, ResponseLostError
 
 FIRST_PAUSE_S, MAX_PAUSE_S = 0.05, 0.5
+MAX_REQUEST_BYTES = 1 << 20
 MIN_INDEX = "x-conclave-min-index"
 # Another node may serve the call. Of several such errors, the one that comes last here is reported.
 NODE_ERRORS = (
@@ -83,11 +84,14 @@ class Call:
         # A log index from before the first attempt. With it, a node refuses a retry that it could no longer recognize.
         self._seen: int | None = None
         if effect is Effect.CHANGE:
-            self._id, _, seen = (request.get("requestId") or str(_time_ordered_id())).partition("@")
+            self._id, _, seen = str(request.get("requestId") or _time_ordered_id()).partition("@")
             self._seen = int(seen) if seen else None
             request["requestId"] = self._id
         self._is_repeat = self._seen is not None
         self._body = json.dumps(request).encode()
+        # A node closes the connection during a much larger request, which would look like an outage.
+        if len(self._body) > MAX_REQUEST_BYTES:
+            raise _too_large(len(self._body))
 
     def run(self) -> dict[str, Any]:
         try:
@@ -173,6 +177,12 @@ class Call:
             return last
         advice = "repeat it with this error's request_id" if self._id else "check the current state"
         return errors.OutcomeUnknownError(f"the call may have taken effect: {last.args[0]}", {"next": advice})
+
+
+def _too_large(size: int) -> errors.TooLargeError:
+    advice = "send fewer items, use encrypt_stream or encrypt_file, or sign a digest"
+    details = {"field": "request", "given": str(size), "limit": str(MAX_REQUEST_BYTES), "next": advice}
+    return errors.TooLargeError(f"the request is {size} bytes long as JSON; the limit is {MAX_REQUEST_BYTES}", details)
 
 
 def _rank(error: ConclaveError) -> int:

@@ -45,11 +45,14 @@ def encode(value: Any) -> Any:
 
 
 def check_bytes(message: Any) -> None:
-    """Refuses text in a field of bytes, which a node would read as base64."""
+    """Refuses other types in a field of bytes. A node would read text as base64, and `None` or `{}` as no bytes."""
     for name, _, hint in _fields(typing.cast(type, type(message))):
         value = getattr(message, name)
-        if hint is bytes and isinstance(value, str):
-            raise TypeError(f"{name} must be bytes, not str; encode it first")
+        if hint is bytes and not isinstance(value, bytes | bytearray | memoryview):
+            may_be_none = name == "associated_data" or getattr(type(message), name) is None
+            if value is not None or not may_be_none:
+                advice = "; encode it first" if isinstance(value, str) else ""
+                raise TypeError(f"{name} must be bytes, not {type(value).__name__}{advice}")
         for part in value if isinstance(value, list) else [value]:
             if dataclasses.is_dataclass(part):
                 check_bytes(part)

@@ -99,7 +99,7 @@ def replacing(path: StrPath) -> Iterator[IO[bytes]]:
 
 def _binding(header: bytes, associated_data: bytes) -> bytes:
     hasher = blake3(derive_key_context="conclave stream v1: associated data")
-    for part in (header, associated_data):
+    for part in (header, associated_data or b""):
         hasher.update(len(part).to_bytes(8) + part)
     return hasher.digest()
 
