@@ -45,12 +45,15 @@ const CROWD: usize = 600;
 /// Sends requests that never end, with one byte, nearly all, and all of the message, while checking that legitimate
 /// requests still succeed.
 #[test]
-fn unfinished_messages_take_no_memory_for_good() -> Result<()> {
+fn the_memory_of_unfinished_messages_is_bounded_and_returned() -> Result<()> {
     let mut cluster = Cluster::unsealed(&binary()?)?;
     cluster.cli().ok(&["key", "create", "orders"])?;
     let honest = client(&cluster, 1)?;
     encrypt_promptly(&honest, 50)?;
-    let before = resident_kib(&mut cluster, 1)?;
+    let pid = cluster.node(1).pid()?;
+    let before = process::resident_kib(pid)?;
+    // Each kind of request pages in more program code, once. Only the other memory can be returned.
+    let allocated_before = process::anonymous_kib(pid)?;
     let whole = MESSAGE as usize;
     for (what, form, sent) in [
         ("a byte of each", AttackEncoding::Grpc, 1),
@@ -70,9 +73,9 @@ fn unfinished_messages_take_no_memory_for_good() -> Result<()> {
             format!("{what}: {before} KiB before, then {most} KiB")
         })?;
         wait_until(MEMORY_RELEASE_TIMEOUT, &format!("memory after {what}"), || {
-            let now = resident_kib(&mut cluster, 1).map_err(|failure| failure.to_string())?;
-            let is_back = now <= before + before / 10;
-            if is_back { Ok(()) } else { Err(format!("{before} KiB before, {now} KiB now")) }
+            let now = process::anonymous_kib(pid).map_err(|failure| failure.to_string())?;
+            let kept = now.saturating_sub(allocated_before);
+            if kept <= before / 10 { Ok(()) } else { Err(format!("{kept} KiB more than {before}")) }
         })?;
     }
     Ok(())
@@ -327,10 +330,6 @@ async fn encrypt(client: &Client) -> Result<()> {
     answer.map_err(failed)?;
     let took = begun.elapsed();
     ensure(took < PROMPT, || format!("an honest call took {took:?}"))
-}
-
-fn resident_kib(cluster: &mut Cluster, node: u32) -> Result<u64> {
-    process::resident_kib(cluster.node(node).pid()?)
 }
 
 async fn connect(

@@ -186,10 +186,19 @@ pub fn cpu_ticks(pid: u32) -> Result<u64> {
 
 /// Returns the resident set size of a process, in KiB.
 pub fn resident_kib(pid: u32) -> Result<u64> {
+    status_kib(pid, "VmRSS:")
+}
+
+/// Returns the resident memory of a process without its program code and other mapped files, in KiB.
+pub fn anonymous_kib(pid: u32) -> Result<u64> {
+    status_kib(pid, "RssAnon:")
+}
+
+fn status_kib(pid: u32, field: &str) -> Result<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let kib = resident.and_then(|text| text.split_whitespace().next()?.parse().ok());
-    kib.ok_or_else(|| Failure::harness(format!("no VmRSS in {status}")))
+    let value = status.lines().find_map(|line| line.strip_prefix(field));
+    let kib = value.and_then(|text| text.split_whitespace().next()?.parse().ok());
+    kib.ok_or_else(|| Failure::harness(format!("no {field} in {status}")))
 }
 
 #[cfg(test)]

@@ -54,7 +54,7 @@ pub const MAX_HEADER_BYTES: u32 = 36 * 1024;
 /// The maximum read buffer size of an HTTP/1 connection, which must hold the headers.
 pub const HTTP1_BUFFER: usize = MAX_HEADER_BYTES as usize;
 
-/// How long after a connection last closed a worker returns free memory to the OS. The delay lets many short
+/// How long after a connection closed a worker returns free memory to the OS. The delay lets many short
 /// connections share one sweep.
 pub const MEMORY_RELEASE_DELAY: Duration = Duration::from_secs(1);
 

@@ -10,6 +10,7 @@ use rustls::ServerConfig;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
 
 use super::connection::{AcceptedConnection, ConnectionHandler};
 use super::drain::{DrainReceiver, DrainSignal};
@@ -96,7 +97,7 @@ async fn work(
     drain: DrainReceiver,
 ) {
     let mut connections = JoinSet::new();
-    let mut has_freed = false;
+    let mut release_at = None;
     loop {
         tokio::select! {
             accepted = waiting.recv() => match accepted {
@@ -105,10 +106,13 @@ async fn work(
                 }
                 None => break,
             },
-            Some(_) = connections.join_next() => has_freed = true,
-            () = tokio::time::sleep(MEMORY_RELEASE_DELAY), if has_freed => {
+            Some(_) = connections.join_next() => {
+                // Later connections do not postpone it: on a busy node they never stop.
+                release_at.get_or_insert_with(|| Instant::now() + MEMORY_RELEASE_DELAY);
+            }
+            () = sleep_until(release_at.unwrap_or_else(Instant::now)), if release_at.is_some() => {
                 allocator::release_free_memory();
-                has_freed = false;
+                release_at = None;
             }
         }
     }

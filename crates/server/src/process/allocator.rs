@@ -12,6 +12,7 @@
 use std::alloc::{GlobalAlloc, Layout};
 use std::arch::asm;
 use std::ffi::{c_int, c_void};
+use std::sync::Mutex;
 
 /// An allocator wrapper that zeroes each block before `A` frees it. The default `realloc` always moves the block, so
 /// the old copy is zeroed too.
@@ -49,6 +50,9 @@ unsafe impl<A: GlobalAlloc> GlobalAlloc for ZeroizingAllocator<A> {
 /// Returns the memory that this thread has freed to the OS immediately. Otherwise the allocator only does so during
 /// later allocations.
 pub fn release_free_memory() {
+    // mimalloc skips the release if another thread is in it, and the workers all become idle at the same moment.
+    static RELEASING: Mutex<()> = Mutex::new(());
+    let _turn = RELEASING.lock();
     mimalloc::collect(true);
 }
 
