@@ -47,6 +47,28 @@ fn files_survive_the_leader_and_the_dead_node_comes_back() -> Result<()> {
     ensure(key["key"]["primary_version"] == 3, || format!("two rotations: {key}"))
 }
 
+#[test]
+fn a_stream_that_ends_early_leaves_nothing_that_decrypts() -> Result<()> {
+    let cluster = Cluster::unsealed(&binary()?)?;
+    fs::write(cluster.dir().join("plain"), content(1_000_000))?;
+    let cli = cluster.cli();
+    cli.ok(&["key", "create", "files"])?;
+    cli.ok(&["encrypt", "files", "plain", "--out", "whole"])?;
+    cli.script("conclave rewrap whole --out - | conclave decrypt | cmp - plain")?;
+    cli.script("head -c 800000 whole >cut; ! conclave rewrap cut --out - >rewrapped")?;
+    cli.refused(&["decrypt", "rewrapped", "--out", "shorter"], 1, "CIPHERTEXT_INVALID")?;
+
+    // SIGTERM ends the command although its input is open and idle.
+    cli.script(
+        r#"mkfifo idle; "$0" encrypt files --out interrupted <idle & exec 3>idle
+        cat plain >&3
+        while grep -q 'R (running)' /proc/$!/task/*/status; do :; done
+        kill $!; wait $! || status=$?
+        [ "$status" = 130 ] && [ ! -e interrupted ]"#,
+    )
+    .map(drop)
+}
+
 /// Checks that a restarted node is sealed but still replicates the complete state.
 fn comes_back_sealed(cluster: &Cluster, id: u32, survivors: &[u32]) -> Result<()> {
     let (written, _) = cluster.digests_agree(survivors)?;

@@ -110,7 +110,10 @@ fn block_on<T>(future: impl Future<Output = T>) -> Result<T, ExitError> {
             "free memory or file descriptors",
         )
     })?;
-    Ok(runtime.block_on(future))
+    let output = runtime.block_on(future);
+    // Dropping the runtime would wait for a thread that is blocked on a pipe, even after Ctrl-C.
+    runtime.shutdown_background();
+    Ok(output)
 }
 
 #[cfg(test)]

@@ -1,6 +1,8 @@
 //! `conclave rewrap`.
 
+use std::io::{self, Read};
 use std::path::PathBuf;
+use std::sync::mpsc::{Receiver, channel};
 
 use clap::Args;
 use conclave_formats::ciphertext;
@@ -47,16 +49,19 @@ pub(crate) async fn run(args: RewrapArgs, globals: &GlobalArgs) -> CliResult {
             // The data key is bound to the data, so the client must decrypt the stream and re-encrypt it.
             let new_key = header_of(&start)?.key_id.to_string();
             let (stream, _cancel) = rest.stream(start);
-            let (reader, writer) = std::io::pipe().map_err(|error| {
+            let (reader, writer) = io::pipe().map_err(|error| {
                 CliError::usage(
                     format!("cannot create a pipe: {error}"),
                     "check the limit on open files",
                 )
             })?;
+            let (verified, confirmation) = channel();
+            let reader = reader.chain(VerifiedEnd(Some(confirmation)));
             let decrypts = async {
                 let (old, pipe) = client.decrypt_stream(key, aad.clone(), stream, writer).await?;
                 // Close the pipe: the encrypting side is waiting for EOF.
                 drop(pipe);
+                verified.send(()).ok();
                 Ok(old)
             };
             let encrypts = client.encrypt_stream(&new_key, aad.clone(), reader, target.writer()?);
@@ -76,6 +81,20 @@ pub(crate) async fn run(args: RewrapArgs, globals: &GlobalArgs) -> CliResult {
     };
     let json = shape(text, &answer.key_id, answer.version, answer.from_version, format);
     target.put_or_report(&bytes, CommandOutput::new(json, ""), globals)
+}
+
+/// The end of the plaintext, which is an error unless the whole old stream was verified. Otherwise a truncated stream
+/// would be rewrapped into a shorter one with a valid last chunk.
+struct VerifiedEnd(Option<Receiver<()>>);
+
+impl Read for VerifiedEnd {
+    fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+        if let Some(confirmation) = &self.0 {
+            confirmation.recv().map_err(|_| io::Error::other("the old stream is incomplete"))?;
+            self.0 = None;
+        }
+        Ok(0)
+    }
 }
 
 fn shape(ciphertext: Value, key_id: &str, version: u32, from: u32, format: &str) -> Value {

@@ -77,9 +77,10 @@ impl Input {
     /// progress on a terminal, and fails once the returned guard is dropped.
     pub(crate) fn stream(self, bytes: Zeroizing<Vec<u8>>) -> (InputStream, CancelOnDrop) {
         let cancelled = Arc::new(AtomicBool::new(false));
-        let cancel = CancelOnDrop(Arc::clone(&cancelled));
+        let progress = progress(self.length);
+        let cancel = CancelOnDrop(Arc::clone(&cancelled), progress.clone());
         let source = Box::new(Cursor::new(bytes).chain(self.source));
-        (InputStream { source, progress: progress(self.length), cancelled }, cancel)
+        (InputStream { source, progress, cancelled }, cancel)
     }
 }
 
@@ -108,11 +109,13 @@ impl Drop for InputStream {
 }
 
 /// A guard that stops the thread reading a [`InputStream`] when the command's future is dropped.
-pub(crate) struct CancelOnDrop(Arc<AtomicBool>);
+pub(crate) struct CancelOnDrop(Arc<AtomicBool>, ProgressBar);
 
 impl Drop for CancelOnDrop {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
+        // The reader may be blocked, and an error is about to be printed.
+        self.1.finish_and_clear();
     }
 }
 

@@ -172,6 +172,9 @@ impl ChunkCipher {
         data_key: &[u8],
         associated_data: &[u8],
     ) -> Result<Self, Error> {
+        if header.algorithm != Algorithm::Aes256GcmSiv {
+            return Err(stream_error(StreamError::Algorithm { found: header.algorithm.number() }));
+        }
         let key = UnboundKey::new(&AES_256_GCM_SIV, data_key)
             .map_err(|_| invalid("the data key is not 32 bytes long"))?;
         let bound = header.associated_data(associated_data).map_err(stream_error)?;
@@ -284,11 +287,11 @@ fn stream_error(error: StreamError) -> Error {
 }
 
 fn write_error(cause: std::io::Error) -> Error {
-    Error::new(
-        Reason::LocalFile,
-        format!("the output cannot be written: {cause}"),
-        "check disk space and permissions, then retry",
-    )
+    let next = match cause.kind() {
+        std::io::ErrorKind::BrokenPipe => "check why the reader of the output ended early",
+        _ => "check disk space and permissions, then retry",
+    };
+    Error::new(Reason::LocalFile, format!("the output cannot be written: {cause}"), next)
 }
 
 fn invalid(why: &str) -> Error {

@@ -135,6 +135,13 @@ fn every_changed_byte_is_noticed() {
 }
 
 #[test]
+fn a_stream_of_another_algorithm_is_not_called_damaged() {
+    let mut stream = sealed(b"data");
+    stream[5] = Algorithm::Aes256Gcm.number();
+    assert!(open(&stream).unwrap_err().message.contains("algorithm number 3"));
+}
+
+#[test]
 fn every_truncation_and_every_addition_is_noticed() {
     let stream = sealed(&pattern(2 * CHUNK + 3));
     for len in 0..stream.len() {
