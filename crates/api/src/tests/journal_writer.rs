@@ -229,6 +229,14 @@ async fn whoever_is_refused_has_a_record_elsewhere() {
         audit_writer.outcome(ended).await.unwrap_err();
         assert_eq!([uses.take().len(), refusals.take().len()], counts, "{reason:?}");
     }
+    refusals.take_writes();
+    let refused = || {
+        let error = ApiError::new(conclave_formats::Reason::Unauthenticated, "no", "go away");
+        let outcome: Result<Unaudited<()>, _> = Err(error);
+        audit_writer.outcome(AuditDraft::new(Operation::Encrypt, 1).ends(&clock, outcome))
+    };
+    join_all((0..5).map(|_| refused())).await;
+    assert_eq!(refusals.take_writes(), [5], "the items of a refused batch share a write");
 }
 
 /// Returns true if every response was sent only after its audit record was written.

@@ -135,12 +135,18 @@ pub struct OutcomeAwaitingAudit<T> {
 
 /// Writes one runtime's data-plane audit records in batches, and releases each response after its write.
 pub struct DataPlaneLogWriter {
-    file: Arc<dyn DataPlaneLog>,
+    uses: BatchedLog,
     /// A separate log for calls denied for lack of rights, so that they cannot displace records of real uses.
-    refusals: Option<Arc<dyn DataPlaneLog>>,
-    gathering: Mutex<PendingAuditBatch>,
-    tally: Arc<UsageCounters>,
+    refusals: Option<BatchedLog>,
     metrics: Arc<Metrics>,
+}
+
+/// One log, and the records that wait for its next write.
+struct BatchedLog {
+    file: Arc<dyn DataPlaneLog>,
+    gathering: Mutex<PendingAuditBatch>,
+    /// The counters for the uses that were written, if the log holds uses.
+    tally: Option<(Arc<UsageCounters>, Arc<Metrics>)>,
 }
 
 /// The audit records waiting for the next write, and the result on which their calls wait.
@@ -158,7 +164,9 @@ impl DataPlaneLogWriter {
         tally: Arc<UsageCounters>,
         metrics: Arc<Metrics>,
     ) -> Self {
-        Self { file, refusals, gathering: Mutex::default(), tally, metrics }
+        let log = |file, tally| BatchedLog { file, gathering: Mutex::default(), tally };
+        let uses = log(file, Some((tally, metrics.clone())));
+        Self { uses, refusals: refusals.map(|file| log(file, None)), metrics }
     }
 
     /// Writes the audit record and then returns the response. If the write fails, the outcome is discarded and the call
@@ -172,11 +180,9 @@ impl DataPlaneLogWriter {
         let OutcomeAwaitingAudit { recorded, begun, outcome } = entry;
         let (operation, verdict) = (recorded.operation, recorded.verdict);
         let is_apart = outcome.as_ref().is_err_and(|error| is_unprivileged(&recorded, error));
-        let written = match &self.refusals {
-            Some(refusals) if is_apart => refusals.append(&[recorded]),
-            _ => self.record(recorded).await,
-        };
-        if let Some(durable) = self.file.durable().filter(|_| written.is_ok()) {
+        let log = self.refusals.as_ref().filter(|_| is_apart).unwrap_or(&self.uses);
+        let written = log.record(recorded).await;
+        if let Some(durable) = self.uses.file.durable().filter(|_| written.is_ok()) {
             durable.await;
         }
         let verdict = if written.is_ok() { verdict } else { AuditOutcome::Failed };
@@ -187,6 +193,12 @@ impl DataPlaneLogWriter {
 
     /// Adds a record to the current batch and waits until the batch is written.
     pub async fn record(&self, recorded: DataPlaneRecord) -> Result<(), AuditLogUnwritable> {
+        self.uses.record(recorded).await
+    }
+}
+
+impl BatchedLog {
+    async fn record(&self, recorded: DataPlaneRecord) -> Result<(), AuditLogUnwritable> {
         let (batch, is_first) = self.join(recorded);
         if Mutant::AnswerBeforeJournal.active() {
             if !is_first {
@@ -214,8 +226,8 @@ impl DataPlaneLogWriter {
     fn write(&self) {
         let PendingAuditBatch { mut uses, batch } = std::mem::take(&mut *self.gathering.lock());
         let written = self.file.append(&uses);
-        if written.is_ok() {
-            self.metrics.uses_uncounted.inc_by(self.tally.add(&uses));
+        if let (Ok(()), Some((tally, metrics))) = (&written, &self.tally) {
+            metrics.uses_uncounted.inc_by(tally.add(&uses));
         }
         batch.end(written);
         // Reuse the allocation for the next batch.
@@ -228,7 +240,7 @@ impl DataPlaneLogWriter {
 }
 
 /// A guard that writes the pending batch of audit records on drop. The call that started the batch holds it.
-struct AuditFlushGuard<'a>(&'a DataPlaneLogWriter);
+struct AuditFlushGuard<'a>(&'a BatchedLog);
 
 impl Drop for AuditFlushGuard<'_> {
     fn drop(&mut self) {
