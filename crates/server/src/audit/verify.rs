@@ -131,7 +131,7 @@ pub fn check(directory: &Path, anchors: Option<&Path>) -> OfflineResult {
             }
             if unconfirmed > 0 {
                 text.push_str(&format!(
-                    "Warning: for {} there is no DropHistory record here or among the anchors; verify again after \
+                    "Warning: for {} no DropHistory record is confirmed by an anchor; verify again after \
                      the next erasure pass, with newer anchors.\n",
                     counted(unconfirmed, "removed record")
                 ));
@@ -162,7 +162,7 @@ fn exported(
     let to_ms = u64::try_from(to_ms).unwrap_or_default();
     let (mut checked, mut anchors, mut newest_ms) =
         (AuditVerifySummary::default(), kept.clone(), 0);
-    let (mut ends, mut of_earlier_clusters) = (Vec::new(), 0);
+    let (mut ends, mut of_earlier_clusters, mut before_removal) = (Vec::new(), 0, 0);
     let mut chains = BTreeMap::new();
     for (name, count) in &about.files {
         let broken = |record, reason: String| AuditVerifyError::Chain {
@@ -217,6 +217,9 @@ fn exported(
                     if FORCED_NEW_CLUSTER.contains(&record.action.as_str()) {
                         of_earlier_clusters = ends.len();
                     }
+                    if record.action == "RemoveMember" && record.verdict == AuditOutcome::Ok {
+                        before_removal = ends.len();
+                    }
                     let journals = record.journals.iter().flatten();
                     ends.extend(journals.map(|end| (record.at_ms, *end)));
                 }
@@ -247,13 +250,16 @@ fn exported(
     if let Some(broken) = contradiction(&ends) {
         return Err(broken);
     }
-    // A data-plane chain that grew between two anchors must have a file in the export, unless a restore or recovery has
-    // replaced its node since.
+    // A data-plane chain that grew between two anchors must have a file in the export, unless its member is gone: a restore,
+    // a recovery or a readmission has replaced it, or a removal follows its last anchor.
+    let present: BTreeMap<u32, u64> =
+        ends[before_removal..].iter().map(|(_, end)| (end.node, end.member)).collect();
     let mut first: BTreeMap<_, u64> = BTreeMap::new();
     for (at_ms, end) in &ends[of_earlier_clusters..] {
         let chain = JournalId { node: end.node, worker: end.worker };
-        let is_left_out =
-            chains.contains_key(&Some(chain)) || about.missing_nodes.contains(&end.node);
+        let is_left_out = present.get(&end.node) != Some(&end.member)
+            || chains.contains_key(&Some(chain))
+            || about.missing_nodes.contains(&end.node);
         let before = *first.entry((end.member, chain)).or_insert(end.records);
         if !is_left_out && before < end.records && at_ms + MAX_CLOCK_SKEW_MS < newest_ms {
             let segment = format!("uses-node-{}-thread-{}.jsonl", end.node, end.worker);
@@ -349,12 +355,14 @@ fn unusable(path: &Path, why: &str) -> Error {
 mod tests {
     use super::*;
 
-    /// Whether an export passes that lacks the uses of a chain that grew between two anchors before `last_action`.
-    fn passes_without_uses(last_action: &str) -> bool {
+    /// Whether an export passes that lacks the uses of a chain that grew between two anchors before `last_action`,
+    /// which also anchors the chain as that of `member`, if there is one.
+    fn passes_without_uses(last_action: &str, member: Option<&str>) -> bool {
         let (zeros, link) = ("00".repeat(32), "00".repeat(16));
-        let head = |n| json!([{"member": "7", "node": 1, "thread": 0, "records": n, "hash": link}]);
-        let records =
-            [("AnchorAudit", head(1)), ("AnchorAudit", head(2)), (last_action, json!(null))];
+        let head =
+            |of, n| json!([{"member": of, "node": 1, "thread": 0, "records": n, "hash": link}]);
+        let last = (last_action, member.map_or(json!(null), |member| head(member, 2)));
+        let records = [("AnchorAudit", head("7", 1)), ("AnchorAudit", head("7", 2)), last];
         let (mut prev, mut lines) = (zeros.clone(), String::new());
         for (seq, (action, chains)) in records.into_iter().enumerate() {
             let mut line = json!({
@@ -376,8 +384,12 @@ mod tests {
     }
 
     #[test]
-    fn an_export_may_lack_only_the_uses_from_before_a_restore() {
-        assert!(passes_without_uses("RestoreBackup"));
-        assert!(!passes_without_uses("CreateKey"));
+    fn an_export_may_lack_only_the_uses_of_members_that_are_gone() {
+        assert!(passes_without_uses("RestoreBackup", None));
+        assert!(passes_without_uses("RemoveMember", None));
+        assert!(passes_without_uses("AnchorAudit", Some("8")));
+        assert!(!passes_without_uses("RemoveMember", Some("7")));
+        assert!(!passes_without_uses("AnchorAudit", Some("7")));
+        assert!(!passes_without_uses("CreateKey", None));
     }
 }
