@@ -8,6 +8,9 @@ import { after, before, test } from "node:test";
 import { startProvider } from "./provider.mjs";
 import { admin, asks, cli, faults, here, nodes, person, picture, pki, press, restart, signIn, start, stop, tls, use, visitor } from "./world.mjs";
 
+const PHONE = { width: 375, height: 800 };
+const isTooWide = (page) => page.evaluate("document.documentElement.scrollWidth > innerWidth");
+
 const axe = readFileSync(new URL("./node_modules/axe-core/axe.min.js", import.meta.url), "utf8");
 const scripts = ["<script>alert(1)</script>", "\"><img src=x onerror=alert(2)>", "'-alert(3)-'", "{{7*7}}"];
 /** The only node with single sign-on. */
@@ -323,6 +326,11 @@ test("a text is encrypted and decrypted, and a purged key leads to its receipts"
     await page.goto(`${here}/console/keys/${id}`);
     await state(page, "Erasure");
     await page.getByRole("rowheader", { name: "Node 1" }).waitFor();
+    await page.setViewportSize(PHONE);
+    for (const url of [page.url(), `${here}/console/erasures`]) {
+        await page.goto(url);
+        assert.ok(!(await isTooWide(page)), url);
+    }
 });
 
 test("whoever goes back and sends a form again is told that nothing has changed", async () => {
@@ -351,6 +359,7 @@ test("every page can be read by everybody, in light, in the dark and on a phone"
     cli("--instance", "vault", "key", "create", "waiting");
     const asked = asks("--instance", "vault", "key", "delete", "waiting", "--yes");
     cli("key", "create", "signer", "--algorithm", "ecdsa-p256");
+    use("hostile");
     const pages = {
         sign: "/keys/signer/sign", "public-key": "/keys/signer/public-key",
         edit: `/keys/${id}/edit`, encrypt: `/keys/${id}/encrypt`, "new-instance": "/new-instance", erasures: "/erasures",
@@ -362,7 +371,7 @@ test("every page can be read by everybody, in light, in the dark and on a phone"
     const looks = {
         light: { colorScheme: "light", viewport: { width: 1280, height: 860 } },
         dark: { colorScheme: "dark", viewport: { width: 1280, height: 860 } },
-        narrow: { colorScheme: "light", viewport: { width: 390, height: 800 } },
+        narrow: { colorScheme: "light", viewport: PHONE },
     };
     for (const [look, options] of Object.entries(looks)) {
         const page = await visitor(options);
@@ -371,8 +380,7 @@ test("every page can be read by everybody, in light, in the dark and on a phone"
             const found = await page.evaluate(`${axe}; axe.run(document)`);
             const wrong = found.violations.map((it) => `${it.id}: ${it.nodes.map((node) => node.html).join(" ")}`);
             assert.deepEqual(wrong, [], `${name}, ${look}`);
-            const wide = await page.evaluate("document.documentElement.scrollWidth > innerWidth");
-            assert.ok(!wide, `${name}, ${look}: wider than the window`);
+            assert.ok(!(await isTooWide(page)), `${name}, ${look}: wider than the window`);
             const hidden = await page.locator("nav a").evaluateAll((all) => all.filter((it) => it.getBoundingClientRect().right > innerWidth).length);
             assert.equal(hidden, 0, `${name}, ${look}: a menu item is out of sight`);
         };
