@@ -130,6 +130,7 @@ def mail_server(folder, cleanup):
         "CONCLAVE__NOTICE__SMTP__HOST": "localhost",
         "CONCLAVE__NOTICE__SMTP__PORT": str(port),
         "CONCLAVE__NOTICE__SMTP__FROM": "conclave@shop.example",
+        "CONCLAVE__CONSOLE__URL": "https://kms.example/console/",
         "CONCLAVE__NOTICE__ALLOW": '["127.0.0.0/8"]',
     }
 
@@ -250,6 +251,9 @@ def main():
         assert all(to == [ADDRESS] for to, _ in mailbox.mails)
         lines = mailbox.text().splitlines()
         assert max(map(len, lines)) < 80, max(lines, key=len)
+        links = {line.strip() for line in lines if "/keys/" in line}
+        ids = [conclave("key", "show", key)["key"]["id"] for key in KEYS]
+        assert links == {f"https://kms.example/console/keys/{key}" for key in ids}, links
         print(f"{len(mailbox.mails)} mails; the first one:\n")
         _, first = mailbox.mails[0]
         print(f"Subject: {first['subject']}\n\n{first.get_content()}")

@@ -226,6 +226,27 @@ fn registrations_block(cli: &CliRunner) -> Result<()> {
 }
 
 #[test]
+fn an_expiry_is_postponed_or_removed_at_once_but_advanced_only_with_approval() -> Result<()> {
+    let work = tempfile::tempdir()?;
+    let (_dev, cli) = cluster(work.path(), "1", "default")?;
+    let expires = |name: &str, time: &str| {
+        Ok::<_, conclave_harness::Failure>(
+            cli.json(&["key", "policy", name, "--expires", time, "--yes"])?["key"].take(),
+        )
+    };
+    cli.ok(&["key", "create", "orders", "--expires", "2098-01-01T00:00:00Z"])?;
+    let later = expires("orders", "2099-01-01T00:00:00Z")?;
+    ensure(later["expires_at"] == "2099-01-01T00:00:00Z", || later.to_string())?;
+    let never = expires("orders", "never")?;
+    ensure(never["expires_at"].is_null(), || never.to_string())?;
+    // An expired key cannot be restored, so a near date needs a second Manager.
+    let soon = cli.run(&["key", "policy", "orders", "--expires", "in 1h", "--yes"])?;
+    ensure(soon.code == 4, || soon.describe())?;
+    let unchanged = key(&cli, "orders")?;
+    ensure(unchanged["expires_at"].is_null(), || unchanged.to_string())
+}
+
+#[test]
 fn a_server_that_is_not_for_development_refuses_time_that_was_sped_up() -> Result<()> {
     let work = tempfile::tempdir()?;
     let (mut dev, _) = cluster(work.path(), SLOW_RATE, "default")?;
