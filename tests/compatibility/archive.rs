@@ -2,24 +2,21 @@
 //!
 //! The tests of `crates/raft` include this file, too.
 
-use std::fs::{self, Permissions};
-use std::io::{Error, Result};
+use std::fs::{self, File, Permissions};
+use std::io::{Error, Read, Result};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-/// The first bytes of a gzip header for deflate without optional fields. The whole header is ten bytes long.
-const GZIP_MAGIC: [u8; 4] = [0x1f, 0x8b, 8, 0];
-const GZIP_HEADER_BYTES: usize = 10;
+use flate2::read::GzDecoder;
+
 const BLOCK_BYTES: usize = 512;
 
 /// Unpacks the files and folders of a ustar archive into `to`, with their modes.
 pub fn unpack(archive: &Path, to: &Path) -> Result<()> {
     let unreadable = |why: &str| Error::other(format!("{}: {why}", archive.display()));
-    let gzip = fs::read(archive)?;
-    let deflated = gzip.get(GZIP_HEADER_BYTES..).filter(|_| gzip.starts_with(&GZIP_MAGIC));
-    let deflated = deflated.ok_or_else(|| unreadable("unsupported gzip header"))?;
-    let tar = miniz_oxide::inflate::decompress_to_vec(deflated)
-        .map_err(|error| unreadable(&error.to_string()))?;
+    let mut tar = Vec::new();
+    let unpacked = GzDecoder::new(File::open(archive)?).read_to_end(&mut tar);
+    unpacked.map_err(|error| unreadable(&error.to_string()))?;
 
     fs::create_dir_all(to)?;
     let mut rest = &tar[..];

@@ -11,7 +11,7 @@ use conclave_formats::access_key::{AccessKeyId, Account};
 use conclave_formats::approval_reason;
 use conclave_formats::limits::MAX_JSON_DEPTH;
 use conclave_front::InProcessClient;
-use conclave_front::http_helpers::{json_object, json_values};
+use conclave_front::http_helpers::{MAX_ANONYMOUS_JSON_VALUES, json_object, json_values};
 use conclave_proto::rpc::{self, Change, Rpc};
 use conclave_proto::v1;
 use http::header::AUTHORIZATION;
@@ -24,8 +24,6 @@ use uuid::Uuid;
 /// How far the date of a signature may be from the node's clock, in seconds.
 const MAX_SKEW_S: u64 = 5 * 60;
 const MAX_REGION: usize = 32;
-/// A parsed value can take a hundred times its size, so a body with more values is parsed only for a valid signature.
-const MAX_ANONYMOUS_JSON_VALUES: usize = 64;
 
 pub(crate) struct AwsRequest {
     pub(crate) account: Account,

@@ -1,5 +1,7 @@
 //! The one error type of the SDK.
 
+pub(crate) use conclave_formats::metadata::DOMAIN;
+use conclave_formats::metadata::NEXT;
 use conclave_formats::text::redact;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,11 +13,6 @@ use tonic_types::StatusExt;
 
 use crate::error_reason::Reason;
 use crate::request_id::RequestId;
-
-/// The `domain` of every `google.rpc.ErrorInfo` that a node sends.
-pub(crate) const DOMAIN: &str = "conclave";
-/// The metadata entry of `ErrorInfo` that says what to do next.
-const NEXT: &str = "next";
 
 /// The error of a failed call: a stable reason, a description, and advice on what to do next.
 ///

@@ -19,6 +19,7 @@ pub mod approval_reason;
 pub mod ciphertext;
 pub mod form;
 pub mod limits;
+pub mod metadata;
 pub mod names;
 pub mod share_text;
 pub mod signature;

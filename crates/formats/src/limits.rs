@@ -99,7 +99,7 @@ pub const MAX_CLUSTER_NAME: usize = 63;
 pub const MAX_DESCRIPTION: usize = 240;
 
 /// Maximum length of an approval request's reason, in bytes of UTF-8: a few sentences and a ticket URL.
-/// Percent-encoding can triple it, and it must fit with a JWT into a node's 4 KiB limit on request headers.
+/// Percent-encoding can triple it, and it must fit with a JWT into a node's limit on request headers.
 pub const MAX_APPROVAL_REASON: usize = 500;
 
 /// Maximum number of labels per key.

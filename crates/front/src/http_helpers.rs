@@ -34,6 +34,9 @@ pub enum JsonBodyError {
     NoObject,
 }
 
+/// A parsed value can take a hundred times its size, so a body with more values is parsed only for a valid credential.
+pub const MAX_ANONYMOUS_JSON_VALUES: usize = 64;
+
 /// Estimates the number of values in JSON from above, without parsing it.
 pub fn json_values(json: &[u8]) -> usize {
     json.iter().filter(|byte| matches!(byte, b'{' | b'[' | b',')).count()

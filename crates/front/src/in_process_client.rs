@@ -80,7 +80,7 @@ impl InProcessClient {
     /// Returns this client with its calls scoped to an instance, given by name or id.
     #[must_use]
     pub fn in_instance(self, instance: HeaderValue) -> Self {
-        self.with("x-conclave-instance", instance)
+        self.with(conclave_formats::metadata::INSTANCE, instance)
     }
 
     /// Reserves memory that the request needs beyond the bytes that were received.

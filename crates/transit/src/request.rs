@@ -8,7 +8,9 @@ use conclave_formats::limits::{MAX_JSON_DEPTH, MAX_MESSAGE};
 use conclave_formats::names::instance_of_mount;
 use conclave_formats::token::find_bearer;
 use conclave_front::InProcessClient;
-use conclave_front::http_helpers::{JsonBodyError, fields, json_object, json_values};
+use conclave_front::http_helpers::{
+    JsonBodyError, MAX_ANONYMOUS_JSON_VALUES, fields, json_object, json_values,
+};
 use conclave_proto::dispatch::MAX_ITEMS;
 use conclave_proto::rpc::{self, Change, Rpc};
 use conclave_proto::v1;
@@ -20,9 +22,6 @@ use serde_json::{Map, Value};
 use tonic::body::Body;
 use tonic::codegen::Bytes;
 use zeroize::Zeroizing;
-
-/// A parsed value can take a hundred times its size, so a body with more values is parsed only for a valid token.
-const MAX_ANONYMOUS_JSON_VALUES: usize = 64;
 
 /// What a request does with its path.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -144,7 +143,7 @@ impl TransitRequest {
         self.instance = instance_of_mount(&self.mount_path(mount)).map_err(no_route)?;
         let instance =
             HeaderValue::try_from(&self.instance).map_err(|_| Failure::unsupported_path())?;
-        self.client.set("x-conclave-instance", instance);
+        self.client.set(conclave_formats::metadata::INSTANCE, instance);
         Ok(())
     }
 

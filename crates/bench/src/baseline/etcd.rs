@@ -3,7 +3,7 @@
 //! Only two etcd RPCs are needed, so their messages are defined here. The published client crates require `protoc` to
 //! build.
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
@@ -19,16 +19,12 @@ use tonic::client::Grpc;
 use tonic::transport::{Channel, Endpoint};
 use tonic_prost::ProstCodec;
 
+use super::{NODES, START, VALUE, found_in_path, free_addresses};
 use crate::load::BenchWorkload;
+use crate::workloads::CONNECTIONS;
 
 /// Name of the etcd executable, as installed by the Debian package `etcd-server`.
 const PROGRAM: &str = "etcd";
-const NODES: usize = 3;
-/// Number of client connections, the same as to a Conclave node.
-const CONNECTIONS: usize = 4;
-const VALUE: [u8; 256] = [0x61; 256];
-/// How long etcd may take to start and elect a leader on a busy machine.
-const START: Duration = Duration::from_secs(30);
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval between write attempts while waiting for etcd to fail over.
 const PROBE_INTERVAL: Duration = Duration::from_millis(10);
@@ -82,11 +78,6 @@ struct ResponseHeader {
 /// Returns the path of the etcd executable, if it is on `PATH`.
 pub fn program() -> Option<PathBuf> {
     found_in_path(PROGRAM)
-}
-
-pub(crate) fn found_in_path(program: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH")?;
-    std::env::split_paths(&path).map(|folder| folder.join(program)).find(|file| file.is_file())
 }
 
 impl EtcdBaseline {
@@ -258,13 +249,6 @@ impl EtcdLaunchConfig {
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
         command.spawn().map_err(not_started)
     }
-}
-
-pub(crate) fn free_addresses(count: usize) -> std::io::Result<Vec<SocketAddr>> {
-    // Keep all listeners open until the last one is bound, so that the ports are distinct.
-    let held: Result<Vec<_>, _> =
-        (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect();
-    held?.iter().map(TcpListener::local_addr).collect()
 }
 
 impl StatusResponse {

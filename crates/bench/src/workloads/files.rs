@@ -12,7 +12,7 @@ use procfs::process::Process;
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use crate::baseline::etcd::found_in_path;
+use crate::baseline::found_in_path;
 use crate::load::MeasurementSample;
 use crate::plan::{FileOperation, FileTool};
 use crate::resource_usage::ResourceUsage;

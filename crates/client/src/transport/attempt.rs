@@ -1,5 +1,8 @@
 //! A single attempt of a call at one node, and whether that attempt may have taken effect.
 
+use conclave_formats::metadata::INDEX;
+use conclave_formats::metadata::INSTANCE;
+use conclave_formats::metadata::MIN_INDEX;
 use std::error::Error as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -23,12 +26,6 @@ use super::node::{ConnectionHandle, NodeEndpoint};
 use crate::error::Error;
 use crate::error_reason::Reason;
 
-/// Request header: the node must have applied at least this log index before it responds.
-const MIN_INDEX: &str = "x-conclave-min-index";
-/// Request header: the instance in which keys, aliases and key rings are resolved.
-const INSTANCE: &str = "x-conclave-instance";
-/// Response header: the log index that the node had applied.
-const INDEX: &str = "x-conclave-index";
 /// Path of the standard gRPC health check.
 const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 /// Maximum margin by which the deadline sent to the node precedes the client's own, so that the node's error (for

@@ -31,9 +31,7 @@ impl Credential {
         match self {
             Self::Certificate(uri) => uri.clone(),
             Self::Subject { issuer, subject } => format!("jwt:{issuer}:{subject}"),
-            Self::SigningKey(key) => {
-                key.iter().fold("ed25519:".to_owned(), |id, byte| format!("{id}{byte:02x}"))
-            }
+            Self::SigningKey(key) => format!("ed25519:{}", crate::codec::hex(key)),
         }
     }
 }

@@ -4,6 +4,8 @@
 //!
 //! Damaged files are kept in `damaged/` until the node has rejoined the cluster.
 
+pub use conclave_storage::erasure::QUARANTINE_DIRECTORY;
+use conclave_storage::erasure::REPAIR_MARKER_FILE;
 use std::fs;
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
@@ -23,11 +25,6 @@ use conclave_storage::{
 
 use super::data_dir::{IDENTITY_FILE, KEY_FILE};
 use crate::config::Config;
-
-/// The marker file that tells the next start which data to repair.
-const REPAIR_MARKER_FILE: &str = "repair";
-/// The directory in which damaged files are quarantined until the node has rejoined.
-pub const QUARANTINE_DIRECTORY: &str = "damaged";
 
 /// How often a repaired node checks whether it has rejoined the cluster.
 const REJOIN_POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,6 +1,7 @@
 //! Maintains the revocation log, the file `ledger` in the data directory; see [`conclave_core::restore::ledger`]. A
 //! node writes a change's lines before it responds to the request, and syncs them shortly afterwards.
 
+pub use conclave_storage::erasure::LEDGER_FILE;
 use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;
@@ -19,9 +20,6 @@ use conclave_storage::{AppendOnlyFile, Disk};
 use uuid::Uuid;
 
 use crate::node::data_dir::IdentityFile;
-
-/// The file name of the revocation log in the data directory.
-pub const LEDGER_FILE: &str = "ledger";
 
 /// The file is rewritten when it has grown by this many bytes and has also doubled.
 const REWRITE_GROWTH_BYTES: u64 = 64 << 20;

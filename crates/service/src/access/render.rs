@@ -4,13 +4,13 @@ use crate::time::timestamp;
 use conclave_core::access::credentials::Credential;
 use conclave_core::access::issuers::IssuerRecord;
 use conclave_core::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
+pub use conclave_core::codec::hex;
 use conclave_core::ids::{InstanceId, PrincipalId};
 use conclave_core::machine::command::{Grant, Scope, Subject};
 use conclave_core::state::State;
 use conclave_core::state::view::StateView;
 use conclave_formats::access_key::{AccessKeyId, Account};
 use conclave_proto::v1;
-use std::fmt::Write;
 
 /// Renders a principal with its credentials. Entries of `tokens` that belong to other principals are ignored.
 pub fn principal(record: PrincipalRecord, tokens: &[TokenRecord]) -> v1::Principal {
@@ -109,14 +109,6 @@ pub(crate) fn scope_text(state: &State<'_>, view: &StateView, scope: Scope) -> S
 }
 
 /// Returns a principal's name, or its id if the principal no longer exists.
-fn name_of(state: &State<'_>, id: PrincipalId) -> String {
+pub(crate) fn name_of(state: &State<'_>, id: PrincipalId) -> String {
     state.principal(id).map_or_else(|| id.to_string(), |record| record.name)
-}
-
-/// Returns `bytes` in lower-case hexadecimal.
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
 }

@@ -73,6 +73,6 @@ impl NameResolver for DisplayNameResolver<'_> {
     }
 
     fn principal(&self, id: PrincipalId) -> String {
-        self.state.principal(id).map_or_else(|| id.to_string(), |principal| principal.name)
+        crate::access::render::name_of(self.state, id)
     }
 }

@@ -8,6 +8,8 @@ use conclave_core::ids::ApprovalId;
 use conclave_core::machine::outcome::{CeremonyProblem, ObjectKind, Refusal};
 use conclave_core::ports::replica::{ProposeError, Unavailable};
 use conclave_formats::Reason;
+pub use conclave_formats::metadata::DOMAIN;
+pub use conclave_formats::metadata::NEXT;
 use conclave_formats::text::redact;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
@@ -16,10 +18,6 @@ use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 use uuid::Uuid;
 
-/// The `domain` of every `ErrorInfo` that Conclave returns.
-pub const DOMAIN: &str = "conclave";
-/// The key of the `ErrorInfo` metadata entry that holds the suggested next step.
-pub const NEXT: &str = "next";
 /// The reason string for a broken invariant on the node, which the caller cannot fix.
 const INTERNAL: &str = "INTERNAL";
 /// The delay that clients are asked to wait before retrying a transient error.

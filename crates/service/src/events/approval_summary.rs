@@ -1,6 +1,7 @@
 //! The summary of an approval request that is included in notifications to approvers.
 
-use super::description::{minute, prefixed};
+use super::description::minute;
+use super::mail::prefixed;
 use crate::approvals::render;
 use crate::keys::impact_report::RECENT_DAYS;
 use crate::request::read_point::ViewAndTime;

@@ -6,6 +6,7 @@
 
 mod approval_summary;
 mod description;
+mod mail;
 pub mod notification_test_limit;
 mod outgoing;
 

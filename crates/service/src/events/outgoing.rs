@@ -1,6 +1,7 @@
 //! Builds and sends the notifications for one recipient: one mail for all events, or one webhook request per event.
 
-use super::description::{self, EventDescription, MailRecipient};
+use super::description::{self, EventDescription};
+use super::mail::{self, MailRecipient};
 use crate::error::ApiError;
 use crate::keyring::KeyUseAuthorizer;
 use crate::ports::{DeliveryError, MailNotification, Retry, WebhookRequest};
@@ -72,7 +73,7 @@ impl NotificationBuilder<'_> {
         has_missed: bool,
     ) -> Result<OutgoingNotification, ApiError> {
         let said = match recipient.is_mail_recipient() {
-            true => description::describe_for_mail(state, self.point, events),
+            true => mail::describe_for_mail(state, self.point, events),
             false => events
                 .iter()
                 .map(|event| (event.seq, description::say(state, self.point, event)))
@@ -121,9 +122,9 @@ impl NotificationBuilder<'_> {
                 let next = said.last().map_or(0, |(seq, _)| seq + 1);
                 let first = said.first().map_or(0, |(seq, _)| *seq);
                 let said: Vec<_> = said.into_iter().map(|(_, said)| said).collect();
-                let subject = description::subject(cluster, &said);
+                let subject = mail::subject(cluster, &said);
                 let console_url = self.ctx.config.console_url.as_deref();
-                let text = description::mail(cluster, console_url, reader, &said, has_missed);
+                let text = mail::mail(cluster, console_url, reader, &said, has_missed);
                 let id = format!("{}.{}@{cluster}.conclave", id(first), id(next));
                 NotificationPayload::Mail(
                     MailNotification { to: address.clone(), subject, text, id, is_test: false },

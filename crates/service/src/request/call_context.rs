@@ -18,19 +18,14 @@ use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RequestId};
 use conclave_core::ports::platform::{Entropy, random_uuid};
 use conclave_crypto::identity::access_key::PresentedSignature;
 use conclave_formats::approval_reason;
+pub use conclave_formats::metadata::INDEX;
+pub(crate) use conclave_formats::metadata::INSTANCE;
+pub(crate) use conclave_formats::metadata::MIN_INDEX;
 use conclave_proto::rpc::{Change, Rpc};
 use http::{Extensions, HeaderMap};
 use std::num::NonZeroU32;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-
-/// Request header with the highest applied index that the client has seen. The response must reflect that index.
-pub(crate) const MIN_INDEX: &str = "x-conclave-min-index";
-/// Response header with the node's applied log index.
-pub const INDEX: &str = "x-conclave-index";
-
-/// Request header that selects, by id or name, the instance in which names are resolved and keys are created.
-pub(crate) const INSTANCE: &str = "x-conclave-instance";
 
 /// The request id and digest by which a retry of a mutation is recognized.
 #[derive(Clone, Copy, Debug)]

@@ -1,6 +1,7 @@
 //! The revocation log (the `ledger` file) of a simulated node. `core` decides what is written. This module replaces the
 //! server's thread and file handling with a task and the simulated disk.
 
+pub(super) use conclave_storage::erasure::LEDGER_FILE;
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -15,8 +16,6 @@ use conclave_testkit::SimDisk;
 use tokio::time::sleep;
 use uuid::Uuid;
 
-/// File name of the revocation log on the node's disk.
-pub(super) const LEDGER_FILE: &str = "ledger";
 /// How long lines stay unsynced, so that a crash can tear them.
 const SYNCS_AFTER: Duration = Duration::from_millis(200);
 

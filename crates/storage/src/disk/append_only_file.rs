@@ -1,5 +1,6 @@
 //! An append-only file.
 
+use crate::redb_open::unfinished;
 use std::io;
 use std::sync::Arc;
 
@@ -91,10 +92,6 @@ impl AppendOnlyFile {
         self.file.read(offset, &mut text)?;
         Ok(String::from_utf8_lossy(&text).into_owned())
     }
-}
-
-fn unfinished(name: &str) -> String {
-    format!("{name}.new")
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! The kinds of files in a data directory. This is the one list of those that can hold wrapped key material.
+//! The kinds of files in a data directory. Their names are part of the data format. This is the one list
+//! of those that can hold wrapped key material.
 
 use crate::audit::journal::AUDIT_DIRECTORY;
 use crate::disk::file_system::LOST_AND_FOUND;
@@ -10,6 +11,18 @@ use std::{fs, io};
 
 /// The file in which a node stores the wrapping keys for auto-unseal.
 pub const AUTO_UNSEAL_FILE: &str = "auto-unseal";
+/// The file that records which cluster and node the directory belongs to.
+pub const IDENTITY_FILE: &str = "node.json";
+/// The file that holds the node's private key.
+pub const KEY_FILE: &str = "node.key";
+/// The file of revocations, which a restore applies again.
+pub const LEDGER_FILE: &str = "ledger";
+/// The marker file that tells the next start which data to repair.
+pub const REPAIR_MARKER_FILE: &str = "repair";
+/// The marker file of a directory that a restore writes, or has written.
+pub const RESTORE_MARKER_FILE: &str = "anew";
+/// The directory in which damaged files are quarantined until the node has rejoined.
+pub const QUARANTINE_DIRECTORY: &str = "damaged";
 
 /// A kind of file in a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,9 +47,9 @@ pub enum DataFileKind {
     Bookkeeping,
 }
 
-/// The files of [`DataFileKind::Bookkeeping`] at the top of the data directory. The last two are the repair and
-/// restore markers, whose names are part of the data format.
-const BOOKKEEPING: [&str; 6] = [LOCK_FILE, "node.json", "node.key", "ledger", "repair", "anew"];
+/// The files of [`DataFileKind::Bookkeeping`] at the top of the data directory.
+const BOOKKEEPING: [&str; 6] =
+    [LOCK_FILE, IDENTITY_FILE, KEY_FILE, LEDGER_FILE, REPAIR_MARKER_FILE, RESTORE_MARKER_FILE];
 
 impl DataFileKind {
     /// Classifies a path relative to the data directory. Returns `None` for a file that no node writes.
@@ -45,7 +58,7 @@ impl DataFileKind {
         Some(match path.split_once('/') {
             Some((LOG_DIRECTORY, name)) if is_number(name) => Self::LogSegment,
             Some((SNAPSHOT_DIRECTORY, name)) if is_number(name) => Self::Snapshot,
-            Some(("damaged", _)) => Self::Quarantined,
+            Some((QUARANTINE_DIRECTORY, _)) => Self::Quarantined,
             Some((AUDIT_DIRECTORY, name)) => match name.split_once('-')?.0 {
                 "changes" | "uses" if name.ends_with(".aside") => Self::AuditEvidence,
                 "changes" | "uses" => Self::Audit,

@@ -6,6 +6,8 @@
 
 pub(crate) mod new_cluster_marker;
 
+pub use conclave_storage::erasure::IDENTITY_FILE;
+pub use conclave_storage::erasure::KEY_FILE;
 use parking_lot::Mutex;
 use std::path::Path;
 use std::sync::Arc;
@@ -25,10 +27,6 @@ use super::repair;
 use crate::config::{Config, InitialMember};
 use crate::exit_error::ExitError;
 
-/// The file that records which cluster and node the directory belongs to.
-pub const IDENTITY_FILE: &str = "node.json";
-/// The file that holds the node's private key.
-pub const KEY_FILE: &str = "node.key";
 /// Format of the data directory that this release writes and reads.
 const FORMAT: u32 = 2;
 /// The Raft log file of data format 1. No later format has a file of this name.

@@ -1,10 +1,9 @@
 //! The marker file of a data directory that will start a new cluster. While it says "unfinished", the node refuses to
 //! start. Once it says "ready", the first start makes the node the only member and removes the marker.
 
+pub(crate) use conclave_storage::erasure::RESTORE_MARKER_FILE;
 use conclave_storage::{Disk, read_small_file};
 use std::io;
-
-pub(crate) const RESTORE_MARKER_FILE: &str = "anew";
 
 pub(crate) const UNFINISHED: &[u8] = b"unfinished\n";
 

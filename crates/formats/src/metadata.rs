@@ -1,0 +1,13 @@
+//! Names in the metadata of requests, responses and errors.
+
+/// Request header with the highest applied index that the client has seen. The response must reflect that index.
+pub const MIN_INDEX: &str = "x-conclave-min-index";
+/// Request header that selects, by id or name, the instance in which names are resolved and keys are created.
+pub const INSTANCE: &str = "x-conclave-instance";
+/// Response header with the node's applied log index.
+pub const INDEX: &str = "x-conclave-index";
+
+/// The `domain` of every `google.rpc.ErrorInfo` that a node sends.
+pub const DOMAIN: &str = "conclave";
+/// The key of the `ErrorInfo` metadata entry that holds the suggested next step.
+pub const NEXT: &str = "next";

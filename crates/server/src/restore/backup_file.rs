@@ -1,0 +1,269 @@
+//! Reads and verifies a backup file.
+
+use super::{damaged, time, unusable};
+use conclave_cli::offline::OfflineResult;
+use conclave_client::Error;
+use conclave_core::backup::{
+    self, BackupFormatError, BackupHeader, BackupIncrement, BackupSignature,
+};
+use conclave_core::feature_levels;
+use conclave_core::state::State;
+use conclave_core::state::record_store::{MemoryRecords, Records, RecordsRead, Table};
+use conclave_core::state::validate::is_well_formed;
+use conclave_formats::text::is_stream;
+use conclave_formats::values::counted;
+use conclave_raft::restore::force_new_cluster::is_entry;
+use conclave_storage::{SnapshotItem, SnapshotReader};
+use serde_json::{Value, json};
+use std::fs::File;
+use std::io::{self, Read, Seek, Write};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::sync::Arc;
+
+pub(super) const CONTENTS_DIFFER: &str = "the backup's contents do not match its signature";
+
+/// An opened backup.
+pub(super) struct OpenedBackup {
+    /// The backup header, with its time and log index advanced to the last increment in the file.
+    pub(super) header: BackupHeader,
+    pub(super) snapshot: SnapshotReader,
+    /// A second reader of the snapshot, for [`Self::check_contents`].
+    unchecked: SnapshotReader,
+    pub(super) points: BackupIncrementReader,
+    /// The total number of log entries in the backup's increments.
+    pub(super) entries: u64,
+    /// The number of bytes that an interrupted write left after the last signed increment.
+    dropped_bytes: u64,
+}
+
+/// Reads the signed increments (points) that a node appended to a backup after the full snapshot.
+#[derive(Clone)]
+pub(super) struct BackupIncrementReader {
+    pub(super) file: Arc<File>,
+    at: u64,
+    key: [u8; 32],
+    before: BackupSignature,
+}
+
+impl BackupIncrementReader {
+    /// Reads the next increment. Returns `None` after the last complete one, leaving `at` at its end offset.
+    pub(super) fn next(&mut self) -> Result<Option<BackupIncrement>, BackupReadError> {
+        let (left, mut at) = (self.left()?, self.at);
+        let take = |count: usize| {
+            let mut bytes = vec![0; count];
+            self.file.read_exact_at(&mut bytes, at)?;
+            at += count as u64;
+            Ok::<_, BackupReadError>(bytes)
+        };
+        match BackupIncrement::read(&self.key, &self.before, left, take) {
+            Ok(Some((point, signature))) => {
+                (self.at, self.before) = (at, signature);
+                Ok(Some(point))
+            }
+            Ok(None) => Ok(None),
+            Err(BackupReadError::Header(BackupFormatError::PointDamaged))
+                if self.is_torn(left)? =>
+            {
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(super) fn left(&self) -> io::Result<u64> {
+        Ok(self.file.metadata()?.len().saturating_sub(self.at))
+    }
+
+    fn is_torn(&self, left: u64) -> io::Result<bool> {
+        if left > backup::MAX_TAIL_BYTES {
+            return Ok(false);
+        }
+        let mut tail = vec![0; usize::try_from(left).unwrap_or_default()];
+        self.file.read_exact_at(&mut tail, self.at)?;
+        Ok(backup::is_torn_tail(&self.key, &self.before, self.at, &tail))
+    }
+}
+
+/// An error while reading the header or an increment of a backup file.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum BackupReadError {
+    #[error(transparent)]
+    Header(#[from] BackupFormatError),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+impl BackupReadError {
+    pub(super) fn of(self, name: &str) -> Error {
+        match self {
+            Self::Header(error) => damaged(&name, &error),
+            Self::Io(error) => unusable(&name, &error),
+        }
+    }
+}
+
+fn read_header_part(source: &mut dyn Read, count: usize) -> Result<Vec<u8>, BackupReadError> {
+    let mut bytes = vec![0; count];
+    source.read_exact(&mut bytes).map_err(|error| match error.kind() {
+        io::ErrorKind::UnexpectedEof => BackupReadError::Header(BackupFormatError::NoBackup),
+        _ => BackupReadError::Io(error),
+    })?;
+    Ok(bytes)
+}
+
+/// Copies a backup from a pipe into an unnamed temporary file, because it is read more than once. The header is checked
+/// first, so that an endless device does not fill the disk.
+fn copy_of_pipe(path: &Path) -> Result<File, BackupReadError> {
+    let mut source = conclave_formats::text::open(path).map_err(io::Error::other)?;
+    let mut copy = tempfile::tempfile()?;
+    BackupHeader::read(|count| {
+        let bytes = read_header_part(&mut source, count)?;
+        copy.write_all(&bytes).map(|()| bytes).map_err(BackupReadError::Io)
+    })?;
+    io::copy(&mut source, &mut copy)?;
+    copy.rewind()?;
+    Ok(copy)
+}
+
+impl OpenedBackup {
+    pub(super) fn open(path: &Path) -> Result<Self, Error> {
+        let name = path.display().to_string();
+        let file =
+            if is_stream(path) { copy_of_pipe(path) } else { File::open(path).map_err(Into::into) };
+        let mut file = file.map_err(|error| error.of(&name))?;
+        let take = |count| read_header_part(&mut file, count);
+        let (mut header, before) =
+            BackupHeader::read(take).map_err(|error: BackupReadError| error.of(&name))?;
+        let from = file.stream_position().map_err(|error| unusable(&name, &error))?;
+        let (file, at) = (Arc::new(file), from.saturating_add(header.state_bytes));
+        let reader = || {
+            SnapshotReader::inside(&name, file.clone(), from..at)
+                .map_err(|error| damaged(&name, &error))
+        };
+        let (snapshot, unchecked) = (reader()?, reader()?);
+        let points = BackupIncrementReader { file, at, key: header.command_key, before };
+        let (mut all, mut entries) = (points.clone(), 0);
+        while let Some(point) = all.next().map_err(|error| error.of(&name))? {
+            if header.index.checked_add(1) != Some(point.first) {
+                return Err(damaged(&name, &BackupFormatError::PointDamaged));
+            }
+            (header.at_ms, header.index) = (point.at_ms, point.last());
+            entries += point.entries.len() as u64;
+        }
+        let dropped_bytes = all.left().map_err(|error| unusable(&name, &error))?;
+        Ok(Self { header, snapshot, unchecked, points, entries, dropped_bytes })
+    }
+
+    /// Returns a note for the operator if an incomplete write was dropped from the end of the file.
+    pub(super) fn dropped(&self) -> Option<String> {
+        (self.dropped_bytes > 0).then(|| {
+            format!(
+                "dropped an incomplete write ({}) at the end of the backup; the last signed \
+                 change is log index {}, written {}",
+                counted(self.dropped_bytes, "byte"),
+                self.header.index,
+                time(self.header.at_ms)
+            )
+        })
+    }
+
+    /// Reads the whole backup, and checks that it matches its signature and that this release can decode it. Returns the
+    /// number of keys. Anybody can sign a backup, because its header names the signing key.
+    pub(super) fn check_contents(&mut self, name: &str) -> Result<u64, Error> {
+        // Only the small `Meta` table is loaded.
+        let mut state = MemoryRecords::default();
+        let (mut keys, mut is_newer) = (0, false);
+        for item in self.unchecked.by_ref() {
+            let item = item.map_err(|error| damaged(&name, &error))?;
+            let SnapshotItem::Record { table, key, value } = item else { continue };
+            // The feature level is what a newer release's backup is refused for, with the advice to upgrade.
+            if (!is_newer || table == Table::Meta) && !is_well_formed(table, &key, &value) {
+                return Err(damaged(
+                    &name,
+                    &format!("a record in the table `{}` cannot be read", table.name()),
+                ));
+            }
+            keys += u64::from(table == Table::Keys);
+            if table == Table::Meta {
+                state.put(table, &key, value);
+                is_newer = State(&state).machine().feature_level() > feature_levels::SUPPORTED;
+            }
+        }
+        if self.unchecked.digest() != Some(self.header.digest) {
+            return Err(damaged(&name, &CONTENTS_DIFFER));
+        }
+        self.check_seal(name, &state)?;
+        let mut points = self.points.clone();
+        while !is_newer && let Some(point) = points.next().map_err(|error| error.of(name))? {
+            if let Some((index, _)) =
+                (point.first..).zip(&point.entries).find(|(at, it)| !is_entry(*at, it))
+            {
+                let what = format!(
+                    "log entry {index} cannot be read: it is damaged, or a newer release wrote it"
+                );
+                return Err(damaged(&name, &what));
+            }
+        }
+        Ok(keys)
+    }
+
+    /// Checks that the state belongs to the key that signed the header.
+    pub(super) fn check_seal(&self, name: &str, state: &dyn RecordsRead) -> Result<(), Error> {
+        let belongs = State(state).seal().is_some_and(|seal| {
+            let header = &self.header;
+            seal.keyspace.0 == header.keyspace
+                && seal.command_key.is_some_and(|key| key.public == header.command_key)
+        });
+        if belongs { Ok(()) } else { Err(damaged(&name, &CONTENTS_DIFFER)) }
+    }
+
+    pub(super) fn json(&self) -> Value {
+        let BackupHeader { cluster, cluster_name, keyspace, node, at_ms, index, .. } = &self.header;
+        json!({
+            "cluster_id": cluster,
+            "cluster_name": cluster_name,
+            "keyspace_id": keyspace,
+            "node": node,
+            "made_at": time(*at_ms),
+            "log_index": index,
+            "epoch": self.header.epoch,
+            "shares": self.header.shares,
+            "threshold": self.header.threshold,
+            "dropped_bytes": self.dropped_bytes,
+        })
+    }
+
+    pub(super) fn text(&self) -> String {
+        let BackupHeader { cluster, cluster_name, node, at_ms, index, .. } = &self.header;
+        let BackupHeader { epoch, shares, threshold, .. } = &self.header;
+        format!(
+            "cluster {cluster_name} ({cluster}) as of {}, log index {index}, written by node {node}\n\
+             unsealing requires {threshold} of {shares} shares of epoch {epoch}\n{}",
+            time(*at_ms),
+            self.dropped().map(|note| note + "\n").unwrap_or_default()
+        )
+    }
+}
+
+pub(crate) fn inspect(path: &Path) -> OfflineResult {
+    let backup = OpenedBackup::open(path)?;
+    Ok((json!({"backup": backup.json()}), backup.text()))
+}
+
+pub(crate) fn verify(path: &Path) -> OfflineResult {
+    let mut backup = OpenedBackup::open(path)?;
+    let name = path.display().to_string();
+    let keys = backup.check_contents(&name)?;
+    let mut json = backup.json();
+    json["keys"] = keys.into();
+    json["entries_since"] = backup.entries.into();
+    let since = match backup.entries {
+        0 => String::new(),
+        1 => " in the snapshot, followed by 1 log entry".to_owned(),
+        entries => format!(" in the snapshot, followed by {entries} log entries"),
+    };
+    let good = if backup.dropped_bytes > 0 { "otherwise intact" } else { "intact" };
+    let text = format!("{}Backup {good}: {}{since}.\n", backup.text(), counted(keys, "key"));
+    Ok((json!({"ok": true, "backup": json}), text))
+}
