@@ -1,5 +1,5 @@
 // Prints how long each page takes in a browser: CONCLAVE=… CONCLAVE_DEV=… node tests/console/timings.mjs
-import { admin, cli, here, signIn, start, stop, visitor } from "./world.mjs";
+import { admin, cli, here, person, signIn, start, stop, visitor } from "./world.mjs";
 
 const LOADS = 5;
 const { id } = cli("key", "create", `timed-${process.pid}`, "--description", "a rare description").key;
@@ -11,11 +11,12 @@ const paths = [
 ];
 
 await start();
-const page = await visitor();
-await signIn(page, admin);
+const [administrator, auditor] = [await visitor(), await visitor()];
+await signIn(administrator, admin);
+await signIn(auditor, person(`auditor-${process.pid}`, [["Auditor", "cluster"]]));
 console.log("response ms: median, slowest; loaded ms: median");
 for (const path of paths) {
-    const loads = [];
+    const [page, loads] = [path === "/erasures" ? auditor : administrator, []];
     while (loads.length < LOADS) {
         const response = await page.goto(`${here}/console${path}`);
         if (!response.ok()) throw new Error(`${path}: status ${response.status()}`);
