@@ -163,7 +163,7 @@ fn exported(
     let (mut checked, mut anchors, mut newest_ms) =
         (AuditVerifySummary::default(), kept.clone(), 0);
     let (mut ends, mut of_earlier_clusters, mut before_removal) = (Vec::new(), 0, 0);
-    let mut chains = BTreeMap::new();
+    let (mut chains, mut has_removal) = (BTreeMap::new(), false);
     for (name, count) in &about.files {
         let broken = |record, reason: String| AuditVerifyError::Chain {
             segment: name.clone(),
@@ -217,7 +217,10 @@ fn exported(
                     if FORCED_NEW_CLUSTER.contains(&record.action.as_str()) {
                         of_earlier_clusters = ends.len();
                     }
-                    if record.action == "RemoveMember" && record.verdict == AuditOutcome::Ok {
+                    // A member that is leaving is still anchored, until its removal is settled.
+                    has_removal |=
+                        record.action == "RemoveMember" && record.verdict == AuditOutcome::Ok;
+                    if has_removal && record.action == "SettleMember" {
                         before_removal = ends.len();
                     }
                     let journals = record.journals.iter().flatten();
@@ -355,14 +358,14 @@ fn unusable(path: &Path, why: &str) -> Error {
 mod tests {
     use super::*;
 
-    /// Whether an export passes that lacks the uses of a chain that grew between two anchors before `last_action`,
-    /// which also anchors the chain as that of `member`, if there is one.
-    fn passes_without_uses(last_action: &str, member: Option<&str>) -> bool {
+    /// Whether an export passes that lacks the uses of a chain that grew between two anchors before the `later` actions.
+    /// Each of these may anchor the chain as that of a member.
+    fn passes_without_uses(later: &[(&str, Option<&str>)]) -> bool {
         let (zeros, link) = ("00".repeat(32), "00".repeat(16));
         let head =
             |of, n| json!([{"member": of, "node": 1, "thread": 0, "records": n, "hash": link}]);
-        let last = (last_action, member.map_or(json!(null), |member| head(member, 2)));
-        let records = [("AnchorAudit", head("7", 1)), ("AnchorAudit", head("7", 2)), last];
+        let mut records = vec![("AnchorAudit", head("7", 1)), ("AnchorAudit", head("7", 2))];
+        records.extend(later.iter().map(|(action, of)| (*action, json!(of.map(|of| head(of, 2))))));
         let (mut prev, mut lines) = (zeros.clone(), String::new());
         for (seq, (action, chains)) in records.into_iter().enumerate() {
             let mut line = json!({
@@ -375,7 +378,7 @@ mod tests {
             lines.push_str(&format!("{line}\n"));
         }
         let manifest = json!({
-            "to": "2026-01-02T00:00:00Z", "missing_nodes": [], "damaged_nodes": [], "files": {"changes.jsonl": 3},
+            "to": "2026-01-02T00:00:00Z", "missing_nodes": [], "damaged_nodes": [], "files": {"changes.jsonl": 2 + later.len()},
         });
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("changes.jsonl"), lines).unwrap();
@@ -385,11 +388,13 @@ mod tests {
 
     #[test]
     fn an_export_may_lack_only_the_uses_of_members_that_are_gone() {
-        assert!(passes_without_uses("RestoreBackup", None));
-        assert!(passes_without_uses("RemoveMember", None));
-        assert!(passes_without_uses("AnchorAudit", Some("8")));
-        assert!(!passes_without_uses("RemoveMember", Some("7")));
-        assert!(!passes_without_uses("AnchorAudit", Some("7")));
-        assert!(!passes_without_uses("CreateKey", None));
+        let [remove, settle] = [("RemoveMember", None), ("SettleMember", None)];
+        let [same, replaced] = ["7", "8"].map(|member| ("AnchorAudit", Some(member)));
+        assert!(passes_without_uses(&[("RestoreBackup", None)]));
+        assert!(passes_without_uses(&[remove, same, settle]));
+        assert!(passes_without_uses(&[replaced]));
+        assert!(!passes_without_uses(&[remove, settle, same]));
+        assert!(!passes_without_uses(&[settle]));
+        assert!(!passes_without_uses(&[("CreateKey", None)]));
     }
 }
