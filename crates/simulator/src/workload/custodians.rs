@@ -163,6 +163,10 @@ impl Custodians {
     async fn unseal(&mut self, node: u32) {
         let first = self.dice.below(SHARES.into()) as usize;
         for turn in 0..SHARES as usize {
+            // It accepts no share before it is a member, and only an unsealed node can add it.
+            if self.cluster.outsiders().contains(&node) {
+                return;
+            }
             let share = (first + turn) % SHARES as usize;
             self.submit(node, share).await;
             if self.cluster.life(node).is_none_or(|life| !life.services.is_sealed()) {
