@@ -1,7 +1,7 @@
 //! `conclave audit verify`: checks a copy of a node's audit log files, or the output of `conclave audit export`.
 
 use conclave_formats::text::{InputError, InputText, Syntax};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::fs;
 use std::path::Path;
@@ -162,8 +162,10 @@ fn exported(
     let to_ms = u64::try_from(to_ms).unwrap_or_default();
     let (mut checked, mut anchors, mut newest_ms) =
         (AuditVerifySummary::default(), kept.clone(), 0);
-    let (mut ends, mut of_earlier_clusters, mut before_removal) = (Vec::new(), 0, 0);
-    let (mut chains, mut has_removal) = (BTreeMap::new(), false);
+    let (mut ends, mut of_earlier_clusters) = (Vec::new(), 0);
+    // The nodes that are being removed, and the member that each of the others was last anchored as.
+    let (mut leaving, mut present) = (BTreeSet::new(), BTreeMap::new());
+    let mut chains = BTreeSet::new();
     for (name, count) in &about.files {
         let broken = |record, reason: String| AuditVerifyError::Chain {
             segment: name.clone(),
@@ -218,12 +220,12 @@ fn exported(
                         of_earlier_clusters = ends.len();
                     }
                     // A member that is leaving is still anchored, until its removal is settled.
-                    has_removal |=
-                        record.action == "RemoveMember" && record.verdict == AuditOutcome::Ok;
-                    if has_removal && record.action == "SettleMember" {
-                        before_removal = ends.len();
+                    leaving.extend(removed_node(&record));
+                    if record.action == "SettleMember" {
+                        present.retain(|node, _| !leaving.contains(node));
                     }
                     let journals = record.journals.iter().flatten();
+                    present.extend(journals.clone().map(|end| (end.node, end.member)));
                     ends.extend(journals.map(|end| (record.at_ms, *end)));
                 }
             }
@@ -231,7 +233,7 @@ fn exported(
         }
         checked.files += 1;
         let Some(last) = last else { continue };
-        chains.insert(last.chain, ());
+        chains.insert(last.chain);
         if last.chain.is_none() {
             // The control-plane log has been read, so its anchors apply to the data-plane chains. Use only each node's
             // latest member id: a node that rejoined as a new member started new chains.
@@ -254,14 +256,12 @@ fn exported(
         return Err(broken);
     }
     // A data-plane chain that grew between two anchors must have a file in the export, unless its member is gone: a restore,
-    // a recovery or a readmission has replaced it, or a removal follows its last anchor.
-    let present: BTreeMap<u32, u64> =
-        ends[before_removal..].iter().map(|(_, end)| (end.node, end.member)).collect();
+    // a recovery or a readmission has replaced it, or its removal follows its last anchor.
     let mut first: BTreeMap<_, u64> = BTreeMap::new();
     for (at_ms, end) in &ends[of_earlier_clusters..] {
         let chain = JournalId { node: end.node, worker: end.worker };
         let is_left_out = present.get(&end.node) != Some(&end.member)
-            || chains.contains_key(&Some(chain))
+            || chains.contains(&Some(chain))
             || about.missing_nodes.contains(&end.node);
         let before = *first.entry((end.member, chain)).or_insert(end.records);
         if !is_left_out && before < end.records && at_ms + MAX_CLOCK_SKEW_MS < newest_ms {
@@ -274,6 +274,12 @@ fn exported(
     let is_as_exported = about.removed == Some(removals.removals().count() as u64);
     checked.count_removals(&removals, kept, |_| is_as_exported && kept.is_empty())?;
     Ok(checked)
+}
+
+/// Returns the node whose removal `record` starts.
+fn removed_node(record: &AuditSearchRecord) -> Option<u32> {
+    let is_removal = record.action == "RemoveMember" && record.verdict == AuditOutcome::Ok;
+    record.about.as_ref().filter(|_| is_removal)?.0.get("node")?.parse().ok()
 }
 
 /// Reads externally stored audit records from `file`. Returns them as anchors, and the removals that they document.
@@ -357,20 +363,25 @@ fn unusable(path: &Path, why: &str) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::Value;
 
-    /// Whether an export passes that lacks the uses of a chain that grew between two anchors before the `later` actions.
-    /// Each of these may anchor the chain as that of a member.
-    fn passes_without_uses(later: &[(&str, Option<&str>)]) -> bool {
-        let (zeros, link) = ("00".repeat(32), "00".repeat(16));
+    /// An anchor of node 1's chain as that of `member`.
+    fn anchor(member: &str, records: u64) -> Value {
+        let hash = "00".repeat(16);
         let head =
-            |of, n| json!([{"member": of, "node": 1, "thread": 0, "records": n, "hash": link}]);
-        let mut records = vec![("AnchorAudit", head("7", 1)), ("AnchorAudit", head("7", 2))];
-        records.extend(later.iter().map(|(action, of)| (*action, json!(of.map(|of| head(of, 2))))));
+            json!({"member": member, "node": 1, "thread": 0, "records": records, "hash": hash});
+        json!({"action": "AnchorAudit", "chains": [head]})
+    }
+
+    /// Whether an export passes that lacks the uses of node 1, whose chain grew between two anchors before `later`.
+    fn passes_without_uses(later: &[&Value]) -> bool {
+        let zeros = "00".repeat(32);
         let (mut prev, mut lines) = (zeros.clone(), String::new());
-        for (seq, (action, chains)) in records.into_iter().enumerate() {
+        let anchors = [anchor("7", 1), anchor("7", 2)];
+        for (seq, record) in anchors.iter().chain(later.iter().copied()).enumerate() {
             let mut line = json!({
                 "seq": seq, "index": seq, "prev": prev, "hash": zeros, "at": format!("2026-01-01T0{seq}:00:00Z"),
-                "action": action, "verdict": "ok", "chains": chains,
+                "action": record["action"], "verdict": "ok", "chains": record["chains"], "about": record["about"],
             });
             let hash = read(&line.to_string()).unwrap().recompute_hash().unwrap();
             prev = data_encoding::HEXLOWER.encode(&hash);
@@ -388,13 +399,17 @@ mod tests {
 
     #[test]
     fn an_export_may_lack_only_the_uses_of_members_that_are_gone() {
-        let [remove, settle] = [("RemoveMember", None), ("SettleMember", None)];
-        let [same, replaced] = ["7", "8"].map(|member| ("AnchorAudit", Some(member)));
-        assert!(passes_without_uses(&[("RestoreBackup", None)]));
-        assert!(passes_without_uses(&[remove, same, settle]));
-        assert!(passes_without_uses(&[replaced]));
-        assert!(!passes_without_uses(&[remove, settle, same]));
-        assert!(!passes_without_uses(&[settle]));
-        assert!(!passes_without_uses(&[("CreateKey", None)]));
+        let [restore, settle, create] =
+            ["RestoreBackup", "SettleMember", "CreateKey"].map(|action| json!({"action": action}));
+        let [remove, remove_other] =
+            ["1", "2"].map(|node| json!({"action": "RemoveMember", "about": {"node": node}}));
+        let [same, replaced] = ["7", "8"].map(|member| anchor(member, 2));
+        assert!(passes_without_uses(&[&restore]));
+        assert!(passes_without_uses(&[&remove, &same, &settle]));
+        assert!(passes_without_uses(&[&replaced]));
+        assert!(!passes_without_uses(&[&remove_other, &settle]));
+        assert!(!passes_without_uses(&[&remove, &settle, &same]));
+        assert!(!passes_without_uses(&[&settle]));
+        assert!(!passes_without_uses(&[&create]));
     }
 }
