@@ -117,6 +117,15 @@ fn a_tenant_cannot_fill_the_bindings_of_a_shared_group() -> Result<()> {
 }
 
 #[test]
+fn a_json_body_over_the_limit_is_too_large() -> Result<()> {
+    let cluster = single_node(&[])?;
+    let (path, headers) = ("/conclave.v1.Crypto/Encrypt", [("content-type", "application/json")]);
+    let answer = post(&cluster, Ipv4Addr::LOCALHOST, path, &headers, vec![b' '; (1 << 20) + 1])?;
+    let error = &serde_json::from_str::<Value>(&answer).unwrap()["details"][0]["debug"];
+    ensure(error["reason"] == "TOO_LARGE" && error["metadata"]["limit"] == "1048576", || answer)
+}
+
+#[test]
 fn a_json_batch_of_empty_items_is_not_parsed() -> Result<()> {
     let body = json!({"items": vec![json!({}); 340_000]}).to_string();
     empty_items_take_little_memory("application/json", body.into())

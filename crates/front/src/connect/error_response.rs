@@ -18,6 +18,10 @@ use tonic_types::{ErrorDetails, StatusExt};
 /// The prefix of the type URL of an error detail.
 const TYPE: &str = "type.googleapis.com/";
 
+/// The next step after a body that is too large.
+const SEND_LESS: &str =
+    "encrypt larger data locally with a data key (GenerateDataKey), or send less at once";
+
 /// An error response in the Connect protocol: an HTTP status and the error to render as JSON.
 pub(super) struct ConnectError {
     http: StatusCode,
@@ -87,10 +91,19 @@ impl ConnectError {
     pub(super) fn too_large(bytes: usize) -> Self {
         let (given, limit) = (bytes.to_string(), MAX_MESSAGE.to_string());
         let message = format!("the body is {given} bytes long; the limit is {limit}");
-        let next =
-            "encrypt larger data locally with a data key (GenerateDataKey), or send less at once";
-        let facts = [("field", "the body"), ("given", &given), ("limit", &limit), ("next", next)];
+        let facts =
+            [("field", "the body"), ("given", &given), ("limit", &limit), ("next", SEND_LESS)];
         Self::new(Reason::TooLarge, &message, &facts)
+    }
+
+    /// Converts a failure to receive the body. The listener stops reading at the size limit, so the length is unknown.
+    pub(super) fn not_received(status: Status) -> Self {
+        if status.code() != Code::OutOfRange {
+            return status.into();
+        }
+        let limit = MAX_MESSAGE.to_string();
+        let facts = [("field", "the body"), ("limit", &limit), ("next", SEND_LESS)];
+        Self::new(Reason::TooLarge, status.message(), &facts)
     }
 
     pub(super) fn timeout() -> Self {

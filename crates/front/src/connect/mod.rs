@@ -93,7 +93,11 @@ impl Connect {
                 let codec = codec_of(&parts.headers).ok_or_else(ConnectError::content_type)?;
                 let coding = parts.headers.get(CONTENT_ENCODING).map(HeaderValue::as_bytes);
                 let coding = String::from_utf8_lossy(coding.unwrap_or_default()).into_owned();
-                (codec, coding, body.collect().await?.to_bytes())
+                (
+                    codec,
+                    coding,
+                    body.collect().await.map_err(ConnectError::not_received)?.to_bytes(),
+                )
             }
             Method::GET if form.allows_get && parts.uri.query().is_some() => of_query(&parts)?,
             other => return Err(ConnectError::method(&other, "POST")),
