@@ -4,12 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_core::audit::model::AuditRecord;
 use conclave_core::ids::KeyId;
+use conclave_core::keys::operation::Operation;
 use conclave_core::state::record_store::MemoryRecords;
 
 use super::plan::SimulationPlan;
 use super::recorder::DualControlDeletionCase;
 use conclave_checker::history::{History, KeyNo, TokenNo};
 use conclave_testkit::trace::Micros;
+
+/// Numbers of key uses, by key, version and operation.
+pub type UseCounts = BTreeMap<(KeyId, u32, Operation), u64>;
 
 /// Everything recorded about a run: the input to the invariant checks.
 #[derive(Debug)]
@@ -44,8 +48,8 @@ pub struct RunEvidence {
     pub absurd: Vec<String>,
     /// Data-plane operations that succeeded without an audit record.
     pub unrecorded: Vec<String>,
-    /// Number of key uses that the nodes have granted and audited.
-    pub uses_of_keys: u64,
+    /// The key uses that the nodes have granted and audited.
+    pub uses_of_keys: UseCounts,
     /// The latest time that the wall clocks of a majority of the voters have ever shown.
     pub reached_ms: u64,
     /// The panics of tasks, each with its source location.

@@ -39,7 +39,7 @@ use tonic::service::Routes;
 use tonic_types::StatusExt;
 use uuid::Uuid;
 
-use super::evidence::{IncarnationRecord, NodeStopReason};
+use super::evidence::{IncarnationRecord, NodeStopReason, UseCounts};
 use super::net::{RunningFlag, SimNet};
 use super::plan::SimulationPlan;
 use audit_journal::CountingAuditJournal;
@@ -91,7 +91,7 @@ struct SimClusterState {
     aboves: Mutex<Vec<ServicesLink>>,
     digests: Mutex<BTreeMap<u64, BTreeMap<String, BTreeSet<u32>>>>,
     unrecorded: Mutex<Vec<String>>,
-    uses_of_keys: Arc<AtomicU64>,
+    uses_of_keys: Arc<Mutex<UseCounts>>,
     /// The latest time that the wall clocks of a majority of the voters have ever shown.
     reached_ms: AtomicU64,
 }
@@ -210,9 +210,9 @@ impl SimCluster {
         self.0.digests.lock().unwrap().clone()
     }
 
-    /// Returns the number of key uses that the nodes have granted and audited.
-    pub fn uses_of_keys(&self) -> u64 {
-        self.0.uses_of_keys.load(Ordering::SeqCst)
+    /// Returns the key uses that the nodes have granted and audited.
+    pub fn uses_of_keys(&self) -> UseCounts {
+        self.0.uses_of_keys.lock().unwrap().clone()
     }
 
     /// Returns descriptions of the data-plane operations that succeeded without an audit record.

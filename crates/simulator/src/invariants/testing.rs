@@ -324,7 +324,7 @@ impl ScriptedRun {
             }],
             absurd: Vec::new(),
             unrecorded: Vec::new(),
-            uses_of_keys: 0,
+            uses_of_keys: BTreeMap::new(),
             reached_ms: State(&self.records).machine().cluster_time_ms,
             panics: Vec::new(),
             encryptions: BTreeMap::new(),

@@ -23,6 +23,9 @@ use args::{Cli, Command, ReplayPlanArgs, SeedRunArgs};
 use output::say;
 use run_plan::PlanRunOptions;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     let cli = Cli::parse();
     match run(cli) {
