@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use tokio::join;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
@@ -15,8 +16,7 @@ use super::plan::Fault;
 use super::workload::WorkloadClient;
 use crate::cluster::byzantine::{forge_future_time, lie};
 use crate::cluster::host::NodeIncarnation;
-use conclave_core::health::alarms::AlarmKind;
-use conclave_core::ports::replica::Replica;
+use conclave_core::ports::replica::{NodeReport, Replica};
 use conclave_testkit::trace::TraceEventKind;
 use conclave_testkit::{SeededRng, SimDisk};
 
@@ -153,6 +153,7 @@ impl Nemesis {
             }
             Fault::Seal => client.seal().await,
             Fault::LoseState { node, down_ms } => {
+                let _turn = self.last_resort.lock().await;
                 cluster.crash(node, dice.roll());
                 cluster.lose_state(node);
                 self.pause(down_ms).await;
@@ -242,19 +243,23 @@ impl Nemesis {
     /// The report cannot be retracted if its sender has since lost its disk.
     async fn refuse_byzantine_peers(&self) {
         let cluster = &self.cluster;
-        let waits = async |life: &NodeIncarnation| {
-            let alarms = life.raft.report(None, Duration::ZERO).await.alarms;
-            alarms.iter().any(|alarm| alarm.kind == AlarmKind::OldData)
-        };
-        for life in cluster.up() {
-            if waits(&life).await {
+        let report = async |life: &NodeIncarnation| life.raft.report(None, Duration::ZERO).await;
+        // A node that has just started raises the alarm only after it has contacted its peers.
+        let is_undecided = |report: NodeReport| report.audit.is_none() && !report.has_old_data();
+        let unblock = async |life: Arc<NodeIncarnation>| {
+            let deadline = Instant::now() + FAULT_DETECTION_TIME;
+            while is_undecided(report(&life).await) && Instant::now() < deadline {
+                sleep(POLL_INTERVAL).await;
+            }
+            if report(&life).await.has_old_data() {
                 cluster.refuse(life.node, cluster.byzantine_nodes());
-                while waits(&life).await && life.alive.is() {
+                while report(&life).await.has_old_data() && life.alive.is() {
                     sleep(POLL_INTERVAL).await;
                 }
                 cluster.refuse(life.node, BTreeSet::new());
             }
-        }
+        };
+        join_all(cluster.up().into_iter().map(unblock)).await;
     }
 
     /// Sleeps for `for_ms`, or until the fault phase ends.

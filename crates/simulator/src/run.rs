@@ -131,6 +131,9 @@ impl SimulationRun {
         going.end();
         let mut probes = vec![self.probe_availability().await];
         probes.extend(self.probe_liveness(&workload, &mut clients, &mut dice).await);
+        if probes.iter().any(|probe| probe.failure.is_some()) {
+            self.describe_nodes().await;
+        }
         probes.push(maintainers.finish().await);
         self.rest(workload.client(LIVENESS_CLIENT, next(&mut dice))).await;
         duty.end();
@@ -215,6 +218,14 @@ impl SimulationRun {
             });
         }
         probes
+    }
+
+    /// Writes each running node's status to the event log, to help explain a failed probe.
+    async fn describe_nodes(&self) {
+        for life in self.cluster.up() {
+            let report = life.raft.report(None, Duration::ZERO).await;
+            self.trace.tell(|| format!("status of node {}: {report:?}", life.node));
+        }
     }
 
     /// Lets pending deletions progress, advances cluster time with one last change, and waits until all timers that

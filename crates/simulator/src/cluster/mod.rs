@@ -521,10 +521,12 @@ impl SimCluster {
             Some(reason) => self.record_fatal_error(node, &life.alive, &reason),
         }
         self.seat(node, |seat| {
-            // Invalidate the file handles that the old incarnation still holds, so that they write nothing more. A
-            // process that exits does not close its files cleanly either.
-            seat.disk = seat.disk.hand_over();
-            seat.life = None;
+            // Another fault may have crashed and restarted the node during the shutdown.
+            if seat.life.take_if(|current| Arc::ptr_eq(current, &life)).is_some() {
+                // Invalidate the file handles that the old incarnation still holds, so that they write nothing more. A
+                // process that exits does not close its files cleanly either.
+                seat.disk = seat.disk.hand_over();
+            }
         });
     }
 

@@ -44,9 +44,9 @@ const UNREACHABLE_MUTANTS: [(Mutant, &str); 14] = [
 /// Seeds that have caught rarely triggered mutants, and are therefore tried first. If a code change makes such a seed
 /// ineffective, the search continues with the usual seeds.
 const KNOWN_CATCHING_SEEDS: [(Mutant, u64); 11] = [
-    (Mutant::ConfirmBlindly, 28),
+    (Mutant::ConfirmBlindly, 53),
     (Mutant::KeepCacheOnInstall, 7),
-    (Mutant::StateOfAnyAge, 117),
+    (Mutant::StateOfAnyAge, 34),
     (Mutant::ForgetsItsWord, 13),
     (Mutant::AcceptedTwice, 23),
     (Mutant::ReadmitsInSecret, 54),
