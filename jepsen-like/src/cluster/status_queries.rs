@@ -72,41 +72,42 @@ impl Cluster {
     /// Waits until these nodes reach the highest index that any of them has applied, and checks that their state
     /// digests match at that index. Returns the index and the digest.
     pub fn digests_agree(&self, ids: &[u32]) -> Result<(u64, String)> {
-        let asked = *ids.first().ok_or_else(|| Failure::harness("no nodes to compare"))?;
-        let status = self.status(asked)?;
-        let newest =
-            ids.iter().filter_map(|id| status.node(*id).ok()?.applied_index).max().ok_or_else(
-                || Failure::violation(format!("nobody tells applied_index: {status:?}")),
-            )?;
-        let digests = self.wait_digests(asked, ids, newest)?;
+        let (index, digests) = self.wait_digests(ids)?;
         let (_, first) = digests.iter().next().expect("ids is not empty");
         ensure(digests.values().all(|digest| digest == first), || {
-            format!("state digests differ at index {newest}: {digests:?}")
+            format!("state digests differ at index {index}: {digests:?}")
         })?;
-        Ok((newest, first.clone()))
+        Ok((index, first.clone()))
     }
 
-    /// Waits until node `asked` reports the state digests of these nodes at `index`.
-    pub fn wait_digests(
-        &self,
-        asked: u32,
-        ids: &[u32],
-        index: u64,
-    ) -> Result<BTreeMap<u32, String>> {
-        let at = index.to_string();
-        self.wait(CATCHES_UP_WITHIN, &format!("digests of {ids:?} at {index}"), || {
-            let value = self
-                .cli_at(asked)
-                .json(&["status", "--at-index", &at])
-                .map_err(|failure| failure.to_string())?;
-            let status = Status::parse(value).map_err(|failure| failure.to_string())?;
-            ids.iter()
-                .map(|id| {
-                    let node = status.node(*id).map_err(|failure| failure.to_string())?;
-                    let digest = node.state_digest.clone().filter(|digest| !digest.is_empty());
-                    Ok((*id, digest.ok_or_else(|| format!("node {id} has none: {node:?}"))?))
-                })
-                .collect()
+    /// Waits until these nodes report their state digests at the highest index that any of them has applied. Returns
+    /// that index and the digests.
+    pub fn wait_digests(&self, ids: &[u32]) -> Result<(u64, BTreeMap<u32, String>)> {
+        let asked = *ids.first().ok_or_else(|| Failure::harness("no nodes to compare"))?;
+        let mut target = None;
+        self.wait(CATCHES_UP_WITHIN, &format!("digests of {ids:?}"), || {
+            let mut attempt = || {
+                let status = self.status(asked)?;
+                let applied = || ids.iter().filter_map(|id| status.node(*id).ok()?.applied_index);
+                // A node that catches up by a snapshot skips the target, and never has a digest there.
+                target.take_if(|target| applied().all(|index| index >= *target));
+                target = target.or(applied().max());
+                let index = target.ok_or_else(|| Failure::violation("no node has an index"))?;
+                Ok((index, self.digests_at(asked, ids, index)?))
+            };
+            attempt().map_err(|failure: Failure| failure.to_string())
         })
+    }
+
+    fn digests_at(&self, asked: u32, ids: &[u32], index: u64) -> Result<BTreeMap<u32, String>> {
+        let value = self.cli_at(asked).json(&["status", "--at-index", &index.to_string()])?;
+        let status = Status::parse(value)?;
+        let digest_of = |id: &u32| {
+            let node = status.node(*id)?;
+            let digest = node.state_digest.clone().filter(|digest| !digest.is_empty());
+            let missing = || Failure::violation(format!("node {id} has none at {index}: {node:?}"));
+            Ok((*id, digest.ok_or_else(missing)?))
+        };
+        ids.iter().map(digest_of).collect()
     }
 }

@@ -30,15 +30,8 @@ pub(super) fn run(
     testbed.recover()?;
     clients::read_all(&testbed.access, recorder, keys)?;
     let (members, auditor) = (testbed.members(), testbed.access.cli("auditor").timeout("20s"));
-    let index = testbed
-        .access
-        .status()?
-        .nodes
-        .iter()
-        .filter_map(|node| node.applied_index)
-        .max()
-        .unwrap_or_default();
-    for (node, digest) in testbed.cluster.wait_digests(members[0], &members, index)? {
+    let (index, digests) = testbed.cluster.wait_digests(&members)?;
+    for (node, digest) in digests {
         recorder.add(&Record::Digest { node, index, digest });
     }
     // A receipt covers all earlier purges.
