@@ -191,10 +191,13 @@ pub(super) fn recover(
     Ok((root, keys))
 }
 
-/// Treats `CeremonyOver` as success: the unseal is already recorded, or a later ceremony has replaced it.
+/// Treats a ceremony that has ended as success, because its shares did unseal the nodes: the unseal is already
+/// recorded, a later ceremony has replaced it, or a pending rekey was activated as soon as the nodes were unsealed.
 fn recorded(outcome: Outcome) -> Result<(), ApiError> {
     match outcome {
-        Outcome::Done(_) | Outcome::Refused(Refusal::CeremonyOver) => Ok(()),
+        Outcome::Done(_) | Outcome::Refused(Refusal::CeremonyOver | Refusal::OldEpoch { .. }) => {
+            Ok(())
+        }
         Outcome::Refused(refusal) => Err(refusal.into()),
     }
 }
@@ -203,4 +206,15 @@ fn sealed_meanwhile() -> ApiError {
     ApiError::from(Refusal::CeremonyOver)
         .with_next("the cluster was sealed or its wrapping key changed during the ceremony; submit the shares again to \
              unseal it")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unseal_succeeds_if_a_rekey_is_activated_before_it_is_recorded() {
+        assert!(recorded(Outcome::Refused(Refusal::OldEpoch { given: 1, current: 2 })).is_ok());
+        assert!(recorded(Outcome::Refused(Refusal::NotInitialized)).is_err());
+    }
 }
