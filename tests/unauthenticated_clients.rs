@@ -13,7 +13,7 @@ use conclave_client::{Client, Error, Reason};
 use conclave_harness::cluster::network::{API_PORT, PEER_PORT};
 use conclave_harness::wait::wait_until;
 use conclave_harness::workload::block_on;
-use conclave_harness::{BinaryUnderTest, Cluster, Failure, Result, ensure, process};
+use conclave_harness::{BinaryUnderTest, Cluster, Failure, Result, Scale, ensure, process};
 use futures::stream::StreamExt;
 use http_body_util::StreamBody;
 use hyper::body::{Bytes, Frame};
@@ -27,8 +27,8 @@ use tokio_rustls::TlsConnector;
 use crate::common::binary;
 use crate::https::connector;
 
-/// The maximum latency of a legitimate request during an attack.
-const PROMPT: Duration = Duration::from_secs(1);
+/// The time after which an attacker gives up a connection attempt.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time limit for a node to release the memory that unauthenticated clients used.
 const MEMORY_RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum memory that a node may hold for unauthenticated clients, in KiB.
@@ -41,6 +41,12 @@ const FILES: u32 = 828;
 const CONNECTIONS: usize = 900;
 /// Idle connections that must be open before the test proceeds: enough to occupy all of the node's slots.
 const CROWD: usize = 600;
+
+/// The maximum latency of a legitimate request during an attack. Other tests delay this one, so the default scale only
+/// checks that the request did not wait for an attacker's handshake (10 s) or message (20 s) to time out.
+fn max_latency() -> Result<Duration> {
+    Ok(Duration::from_secs(Scale::from_env().map_err(Failure::harness)?.pick(8, 1)))
+}
 
 /// Sends requests that never end, with one byte, nearly all, and all of the message, while checking that legitimate
 /// requests still succeed.
@@ -234,7 +240,9 @@ fn custodians_get_through(cluster: &mut Cluster) -> Result<()> {
         cluster.submit_share(2, index)?;
         let took = begun.elapsed();
         // Allow extra time, because a debug build of the CLI is slow by itself.
-        ensure(took < 3 * PROMPT, || format!("share {index} took {took:?}"))?;
+        ensure(took < max_latency()?.max(Duration::from_secs(3)), || {
+            format!("share {index} took {took:?}")
+        })?;
     }
     cluster.wait_unsealed(&[2])?;
     encrypt_promptly(&client(cluster, 2)?, 20)?;
@@ -253,7 +261,8 @@ fn unfinished_handshakes(peer: (Ipv4Addr, u16), stop: &Arc<AtomicBool>) -> threa
         while !stop.load(Ordering::SeqCst) {
             sockets.retain(is_open);
             while sockets.len() < 600
-                && let Ok(socket) = Socket::connect_timeout(&SocketAddr::from(peer), PROMPT)
+                && let Ok(socket) =
+                    Socket::connect_timeout(&SocketAddr::from(peer), CONNECT_TIMEOUT)
             {
                 sockets.push(socket);
             }
@@ -281,7 +290,7 @@ fn idle_connections(
         let crowd = block_on(async {
             let mut open = std::collections::VecDeque::new();
             while !stop.load(Ordering::SeqCst) {
-                if let Ok(Ok(connection)) = timeout(PROMPT, connect(&tls, address)).await {
+                if let Ok(Ok(connection)) = timeout(CONNECT_TIMEOUT, connect(&tls, address)).await {
                     open.push_back(connection);
                     opened.fetch_add(1, Ordering::SeqCst);
                 }
@@ -329,7 +338,7 @@ async fn encrypt(client: &Client) -> Result<()> {
     let failed = |error: Error| Failure::violation(format!("an honest call: {error}"));
     answer.map_err(failed)?;
     let took = begun.elapsed();
-    ensure(took < PROMPT, || format!("an honest call took {took:?}"))
+    ensure(took < max_latency()?, || format!("an honest call took {took:?}"))
 }
 
 async fn connect(

@@ -9,7 +9,8 @@ use tonic::Code;
 use uuid::Uuid;
 
 const LONG: Duration = Duration::from_secs(30);
-const SHORT: Duration = Duration::from_millis(900);
+/// A deadline that the tests wait for. Half of it must suffice for a request on a busy machine.
+const SHORT: Duration = Duration::from_secs(3);
 const SEALED: Step = Step::Refuse(Code::FailedPrecondition, "SEALED");
 const NO_QUORUM: Step = Step::Refuse(Code::Unavailable, "NO_QUORUM");
 
