@@ -18,6 +18,11 @@ async fn create(client: &Client) -> Result<v1::KeyAnswer, Error> {
     client.create_key(v1::CreateKeyRequest::default()).await
 }
 
+/// Starts a node that never answers, however many attempts fit into the deadline.
+fn silent_node(pki: &Pki) -> Node {
+    Node::start(pki, &vec![Step::Hang; 100])
+}
+
 fn ids(node: &Node) -> Vec<String> {
     node.script.seen().into_iter().map(|seen| seen.request_id).collect()
 }
@@ -112,8 +117,7 @@ async fn a_silent_node_leaves_time_for_the_next_under_the_same_request_id() {
 #[tokio::test]
 async fn without_an_answer_a_change_is_unknown_and_a_read_too_late() {
     let pki = Pki::new();
-    let hang = [Step::Hang, Step::Hang];
-    let (one, two) = (Node::start(&pki, &hang), Node::start(&pki, &hang));
+    let (one, two) = (silent_node(&pki), silent_node(&pki));
     let client = pki.client(&[one.addr, two.addr], SHORT).build().unwrap();
     let start = Instant::now();
     let error = create(&client).await.unwrap_err();
@@ -129,8 +133,7 @@ async fn without_an_answer_a_change_is_unknown_and_a_read_too_late() {
 #[tokio::test]
 async fn a_change_says_what_was_seen_before_it_was_first_sent() {
     let pki = Pki::new();
-    let one = Node::start(&pki, &[Step::Hang]);
-    let two = Node::start(&pki, &[Step::Hang, Step::Answer(50)]);
+    let (one, two) = (silent_node(&pki), silent_node(&pki));
     one.script.index.store(41, Ordering::Relaxed);
     let client = pki.client(&[one.addr, two.addr], SHORT).build().unwrap();
     assert_eq!(client.first_index(), None);
@@ -140,16 +143,19 @@ async fn a_change_says_what_was_seen_before_it_was_first_sent() {
     assert_eq!((repeat.seen_index, client.first_index()), (Some(41), Some(41)));
     assert!(error.next.contains(&format!("`request_id` {}@41;", repeat.id)), "{}", error.next);
 
-    let fresh = pki.client(&[two.addr], LONG).build().unwrap();
+    let good = Node::start(&pki, &[Step::Answer(50)]);
+    let fresh = pki.client(&[good.addr], LONG).build().unwrap();
     let request_id = repeat.to_string();
     let request = v1::CreateKeyRequest { request_id, ..Default::default() };
     fresh.create_key(request).await.unwrap();
-    let seen = [one.script.seen(), two.script.seen()].concat();
+    let seen = [one.script.seen(), two.script.seen(), good.script.seen()];
+    assert!(seen.iter().all(|requests| !requests.is_empty()));
+    let seen = seen.concat();
     let said = |seen: &Seen| {
         seen.metadata.get("x-conclave-min-index").map(|index| index.to_str().unwrap().to_owned())
     };
     let said: Vec<_> = seen.iter().map(said).collect();
-    assert_eq!(said, vec![Some("41".to_owned()); 3]);
+    assert_eq!(said, vec![Some("41".to_owned()); seen.len()]);
     assert!(seen.iter().all(|seen| seen.request_id == repeat.id.to_string()));
 }
 
@@ -173,7 +179,7 @@ async fn a_client_that_has_seen_little_says_so_only_of_repeats() {
 #[tokio::test]
 async fn an_unknown_outcome_is_not_hidden_by_a_later_lost_quorum() {
     let pki = Pki::new();
-    let silent = Node::start(&pki, &vec![Step::Hang; 9]);
+    let silent = silent_node(&pki);
     let minority = Node::start(&pki, &vec![NO_QUORUM; 99]);
     let client = pki.client(&[silent.addr, minority.addr], SHORT).build().unwrap();
     assert_eq!(create(&client).await.unwrap_err().reason, Reason::OutcomeUnknown);
