@@ -26,6 +26,16 @@ fn bytes_of(index: u64) -> Arc<[u8]> {
     dice.bytes(length as usize).into()
 }
 
+// The vote and the small file have counters of their own, because a kill or a truncation can lower the log's last index.
+fn stored_vote(log: &LogFile) -> Option<u64> {
+    log.meta(VOTE).map(|bytes| u64::from_be_bytes(bytes.try_into().unwrap()))
+}
+
+fn stored_file_version(disk: &FsDisk) -> Option<u64> {
+    let file = conclave_storage::read_small_file(disk, "node.json").unwrap();
+    file.map(|bytes| String::from_utf8(bytes).unwrap().parse().unwrap())
+}
+
 fn acknowledge(what: &str, number: u64) {
     // Use a single write, so that the line reaches the pipe whole or not at all.
     let line = format!("\nack {what} {number}\n");
@@ -56,8 +66,9 @@ fn child() {
             log.append(entries, Box::new(done)).unwrap();
             match dice.below(40) {
                 0 => {
-                    log.write_meta(vec![(VOTE, Some(last.to_be_bytes().to_vec()))]).await.unwrap();
-                    acknowledge("vote", last);
+                    let vote = stored_vote(&log).unwrap_or(0) + 1;
+                    log.write_meta(vec![(VOTE, Some(vote.to_be_bytes().to_vec()))]).await.unwrap();
+                    acknowledge("vote", vote);
                 }
                 1 => log.purge_to(last.saturating_sub(500), Vec::new()).await.unwrap(),
                 2 => {
@@ -74,9 +85,10 @@ fn child() {
                     acknowledge("state", committed);
                 }
                 7 => {
-                    let text = format!("{last:020}");
+                    let version = stored_file_version(&disk).unwrap_or(0) + 1;
+                    let text = format!("{version:020}");
                     write_small_file_atomically(&*disk, "node.json", text.as_bytes()).unwrap();
-                    acknowledge("file", last);
+                    acknowledge("file", version);
                 }
                 _ => {}
             }
@@ -149,7 +161,7 @@ fn verify(directory: &Path, acknowledged: &AcknowledgedWrites, context: &str) {
             assert_eq!(index, at, "{context}: a hole");
             assert!(entry == bytes_of(index), "{context}: entry {index}");
         }
-        let vote = log.meta(VOTE).map(|bytes| u64::from_be_bytes(bytes.try_into().unwrap()));
+        let vote = stored_vote(&log);
         assert!(vote >= acknowledged.vote, "{context}: {vote:?}");
         log.close().await.unwrap();
     });
@@ -160,8 +172,7 @@ fn verify(directory: &Path, acknowledged: &AcknowledgedWrites, context: &str) {
         dump(&state.read()) == dump(&model(found)),
         "{context}: not the state of batch {found}"
     );
-    let file = conclave_storage::read_small_file(&*disk, "node.json").unwrap();
-    let file = file.map(|bytes| String::from_utf8(bytes).unwrap().parse::<u64>().unwrap());
+    let file = stored_file_version(&disk);
     assert!(file >= acknowledged.file, "{context}: {file:?}");
     assert_eq!(fatal.reason(), None);
 }
