@@ -28,7 +28,7 @@ fn a_key_comes_from_outside_and_leaves_only_if_it_may() -> Result<()> {
     let mut dev = DevClusterProcess::start(&binary()?, &here.join("d"))?;
     let cli = dev.cli(here)?;
 
-    let params = cli.json(&["key", "import-params", "--out", "p.pem"])?;
+    let params = cli.json(&["key", "import-params", "--out", "p.pem", "--timeout", "60s"])?;
     ensure(params["params"]["scheme"] == "rsa-oaep-sha256", || params.to_string())?;
     let params = fs::read_to_string(here.join("p.pem"))?;
     let (first, second) = ([1; 32], [2; 16]);

@@ -2,6 +2,7 @@
 //! scope.
 
 use std::fmt::Write;
+use std::time::Duration;
 
 use crate::common::binary;
 use conclave_client::{Client, ClientBuilder, Error, Reason, v1};
@@ -22,6 +23,8 @@ const ROLES: [&str; 8] = [
 ];
 /// The scopes at which roles are bound. Every call targets the key `orders` or a scope that contains it.
 const BINDING_SCOPES: [&str; 4] = ["cluster", "instance:shop", "ring:till", "key:orders"];
+/// Generating an RSA-4096 key takes a random time, which on a busy machine can exceed the default timeout.
+const RSA_GENERATION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An RPC with a sample request that passes the permission check for an authorised caller. Whether the request then
 /// succeeds is irrelevant.
@@ -188,7 +191,9 @@ rules! { |client, world|
         material: Some(v1::import_key_request::Material::Plain(vec![7; 32])),
         ..Default::default()
     });
-    CreateImportParams => client.create_import_params(v1::CreateImportParamsRequest::default());
+    CreateImportParams => async {
+        client.with_timeout(RSA_GENERATION_TIMEOUT).create_import_params(Default::default()).await
+    };
     GetImportParams => client.get_import_params(v1::GetImportParamsRequest::default());
     GetKey => client.get_key("orders");
     ListKeys => client.list_keys(v1::ListKeysRequest { ring: "till".into(), ..Default::default() });

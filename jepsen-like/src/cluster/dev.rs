@@ -9,6 +9,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;
 
+use super::COMMAND_TIMEOUT;
 use crate::binary::BinaryUnderTest;
 use crate::cli::CliRunner;
 use crate::failure::{Failure, Result, require};
@@ -132,7 +133,8 @@ impl DevClusterProcess {
         Ok(CliRunner::new(self.binary.clone(), dir)
             .addr(&value("CONCLAVE_ADDR")?)
             .ca(Path::new(&value("CONCLAVE_CA_CERT")?))
-            .token(Path::new(&value("CONCLAVE_TOKEN_FILE")?)))
+            .token(Path::new(&value("CONCLAVE_TOKEN_FILE")?))
+            .timeout(COMMAND_TIMEOUT))
     }
 
     /// Sends SIGKILL to one of the nodes and waits for it to exit.
