@@ -54,8 +54,8 @@ pub const MAX_HEADER_BYTES: u32 = 36 * 1024;
 /// The maximum read buffer size of an HTTP/1 connection, which must hold the headers.
 pub const HTTP1_BUFFER: usize = MAX_HEADER_BYTES as usize;
 
-/// How long after a connection closed a worker returns free memory to the OS. The delay lets many short
-/// connections share one sweep.
+/// How long after a connection closed a worker returns free memory to the OS, and the interval at which it repeats
+/// that. The delay lets many short connections share one release.
 pub const MEMORY_RELEASE_DELAY: Duration = Duration::from_secs(1);
 
 /// How often an HTTP/2 keep-alive ping is sent on an idle connection.

@@ -9,6 +9,7 @@ mod connection;
 mod connection_slots;
 mod drain;
 pub mod health_probes;
+mod memory_release;
 mod proxies;
 pub(crate) mod proxy_protocol;
 mod workers;

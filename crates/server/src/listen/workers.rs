@@ -10,11 +10,11 @@ use rustls::ServerConfig;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until};
 
 use super::connection::{AcceptedConnection, ConnectionHandler};
 use super::drain::{DrainReceiver, DrainSignal};
-use crate::limits::{DRAIN_TIMEOUT, MEMORY_RELEASE_DELAY};
+use super::memory_release::ReleaseSchedule;
+use crate::limits::DRAIN_TIMEOUT;
 use crate::process::allocator;
 
 /// The worker threads that serve client connections, each with a single-threaded runtime.
@@ -97,7 +97,7 @@ async fn work(
     drain: DrainReceiver,
 ) {
     let mut connections = JoinSet::new();
-    let mut release_at = None;
+    let mut release = ReleaseSchedule::default();
     loop {
         tokio::select! {
             accepted = waiting.recv() => match accepted {
@@ -106,14 +106,8 @@ async fn work(
                 }
                 None => break,
             },
-            Some(_) = connections.join_next() => {
-                // Later connections do not postpone it: on a busy node they never stop.
-                release_at.get_or_insert_with(|| Instant::now() + MEMORY_RELEASE_DELAY);
-            }
-            () = sleep_until(release_at.unwrap_or_else(Instant::now)), if release_at.is_some() => {
-                allocator::release_free_memory();
-                release_at = None;
-            }
+            Some(_) = connections.join_next() => release.connection_closed(),
+            () = release.due() => allocator::release_free_memory(),
         }
     }
     let drained = async { while connections.join_next().await.is_some() {} };
