@@ -33,6 +33,7 @@ impl PeerValidator {
             self.report_suspect(from.node_id, what);
             return Err(rejection("the leader's timestamps are in the future"));
         }
+        let append = self.log_consistency.check(raft, append).await?;
         self.validate_membership_changes(raft, from.node_id, append).await
     }
 

@@ -79,9 +79,8 @@ impl PeerValidator {
     }
 }
 
-/// Moves the first `count` entries of `append` into a request of their own, which commits nothing after them. Raft
-/// remembers a commit id that is ahead of its log. If that entry were then rejected, the member would refuse the next
-/// leader's entry at the same index as a conflict with a committed one.
+/// Moves the first `count` entries of `append` into a request of their own, which commits nothing after them: the
+/// rest may still be rejected, and Raft must only see commit ids of entries that it holds.
 fn take_prefix(append: &mut AppendRequest, count: usize) -> AppendRequest {
     let entries = append.entries.drain(..count).collect();
     let mut prefix = AppendRequest { entries, ..*append };

@@ -1,6 +1,7 @@
 //! Checks on what peers send, since openraft trusts every member.
 
 mod append_request;
+mod log_consistency;
 mod membership_change;
 mod peer_misbehaviour;
 pub(crate) mod snapshot;
@@ -9,6 +10,7 @@ mod timestamps;
 use crate::local::LocalMember;
 use crate::status::StatusReporter;
 use crate::time::clock::ClusterClock;
+use log_consistency::LogConsistency;
 use parking_lot::Mutex;
 use snapshot::PendingSnapshotCheck;
 use std::sync::Arc;
@@ -20,6 +22,7 @@ pub(crate) struct PeerValidator {
     pub(crate) local: Arc<LocalMember>,
     pub(crate) clock: Arc<ClusterClock>,
     pub(crate) status: Arc<StatusReporter>,
+    log_consistency: LogConsistency,
     /// The description and time of the most recently observed peer misbehaviour.
     last_misbehaviour: Mutex<Option<(String, Instant)>>,
     /// The newest snapshot received from a peer that no third member has confirmed yet.
@@ -29,7 +32,7 @@ pub(crate) struct PeerValidator {
 impl PeerValidator {
     pub(crate) fn new(status: Arc<StatusReporter>) -> Self {
         let (local, clock) = (status.local.clone(), status.clock.clone());
-        let (last_misbehaviour, unconfirmed) = Default::default();
-        Self { local, clock, status, last_misbehaviour, unconfirmed }
+        let (log_consistency, last_misbehaviour, unconfirmed) = Default::default();
+        Self { local, clock, status, log_consistency, last_misbehaviour, unconfirmed }
     }
 }

@@ -466,12 +466,16 @@ pub fn proposal(number: u128) -> Proposal {
     }
 }
 
+/// Runs a test on a new runtime whose clock is paused.
+pub fn in_virtual_time<T>(test: impl Future<Output = T>) -> T {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime.enable_all().start_paused(true).build().unwrap().block_on(test)
+}
+
 /// Runs a test in virtual time under a mutant.
 #[cfg(debug_assertions)]
 pub fn under<T>(mutant: conclave_core::mutants::Mutant, test: impl Future<Output = T>) -> T {
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    let runtime = runtime.enable_all().start_paused(true).build().unwrap();
-    conclave_core::mutants::with(mutant, || runtime.block_on(test))
+    conclave_core::mutants::with(mutant, || in_virtual_time(test))
 }
 
 /// Returns why a member is excluded from Raft, if it is: a fatal error, or a suspected rollback of its data.

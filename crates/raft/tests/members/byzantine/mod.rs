@@ -1,5 +1,7 @@
 //! Tests with a Byzantine member, which has a valid identity but sends arbitrary messages.
 
+mod log_ids;
+
 use crate::test_cluster::{PATIENCE, RaftTestCluster, SentSnapshot, TestMember, barrier, propose};
 use conclave_core::machine::entry::{Entry, EntryTime};
 use conclave_core::ports::replica::{Member, Replica, Unavailable};
