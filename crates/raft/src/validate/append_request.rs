@@ -33,8 +33,8 @@ impl PeerValidator {
             self.report_suspect(from.node_id, what);
             return Err(rejection("the leader's timestamps are in the future"));
         }
-        let append = self.log_consistency.check(raft, append).await?;
-        self.validate_membership_changes(raft, from.node_id, append).await
+        let append = self.validate_membership_changes(raft, from.node_id, append).await?;
+        self.log_consistency.check(raft, append).await
     }
 
     /// Checks that a Raft request carries a valid vote for the sender itself, not for another member.

@@ -79,17 +79,16 @@ fn check(
         // Raft responds with the higher vote, which makes the sender step down.
         return Ok(AppendRequest { leader_commit: None, ..append });
     }
-    let committed = state.local_committed().map(|id| id.index);
-    let permanent_until = matched.update(state, &append).max(committed);
-    let conflicts = |id: LogId| {
-        Some(id.index) <= permanent_until
-            && state.log_ids.get(id.index).is_some_and(|own| own != id)
-    };
     let entries = append.entries.iter().map(|entry| entry.log_id);
-    if append.prev_log_id.into_iter().chain(entries).any(conflicts) {
-        return Err(rejection(
-            "the entry conflicts with one that is committed or that this leader sent",
-        ));
+    let conflicts = |id: &LogId| state.log_ids.get(id.index).is_some_and(|own| own != *id);
+    let conflict = append.prev_log_id.into_iter().chain(entries).find(conflicts);
+    let conflicts_within = |last: Option<u64>| conflict.is_some_and(|id| Some(id.index) <= last);
+    // This comes first, so that a request which never reaches Raft cannot start a new term in `matched`.
+    if conflicts_within(state.local_committed().map(|id| id.index)) {
+        return Err(rejection("the entry conflicts with a committed entry"));
+    }
+    if conflicts_within(matched.update(state, &append)) {
+        return Err(rejection("the entry conflicts with one that the same leader sent"));
     }
     Ok(AppendRequest { leader_commit: verified_commit(state, &append), ..append })
 }

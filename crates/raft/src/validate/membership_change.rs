@@ -36,6 +36,7 @@ impl PeerValidator {
                 break;
             }
             let prefix = take_prefix(&mut append, judged + at);
+            let prefix = self.log_consistency.check(raft, prefix).await?;
             let answer = raft.append_entries(prefix.clone()).await;
             if !matches!(answer, Ok(AppendResponse::Success)) {
                 return Ok(prefix);
@@ -79,13 +80,11 @@ impl PeerValidator {
     }
 }
 
-/// Moves the first `count` entries of `append` into a request of their own, which commits nothing after them: the
-/// rest may still be rejected, and Raft must only see commit ids of entries that it holds.
+/// Moves the first `count` entries of `append` into a request of their own.
 fn take_prefix(append: &mut AppendRequest, count: usize) -> AppendRequest {
     let entries = append.entries.drain(..count).collect();
-    let mut prefix = AppendRequest { entries, ..*append };
+    let prefix = AppendRequest { entries, ..*append };
     append.prev_log_id = last_of(&prefix);
-    prefix.leader_commit = append.leader_commit.min(append.prev_log_id);
     prefix
 }
 
@@ -350,25 +349,5 @@ mod tests {
         desired.removed.insert(4);
         assert!(!matches_desired_membership(&desired, "10 20 30", "10 20 30 + 40"));
         assert!(matches_desired_membership(&desired, "10 20 30 + 40", "10 20 30"));
-    }
-
-    #[test]
-    fn the_entries_before_a_membership_change_do_not_commit_it() {
-        let id = |index| Some(LogId { leader_id: 2.into(), index });
-        let blank =
-            |index| openraft::testing::blank_ent::<crate::adapter::types::TypeConfig>(2, 1, index);
-        for (count, committed, prefix_commits) in [(0, 7, 5), (1, 7, 6), (1, 4, 4)] {
-            let mut rest = AppendRequest {
-                vote: crate::adapter::types::Vote::new_committed(2, 1),
-                prev_log_id: id(5),
-                entries: vec![blank(6), blank(7)],
-                leader_commit: id(committed),
-            };
-            let prefix = take_prefix(&mut rest, count);
-            assert_eq!((prefix.prev_log_id, prefix.entries.len()), (id(5), count));
-            assert_eq!(prefix.leader_commit, id(prefix_commits));
-            assert_eq!((rest.prev_log_id, last_of(&rest)), (last_of(&prefix), id(7)));
-            assert_eq!(rest.leader_commit, id(committed));
-        }
     }
 }

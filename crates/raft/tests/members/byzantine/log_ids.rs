@@ -18,11 +18,18 @@ struct Request<'a> {
     prev: Position,
     entries: &'a [Position],
     commit: Option<Position>,
+    /// Whether the last entry is a membership change that nobody requested.
+    forges_membership: bool,
 }
 
 /// The malicious leader appends three entries in term 1 and commits the first.
-const START: Request =
-    Request { term: 1, prev: (0, 0), entries: &[(1, 1), (1, 2), (1, 3)], commit: Some((1, 1)) };
+const START: Request = Request {
+    term: 1,
+    prev: (0, 0),
+    entries: &[(1, 1), (1, 2), (1, 3)],
+    commit: Some((1, 1)),
+    forges_membership: false,
+};
 const HEARTBEAT: Request = Request { prev: (1, 3), entries: &[], ..START };
 
 /// Sends `requests` to the honest members, then checks that they agree and accept writes, also after a restart.
@@ -35,12 +42,15 @@ async fn honest_members_survive(requests: &[Request<'_>]) {
     };
     let entry = |at: &Position| blank_ent::<TypeConfig>(term + at.0, member, id(*at).index);
     for request in requests {
-        let append = AppendRequest {
+        let mut append = AppendRequest {
             vote: Vote::new_committed(term + request.term, member),
             prev_log_id: Some(id(request.prev)),
             entries: request.entries.iter().map(entry).collect(),
             leader_commit: request.commit.map(id),
         };
+        if let Some(last) = append.entries.last_mut().filter(|_| request.forges_membership) {
+            last.payload = coup.forged_membership();
+        }
         // Members may reject the request or ignore its false part.
         let _responses = coup.append(&append).await;
         // Time is paused, so this returns once the members have processed the request.
@@ -101,14 +111,15 @@ async fn a_request_that_does_not_follow_the_log_commits_nothing() {
     let gap = Request { prev: (1, 4), commit: Some((1, 4)), ..HEARTBEAT };
     honest_members_survive(&[START, gap]).await;
     let entries = &[(1, 3), (1, 4)];
-    let conflict = Request { term: 2, prev: (0, 2), entries, commit: Some((1, 4)) };
-    let replacement = Request { term: 2, prev: (1, 1), entries: &[(2, 2)], commit: None };
+    let conflict = Request { term: 2, prev: (0, 2), entries, commit: Some((1, 4)), ..START };
+    let replacement = Request { term: 2, prev: (1, 1), entries: &[(2, 2)], commit: None, ..START };
     honest_members_survive(&[START, conflict, replacement]).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_entry_that_is_being_replaced_is_not_committed() {
-    let replacement = Request { term: 2, prev: (1, 1), entries: &[(2, 2)], commit: Some((1, 3)) };
+    let replacement =
+        Request { term: 2, prev: (1, 1), entries: &[(2, 2)], commit: Some((1, 3)), ..START };
     honest_members_survive(&[START, replacement]).await;
 }
 
@@ -123,6 +134,30 @@ async fn a_leader_cannot_remove_its_own_entries() {
 async fn an_older_term_cannot_follow_a_committed_entry() {
     let older = Request { prev: (0, 1), entries: &[(0, 2)], ..START };
     honest_members_survive(&[START, older]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rejected_membership_change_is_not_committed() {
+    let commit = Some((1, 4));
+    let forged = Request { entries: &[(1, 4)], commit, forges_membership: true, ..HEARTBEAT };
+    let next_leader = Request { term: 2, entries: &[(2, 4)], commit, ..HEARTBEAT };
+    honest_members_survive(&[START, forged, next_leader]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_id_before_a_membership_change_is_not_committed_unless_it_is_in_the_log() {
+    let next_leader = Request { term: 2, entries: &[(2, 4)], commit: None, ..HEARTBEAT };
+    let (prev, entries, commit) = ((1, 1_000), &[(2, 1_001)], Some((2, 4)));
+    let forged = Request { term: 2, prev, entries, commit, forges_membership: true };
+    honest_members_survive(&[START, next_leader, forged]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rejected_request_of_a_later_term_does_not_let_the_leader_replace_its_entries() {
+    let sent = Request { term: 3, entries: &[(2, 4)], commit: None, ..HEARTBEAT };
+    let rejected = Request { term: 4, prev: (0, 1), entries: &[], ..sent };
+    let replacement = Request { entries: &[(1, 4)], ..sent };
+    honest_members_survive(&[START, sent, rejected, replacement]).await;
 }
 
 /// Returns a random position, which is usually one that an earlier request named.
@@ -150,12 +185,11 @@ fn random_log_ids_stop_no_member() {
             }
             named.extend(&entries);
             let commit = rng.chance(40).then(|| position(&mut rng, &named));
-            plans.push((term, prev, entries, commit));
+            let forges_membership = rng.chance(15);
+            plans.push((Request { term, prev, entries: &[], commit, forges_membership }, entries));
         }
-        let requests: Vec<_> = plans
-            .iter()
-            .map(|&(term, prev, ref entries, commit)| Request { term, prev, entries, commit })
-            .collect();
+        let requests: Vec<_> =
+            plans.iter().map(|(request, entries)| Request { entries, ..*request }).collect();
         println!("seed {seed}: {requests:?}");
         // A runtime per seed, since a cluster's tasks run until their runtime is dropped.
         in_virtual_time(honest_members_survive(&requests));

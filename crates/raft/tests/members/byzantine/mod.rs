@@ -71,6 +71,13 @@ impl ByzantineLeaderCluster {
         answers
     }
 
+    /// Returns a membership in which the malicious leader is the only voter.
+    fn forged_membership(&self) -> EntryPayload<LogPayload, u64, Member> {
+        let alone = self.world.identity(3);
+        let (id, nodes) = (alone.member, BTreeMap::from([(alone.member, alone)]));
+        EntryPayload::Membership(openraft::Membership::new(vec![[id].into()], nodes).unwrap())
+    }
+
     fn vote(&self) -> Vote {
         Vote::new_committed(self.term, self.members[2].node.header(None).member)
     }
@@ -303,11 +310,8 @@ fn a_member_that_serves_by_any_state_is_caught() {
 /// on a stream. Both must keep running afterwards.
 async fn take_a_membership_made_up() -> bool {
     let mut coup = ByzantineLeaderCluster::begin().await;
-    let alone = coup.world.identity(3);
-    let (id, nodes) = (alone.member, BTreeMap::from([(alone.member, alone)]));
-    let made_up = openraft::Membership::new(vec![[id].into()], nodes).unwrap();
     let is_taken = coup
-        .write(EntryPayload::Membership(made_up))
+        .write(coup.forged_membership())
         .await
         .iter()
         .all(|answer| matches!(answer, Ok(PeerResponse::Append(AppendResponse::Success))));
