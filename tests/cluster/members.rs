@@ -13,6 +13,7 @@ use crate::common::binary;
 
 /// The timeout for a node to start, catch up and become a voter, allowing for a debug build on a busy machine.
 const BACK_WITHIN: Duration = Duration::from_secs(60);
+const REMOVAL_ID: &str = "5f0c1d52-7a0e-4c3b-9d41-2b6e8a7c3f19";
 
 pub fn add(cli: &CliRunner, id: u32) -> Result<CliOutput> {
     cli.run(&["operator", "members", "add", &id.to_string()])
@@ -132,7 +133,13 @@ fn only_what_is_safe_is_done(cluster: &mut Cluster, token: &Path) -> Result<()> 
     };
     cluster.node(one).kill9()?;
     remove(other)?.refused(1, "INVALID_ARGUMENT")?;
-    cluster.change_members(&olga, &["remove", &one.to_string(), "--yes"])?;
+    // The retry gets the first result, although the node is no longer a member.
+    let removal = ["remove", &one.to_string(), "--yes", "--request-id", REMOVAL_ID];
+    let first = cluster.change_members(&olga, &removal)?;
+    let retry = cluster.change_members(&olga, &removal)?;
+    let is_replayed = retry["replayed"] == true && retry["log_index"] == first["log_index"];
+    ensure(is_replayed, || format!("{first}, then {retry}"))?;
+    remove(one)?.refused(1, "NOT_FOUND")?;
     cluster.change_members(&olga, &["transfer-leader", &other.to_string()])?;
     cluster.wait_leader_among(&[leader, other], &[other])?;
     cluster.change_members(&olga, &["remove", &leader.to_string(), "--yes"])?;

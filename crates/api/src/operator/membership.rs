@@ -6,6 +6,7 @@ use conclave_core::limits::JOIN_TOKEN_MS;
 use conclave_core::machine::command::{
     AddMember, ChangeMember, Command, InviteMember, MemberChange, RevokeCertificate,
 };
+use conclave_core::machine::outcome::Effect;
 use conclave_core::membership::{RevokedCertificate, token_hash};
 use conclave_core::ports::platform::Entropy;
 use conclave_core::ports::replica::Member;
@@ -19,7 +20,7 @@ use conclave_service::health::member_reports::{MemberReports, answers};
 use conclave_service::limits::REPORT_TIMEOUT;
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::mutation::{
-    AppliedMutation, Mutation, MutationPipeline, PrepareCommand, PrepareContext,
+    AppliedMutation, Mutation, MutationPipeline, PrepareContext, unexpected_effect,
 };
 use conclave_service::request::node_context::NodeContext;
 use conclave_service::request::read_point::AccessTarget;
@@ -48,17 +49,15 @@ impl MembershipHandler {
         request: &v1::AddMemberRequest,
     ) -> Result<v1::AddMemberAnswer, ApiError> {
         let node = request.node;
-        self.check_not_live_member(call, node).await?;
-        let mut added = None;
-        let add = &mut |_: &PrepareContext<'_>| {
-            let member = self.applicant(node, &request.member_id)?;
-            added = Some(member.member);
-            Ok(Command::AddMember(AddMember { member }))
-        };
+        self.ctx.fresh(call).await?.judge(call, Action::ManageMembers)?;
+        let checked = self.check_not_live_member(node).await;
+        let member = checked.and_then(|()| self.applicant(node, &request.member_id));
+        let added = member.as_ref().ok().map(|member| member.member);
+        let add = member.map(|member| Command::AddMember(AddMember { member }));
         let done = self.change_members::<rpc::AddMember>(call, request, add).await?;
         Ok(v1::AddMemberAnswer {
             node,
-            member_id: added.map(|id| format!("{id:016x}")).unwrap_or_default(),
+            member_id: member_id_text(added.or_else(|| self.member_id_of(node))),
             log_index: done.index,
             replayed: done.replayed,
         })
@@ -73,11 +72,11 @@ impl MembershipHandler {
         if node_id == 0 {
             return Err(ApiError::field("node", "node IDs start at 1"));
         }
-        self.check_not_live_member(call, node_id).await?;
+        self.ctx.fresh(call).await?.judge(call, Action::ManageMembers)?;
+        let checked = self.check_not_live_member(node_id).await;
         let token = token::issue(&*self.entropy);
         let hash = token_hash(token.secret());
-        let invite =
-            &mut |_: &PrepareContext<'_>| Ok(Command::InviteMember(InviteMember { node_id, hash }));
+        let invite = checked.map(|()| Command::InviteMember(InviteMember { node_id, hash }));
         let done = self.change_members::<rpc::InviteMember>(call, request, invite).await?;
         let shown = if done.replayed { String::new() } else { token.encode().to_string() };
         Ok(v1::InviteMemberAnswer {
@@ -104,21 +103,23 @@ impl MembershipHandler {
         };
         self.ctx.fresh(call).await?.judge(call, Action::ManageMembers)?;
         let reports = self.ctx.replica().report_all(None, REPORT_TIMEOUT).await;
-        let member = chosen(&reports, request.node, to)?.clone();
-        let (id, node) = (member.member, member.node_id);
-        if to == MemberChange::Removed && id == self.ctx.replica().member_id().0 {
+        let member = chosen(&reports, request.node, to).cloned();
+        let chosen = member.as_ref().ok().map(|member| (member.node_id, member.member));
+        let own = self.ctx.replica().member_id().0;
+        if to == MemberChange::Removed && chosen.is_some_and(|(_, id)| id == own) {
             // A node cannot remove itself, because it would not learn that the removal has completed.
-            return Err(ApiError::no_quorum(format!("node {node} cannot remove itself"))
+            return Err(ApiError::no_quorum(format!("node {} cannot remove itself", request.node))
                 .with_next("send the request to another node: `addrs`"));
         }
-        let change = &mut |_: &PrepareContext<'_>| {
-            let member = member.clone();
-            Ok(Command::ChangeMember(ChangeMember { member, to }))
-        };
+        let change = member.map(|member| Command::ChangeMember(ChangeMember { member, to }));
         let done = self.change_members::<rpc::ChangeMember>(call, request, change).await?;
+        // The first attempt of a retried request may have chosen another node, or removed this one.
+        let Effect::Member { node_id: node } = done.effect else { return Err(unexpected_effect()) };
+        let chosen = chosen.filter(|(chosen, _)| *chosen == node).map(|(_, id)| id);
+        let id = chosen.or_else(|| self.member_id_of(node));
         Ok(v1::ChangeMemberAnswer {
             node,
-            member_id: format!("{id:016x}"),
+            member_id: member_id_text(id),
             done: self.is_done(call, id, done.index).await,
             log_index: done.index,
             replayed: done.replayed,
@@ -138,10 +139,7 @@ impl MembershipHandler {
             ApiError::field("expires_at", "the certificate's expiry time is required")
         })?;
         let certificate = RevokedCertificate { sha256, over_ms: ends.saturating_mul(1_000) };
-        let revoke = &mut |_: &PrepareContext<'_>| {
-            let certificate = certificate.clone();
-            Ok(Command::RevokeCertificate(RevokeCertificate { certificate }))
-        };
+        let revoke = Ok(Command::RevokeCertificate(RevokeCertificate { certificate }));
         let done = self.change_members::<rpc::RevokeCertificate>(call, request, revoke).await?;
         Ok(v1::RevokeCertificateAnswer { log_index: done.index, replayed: done.replayed })
     }
@@ -194,21 +192,34 @@ impl MembershipHandler {
         })
     }
 
+    /// Proposes `command`. If it is an error, because a precondition failed, a retry still gets its stored result.
     async fn change_members<R: Rpc<Request: Change>>(
         &self,
         call: &CallContext,
         request: &R::Request,
-        prepare: &mut PrepareCommand<'_>,
+        command: Result<Command, ApiError>,
     ) -> Result<AppliedMutation, ApiError> {
         let (asked, action) = (call.asked::<R>(request)?, Action::ManageMembers);
-        self.mutations
-            .run(Mutation { call, asked, action, on: AccessTarget::Cluster }, prepare)
-            .await
+        match command {
+            Ok(command) => {
+                let mutation = Mutation { call, asked, action, on: AccessTarget::Cluster };
+                self.mutations
+                    .run(mutation, &mut |_: &PrepareContext<'_>| Ok(command.clone()))
+                    .await
+            }
+            Err(error) => self.mutations.replay_or(call, asked, action, error).await,
+        }
+    }
+
+    /// Returns the member id of `node`, or `None` once its removal is complete.
+    fn member_id_of(&self, node: u32) -> Option<u64> {
+        let (view, members) = (self.ctx.view.load(), self.ctx.replica().members());
+        let mut known = view.members().leaving.iter().chain(&members);
+        known.find(|member| member.node_id == node).map(|member| member.member)
     }
 
     /// Fails if `node` is already a member and is responding.
-    async fn check_not_live_member(&self, call: &CallContext, node: u32) -> Result<(), ApiError> {
-        self.ctx.fresh(call).await?.judge(call, Action::ManageMembers)?;
+    async fn check_not_live_member(&self, node: u32) -> Result<(), ApiError> {
         let reports = self.ctx.replica().report_all(None, REPORT_TIMEOUT).await;
         if answers(&reports).any(|(member, _)| member.node_id == node) {
             let message = format!("node {node} is already a member and is responding");
@@ -252,15 +263,15 @@ impl MembershipHandler {
     }
 
     /// Waits until no membership change is pending for `member`. Returns false if the call's deadline comes first.
-    async fn is_done(&self, call: &CallContext, member: u64, since: u64) -> bool {
+    async fn is_done(&self, call: &CallContext, member: Option<u64>, since: u64) -> bool {
         let deadline = call.deadline.remaining().saturating_sub(RESPONSE_MARGIN);
         let done = async {
             loop {
                 let view = self.ctx.view.load_full();
                 let members = view.members();
                 let mut desired = members.coming.iter().chain(&members.leaving).map(|it| it.member);
-                let is_desired =
-                    desired.any(|it| it == member) || members.successor == Some(member);
+                let is_desired = member
+                    .is_some_and(|id| desired.any(|it| it == id) || members.successor == Some(id));
                 if view.index() >= since && !is_desired {
                     return;
                 }
@@ -297,6 +308,10 @@ fn chosen(reports: &MemberReports, node: u32, to: MemberChange) -> Result<&Membe
         MemberChange::Removed if member.voter => quorum_without(reports, node).map(|()| member),
         _ => Ok(member),
     }
+}
+
+fn member_id_text(id: Option<u64>) -> String {
+    id.map(|id| format!("{id:016x}")).unwrap_or_default()
 }
 
 fn wrong(why: String, next: impl Into<Cow<'static, str>>) -> ApiError {

@@ -88,6 +88,29 @@ pub struct AppliedMutation {
     pub effect: Effect,
 }
 
+impl AppliedMutation {
+    /// Fails if the command is waiting for approval instead of having been executed.
+    fn executed(self) -> Result<Self, ApiError> {
+        match self.effect {
+            Effect::Waits { approval } => Err(ApiError::waits(approval)),
+            _ => Ok(self),
+        }
+    }
+}
+
+/// Returns the result that the idempotency table holds for this request of `caller`.
+fn stored_result(
+    state: &State<'_>,
+    caller: &Caller,
+    asked: IdempotencyKey,
+) -> Option<Result<AppliedMutation, ApiError>> {
+    let first = idempotency::stored_response(state, caller.principal(), asked.id, asked.digest)?;
+    Some(match first.outcome {
+        Outcome::Done(effect) => Ok(AppliedMutation { index: first.index, replayed: true, effect }),
+        Outcome::Refused(refusal) => Err(refusal.into()),
+    })
+}
+
 /// Authorizes, signs and proposes commands that change the replicated state.
 pub struct MutationPipeline {
     ctx: Arc<NodeContext>,
@@ -110,12 +133,7 @@ impl MutationPipeline {
         mutation: Mutation<'_>,
         prepare: &mut PrepareCommand<'_>,
     ) -> Result<AppliedMutation, ApiError> {
-        match self.run_or_wait(mutation, prepare).await? {
-            AppliedMutation { effect: Effect::Waits { approval }, .. } => {
-                Err(ApiError::waits(approval))
-            }
-            done => Ok(done),
-        }
+        self.run_or_wait(mutation, prepare).await?.executed()
     }
 
     /// Authenticates the caller and proposes a command that does its own authorization, such as an approval vote.
@@ -195,19 +213,21 @@ impl MutationPipeline {
         if point.place(mutation.call, &State(&*state), mutation.on).is_some() {
             return None;
         }
-        let principal = who.caller().principal();
-        let first = idempotency::stored_response(
-            &State(&*state),
-            principal,
-            mutation.asked.id,
-            mutation.asked.digest,
-        )?;
-        Some(match first.outcome {
-            Outcome::Done(effect) => {
-                Ok(AppliedMutation { index: first.index, replayed: true, effect })
-            }
-            Outcome::Refused(refusal) => Err(refusal.into()),
-        })
+        stored_result(&State(&*state), who.caller(), mutation.asked)
+    }
+
+    /// Returns the stored result if this cluster-wide request is a retry, and `error` otherwise. For handlers that check
+    /// preconditions outside the state machine, which the first attempt may have made false.
+    pub async fn replay_or(
+        &self,
+        call: &CallContext,
+        asked: IdempotencyKey,
+        action: Action,
+        error: ApiError,
+    ) -> Result<AppliedMutation, ApiError> {
+        let who = self.ctx.fresh(call).await?.judge(call, action)?;
+        let state = self.ctx.replica().state();
+        stored_result(&State(&*state), who.caller(), asked).unwrap_or(Err(error))?.executed()
     }
 
     fn prepared(

@@ -36,6 +36,29 @@ async fn a_join_token_is_shown_once() {
 }
 
 #[tokio::test]
+async fn a_retry_gets_the_first_result_although_its_precondition_no_longer_holds() {
+    let (cluster, admin, _) = FakeCluster::unsealed(3).await;
+    cluster.upgrade();
+    let olga = admin.colleague("olga", "Operator").await;
+    cluster.nodes[2].set_up(false);
+    *cluster.nodes[0].applicants.lock() =
+        vec![Member { member: 7, node_id: 3, ..Member::default() }];
+    let add = v1::AddMemberRequest { request_id: request_id(), node: 3, ..Default::default() };
+    let invite = v1::InviteMemberRequest { request_id: request_id(), node: 3 };
+    let added = olga.add_member(add.clone()).await.unwrap();
+    let invited = olga.invite_member(invite.clone()).await.unwrap();
+
+    cluster.nodes[2].set_up(true);
+    let again = olga.add_member(add.clone()).await.unwrap();
+    assert_eq!((again.log_index, again.replayed), (added.log_index, true));
+    let again = olga.invite_member(invite).await.unwrap();
+    assert_eq!((again.log_index, again.token.as_str()), (invited.log_index, ""));
+    let new = v1::AddMemberRequest { request_id: request_id(), ..add.clone() };
+    assert_eq!(reason(&olga.add_member(new).await.unwrap_err()), "ALREADY_EXISTS");
+    assert_eq!(reason(&admin.add_member(add).await.unwrap_err()), "PERMISSION_DENIED");
+}
+
+#[tokio::test]
 async fn what_would_stop_the_cluster_is_refused_with_the_reason() {
     let (cluster, admin, _) = FakeCluster::unsealed(3).await;
     cluster.upgrade();
