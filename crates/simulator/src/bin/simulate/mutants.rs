@@ -44,8 +44,8 @@ const UNREACHABLE_MUTANTS: [(Mutant, &str); 14] = [
 /// Seeds that have caught rarely triggered mutants, and are therefore tried first. If a code change makes such a seed
 /// ineffective, the search continues with the usual seeds.
 const KNOWN_CATCHING_SEEDS: [(Mutant, u64); 11] = [
-    (Mutant::ConfirmBlindly, 53),
-    (Mutant::KeepCacheOnInstall, 7),
+    (Mutant::ConfirmBlindly, 38),
+    (Mutant::KeepCacheOnInstall, 8),
     (Mutant::StateOfAnyAge, 34),
     (Mutant::ForgetsItsWord, 13),
     (Mutant::AcceptedTwice, 23),
