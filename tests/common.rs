@@ -12,6 +12,12 @@ pub fn binary() -> Result<BinaryUnderTest> {
     }
 }
 
+/// Whether to check the latency targets. They apply to a release build that has the machine to itself, as in
+/// `.ci/run latency`, and not to a debug build that shares it with other tests.
+pub fn checks_latency() -> bool {
+    std::env::var_os("CONCLAVE_TEST_LATENCY").is_some()
+}
+
 /// Checks that a command exited awaiting approval, and returns the approval request.
 pub fn waits(out: &CliOutput) -> Result<Value> {
     let mut answer = out.json()?;

@@ -13,7 +13,7 @@ use conclave_client::{Client, Error, Reason};
 use conclave_harness::cluster::network::{API_PORT, PEER_PORT};
 use conclave_harness::wait::wait_until;
 use conclave_harness::workload::block_on;
-use conclave_harness::{BinaryUnderTest, Cluster, Failure, Result, Scale, ensure, process};
+use conclave_harness::{BinaryUnderTest, Cluster, Failure, Result, ensure, process};
 use futures::stream::StreamExt;
 use http_body_util::StreamBody;
 use hyper::body::{Bytes, Frame};
@@ -24,7 +24,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use crate::common::binary;
+use crate::common::{binary, checks_latency};
 use crate::https::connector;
 
 /// The time after which an attacker gives up a connection attempt.
@@ -42,10 +42,10 @@ const CONNECTIONS: usize = 900;
 /// Idle connections that must be open before the test proceeds: enough to occupy all of the node's slots.
 const CROWD: usize = 600;
 
-/// The maximum latency of a legitimate request during an attack. Other tests delay this one, so the default scale only
-/// checks that the request did not wait for an attacker's handshake (10 s) or message (20 s) to time out.
-fn max_latency() -> Result<Duration> {
-    Ok(Duration::from_secs(Scale::from_env().map_err(Failure::harness)?.pick(8, 1)))
+/// The maximum latency of a legitimate request during an attack. The larger limit only shows that the request did not wait
+/// for an attacker's handshake (10 s) or message (20 s) to time out.
+fn max_latency() -> Duration {
+    Duration::from_secs(if checks_latency() { 1 } else { 8 })
 }
 
 /// Sends requests that never end, with one byte, nearly all, and all of the message, while checking that legitimate
@@ -240,7 +240,7 @@ fn custodians_get_through(cluster: &mut Cluster) -> Result<()> {
         cluster.submit_share(2, index)?;
         let took = begun.elapsed();
         // Allow extra time, because a debug build of the CLI is slow by itself.
-        ensure(took < max_latency()?.max(Duration::from_secs(3)), || {
+        ensure(took < max_latency().max(Duration::from_secs(3)), || {
             format!("share {index} took {took:?}")
         })?;
     }
@@ -338,7 +338,7 @@ async fn encrypt(client: &Client) -> Result<()> {
     let failed = |error: Error| Failure::violation(format!("an honest call: {error}"));
     answer.map_err(failed)?;
     let took = begun.elapsed();
-    ensure(took < max_latency()?, || format!("an honest call took {took:?}"))
+    ensure(took < max_latency(), || format!("an honest call took {took:?}"))
 }
 
 async fn connect(

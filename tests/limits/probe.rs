@@ -11,7 +11,7 @@ use conclave_harness::{CliRunner, Cluster, Failure, Result, Scale, ensure};
 use serde_json::{Value, json};
 
 use super::Limit;
-use crate::common::binary;
+use crate::common::{binary, checks_latency};
 use crate::https;
 
 /// Runs the program with at most 512 MiB of data.
@@ -125,9 +125,8 @@ impl Node {
         ensure(refusal.as_deref().is_some_and(names_limit), || {
             format!("expected a refusal that names {}: {refusal:?}", limit.value)
         })?;
-        // Other tests delay this one, so only the full scale checks the time on the clock.
-        let time =
-            scale.pick(Duration::from_millis(10 * (cpu_ticks(self.pid)? - ticks)), begun.elapsed());
+        let cpu_time = Duration::from_millis(10 * (cpu_ticks(self.pid)? - ticks));
+        let time = if checks_latency() { begun.elapsed() } else { cpu_time };
         ensure(time < Duration::from_secs(1), || format!("the refusal took {time:?}"))
     }
 
