@@ -1,7 +1,9 @@
 """Clients reach the cluster through one address of HAProxy."""
 
 import signal
+import socket
 import ssl
+import struct
 import urllib.error
 import urllib.request
 
@@ -66,3 +68,14 @@ def test_only_a_trusted_proxy_may_name_a_client(site):
     start_haproxy(site, server="send-proxy")
     assert site.run("--timeout", "1s", "key", "list", check=False).returncode == 3
     wait("a warning", lambda: "not in api.trusted_proxies" in read(site.directory / "node-1.log"))
+
+
+def test_an_untrusted_proxy_is_reported_even_if_it_has_reset_its_connection(site):
+    """HAProxy ends its health checks with a reset, and the node warns only once."""
+    site.cluster()
+    site.nodes[1].send_signal(signal.SIGSTOP)
+    with socket.create_connection((site.ip(1), 7400), source_address=(site.host, 0)) as proxy:
+        proxy.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        proxy.sendall(b"PROXY UNKNOWN\r\n")
+    site.nodes[1].send_signal(signal.SIGCONT)
+    wait("a warning", lambda: f'api.trusted_proxies","source":"{site.host}"' in read(site.directory / "node-1.log"))

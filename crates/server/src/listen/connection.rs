@@ -85,7 +85,7 @@ impl ConnectionHandler {
         // A handshake carries no client data, so sealing the node does not abort it. Otherwise a custodian who connects
         // at that moment to unseal would be disconnected.
         let shaken = tokio::select! {
-            shaken = self.handshake(stream, is_proxy, place) => shaken,
+            shaken = self.handshake(stream, source.ip(), is_proxy, place) => shaken,
             () = drain.stop() => return,
         };
         match shaken {
@@ -103,12 +103,13 @@ impl ConnectionHandler {
     async fn handshake(
         &self,
         stream: std::net::TcpStream,
+        source: std::net::IpAddr,
         is_proxy: bool,
         place: &ConnectionSlot,
     ) -> std::io::Result<(TlsStream<TcpStream>, Option<std::net::SocketAddr>)> {
         let mut stream = TcpStream::from_std(stream)?;
         let handshake = async {
-            let client = proxy_protocol::client_address(&mut stream, is_proxy).await?;
+            let client = proxy_protocol::client_address(&mut stream, source, is_proxy).await?;
             if let Some(client) = client {
                 place.comes_from(client.ip());
             }

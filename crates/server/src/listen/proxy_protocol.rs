@@ -17,6 +17,7 @@ const V1_MAX_BYTES: usize = 107;
 /// proxy's own, as for a health check. Only a trusted proxy may send a header.
 pub async fn client_address(
     stream: &mut TcpStream,
+    source: IpAddr,
     is_trusted: bool,
 ) -> io::Result<Option<SocketAddr>> {
     static HAS_WARNED: AtomicBool = AtomicBool::new(false);
@@ -29,7 +30,6 @@ pub async fn client_address(
     if (start == *b"PROXY" || V2_SIGNATURE.starts_with(&start))
         && !HAS_WARNED.swap(true, Ordering::Relaxed)
     {
-        let source = stream.peer_addr()?.ip();
         tracing::warn!(%source, "refused a PROXY protocol header from an address that is not in api.trusted_proxies");
     }
     Ok(None)
