@@ -1,6 +1,7 @@
 """Starts clusters and other programs on loopback addresses. `CONCLAVE_BIN` names the program under test."""
 
 import contextlib
+import errno
 import http.server
 import json
 import os
@@ -34,12 +35,28 @@ def read(path):
     return path.read_text() if path.exists() else ""
 
 
+def reserve_subnet():
+    """Returns a loopback subnet that no other test uses. A bound socket reserves it until this process ends, because a
+    test's listener threads can outlive the test."""
+    while True:
+        subnet = f"127.{random.randrange(128, 255)}.{random.randrange(256)}"
+        with socket.socket() as reservation:
+            try:
+                reservation.bind((f"{subnet}.254", 7400))
+            except OSError as error:
+                if error.errno != errno.EADDRINUSE:
+                    raise
+            else:
+                reservation.detach()
+                return subnet
+
+
 class Site:
     """A directory with a CA, and a loopback subnet. Node N is at `ip(N)`, and other programs are at `ip(100)`."""
 
     def __init__(self, directory: Path, cleanup: contextlib.ExitStack):
         self.directory, self.cleanup, self.nodes = directory, cleanup, {}
-        self.subnet = f"127.{random.randrange(128, 255)}.{random.randrange(256)}"
+        self.subnet = reserve_subnet()
         self.host = self.ip(100)
         self.environment = ENVIRONMENT | {"CONCLAVE_CA_CERT": "pki/ca.pem"}
         self.run("pki", "init", "--dir", "pki", "--cluster", "test")

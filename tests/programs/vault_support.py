@@ -11,6 +11,7 @@ import socket
 import ssl
 import sys
 import threading
+import time
 from pathlib import Path
 
 from cryptography.hazmat.primitives import hashes, keywrap, serialization
@@ -19,6 +20,8 @@ from support import ENVIRONMENT, listens, wait
 
 FULL = os.environ.get("CONCLAVE_TEST_SCALE") == "full"
 BAO = shutil.which("bao", path=Path(sys.executable).parent)
+# A node closes an HTTP/1 connection that has been idle for a minute.
+MAX_IDLE_SECONDS = 30
 CIPHERS = ["aes128-gcm96", "aes256-gcm96", "chacha20-poly1305"]
 ECDSA = ["ecdsa-p256", "ecdsa-p384", "ecdsa-p521"]
 RSA = ["rsa-2048", "rsa-3072", "rsa-4096"]
@@ -50,6 +53,10 @@ class Server:
             options = {"context": self.tls} if self.tls else {}
             kind = http.client.HTTPSConnection if self.tls else http.client.HTTPConnection
             self.local.connection = kind(self.host, self.port, timeout=60, **options)
+        elif time.monotonic() - self.local.last_used > MAX_IDLE_SECONDS:
+            # The next request opens it again.
+            self.local.connection.close()
+        self.local.last_used = time.monotonic()
         text = body if body is None or isinstance(body, str) else json.dumps(body)
         # As curl does, whatever the body is.
         headers = {"X-Vault-Token": self.token, "Content-Type": "application/x-www-form-urlencoded"}
