@@ -1,6 +1,7 @@
 //! The network of a test cluster: loopback addresses or network namespaces.
 
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
+use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
 use uuid::Uuid;
@@ -33,7 +34,17 @@ pub enum Network {
 }
 
 /// Listeners that reserve a node's ports until the node starts.
-pub struct PortReservation(#[expect(dead_code, reason = "held, not used")] Vec<TcpListener>);
+pub struct PortReservation(Vec<TcpListener>);
+
+impl Drop for PortReservation {
+    /// Closing is not enough to free the ports: a child forked by another test holds copies of all open sockets until it
+    /// calls `exec`. A shutdown stops the copies from listening too.
+    fn drop(&mut self) {
+        for listener in self.0.drain(..) {
+            let _ = TcpStream::from(OwnedFd::from(listener)).shutdown(Shutdown::Both);
+        }
+    }
+}
 
 impl Network {
     /// Picks a loopback subnet with free addresses for `nodes` nodes, and returns it with their reservations.
@@ -88,8 +99,6 @@ impl Network {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wait::wait_until;
-    use std::time::Duration;
 
     #[test]
     fn reserved_addresses_are_held_and_then_free() {
@@ -97,13 +106,11 @@ mod tests {
         for id in 1..=3 {
             assert!(TcpListener::bind((network.ip(id), API_PORT)).is_err());
         }
+        let copies = reserved.iter().flat_map(|it| &it.0).map(|it| it.try_clone().unwrap());
+        let _copies_in_a_child: Vec<_> = copies.collect();
         drop(reserved);
         for id in 1..=3 {
-            // Retry: a child forked by another test holds copies of all open sockets until it calls `exec`.
-            let free = || {
-                TcpListener::bind((network.ip(id), PEER_PORT)).map_err(|error| error.to_string())
-            };
-            wait_until(Duration::from_secs(5), "a free address", free).unwrap();
+            TcpListener::bind((network.ip(id), PEER_PORT)).unwrap();
         }
     }
 }
