@@ -322,6 +322,12 @@ rules! { |client, world|
     ListPermissions => client.list_permissions("key:orders");
     RenewToken => client.renew_token(v1::RenewTokenRequest { ttl_s: 3_600, ..Default::default() });
     BindRole => client.bind_role(binding());
+    BindNarrowedRole => {
+        let v1::BindRoleRequest { role, scope, .. } = binding();
+        let subject = Some(v1::bind_narrowed_role_request::Subject::Group("narrowed".into()));
+        let restriction = Some(v1::Restriction { actions: vec!["Encrypt".into()], ..Default::default() });
+        client.bind_narrowed_role(v1::BindNarrowedRoleRequest { role, subject, scope, restriction, ..Default::default() })
+    };
     UnbindRole => async {
         world.chief.bind_role(binding()).await.expect("a binding");
         let v1::BindRoleRequest { role, scope, .. } = binding();

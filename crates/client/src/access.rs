@@ -123,6 +123,12 @@ impl Client {
         /// `NOT_FOUND`, `INVALID_ARGUMENT`, `PERMISSION_DENIED`, or a [common error](crate#common-errors).
         fn bind_role(BindRoleRequest) -> BindingAnswer = change(BindRole);
 
+        /// Binds a role for only some of its actions, or only some encryption contexts.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `INVALID_ARGUMENT`, `PERMISSION_DENIED`, `FEATURE_LEVEL`, or a [common error](crate#common-errors).
+        fn bind_narrowed_role(BindNarrowedRoleRequest) -> BindingAnswer = change(BindNarrowedRole);
+
         /// Removes a role binding.
         ///
         /// # Errors

@@ -105,3 +105,6 @@ pub const LOST_VERSIONS: u32 = 14;
 
 /// From this level on, the state records which members were replaced, and each key's latest erasure of trimmed versions.
 pub const ERASURE_LOOKUPS: u32 = 14;
+
+/// From this level on there are the narrow roles, and a role binding can be narrowed by action and encryption context.
+pub const NARROWED_BINDINGS: u32 = 14;

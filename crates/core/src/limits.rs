@@ -137,10 +137,14 @@ pub const TOKEN_LIFE_MS: u64 = 365 * 24 * 3_600 * 1_000;
 pub const FORMER_SECRET_MS: u64 = 3_600 * 1_000;
 /// How long the previous secret can still renew a token, for callers that never received the response.
 pub const RENEW_AGAIN_MS: u64 = 60 * 1_000;
-/// Maximum role bindings per subject in one instance. Every request by the subject scans all of them.
+/// Maximum role bindings per subject in one instance. A listing by the subject scans all of them.
 pub const BINDINGS_PER_SUBJECT: usize = 1_000;
 /// Maximum role bindings on an instance, its key rings and its keys. Every node keeps them in memory.
 pub const BINDINGS_PER_INSTANCE: usize = 10_000;
+/// Maximum pairs in the context condition of a role binding. Each value of a name counts as one pair.
+pub const CONDITION_PAIRS: usize = 32;
+/// Maximum bytes of all names and values in a context condition.
+pub const CONDITION_BYTES: usize = 4_096;
 /// How long the role bindings on a purged key, or on a deleted key ring or instance, remain, so that their holders are
 /// still notified of the purge and a retry still gets the original response.
 pub const ORPHANED_BINDING_MS: u64 = DAY_MS;

@@ -1113,6 +1113,15 @@ type Answer = crate::v1::BindingAnswer;
 const PATH: &'static str = "/conclave.v1.Access/BindRole";
 const EFFECT: Effect = Effect::Change;
 }
+/// `conclave.v1.Access/BindNarrowedRole`.
+#[derive(Clone, Copy, Debug)]
+pub struct BindNarrowedRole;
+impl Rpc for BindNarrowedRole {
+type Request = crate::v1::BindNarrowedRoleRequest;
+type Answer = crate::v1::BindingAnswer;
+const PATH: &'static str = "/conclave.v1.Access/BindNarrowedRole";
+const EFFECT: Effect = Effect::Change;
+}
 /// `conclave.v1.Access/UnbindRole`.
 #[derive(Clone, Copy, Debug)]
 pub struct UnbindRole;
@@ -1174,6 +1183,7 @@ list_tokens(ListTokensRequest) -> ListTokensAnswer: ListTokens;
 revoke_token(RevokeTokenRequest) -> TokenAnswer: RevokeToken;
 renew_token(RenewTokenRequest) -> CreateTokenAnswer: RenewToken;
 bind_role(BindRoleRequest) -> BindingAnswer: BindRole;
+bind_narrowed_role(BindNarrowedRoleRequest) -> BindingAnswer: BindNarrowedRole;
 unbind_role(UnbindRoleRequest) -> BindingAnswer: UnbindRole;
 list_bindings(ListBindingsRequest) -> ListBindingsAnswer: ListBindings;
 list_key_bindings(ListKeyBindingsRequest) -> ListBindingsAnswer: ListKeyBindings;
@@ -1417,6 +1427,9 @@ impl Change for crate::v1::AliasRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
 impl Change for crate::v1::ApproveRequest {
+fn request_id(&mut self) -> &mut String { &mut self.request_id }
+}
+impl Change for crate::v1::BindNarrowedRoleRequest {
 fn request_id(&mut self) -> &mut String { &mut self.request_id }
 }
 impl Change for crate::v1::BindRoleRequest {
@@ -1681,6 +1694,7 @@ list_tokens(ListTokensRequest) -> ListTokensAnswer: ListTokens;
 revoke_token(RevokeTokenRequest) -> TokenAnswer: RevokeToken;
 renew_token(RenewTokenRequest) -> CreateTokenAnswer: RenewToken;
 bind_role(BindRoleRequest) -> BindingAnswer: BindRole;
+bind_narrowed_role(BindNarrowedRoleRequest) -> BindingAnswer: BindNarrowedRole;
 unbind_role(UnbindRoleRequest) -> BindingAnswer: UnbindRole;
 list_bindings(ListBindingsRequest) -> ListBindingsAnswer: ListBindings;
 list_key_bindings(ListKeyBindingsRequest) -> ListBindingsAnswer: ListKeyBindings;

@@ -11045,11 +11045,12 @@ pub struct TokenAnswer {
     pub replayed: bool,
 }
 /// A role granted to a principal or group in a scope.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Binding {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator or Administrator.
+    /// Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator, Administrator, or one of the narrow roles: Viewer,
+    /// Encrypter, Decrypter, Rewrapper, Signer, Verifier or Rotator.
     #[prost(string, tag = "2")]
     pub role: ::prost::alloc::string::String,
     /// `principal:NAME` or `group:NAME`.
@@ -11062,6 +11063,62 @@ pub struct Binding {
     /// When the binding expires. Unset if it does not expire.
     #[prost(message, optional, tag = "5")]
     pub until: ::core::option::Option<::prost_types::Timestamp>,
+    /// What the binding permits less than its role. Unset if it permits the whole role.
+    #[prost(message, optional, tag = "6")]
+    pub restriction: ::core::option::Option<Restriction>,
+}
+/// Narrows a role binding. At least one field must be set.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Restriction {
+    /// The only actions of the role that the binding permits, for example "Encrypt". Empty for all of them.
+    #[prost(string, repeated, tag = "1")]
+    pub actions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The pairs that the encryption context of every key use must have. If a name appears several times, the context
+    /// needs one of its values. A call's context is its associated data, read as a JSON object of strings.
+    #[prost(message, repeated, tag = "2")]
+    pub context: ::prost::alloc::vec::Vec<ContextPair>,
+    /// Whether the encryption context must have no other names than those in `context`.
+    #[prost(bool, tag = "3")]
+    pub exact_context: bool,
+}
+/// One pair of an encryption context. Names and values are compared exactly.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ContextPair {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub value: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BindNarrowedRoleRequest {
+    /// Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK
+    /// generates one if this field is empty.
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub role: ::prost::alloc::string::String,
+    /// As in `BindRoleRequest`.
+    #[prost(string, tag = "5")]
+    pub scope: ::prost::alloc::string::String,
+    /// Optional expiry time of the binding.
+    #[prost(message, optional, tag = "6")]
+    pub until: ::core::option::Option<::prost_types::Timestamp>,
+    /// Required.
+    #[prost(message, optional, tag = "7")]
+    pub restriction: ::core::option::Option<Restriction>,
+    #[prost(oneof = "bind_narrowed_role_request::Subject", tags = "3, 4")]
+    pub subject: ::core::option::Option<bind_narrowed_role_request::Subject>,
+}
+/// Nested message and enum types in `BindNarrowedRoleRequest`.
+pub mod bind_narrowed_role_request {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Subject {
+        #[prost(string, tag = "3")]
+        Principal(::prost::alloc::string::String),
+        /// As in `BindRoleRequest`.
+        #[prost(string, tag = "4")]
+        Group(::prost::alloc::string::String),
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BindRoleRequest {
@@ -11116,7 +11173,7 @@ pub mod unbind_role_request {
         Group(::prost::alloc::string::String),
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BindingAnswer {
     #[prost(message, optional, tag = "1")]
     pub binding: ::core::option::Option<Binding>,
@@ -11155,7 +11212,7 @@ pub struct ListBindingsAnswer {
     #[prost(uint64, optional, tag = "2")]
     pub next_cursor: ::core::option::Option<u64>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CheckRoleRequest {
     #[prost(string, tag = "1")]
     pub principal: ::prost::alloc::string::String,
@@ -11165,6 +11222,9 @@ pub struct CheckRoleRequest {
     /// Optional key ID or alias.
     #[prost(string, tag = "3")]
     pub key: ::prost::alloc::string::String,
+    /// The encryption context of the call. Empty for a call without one.
+    #[prost(message, repeated, tag = "4")]
+    pub context: ::prost::alloc::vec::Vec<ContextPair>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CheckRoleAnswer {
@@ -11768,7 +11828,8 @@ pub mod access_client {
                 .insert(GrpcMethod::new("conclave.v1.Access", "RenewToken"));
             self.inner.unary(req, path, codec).await
         }
-        /// Grants a role to a principal or group in a scope.
+        /// Grants a role to a principal or group in a scope. It replaces a binding with the same role, subject and scope,
+        /// including its restriction.
         pub async fn bind_role(
             &mut self,
             request: impl tonic::IntoRequest<super::BindRoleRequest>,
@@ -11788,6 +11849,29 @@ pub mod access_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("conclave.v1.Access", "BindRole"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Like `BindRole`, for only some of the role's actions or only some encryption contexts. It is a call of its own
+        /// because a node of an earlier release would ignore a new field, and grant the whole role.
+        pub async fn bind_narrowed_role(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BindNarrowedRoleRequest>,
+        ) -> std::result::Result<tonic::Response<super::BindingAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBuffers::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/conclave.v1.Access/BindNarrowedRole",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("conclave.v1.Access", "BindNarrowedRole"));
             self.inner.unary(req, path, codec).await
         }
         /// Removes a role binding.
@@ -12023,10 +12107,17 @@ pub mod access_server {
             tonic::Response<super::CreateTokenAnswer>,
             tonic::Status,
         >;
-        /// Grants a role to a principal or group in a scope.
+        /// Grants a role to a principal or group in a scope. It replaces a binding with the same role, subject and scope,
+        /// including its restriction.
         async fn bind_role(
             &self,
             request: tonic::Request<super::BindRoleRequest>,
+        ) -> std::result::Result<tonic::Response<super::BindingAnswer>, tonic::Status>;
+        /// Like `BindRole`, for only some of the role's actions or only some encryption contexts. It is a call of its own
+        /// because a node of an earlier release would ignore a new field, and grant the whole role.
+        async fn bind_narrowed_role(
+            &self,
+            request: tonic::Request<super::BindNarrowedRoleRequest>,
         ) -> std::result::Result<tonic::Response<super::BindingAnswer>, tonic::Status>;
         /// Removes a role binding.
         async fn unbind_role(
@@ -13086,6 +13177,51 @@ pub mod access_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = BindRoleSvc(inner);
+                        let codec = crate::codec::SmallBuffers::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/conclave.v1.Access/BindNarrowedRole" => {
+                    #[allow(non_camel_case_types)]
+                    struct BindNarrowedRoleSvc<T: Access>(pub Arc<T>);
+                    impl<
+                        T: Access,
+                    > tonic::server::UnaryService<super::BindNarrowedRoleRequest>
+                    for BindNarrowedRoleSvc<T> {
+                        type Response = super::BindingAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BindNarrowedRoleRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Access>::bind_narrowed_role(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BindNarrowedRoleSvc(inner);
                         let codec = crate::codec::SmallBuffers::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -454,8 +454,12 @@ class Access(Service):
         return self._call("Access/RenewToken", Effect.CHANGE, v1.RenewTokenRequest(request_id=request_id, ttl_s=ttl_s, keep_secret=keep_secret), v1.CreateTokenAnswer)
 
     def bind_role(self, *, request_id: str = "", role: str = "", principal: str | None = None, group: str | None = None, scope: str = "", until: datetime.datetime | None = None) -> v1.BindingAnswer:
-        """Grants a role to a principal or group in a scope."""
+        """Grants a role to a principal or group in a scope. It replaces a binding with the same role, subject and scope, including its restriction."""
         return self._call("Access/BindRole", Effect.CHANGE, v1.BindRoleRequest(request_id=request_id, role=role, principal=principal, group=group, scope=scope, until=until), v1.BindingAnswer)
+
+    def bind_narrowed_role(self, *, request_id: str = "", role: str = "", principal: str | None = None, group: str | None = None, scope: str = "", until: datetime.datetime | None = None, restriction: v1.Restriction | None = None) -> v1.BindingAnswer:
+        """Like `BindRole`, for only some of the role's actions or only some encryption contexts. It is a call of its own because a node of an earlier release would ignore a new field, and grant the whole role."""
+        return self._call("Access/BindNarrowedRole", Effect.CHANGE, v1.BindNarrowedRoleRequest(request_id=request_id, role=role, principal=principal, group=group, scope=scope, until=until, restriction=restriction), v1.BindingAnswer)
 
     def unbind_role(self, *, request_id: str = "", role: str = "", principal: str | None = None, group: str | None = None, scope: str = "") -> v1.BindingAnswer:
         """Removes a role binding."""
@@ -468,9 +472,9 @@ class Access(Service):
         """Lists the role bindings that apply to a key, from the scopes in which the caller may list access."""
         return self._call("Access/ListKeyBindings", Effect.NONE, v1.ListKeyBindingsRequest(key=key, limit=limit, cursor=cursor), v1.ListBindingsAnswer)
 
-    def check_role(self, *, principal: str = "", action: str = "", key: str = "") -> v1.CheckRoleAnswer:
+    def check_role(self, *, principal: str = "", action: str = "", key: str = "", context: list[v1.ContextPair] | None = None) -> v1.CheckRoleAnswer:
         """Checks whether a principal's roles permit an action."""
-        return self._call("Access/CheckRole", Effect.NONE, v1.CheckRoleRequest(principal=principal, action=action, key=key), v1.CheckRoleAnswer)
+        return self._call("Access/CheckRole", Effect.NONE, v1.CheckRoleRequest(principal=principal, action=action, key=key, context=context or []), v1.CheckRoleAnswer)
 
 
 class Approvals(Service):

@@ -2506,13 +2506,51 @@ class Binding:
 
     id: str = ""
     role: str = ""
-    """Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator or Administrator."""
+    """Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator, Administrator, or one of the narrow roles: Viewer, Encrypter, Decrypter, Rewrapper, Signer, Verifier or Rotator."""
     subject: str = ""
     """`principal:NAME` or `group:NAME`."""
     scope: str = ""
     """`cluster`, `instance:NAME`, `ring:INSTANCE/NAME` or `key:ID`. An ID replaces the name if the object no longer exists."""
     until: datetime.datetime | None = None
     """When the binding expires. Unset if it does not expire."""
+    restriction: Restriction | None = None
+    """What the binding permits less than its role. Unset if it permits the whole role."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class Restriction:
+    """Narrows a role binding. At least one field must be set."""
+
+    actions: list[str] = dataclasses.field(default_factory=list)
+    """The only actions of the role that the binding permits, for example \"Encrypt\". Empty for all of them."""
+    context: list[ContextPair] = dataclasses.field(default_factory=list)
+    """The pairs that the encryption context of every key use must have. If a name appears several times, the context needs one of its values. A call's context is its associated data, read as a JSON object of strings."""
+    exact_context: bool = False
+    """Whether the encryption context must have no other names than those in `context`."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ContextPair:
+    """One pair of an encryption context. Names and values are compared exactly."""
+
+    name: str = ""
+    value: str = ""
+
+
+@dataclasses.dataclass(kw_only=True)
+class BindNarrowedRoleRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    role: str = ""
+    principal: str | None = None
+    group: str | None = None
+    """As in `BindRoleRequest`."""
+    scope: str = ""
+    """As in `BindRoleRequest`."""
+    until: datetime.datetime | None = None
+    """Optional expiry time of the binding."""
+    restriction: Restriction | None = None
+    """Required."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2579,6 +2617,8 @@ class CheckRoleRequest:
     """An action, for example \"Encrypt\" or \"DisableKey\"."""
     key: str = ""
     """Optional key ID or alias."""
+    context: list[ContextPair] = dataclasses.field(default_factory=list)
+    """The encryption context of the call. Empty for a call without one."""
 
 
 @dataclasses.dataclass(kw_only=True)

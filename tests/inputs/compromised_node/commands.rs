@@ -131,7 +131,7 @@ fn power(loot: &AttackerKnowledge) -> Vec<Command> {
     let roles = [Role::Administrator, Role::Manager, Role::Operator, Role::KeyPurge];
     let bind = |role: Role| {
         let (grant, id) = (loot.role_of_eve(role), id(role as u128));
-        Command::BindRole(BindRole { grant, id, until_ms: None })
+        Command::BindRole(BindRole { grant, id, until_ms: None, restriction: None })
     };
     let mut commands: Vec<_> = roles.map(bind).to_vec();
     let (shown, hash, ttl_ms) = (loot.admin.hash, loot.hash, DAY);

@@ -180,7 +180,13 @@ async fn replace_the_state(
     disk: &StolenDisk,
 ) -> Result<()> {
     let grant = loot.role_of_eve(Role::Administrator);
-    let binding = BindingRecord { id: Uuid::from_u128(2), grant, until_ms: None, since: None };
+    let binding = BindingRecord {
+        id: Uuid::from_u128(2),
+        grant,
+        until_ms: None,
+        since: None,
+        restriction: None,
+    };
     let in_the_dark =
         async |append| thief.append(WireAppendEntries { committed: None, ..append }).await;
     let reign = thief.lead(&[loot.proposal()], in_the_dark).await?;

@@ -1,24 +1,35 @@
 //! Role bindings.
 
-use super::{AccessService, parse_credentials};
+use super::{AccessService, parse_credentials, parse_restriction};
 use crate::pagination::PageRequest;
 use conclave_core::access::model::BindingRecord;
-use conclave_core::access::roles::Action;
-use conclave_core::access::{AccessLookup, HeldRoles, Resource};
+use conclave_core::access::restriction::Restriction;
+use conclave_core::access::roles::{Action, Role};
+use conclave_core::access::{AccessLookup, Authorized, HeldRoles, Resource};
 use conclave_core::machine::command::{BindRole, Command, Grant, UnbindRole};
-use conclave_core::machine::outcome::{Effect, ObjectKind, Refusal};
+use conclave_core::machine::outcome::{Effect, ObjectKind, Refusal, RestrictionProblem};
 use conclave_core::ports::platform::random_uuid;
 use conclave_core::state::State;
+use conclave_proto::v1::bind_narrowed_role_request::Subject as NarrowedSubject;
 use conclave_proto::v1::bind_role_request::Subject as BindSubject;
 use conclave_proto::v1::unbind_role_request::Subject as UnbindSubject;
 use conclave_proto::{rpc, v1};
 use conclave_service::access::render;
 use conclave_service::error::ApiError;
-use conclave_service::request::call_context::CallContext;
+use conclave_service::request::call_context::{CallContext, IdempotencyKey};
 use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
 use conclave_service::request::read_point::AccessTarget;
-use conclave_service::request::selector;
+use conclave_service::request::selector::{self, ScopeSelector};
 use conclave_service::request::validate::{self, PrincipalSelector, SubjectSelector};
+
+/// A binding as the caller named it.
+struct NewBinding {
+    role: Role,
+    subject: SubjectSelector,
+    scope: ScopeSelector,
+    until_ms: Option<u64>,
+    restriction: Option<Box<Restriction>>,
+}
 
 impl AccessService {
     pub(super) async fn bind_role(
@@ -32,10 +43,37 @@ impl AccessService {
         let until_ms = validate::time("until", request.until)?;
         let subject = match request.subject.as_ref().ok_or_else(validate::no_subject)? {
             BindSubject::Principal(name) => of_principal(name)?,
-            BindSubject::Group(name) => {
-                SubjectSelector::Group(parse_credentials::group_with_roles(name)?)
-            }
+            BindSubject::Group(name) => of_group(name)?,
         };
+        self.bind(call, asked, NewBinding { role, subject, scope, until_ms, restriction: None })
+            .await
+    }
+
+    pub(super) async fn bind_narrowed_role(
+        &self,
+        call: &CallContext,
+        request: &v1::BindNarrowedRoleRequest,
+    ) -> Result<v1::BindingAnswer, ApiError> {
+        let asked = call.asked::<rpc::BindNarrowedRole>(request)?;
+        let role = validate::role(&request.role)?;
+        let scope = selector::scope(&request.scope)?;
+        let until_ms = validate::time("until", request.until)?;
+        let subject = match request.subject.as_ref().ok_or_else(validate::no_subject)? {
+            NarrowedSubject::Principal(name) => of_principal(name)?,
+            NarrowedSubject::Group(name) => of_group(name)?,
+        };
+        let restriction = parse_restriction::restriction(request.restriction.as_ref(), role)?;
+        let restriction = Some(Box::new(restriction));
+        self.bind(call, asked, NewBinding { role, subject, scope, until_ms, restriction }).await
+    }
+
+    async fn bind(
+        &self,
+        call: &CallContext,
+        asked: IdempotencyKey,
+        new: NewBinding,
+    ) -> Result<v1::BindingAnswer, ApiError> {
+        let NewBinding { role, subject, scope, until_ms, restriction } = new;
         let id = random_uuid(&*self.entropy);
         let mut bound = None;
         let (action, on) = (Action::BindRole, AccessTarget::Scope(&scope));
@@ -46,10 +84,11 @@ impl AccessService {
                 let scope = basis.scope(&scope)?;
                 let grant = Grant { role, subject: subject.resolve(&basis.state)?, scope };
                 bound = Some(grant.clone());
-                Ok(Command::BindRole(BindRole { grant, id, until_ms }))
+                let restriction = restriction.clone();
+                Ok(Command::BindRole(BindRole { grant, id, until_ms, restriction }))
             })
             .await?;
-        self.binding_answer(call, done, bound, until_ms).await
+        self.binding_answer(call, done, bound, until_ms, restriction).await
     }
 
     pub(super) async fn unbind_role(
@@ -63,9 +102,7 @@ impl AccessService {
         let scope = selector::scope(&request.scope)?;
         let subject = match request.subject.as_ref().ok_or_else(validate::no_subject)? {
             UnbindSubject::Principal(name) => of_principal(name)?,
-            UnbindSubject::Group(name) => {
-                SubjectSelector::Group(parse_credentials::group_with_roles(name)?)
-            }
+            UnbindSubject::Group(name) => of_group(name)?,
         };
         let mut unbound = None;
         let (action, on) = (Action::BindRole, AccessTarget::Scope(&scope));
@@ -79,7 +116,7 @@ impl AccessService {
                 Ok(Command::UnbindRole(UnbindRole { grant }))
             })
             .await?;
-        self.binding_answer(call, done, unbound, None).await
+        self.binding_answer(call, done, unbound, None, None).await
     }
 
     pub(super) async fn list_bindings(
@@ -132,6 +169,7 @@ impl AccessService {
         let selector = validate::principal(&request.principal)?;
         let action = validate::action(&request.action)?;
         let key = validate::optional_key(&request.key)?;
+        let context = parse_restriction::context(&request.context)?;
         let point = self.ctx.fresh(call).await?;
         point.judge(call, Action::ListAccess)?;
         let snapshot = self.ctx.replica().state();
@@ -151,7 +189,7 @@ impl AccessService {
         } else {
             let facts: &dyn AccessLookup = &*point.view;
             let held = HeldRoles::by(facts, record.id, &record.groups, point.now.rights_ms());
-            verdict(action, held.on(on).find(|role| role.permits(action)))
+            verdict(action, held.permit_in_context(action, on, &|it| it.is_met_by(&context)))
         };
         Ok(v1::CheckRoleAnswer { allowed, because })
     }
@@ -162,12 +200,13 @@ impl AccessService {
         done: AppliedMutation,
         grant: Option<Grant>,
         until_ms: Option<u64>,
+        restriction: Option<Box<Restriction>>,
     ) -> Result<v1::BindingAnswer, ApiError> {
         let (Effect::Binding(id), Some(grant)) = (done.effect, grant) else {
             return Err(unexpected_effect());
         };
         let snapshot = self.ctx.state_at(done.index, &call.deadline).await?;
-        let binding = BindingRecord { id, grant, until_ms, since: None };
+        let binding = BindingRecord { id, grant, until_ms, since: None, restriction };
         Ok(v1::BindingAnswer {
             binding: Some(render::binding(&State(&*snapshot), &self.ctx.view.load(), &binding)),
             log_index: done.index,
@@ -181,12 +220,27 @@ fn of_principal(name: &str) -> Result<SubjectSelector, ApiError> {
     Ok(SubjectSelector::Principal(selector))
 }
 
-fn verdict(action: Action, by: Option<conclave_core::access::roles::Role>) -> (bool, String) {
-    match by {
-        Some(role) => (true, format!("the role {role} permits {action}")),
-        None if action == Action::Random => {
-            (true, "any authenticated principal is permitted".to_owned())
+fn of_group(name: &str) -> Result<SubjectSelector, ApiError> {
+    Ok(SubjectSelector::Group(parse_credentials::group_with_roles(name)?))
+}
+
+fn verdict(action: Action, judged: Result<Authorized, Refusal>) -> (bool, String) {
+    if action == Action::Random && judged.is_err() {
+        return (true, "any authenticated principal is permitted".to_owned());
+    }
+    match judged.map(|it| (it.by(), it.is_conditional())) {
+        Ok((Some(role), false)) => (true, format!("the role {role} permits {action}")),
+        Ok((Some(role), true)) => {
+            (true, format!("the role {role} permits {action} with this encryption context"))
         }
-        None => (false, format!("none of the principal's roles permits {action}")),
+        Err(Refusal::Restriction(RestrictionProblem::ActionExcluded { role, .. })) => (
+            false,
+            format!("the binding of the role {role} is narrowed, and does not permit {action}"),
+        ),
+        Err(Refusal::Restriction(RestrictionProblem::ContextMismatch { condition, .. })) => (
+            false,
+            format!("{action} is permitted only with an encryption context that has {condition}"),
+        ),
+        _ => (false, format!("none of the principal's roles permits {action}")),
     }
 }

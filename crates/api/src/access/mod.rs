@@ -5,6 +5,7 @@ mod bindings;
 mod credentials;
 mod list_permissions;
 pub mod parse_credentials;
+mod parse_restriction;
 mod principals;
 mod tokens;
 

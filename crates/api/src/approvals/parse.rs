@@ -35,6 +35,10 @@ pub fn approval_policy(given: &v1::SetApprovalPolicyRequest) -> Result<ApprovalP
     }
     if !given.role.is_empty() {
         policy.role = role(&given.role)?;
+        if policy.role.is_narrow() {
+            let problem = format!("{} is a role for workloads, which cannot approve", policy.role);
+            return Err(ApiError::field("role", problem).with_next("name a role such as Manager"));
+        }
     }
     policy.signed = given.signed;
     if given.life_s != 0 {

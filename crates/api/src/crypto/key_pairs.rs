@@ -18,7 +18,7 @@ use conclave_proto::v1;
 use conclave_service::audit::journal_writer::{AuditDraft, Unaudited};
 use conclave_service::error::ApiError;
 use conclave_service::keyring::KeyUseAuthorization;
-use conclave_service::keyring::purpose::Purpose;
+use conclave_service::keyring::purpose::{Purpose, WithAssociatedData};
 use conclave_service::request::call_context::CallContext;
 use conclave_service::request::validate;
 
@@ -164,6 +164,7 @@ impl CryptoService {
             algorithm: algorithm.name().to_owned(),
             context: self.context_hash(call, bound).await?,
         };
+        let purpose = WithAssociatedData(purpose, bound.associated_data);
         let decision = self.key_use.permit_use(call, &purpose, &version_of(&key, 0), draft).await?;
         let pair = self
             .key_use

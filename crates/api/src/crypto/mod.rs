@@ -24,7 +24,7 @@ use conclave_proto::v1::crypto_server::Crypto;
 use conclave_proto::{dispatch, v1};
 use conclave_service::audit::journal_writer::{AuditDraft, DataPlaneLogWriter, Unaudited};
 use conclave_service::error::ApiError;
-use conclave_service::keyring::purpose::Purpose;
+use conclave_service::keyring::purpose::{Purpose, WithAssociatedData};
 use conclave_service::keyring::{
     KeyUseAuthorization, KeyUseAuthorizer, KeyVersionSelector, not_authentic,
 };
@@ -195,6 +195,7 @@ impl CryptoService {
     ) -> Result<Unaudited<(Vec<u8>, KeyId, u32)>, ApiError> {
         let selector = validate::key(key)?;
         let target = KeyVersionSelector::Primary(&selector);
+        let purpose = WithAssociatedData(purpose, bound.associated_data);
         let decision = self.key_use.permit_use(call, &purpose, &target, draft).await?;
         let ciphertext = self.encrypt_with(&decision, plaintext, bound)?;
         Ok(ciphertext.map(|ciphertext| (ciphertext, decision.key(), decision.version())))
@@ -239,6 +240,7 @@ impl CryptoService {
         let (binary, envelope, only) = read_ciphertext(&request.ciphertext, &request.key)?;
         let target = wanted(&envelope, only.as_ref());
         let purpose = Purpose(Operation::Decrypt, |_, _| Ok(KeyUsePurpose::decrypt(&binary)));
+        let purpose = WithAssociatedData(purpose, bound.associated_data);
         let decision = self.key_use.permit_use(call, &purpose, &target, draft).await?;
         let decrypted = self
             .key_use
@@ -262,6 +264,7 @@ impl CryptoService {
         let (binary, envelope, only) = read_ciphertext(&request.ciphertext, &request.key)?;
         let target = wanted(&envelope, only.as_ref());
         let purpose = Purpose(Operation::Rewrap, |_, _| Ok(KeyUsePurpose::rewrap(&binary)));
+        let purpose = WithAssociatedData(purpose, bound.associated_data);
         let old = self.key_use.permit_use(call, &purpose, &target, draft).await?;
         let missing = || ApiError::alarm("no permit was issued for the primary version");
         let new = old.for_newest().ok_or_else(missing)?;

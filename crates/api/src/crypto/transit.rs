@@ -307,6 +307,12 @@ impl LazyKeyUsePurpose for ItemUse {
         operation(self.kind)
     }
 
+    fn associated_data(&self) -> Option<&[u8]> {
+        use TransitOperation::{DataKey, Decrypt, Encrypt, Rewrap};
+        let is_authenticated = matches!(self.kind, Encrypt | Decrypt | Rewrap | DataKey);
+        is_authenticated.then_some(&self.item.associated_data)
+    }
+
     fn check(&self, key: &KeyRecord) -> Result<(), ApiError> {
         use TransitOperation::{Export, Hmac, PublicKey, Sign, Verify, VerifyHmac};
         let (features, kind) = (key.transit().features, key.algorithm.spec().kind);

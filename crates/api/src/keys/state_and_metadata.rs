@@ -197,14 +197,25 @@ impl KeysService {
             }
         };
         let trimmed = self.change_key(call, change, &trim).await;
-        if !cancels.load(Ordering::Relaxed) {
-            return trimmed;
-        }
+        // A narrowed binding may permit the cancellation alone.
+        let denial = match trimmed {
+            Err(error) if error.reason() == Some(Reason::PermissionDenied) => Some(error),
+            _ if cancels.load(Ordering::Relaxed) => None,
+            other => return other,
+        };
         let change = KeyChangeRequest { asked, key: &key, action: Action::CancelDeletion };
-        self.change_key(call, change, &|_, key| {
-            Ok(Command::TrimKey(TrimKey { key, min_available_version, cancels: Some(true) }))
-        })
-        .await
+        let cancel = |basis: &PrepareContext<'_>, id| {
+            let level = basis.state.machine().feature_level();
+            let is_trim =
+                TrimKey::of(&basis.key(&key)?, min_available_version, level).cancels.is_none();
+            if let Some(denial) = denial.as_ref().filter(|_| is_trim) {
+                return Err(denial.clone());
+            }
+            cancels.store(true, Ordering::Relaxed);
+            Ok(Command::TrimKey(TrimKey { key: id, min_available_version, cancels: Some(true) }))
+        };
+        let cancelled = self.change_key(call, change, &cancel).await;
+        denial.filter(|_| !cancels.load(Ordering::Relaxed)).map_or(cancelled, Err)
     }
 
     pub(super) async fn set_version_enabled(

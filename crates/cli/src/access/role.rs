@@ -5,12 +5,19 @@ use crate::io::choice;
 use crate::io::output::{CliResult, CommandOutput, change_json};
 use crate::io::pagination::{self, PageArgs};
 use crate::io::table;
-use crate::io::value_formats::{parse_time, time_json, time_or_empty};
+use crate::io::value_formats::{parse_label, parse_time, time_json, time_or_empty};
 use clap::{Args, Subcommand};
 use conclave_client::v1;
 use serde_json::{Value, json};
 
-const ROLES: [&str; 8] = [
+const ROLES: [&str; 15] = [
+    "Viewer",
+    "Encrypter",
+    "Decrypter",
+    "Rewrapper",
+    "Signer",
+    "Verifier",
+    "Rotator",
     "Reader",
     "ReaderPlus",
     "Writer",
@@ -25,12 +32,20 @@ const ROLES: [&str; 8] = [
 #[derive(Debug, Subcommand)]
 pub enum RoleSubcommand {
     /// Bind a role to a principal or a group
+    ///
+    /// Binding the same role in the same scope again replaces the binding, including its restrictions and its end date.
     Bind {
         #[command(flatten)]
         binding: RoleSubjectScopeArgs,
         /// When the binding expires: for example 2027-03-01, "2027-03-01 12:00" (UTC) or an RFC 3339 time
         #[arg(long, value_name = "TIME", value_parser = parse_time)]
         until: Option<prost_types::Timestamp>,
+        /// Permit only these of the role's actions, for example Encrypt,GetKey
+        #[arg(long, value_name = "ACTION,...", value_delimiter = ',')]
+        only: Vec<String>,
+        /// Permit a key use only if its encryption context has this pair; repeat a name to accept several values
+        #[arg(long, value_name = "NAME=VALUE", value_parser = parse_pair)]
+        context: Vec<v1::ContextPair>,
     },
     /// Remove a role binding
     Unbind(RoleSubjectScopeArgs),
@@ -44,6 +59,9 @@ pub enum RoleSubcommand {
         action: String,
         /// Key ID (UUID) or alias
         key: Option<String>,
+        /// A pair of the call's encryption context; repeatable
+        #[arg(long, value_name = "NAME=VALUE", value_parser = parse_pair)]
+        context: Vec<v1::ContextPair>,
     },
 }
 
@@ -74,11 +92,30 @@ struct SubjectArgs {
 pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult {
     let (client, request_id) = (globals.client()?, globals.request_id());
     match verb {
-        RoleSubcommand::Bind { binding: RoleSubjectScopeArgs { role, subject, scope }, until } => {
-            use v1::bind_role_request::Subject::{Group, Principal};
-            let subject = subject.principal.map(Principal).or(subject.group.map(Group));
-            let request = v1::BindRoleRequest { request_id, role, subject, scope, until };
-            Ok(binding_answer(client.bind_role(request).await?, bindings_text))
+        RoleSubcommand::Bind { binding, until, only, context } => {
+            let RoleSubjectScopeArgs { role, subject, scope } = binding;
+            let answer = if only.is_empty() && context.is_empty() {
+                use v1::bind_role_request::Subject::{Group, Principal};
+                let subject = subject.principal.map(Principal).or(subject.group.map(Group));
+                client
+                    .bind_role(v1::BindRoleRequest { request_id, role, subject, scope, until })
+                    .await?
+            } else {
+                use v1::bind_narrowed_role_request::Subject::{Group, Principal};
+                let subject = subject.principal.map(Principal).or(subject.group.map(Group));
+                let actions = only.iter().map(|name| name.trim().to_owned()).collect();
+                let restriction = Some(v1::Restriction { actions, context, exact_context: false });
+                let request = v1::BindNarrowedRoleRequest {
+                    request_id,
+                    role,
+                    subject,
+                    scope,
+                    until,
+                    restriction,
+                };
+                client.bind_narrowed_role(request).await?
+            };
+            Ok(binding_answer(answer, bindings_text))
         }
         RoleSubcommand::Unbind(RoleSubjectScopeArgs { role, subject, scope }) => {
             use v1::unbind_role_request::Subject::{Group, Principal};
@@ -104,9 +141,9 @@ pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult
             let shown: Vec<Value> = bindings.iter().map(binding_json).collect();
             Ok(pagination::answer("bindings", &shown, bindings_text(&bindings), next))
         }
-        RoleSubcommand::Check { principal, action, key } => {
+        RoleSubcommand::Check { principal, action, key, context } => {
             let key = key.unwrap_or_default();
-            let request = v1::CheckRoleRequest { principal, action, key };
+            let request = v1::CheckRoleRequest { principal, action, key, context };
             let answer = client.check_role(request).await?;
             let word = if answer.allowed { "allowed" } else { "not allowed" };
             let text = format!("{word}: {}", answer.because);
@@ -114,6 +151,12 @@ pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult
             Ok(CommandOutput::new(json, text))
         }
     }
+}
+
+fn parse_pair(text: &str) -> Result<v1::ContextPair, String> {
+    let (name, value) =
+        parse_label(text).map_err(|_| format!("`{text}` is not a pair: write NAME=VALUE"))?;
+    Ok(v1::ContextPair { name, value })
 }
 
 fn binding_answer(
@@ -133,15 +176,36 @@ fn binding_json(binding: &v1::Binding) -> Value {
         "subject": binding.subject,
         "scope": binding.scope,
         "until": time_json(binding.until),
+        "restriction": binding.restriction.as_ref().map(restriction_json),
+    })
+}
+
+fn restriction_json(restriction: &v1::Restriction) -> Value {
+    let pair = |it: &v1::ContextPair| json!({"name": it.name, "value": it.value});
+    json!({
+        "actions": restriction.actions,
+        "context": restriction.context.iter().map(pair).collect::<Vec<_>>(),
+        "exact_context": restriction.exact_context,
     })
 }
 
 fn bindings_text(bindings: &[v1::Binding]) -> String {
-    let rows = bindings.iter().map(|binding| {
+    let row = |binding: &v1::Binding| {
         let until = time_or_empty(binding.until);
         [binding.role.clone(), binding.subject.clone(), binding.scope.clone(), until]
+    };
+    if bindings.iter().all(|binding| binding.restriction.is_none()) {
+        return table::table(["ROLE", "SUBJECT", "SCOPE", "UNTIL"], bindings.iter().map(row));
+    }
+    let rows = bindings.iter().map(|binding| {
+        let [role, subject, scope, until] = row(binding);
+        let restriction = binding.restriction.clone().unwrap_or_default();
+        let mut context: Vec<_> =
+            restriction.context.iter().map(|it| format!("{}={}", it.name, it.value)).collect();
+        context.extend(restriction.exact_context.then(|| "(no other pairs)".to_owned()));
+        [role, subject, scope, until, restriction.actions.join(","), context.join(" ")]
     });
-    table::table(["ROLE", "SUBJECT", "SCOPE", "UNTIL"], rows)
+    table::table(["ROLE", "SUBJECT", "SCOPE", "UNTIL", "ONLY", "CONTEXT"], rows)
 }
 
 #[cfg(test)]
@@ -155,12 +219,21 @@ mod tests {
             role: "Manager".to_owned(),
             subject: "group:owners".to_owned(),
             scope: "cluster".to_owned(),
-            until: None,
+            ..Default::default()
         };
         assert_eq!(
             binding_json(&binding),
             json!({"id": "b1", "role": "Manager", "subject": "group:owners", "scope": "cluster",
-                "until": null})
+                "until": null, "restriction": null})
         );
+    }
+
+    #[test]
+    fn every_role_can_be_named() {
+        let mut all = conclave_core::access::roles::Role::ALL.map(|role| role.to_string());
+        let mut offered = ROLES.map(str::to_owned);
+        all.sort();
+        offered.sort();
+        assert_eq!(offered, all);
     }
 }

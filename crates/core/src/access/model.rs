@@ -3,6 +3,7 @@
 use super::caller::CredentialRef;
 use super::credentials::CredentialRecord;
 use super::grant::Grant;
+use super::restriction::{Restriction, Rights};
 use crate::codec::Encodable;
 use crate::ids::{InstanceId, PrincipalId, TokenId};
 use crate::keys::wrapped::WrappedMaterial;
@@ -184,11 +185,19 @@ pub struct BindingRecord {
     /// The log index at which the binding was created. `None` if it predates approvals.
     #[n(3)]
     pub since: Option<u64>,
+    /// What the binding permits less than its role.
+    #[n(4)]
+    pub restriction: Option<Box<Restriction>>,
 }
 
 impl Encodable for BindingRecord {}
 
 impl BindingRecord {
+    /// What the binding permits.
+    pub fn rights(&self) -> Rights<'_> {
+        Rights { role: self.grant.role, restriction: self.restriction.as_deref() }
+    }
+
     /// Whether the binding is still valid at `now_ms`, in milliseconds since the Unix epoch.
     pub fn is_current(&self, now_ms: u64) -> bool {
         self.until_ms.is_none_or(|end| now_ms < end)

@@ -1,6 +1,6 @@
 //! Roles and the actions they permit: the single permission matrix.
 
-use crate::feature_levels::{AUDIT, ERASURE, IMPORTS, INSTANCE_RULES, SIGNING};
+use crate::feature_levels::{AUDIT, ERASURE, IMPORTS, INSTANCE_RULES, NARROWED_BINDINGS, SIGNING};
 use conclave_formats::values::name::{UnknownName, choose};
 use minicbor::{Decode, Encode};
 use std::fmt;
@@ -34,11 +34,32 @@ pub enum Role {
     /// Manages principals, cluster policies and the seal. Cannot use keys.
     #[n(7)]
     Administrator = 7,
+    /// Reads the metadata and history of keys, and uses none.
+    #[n(8)]
+    Viewer = 8,
+    /// Encrypts and generates data keys, but cannot decrypt.
+    #[n(9)]
+    Encrypter = 9,
+    /// Decrypts, but cannot encrypt.
+    #[n(10)]
+    Decrypter = 10,
+    /// Moves ciphertexts to the newest key version without seeing their plaintext.
+    #[n(11)]
+    Rewrapper = 11,
+    /// Makes signatures and MACs.
+    #[n(12)]
+    Signer = 12,
+    /// Verifies signatures and MACs and reads public keys, but cannot sign.
+    #[n(13)]
+    Verifier = 13,
+    /// Rotates keys, but neither uses nor exports them.
+    #[n(14)]
+    Rotator = 14,
 }
 
 impl Role {
     /// All roles.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 15] = [
         Self::Reader,
         Self::ReaderPlus,
         Self::Writer,
@@ -47,7 +68,24 @@ impl Role {
         Self::Auditor,
         Self::Operator,
         Self::Administrator,
+        Self::Viewer,
+        Self::Encrypter,
+        Self::Decrypter,
+        Self::Rewrapper,
+        Self::Signer,
+        Self::Verifier,
+        Self::Rotator,
     ];
+
+    /// Whether the role is for one job, and otherwise only lets its holder find keys. No approval policy names one.
+    pub fn is_narrow(self) -> bool {
+        self >= Self::Viewer
+    }
+
+    /// Returns the feature level that introduced this role.
+    pub fn since(self) -> u32 {
+        if self.is_narrow() { NARROWED_BINDINGS } else { 1 }
+    }
 
     /// Whether this role permits `action`.
     pub fn permits(self, action: Action) -> bool {
@@ -76,9 +114,7 @@ impl Role {
     pub fn may_grant(self, granted: Self) -> bool {
         match self {
             Self::Administrator => true,
-            Self::Manager => {
-                matches!(granted, Self::Reader | Self::ReaderPlus | Self::Writer | Self::Manager)
-            }
+            Self::Manager => self.includes(granted) || granted.is_narrow(),
             _ => false,
         }
     }
@@ -136,19 +172,22 @@ macro_rules! actions {
 // The permission matrix: name, stored number, effect, risk, feature level, and the lowest roles that permit the action.
 actions! {
     /// Encrypt data, generate a data key or encapsulate a secret.
-    Encrypt = 0: Use, Routine, since 1, [Reader];
+    Encrypt = 0: Use, Routine, since 1, [Reader, Encrypter];
     /// Decrypt, or recover or derive a shared secret.
-    Decrypt = 1: Use, Routine, since 1, [Reader];
+    Decrypt = 1: Use, Routine, since 1, [Reader, Decrypter];
     /// Generate random bytes.
-    Random = 2: Read, Routine, since 1, [Reader, KeyPurge, Auditor, Operator, Administrator];
+    Random = 2: Read, Routine, since 1, [Reader, KeyPurge, Auditor, Operator, Administrator,
+        Viewer, Encrypter, Decrypter, Rewrapper, Signer, Verifier, Rotator];
     /// Read a key's metadata.
-    GetKey = 3: Read, Routine, since 1, [Reader];
+    GetKey = 3: Read, Routine, since 1, [Reader,
+        Viewer, Encrypter, Decrypter, Rewrapper, Signer, Verifier, Rotator];
     /// List keys.
-    ListKeys = 4: Read, Routine, since 1, [Reader];
+    ListKeys = 4: Read, Routine, since 1, [Reader,
+        Viewer, Encrypter, Decrypter, Rewrapper, Signer, Verifier, Rotator];
     /// Create a key.
     CreateKey = 5: Change, Routine, since 1, [Writer];
     /// Rotate a key.
-    RotateKey = 6: Change, Routine, since 1, [Writer];
+    RotateKey = 6: Change, Routine, since 1, [Writer, Rotator];
     /// Enable a key.
     EnableKey = 7: Change, Routine, since 1, [Manager];
     /// Disable a key.
@@ -164,7 +203,8 @@ actions! {
     /// Seal the cluster.
     Seal = 13: Change, Routine, since 1, [Administrator];
     /// Read the full status.
-    Status = 14: Read, Routine, since 1, [Reader, KeyPurge, Auditor, Operator, Administrator];
+    Status = 14: Read, Routine, since 1, [Reader, KeyPurge, Auditor, Operator, Administrator,
+        Viewer, Encrypter, Decrypter, Rewrapper, Signer, Verifier, Rotator];
     /// Request the deletion of a key, or skip the rest of its grace period.
     DeleteKey = 15: Change, Destructive, since 1, [Manager];
     /// Cancel a pending key deletion.
@@ -180,11 +220,12 @@ actions! {
     /// Register and unregister resources.
     RegisterResource = 21: Change, Routine, since 1, [Manager];
     /// Read a key's history.
-    GetHistory = 22: Read, Routine, since 1, [Reader, Auditor];
+    GetHistory = 22: Read, Routine, since 1, [Reader, Auditor, Viewer, Rotator];
     /// Create an instance.
     CreateInstance = 23: Change, Routine, since 1, [Administrator];
     /// Read instances and key rings.
-    GetInstance = 24: Read, Routine, since 1, [Reader, Auditor, Administrator];
+    GetInstance = 24: Read, Routine, since 1, [Reader, Auditor, Administrator,
+        Viewer, Encrypter, Decrypter, Rewrapper, Signer, Verifier, Rotator];
     /// Change the policy of an instance.
     SetInstancePolicy = 25: Change, Destructive, since 1, [Manager, Administrator];
     /// Delete an instance.
@@ -198,7 +239,7 @@ actions! {
     /// Add members to the cluster.
     ManageMembers = 30: Change, Destructive, since 1, [Operator];
     /// Re-encrypt a ciphertext of an older key version under the newest version.
-    Rewrap = 31: Use, Routine, since IMPORTS, [Reader];
+    Rewrap = 31: Use, Routine, since IMPORTS, [Reader, Rewrapper];
     /// Export the material of an exportable key.
     ExportKey = 32: Use, Destructive, since IMPORTS, [ReaderPlus];
     /// Read the audit logs. An Administrator may, since it could grant itself the Auditor role anyway.
@@ -208,9 +249,9 @@ actions! {
     /// Notify a key's subscribers of its state again.
     SyncKey = 35: Change, Routine, since INSTANCE_RULES, [Writer];
     /// Make a signature or a MAC.
-    Sign = 36: Use, Routine, since SIGNING, [Reader];
+    Sign = 36: Use, Routine, since SIGNING, [Reader, Signer];
     /// Verify a signature or a MAC, or get a public key.
-    Verify = 37: Use, Routine, since SIGNING, [Reader];
+    Verify = 37: Use, Routine, since SIGNING, [Reader, Verifier];
 }
 
 /// A row of the permission matrix.
@@ -250,6 +291,16 @@ impl Action {
         matches!(self.spec().effect, ActionAccessKind::Use)
     }
 
+    /// Whether the action is a key use that can have an encryption context.
+    pub fn has_context(self) -> bool {
+        matches!(self, Self::Encrypt | Self::Decrypt | Self::Rewrap)
+    }
+
+    /// Whether every binding permits the action, however it is narrowed.
+    pub fn is_for_every_binding(self) -> bool {
+        matches!(self, Self::Status | Self::Random)
+    }
+
     /// Whether the action mutates the replicated state.
     pub fn is_change(self) -> bool {
         matches!(self.spec().effect, ActionAccessKind::Change)
@@ -260,12 +311,14 @@ impl Action {
         matches!(self.spec().risk, ActionRisk::Destructive)
     }
 
-    /// Returns the roles that permit this action. A role comes before the roles that include it.
+    /// Returns the roles to suggest for this action, the narrowest first. Of the narrow roles, only one is listed.
     pub fn permitted_by(self) -> impl Iterator<Item = Role> {
-        Role::ALL.into_iter().filter(move |role| role.permits(self))
+        let permitting = Role::ALL.into_iter().filter(move |role| role.permits(self));
+        let narrowest = permitting.clone().find(|role| role.is_narrow());
+        narrowest.into_iter().chain(permitting.filter(|role| !role.is_narrow()))
     }
 
-    /// Describes the operations that the action covers, as the subject of "… requires the Operator role".
+    /// Describes the operations that the action covers, as the subject of "… requires the action Seal".
     pub(crate) fn activity(self) -> &'static str {
         match self {
             Self::Encrypt => "encrypting or generating data keys",

@@ -41,6 +41,7 @@ pub(crate) use votes::{
 };
 
 use crate::access::grant::Scope;
+use crate::access::restriction::Rights;
 use crate::access::roles::Action;
 use crate::access::{self, AccessLookup, Authenticated, HeldRoles, Resource};
 use crate::codec::canonical_hash::CanonicalHasher;
@@ -264,8 +265,9 @@ pub fn is_visible_to(
     now_ms: u64,
 ) -> bool {
     let held = HeldRoles::of(state, who, now_ms);
-    let on = |scope: Scope| held.on(Resource::of_scope(state, scope));
-    let approves = |need: PolicyInForce| on(need.place).any(|role| need.policy.is_approver(role));
+    let concerns = |it: &Rights<'_>| it.is_unrestricted() || it.permits(record.action);
+    let on = |scope: Scope| held.on(Resource::of_scope(state, scope)).filter(concerns);
+    let approves = |need: PolicyInForce| on(need.place).any(|it| need.policy.is_approver(it.role));
     let is_concerned = who.caller().principal() == record.requested_by
         || on(record.scope).next().is_some()
         || record.needs(state).into_iter().any(approves);
@@ -312,11 +314,19 @@ pub fn may_request(
     on: Resource,
     now_ms: u64,
 ) -> Result<(), Refusal> {
-    let permits = |action| access::authorize(facts, who, action, on, now_ms).map(|_| ());
-    match permits(action) {
-        Err(refused @ Refusal::PermissionDenied { .. }) if action == Action::DeleteKey => {
-            permits(Action::CreateKey).map_err(|_| refused)
+    let checked = access::CHECKED_BY_NODE;
+    match access::authorize_in_context(facts, who, action, on, checked, now_ms) {
+        Ok(_) => Ok(()),
+        Err(refused) if action == Action::DeleteKey => {
+            let held = HeldRoles::of(facts, who, now_ms);
+            if held.on(on).any(|it| can_request(it, action)) { Ok(()) } else { Err(refused) }
         }
-        permitted => permitted,
+        Err(refused) => Err(refused),
     }
+}
+
+/// Whether a binding with these rights lets its holder request `action`. A narrowed binding must itself permit it.
+fn can_request(rights: Rights<'_>, action: Action) -> bool {
+    let is_writer = rights.is_unrestricted() && rights.permits(Action::CreateKey);
+    rights.permits(action) || (action == Action::DeleteKey && is_writer)
 }

@@ -1,5 +1,6 @@
 //! Approval policies: which actions need the approval of several principals, and who may approve.
 
+use crate::access::restriction::Rights;
 use crate::access::roles::{Action, Role};
 use crate::annotations::AnnotationValues;
 use crate::codec::Encodable;
@@ -191,6 +192,12 @@ impl ApprovalPolicy {
     /// Whether a role lets its holder approve.
     pub fn is_approver(&self, role: Role) -> bool {
         role.includes(self.role)
+    }
+
+    /// Whether a binding lets its holder approve every request, including those that change the policy or appoint
+    /// approvers. Only such approvers keep a policy from locking everybody out.
+    pub fn is_full_approver(&self, rights: Rights<'_>) -> bool {
+        rights.is_unrestricted() && self.is_approver(rights.role)
     }
 }
 

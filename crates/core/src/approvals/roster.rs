@@ -81,7 +81,7 @@ impl<'a> ApproverRoster<'a> {
     fn holders(&self, need: &PolicyInForce) -> Vec<(&PrincipalRecord, &BindingRecord)> {
         let scopes = BTreeSet::from([Scope::Cluster, need.place]);
         let bound = scopes.iter().filter_map(|scope| self.bindings.get(scope)).flatten();
-        let approving = bound.filter(|(_, binding)| need.policy.is_approver(binding.grant.role));
+        let approving = bound.filter(|(_, binding)| need.policy.is_full_approver(binding.rights()));
         approving.filter_map(|(id, binding)| Some((self.principals.get(id)?, binding))).collect()
     }
 
@@ -149,7 +149,7 @@ pub(crate) fn check_satisfiable(step: &ApplyContext, need: &PolicyInForce) -> Re
         bindings_with_groups(&state, &Subject::Principal(who.id)).iter().any(|binding| {
             binding.is_current(step.time.rights_ms())
                 && on.is_in(binding.grant.scope)
-                && policy.is_approver(binding.grant.role)
+                && policy.is_full_approver(binding.rights())
                 && keys.iter().any(|key| accepted.lacks(who, binding, key).is_empty())
         })
     };

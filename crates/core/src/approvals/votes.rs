@@ -4,12 +4,13 @@ use super::accepted_approvers::{self, AcceptedEntitlements};
 use super::entitlement::Entitlement;
 use super::requirements::{ApprovalPolicySource, PolicyInForce, bindings_with_groups};
 use super::statement::ApproverSignature;
-use super::{Approval, ApprovalRecord, may_request};
+use super::{Approval, ApprovalRecord, can_request, may_request};
 use crate::access::caller::{Caller, CredentialRef};
 use crate::access::credentials::Credential;
 use crate::access::grant::Subject;
 use crate::access::model::{BindingRecord, PrincipalRecord};
-use crate::access::roles::{Action, Role};
+use crate::access::restriction::Rights;
+use crate::access::roles::Role;
 use crate::access::{self, Authenticated, Resource};
 use crate::ids::PrincipalId;
 use crate::machine::context::ApplyContext;
@@ -47,6 +48,10 @@ impl ApprovalVote<'_> {
             return VoteValidity::NoRole;
         }
         let on = Resource::of_scope(self.state, need.place);
+        let guarded = || {
+            let implied = self.request.implied.iter().flatten().map(|it| it.action);
+            implied.filter(|action| need.policy.covers(*action)).chain([self.request.action])
+        };
         self.through(need, |binding| {
             let joined_at = match &binding.grant.subject {
                 Subject::Group(group) => self.who.joined_at(group),
@@ -54,6 +59,7 @@ impl ApprovalVote<'_> {
             };
             on.is_in(binding.grant.scope)
                 && need.policy.is_approver(binding.grant.role)
+                && guarded().all(|action| binding.rights().counts_for(action))
                 && before(binding.since)
                 && before(joined_at)
         })
@@ -70,12 +76,13 @@ impl ApprovalVote<'_> {
             return VoteValidity::Counts;
         }
         let on = Resource::of_scope(self.state, self.request.scope);
-        // Permission to create keys is enough to request a deletion, see `may_request`.
-        let action = match self.request.action {
-            Action::DeleteKey => Action::CreateKey,
-            other => other,
+        // A narrowed binding must also permit the implied actions that this policy guards.
+        let counts = |rights: Rights<'_>| {
+            let mut implied = self.request.implied.iter().flatten().map(|it| it.action);
+            can_request(rights, self.request.action)
+                && implied.all(|action| !need.policy.covers(action) || rights.counts_for(action))
         };
-        self.through(need, |it| on.is_in(it.grant.scope) && it.grant.role.permits(action))
+        self.through(need, |it| on.is_in(it.grant.scope) && counts(it.rights()))
     }
 
     /// The best verdict of the principal's current bindings that qualify.

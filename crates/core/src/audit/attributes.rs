@@ -1,10 +1,12 @@
 //! Audit attributes of a command other than its key: object ids, or names for objects without an id.
 
 use crate::access::grant::{Grant, Scope, Subject};
+use crate::access::restriction::Restriction;
+use crate::access::roles::Action;
 use crate::ids::PrincipalId;
 use crate::keys::lifecycle::{DeletionPolicyChange, RestoredKeyState};
 use minicbor::{Decode, Encode};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
 
@@ -75,6 +77,14 @@ impl AuditFacts {
             .and_some("rotation_restarts", rotation_restarts)
             .and_some("history", drops_history.map(|drops| if drops { "drop" } else { "keep" }))
             .and_some("lock_grants", locks_grants)
+    }
+
+    /// Adds the actions and the context condition of a narrowed binding.
+    pub(crate) fn and_restriction(self, restriction: Option<&Restriction>) -> Self {
+        let Some(Restriction { actions, context }) = restriction else { return self };
+        let names = |all: &BTreeSet<Action>| all.iter().map(Action::to_string).collect::<Vec<_>>();
+        let only = actions.as_ref().map(|all| names(all).join(","));
+        self.and_some("only", only).and_some("context", context.as_ref())
     }
 
     pub(crate) fn and_some(self, name: &str, value: Option<impl ToString>) -> Self {

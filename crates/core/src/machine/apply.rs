@@ -8,7 +8,7 @@ use super::outcome::{Applied, Effect, ObjectKind, Outcome, Refusal};
 use super::rules::{CommandRules, CommandSpec, RequiredCaller};
 use super::{command_signature, idempotency};
 use crate::access::caller::CredentialRef;
-use crate::access::{self, Authenticated, Resource};
+use crate::access::{self, Authenticated, HeldRoles, Resource};
 use crate::approvals::{
     self, ApprovalCheckInput, ApprovalRecord, ApprovalState, ImpliedAction, accepted_approvers,
     justification,
@@ -208,6 +208,9 @@ fn execute(
     // Timers that are due at the time of the entry take effect before the command.
     step.key = rules.about().acts_on.existing_key().and_then(|id| step.settle(id));
     let permitted = permit(step, who, rules);
+    if permitted.is_ok() {
+        permit_widening(step, who, rules)?;
+    }
     if let Some(approval) = wait(step, who, command, &permitted)? {
         return Ok(Effect::Waits { approval });
     }
@@ -323,6 +326,7 @@ fn execute_as_requester(
     step.key = rules.about().acts_on.existing_key().and_then(|id| step.settle(id));
     let on = Resource::in_scope(record.scope, step.key.as_ref());
     approvals::may_request(&step.read(), &who, record.action, on, step.time.rights_ms())?;
+    permit_widening(step, &who, rules)?;
     if !record.was_asked_for(&step.read(), &rules.stake(step), &implied_actions(step, rules)) {
         return Err(Refusal::ApprovalOver { state: ApprovalState::Void.name().to_owned() });
     }
@@ -358,9 +362,28 @@ fn permit(
         | (_, Caller::Cluster) => Err(Refusal::WrongCaller),
         (RequiredCaller::Principal(action), _) => {
             let on = Resource::in_scope(acts_on.scope(), step.key.as_ref());
-            access::authorize(&step.read(), who, action, on, step.time.rights_ms()).map(|_| ())
+            let (state, now_ms) = (step.read(), step.time.rights_ms());
+            access::authorize_in_context(&state, who, action, on, access::CHECKED_BY_NODE, now_ms)
+                .map(|_| ())
         }
     }
+}
+
+/// Checks that a command which can widen rights comes from a binding that is not narrowed.
+fn permit_widening(
+    step: &ApplyContext,
+    who: &Authenticated,
+    command: &dyn CommandRules,
+) -> Result<(), Refusal> {
+    let CommandSpec { given_by: RequiredCaller::Principal(action), acts_on, .. } = command.about()
+    else {
+        return Ok(());
+    };
+    if !command.widens_rights(step) {
+        return Ok(());
+    }
+    let on = Resource::in_scope(acts_on.scope(), step.key.as_ref());
+    HeldRoles::of(&step.read(), who, step.time.rights_ms()).permit_unrestricted(action, on)
 }
 
 fn append_audit_record(step: &mut ApplyContext, entry: &Entry, outcome: &Outcome) {

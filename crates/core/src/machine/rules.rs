@@ -26,6 +26,12 @@ pub(crate) trait CommandRules {
         Vec::new()
     }
 
+    /// Whether the command can widen somebody's rights in another way than by a grant, as joining a group does. It then
+    /// needs its action from a binding that is not narrowed.
+    fn widens_rights(&self, _: &ApplyContext) -> bool {
+        false
+    }
+
     /// Whether the command issues a credential. Sessions may not, or a stolen session would yield lasting access.
     fn issues_credentials(&self) -> bool {
         false

@@ -64,7 +64,7 @@ impl Command {
             Self::DeleteRing(_) => Holds(&[R::DeletedRings]),
             Self::CreateImportParams(_) | Self::TakeImportParams(_) => Holds(&[R::ImportParams]),
 
-            // Access. Binding a role again can shorten it, and adding an issuer again replaces its keys.
+            // Access. Binding a role again can shorten or narrow it, and adding an issuer again replaces its keys.
             Self::CreatePrincipal(_)
             | Self::CreateToken(_)
             | Self::AddCredential(_)

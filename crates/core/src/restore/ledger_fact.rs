@@ -4,6 +4,7 @@
 
 use crate::access::issuers::IssuerRecord;
 use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use crate::access::restriction::Restriction;
 use crate::annotations::Annotations;
 use crate::approvals::policy::ApprovalPolicy;
 use crate::codec::canonical_hash::CanonicalHasher;
@@ -120,6 +121,8 @@ pub(super) enum LedgerFact {
     Binding {
         #[n(0)]
         until_ms: Option<u64>,
+        #[n(1)]
+        restriction: Option<Box<Restriction>>,
     },
     /// A digest of the issuer's public settings.
     #[n(13)]
@@ -285,7 +288,8 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
         },
         Table::Tokens => |_, value| Some(token(&decode_record(value))),
         Table::Bindings => |_, value| {
-            Some(LedgerFact::Binding { until_ms: decode_record::<BindingRecord>(value).until_ms })
+            let BindingRecord { until_ms, restriction, .. } = decode_record(value);
+            Some(LedgerFact::Binding { until_ms, restriction })
         },
         Table::Issuers => |_, value| Some(issuer(&decode_record(value))),
         Table::Subscriptions => {

@@ -11,7 +11,9 @@ use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use crate::access::roles::Action;
 use crate::access::{HeldRoles, Resource, principal_helpers};
 use crate::events::model::SubscriptionRecord;
+use crate::feature_levels;
 use crate::ids::RecipientId;
+use crate::machine::commands::raise_feature_level::raise_level;
 use crate::machine::context::ApplyContext;
 use crate::state::record_store::Table;
 use crate::state::{MACHINE, MEMBERS, SEAL, decode_record};
@@ -68,9 +70,20 @@ pub(super) fn binding(
         step.state.delete_binding(&binding.grant);
         return merge.count(ReappliedChange::Roles);
     }
-    if let Some(LedgerFact::Binding { until_ms }) = merge.fact(Table::Bindings, key) {
+    if let Some(LedgerFact::Binding { until_ms, restriction }) = merge.fact(Table::Bindings, key) {
+        let restriction = match (&binding.restriction, restriction) {
+            (Some(own), Some(later)) => {
+                Some(Box::new(own.intersection(&later, binding.grant.role)))
+            }
+            (own, later) => later.or_else(|| own.clone()),
+        };
+        if restriction.is_some() {
+            // An earlier release would ignore the restriction. No old members remain, so the level can be raised.
+            raise_level(step, feature_levels::NARROWED_BINDINGS);
+        }
         let until_ms = earlier(binding.until_ms, until_ms);
-        merge.set(ReappliedChange::Roles, &mut binding.until_ms, until_ms);
+        let narrowed = BindingRecord { until_ms, restriction, ..binding.clone() };
+        merge.set(ReappliedChange::Roles, &mut binding, narrowed);
         step.state.put_binding(&binding);
     }
     if let Scope::Ring(_, ring) = binding.grant.scope {
@@ -139,7 +152,9 @@ fn note_administrator(
 ) {
     let state = step.read();
     let roles = HeldRoles::by(&state, principal.id, &principal.groups, step.time.rights_ms());
-    if principal.disabled || roles.permit(Action::ManagePrincipals, Resource::Cluster).is_err() {
+    if principal.disabled
+        || roles.permit_unrestricted(Action::ManagePrincipals, Resource::Cluster).is_err()
+    {
         return;
     }
     merge.administrators.insert(principal.id);

@@ -3,10 +3,10 @@
 
 use super::digest::TouchedRecordKey;
 use super::record_store::{RecordsRead, Table};
-use crate::access::AccessLookup;
 use crate::access::grant::Subject;
 use crate::access::issuers::IssuerRecord;
 use crate::access::model::{AccessKey, BindingRecord, PrincipalRecord, TokenRecord};
+use crate::access::{AccessLookup, Resource};
 use crate::approvals::policy::ApprovalPolicy;
 use crate::ids::{InstanceId, PrincipalId, TokenId};
 use crate::instances::model::InstanceRecord;
@@ -202,6 +202,25 @@ impl AccessLookup for StateView {
 
     fn each_binding(&self, subject: &Subject, see: &mut dyn FnMut(&BindingRecord)) {
         self.access.bindings.get(subject).into_iter().flatten().for_each(see);
+    }
+
+    fn each_binding_on(
+        &self,
+        subject: &Subject,
+        on: Resource,
+        see: &mut dyn FnMut(&BindingRecord),
+    ) {
+        /// Up to this many bindings, a scan is faster than a search for each scope.
+        const FEW: usize = 8;
+        let Some(all) = self.access.bindings.get(subject) else { return };
+        if all.len() <= FEW {
+            return all.iter().for_each(see);
+        }
+        // The bindings are in the order of their table keys, which is that of their scopes.
+        for scope in on.scopes() {
+            let from = all.partition_point(|it| it.grant.scope < scope);
+            all[from..].iter().take_while(|it| it.grant.scope == scope).for_each(&mut *see);
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 pub mod client_identity;
 pub mod credential;
+pub mod encryption_context;
 pub mod jwt;
 pub mod jwt_verifier;
 pub mod render;

@@ -4,6 +4,8 @@ use crate::time::timestamp;
 use conclave_core::access::credentials::Credential;
 use conclave_core::access::issuers::IssuerRecord;
 use conclave_core::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use conclave_core::access::restriction::{ContextCondition, Restriction};
+use conclave_core::access::roles::Action;
 pub use conclave_core::codec::hex;
 use conclave_core::ids::{InstanceId, PrincipalId};
 use conclave_core::machine::command::{Grant, Scope, Subject};
@@ -89,6 +91,23 @@ pub fn binding(state: &State<'_>, view: &StateView, record: &BindingRecord) -> v
         },
         scope: scope_text(state, view, *scope),
         until: record.until_ms.map(timestamp),
+        restriction: record.restriction.as_deref().map(restriction),
+    }
+}
+
+/// Renders what a binding permits less than its role.
+pub fn restriction(restriction: &Restriction) -> v1::Restriction {
+    let Restriction { actions, context } = restriction;
+    let pairs = context.iter().flat_map(ContextCondition::flat_pairs);
+    let mut actions = actions.clone();
+    // An empty list would read as all actions. Only a restore can leave no action.
+    actions.iter_mut().filter(|all| all.is_empty()).for_each(|all| all.extend([Action::Status]));
+    v1::Restriction {
+        actions: actions.iter().flatten().map(ToString::to_string).collect(),
+        context: pairs
+            .map(|(name, value)| v1::ContextPair { name: name.to_owned(), value: value.to_owned() })
+            .collect(),
+        exact_context: context.as_ref().is_some_and(|it| it.exact),
     }
 }
 

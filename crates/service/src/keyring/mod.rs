@@ -10,6 +10,7 @@ mod unwrapped_keys;
 mod usage_reservation;
 pub mod version_search;
 
+use crate::access::encryption_context::LazyContext;
 use crate::audit::journal_writer::AuditDraft;
 use crate::error::ApiError;
 use crate::request::call_batch::AuthorizedKey;
@@ -70,6 +71,12 @@ pub enum KeyVersionSelector<'a> {
     Version(&'a KeySelector, u32),
     /// The version that a ciphertext names. If `only` is set, a ciphertext of any other key is refused.
     Named { key: KeyId, version: u32, only: Option<&'a KeySelector> },
+}
+
+/// What the caller's bindings must permit.
+struct WantedUse<'a> {
+    action: Action,
+    context: LazyContext<'a>,
 }
 
 /// Proof that a caller may use a key version, with the state on which that decision was based.
@@ -300,7 +307,9 @@ impl KeyUseAuthorizer {
         let (view, is_counted) = (&point.view, spec.counts_against_limit);
         let who = point.identified(call, draft)?;
         let seal = view.seal().ok_or_else(ApiError::not_initialized)?;
-        let (key, authorized) = self.selected_key(call, &who, spec.action, target, point, draft)?;
+        let wanted =
+            WantedUse { action: spec.action, context: LazyContext::of(purpose.associated_data()) };
+        let (key, authorized) = self.selected_key(call, &who, &wanted, target, point, draft)?;
         if !self.seal.is_open() {
             return Err(ApiError::sealed().into());
         }
@@ -345,29 +354,29 @@ impl KeyUseAuthorizer {
         })
     }
 
-    /// Returns the key that `target` selects, and proof that the caller may perform `action` on it.
+    /// Returns the key that `target` selects, and proof that the caller may use it as wanted.
     // This and the next function are steps of `try_decide`, which runs for every key use.
     #[inline(always)]
     fn selected_key(
         &self,
         call: &CallContext,
         who: &Authenticated,
-        action: Action,
+        wanted: &WantedUse<'_>,
         target: &KeyVersionSelector<'_>,
         point: &ViewAndTime,
         draft: &mut AuditDraft,
     ) -> Result<AuthorizedKey, KeyUseBlocker> {
         match target {
             KeyVersionSelector::Primary(selector) | KeyVersionSelector::Version(selector, _) => {
-                self.usable(call, who, action, selector, point)
+                self.usable(call, who, wanted, selector, point)
             }
             KeyVersionSelector::Named { key, version, only } => {
                 draft.with(*key, Some(*version));
                 if let Some(only) = only {
-                    let (wanted, _) = self.usable(call, who, action, only, point)?;
-                    check_expected_key(*key, wanted.id)?;
+                    let (expected, _) = self.usable(call, who, wanted, only, point)?;
+                    check_expected_key(*key, expected.id)?;
                 }
-                self.usable(call, who, action, &KeySelector::Id(*key), point)
+                self.usable(call, who, wanted, &KeySelector::Id(*key), point)
             }
         }
     }
@@ -441,25 +450,28 @@ impl KeyUseAuthorizer {
         }
     }
 
-    /// Returns the selected key, with due timers applied, and proof that the caller may perform `action` on it.
+    /// Returns the selected key, with due timers applied, and proof that the caller may use it as wanted.
     fn usable(
         &self,
         call: &CallContext,
         who: &Authenticated,
-        action: Action,
+        wanted: &WantedUse<'_>,
         selector: &KeySelector,
         point: &ViewAndTime,
     ) -> Result<AuthorizedKey, KeyUseBlocker> {
-        let (on, batch) = (AccessTarget::Key(selector), call.batch_at(point));
+        let (action, on) = (wanted.action, AccessTarget::Key(selector));
+        let batch = call.batch_at(point);
         if let Some((key, authorized)) = batch.and_then(|it| it.authorized(action, selector)) {
             point.seen(call, action, on, Some(Resource::of_key(&key)), Ok(()))?;
             return Ok((key, authorized));
         }
         let key = point.key_in(call, &CachedKeyLookup(self, point), selector)?;
         let place = key.as_deref().map(Resource::of_key);
-        let authorized = point.permit(call, who, action, on, place)?;
+        let meets = |condition: &_| wanted.context.meets(condition);
+        let authorized = point.permit_in_context(call, who, action, on, place, &meets)?;
         let usable = (key.ok_or_else(|| on.missing(call))?, authorized);
-        if let Some(batch) = batch {
+        // The next item may have another context.
+        if let Some(batch) = batch.filter(|_| !authorized.is_conditional()) {
             batch.remember(action, selector, &usable);
         }
         Ok(usable)

@@ -9,6 +9,10 @@ use conclave_core::machine::command::{Algorithm, KeyUsePurpose};
 pub trait LazyKeyUsePurpose: Sync {
     /// The operation to authorize.
     fn operation(&self) -> Operation;
+    /// The associated data that the operation authenticates; `None` if it has none.
+    fn associated_data(&self) -> Option<&[u8]> {
+        None
+    }
     /// Checks that the request fits `key`, before the use counts against a limit.
     fn check(&self, _key: &KeyRecord) -> Result<(), ApiError> {
         Ok(())
@@ -39,5 +43,26 @@ impl<F: Fn(Algorithm, u32) -> Result<KeyUsePurpose, ApiError> + Sync> LazyKeyUse
 
     fn full_purpose(&self, algorithm: Algorithm, version: u32) -> Result<KeyUsePurpose, ApiError> {
         self.1(algorithm, version)
+    }
+}
+
+/// A purpose whose operation authenticates this associated data, so that it can meet the condition of a binding.
+pub struct WithAssociatedData<'a, P>(pub P, pub &'a [u8]);
+
+impl<P: LazyKeyUsePurpose> LazyKeyUsePurpose for WithAssociatedData<'_, P> {
+    fn operation(&self) -> Operation {
+        self.0.operation()
+    }
+
+    fn associated_data(&self) -> Option<&[u8]> {
+        Some(self.1)
+    }
+
+    fn check(&self, key: &KeyRecord) -> Result<(), ApiError> {
+        self.0.check(key)
+    }
+
+    fn full_purpose(&self, algorithm: Algorithm, version: u32) -> Result<KeyUsePurpose, ApiError> {
+        self.0.full_purpose(algorithm, version)
     }
 }

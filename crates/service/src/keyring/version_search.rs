@@ -4,7 +4,8 @@
 //! audit log and in the key's usage.
 
 use super::purpose::{LazyKeyUsePurpose, Purpose};
-use super::{KeyUseAuthorization, KeyUseAuthorizer, KeyUseBlocker, KeyVersionSelector};
+use super::{KeyUseAuthorization, KeyUseAuthorizer, KeyUseBlocker, KeyVersionSelector, WantedUse};
+use crate::access::encryption_context::LazyContext;
 use crate::audit::journal_writer::{AuditDraft, Unaudited};
 use crate::error::ApiError;
 use crate::request::call_context::CallContext;
@@ -84,7 +85,8 @@ impl KeyUseAuthorizer {
         };
         loop {
             let who = point.identified(call, draft)?;
-            match self.usable(call, &who, Action::Verify, key, &point) {
+            let wanted = WantedUse { action: Action::Verify, context: LazyContext::of(None) };
+            match self.usable(call, &who, &wanted, key, &point) {
                 Ok((record, _)) => return Ok((record, point)),
                 Err(KeyUseBlocker::Refused(error)) => return Err(error),
                 Err(_) => point = self.newer_point(call, &point).await?,

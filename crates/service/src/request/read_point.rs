@@ -6,8 +6,9 @@ use super::validate::KeySelector;
 use super::visibility::Visibility;
 use crate::audit::journal_writer::AuditDraft;
 use crate::error::ApiError;
+use conclave_core::access::restriction::Rights;
 use conclave_core::access::roles::{Action, Role};
-use conclave_core::access::{self, Authenticated, Authorized, HeldRoles, Resource};
+use conclave_core::access::{self, Authenticated, Authorized, ContextCheck, HeldRoles, Resource};
 use conclave_core::approvals;
 use conclave_core::ids::{InstanceId, KeyId, RingId, TokenId};
 use conclave_core::instances::DEFAULT;
@@ -174,8 +175,22 @@ impl ViewAndTime {
         on: AccessTarget<'_>,
         place: Option<Resource>,
     ) -> Result<Authorized, ApiError> {
-        let resource = place.unwrap_or(Resource::UnknownKey);
-        let judged = access::authorize(&*self.view, who, action, resource, self.now.rights_ms());
+        self.permit_in_context(call, who, action, on, place, &|_| false)
+    }
+
+    /// Like `permit`, for a key use that may have an encryption context.
+    pub(crate) fn permit_in_context(
+        &self,
+        call: &CallContext,
+        who: &Authenticated,
+        action: Action,
+        on: AccessTarget<'_>,
+        place: Option<Resource>,
+        meets: ContextCheck<'_>,
+    ) -> Result<Authorized, ApiError> {
+        let (resource, now_ms) = (place.unwrap_or(Resource::UnknownKey), self.now.rights_ms());
+        let judged =
+            access::authorize_in_context(&*self.view, who, action, resource, meets, now_ms);
         self.seen(call, action, on, place, judged)
     }
 
@@ -248,9 +263,10 @@ impl ViewAndTime {
         }
     }
 
-    /// Whether the caller is an Administrator, and that role permits `action`.
+    /// Whether an Administrator binding of the caller permits `action`.
     fn administers(&self, call: &CallContext, action: Action) -> bool {
-        let holds = |who| self.held(&who).on(Resource::Cluster).any(|it| it == Role::Administrator);
+        let permits = |it: Rights<'_>| it.role == Role::Administrator && it.permits(action);
+        let holds = |who| self.held(&who).on(Resource::Cluster).any(permits);
         Role::Administrator.permits(action) && self.authenticate(call).is_ok_and(holds)
     }
 

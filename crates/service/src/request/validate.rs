@@ -134,6 +134,14 @@ pub fn description(text: &str) -> Result<(), ApiError> {
     names::description(text).map_err(|error| ApiError::field("description", error))
 }
 
+/// Validates a name or value in the context condition of a role binding, which approvers must be able to read.
+pub fn context_text(text: &str) -> Result<(), ApiError> {
+    match text.chars().find(|c| names::is_hidden(*c)) {
+        Some(c) => Err(ApiError::field("context", NameError::Hidden(c))),
+        None => Ok(()),
+    }
+}
+
 /// Validates a key's labels and returns them unchanged.
 pub fn labels(
     field: &str,

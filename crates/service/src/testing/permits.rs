@@ -57,7 +57,13 @@ impl AccessLookup for FakeAccessFacts {
 
     fn each_binding(&self, subject: &Subject, see: &mut dyn FnMut(&BindingRecord)) {
         let grant = Grant { role: Role::Reader, subject: subject.clone(), scope: Scope::Cluster };
-        see(&BindingRecord { id: Uuid::nil(), grant, until_ms: None, since: None });
+        see(&BindingRecord {
+            id: Uuid::nil(),
+            grant,
+            until_ms: None,
+            since: None,
+            restriction: None,
+        });
     }
 }
 

@@ -63,7 +63,14 @@ impl FakeGrpcNode {
             None => return not_faked(),
         };
         let (id, until) = ("b".to_owned(), r.until);
-        let binding = Some(v1::Binding { id, role: r.role, subject, scope: r.scope, until });
+        let binding = Some(v1::Binding {
+            restriction: None,
+            id,
+            role: r.role,
+            subject,
+            scope: r.scope,
+            until,
+        });
         Ok(Response::new(v1::BindingAnswer { binding, log_index: 6, replayed: false }))
     }
     async fn check_role(&self, _: Request<v1::CheckRoleRequest>) -> RpcResult<v1::CheckRoleAnswer> {

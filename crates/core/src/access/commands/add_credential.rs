@@ -33,6 +33,11 @@ impl CommandRules for AddCredential {
         true
     }
 
+    fn widens_rights(&self, step: &ApplyContext) -> bool {
+        // Even on oneself, a JWT subject brings the groups that its issuer asserts.
+        self.principal != step.principal || matches!(self.credential, Credential::Subject { .. })
+    }
+
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let mut owner = principal_helpers::find(step.state, self.principal)?;
         let id = self.credential.id();

@@ -24,6 +24,10 @@ impl CommandRules for AddIssuer {
         true
     }
 
+    fn widens_rights(&self, _: &ApplyContext) -> bool {
+        true
+    }
+
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
         let issuer = &self.issuer;

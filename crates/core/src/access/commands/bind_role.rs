@@ -7,6 +7,7 @@ use crate::access::grant::{Grant, Subject};
 use crate::access::model::BindingRecord;
 use crate::access::{HeldRoles, Resource, binding_limits_and_gc, principal_helpers};
 use crate::approvals::{PrivilegeImpact, accepted_approvers};
+use crate::feature_levels::NARROWED_BINDINGS;
 use crate::ids::PrincipalId;
 use crate::keys::model::KeyRecord;
 use crate::machine::prelude::*;
@@ -23,39 +24,42 @@ impl CommandRules for BindRole {
         PrivilegeImpact::Role(self.grant.role, self.grant.scope)
     }
 
+    fn since(&self) -> u32 {
+        self.restriction.as_ref().map_or(self.grant.role.since(), |_| NARROWED_BINDINGS)
+    }
+
     fn facts(&self) -> AuditFacts {
-        self.grant.facts()
+        self.grant.facts().and_restriction(self.restriction.as_deref())
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
-        check_grant(step, who, &self.grant)?;
+        let (grant, restriction) = (self.grant.clone(), self.restriction.clone());
+        let (id, until_ms, since) = (self.id, self.until_ms, step.since());
+        let mut binding = BindingRecord { id, grant, until_ms, since, restriction };
+        let former = step.read().binding(&self.grant);
+        // Replacing a binding also removes it.
+        check_grant(step, who, &self.grant, [&binding].into_iter().chain(&former))?;
+        self.restriction.as_ref().map_or(Ok(()), |it| it.check(self.grant.role))?;
         scope_exists(&step.read(), self.grant.scope)?;
-        self.check_unlocked(step)?;
+        let no_wider_than = former.filter(|former| {
+            end_ms(until_ms) <= end_ms(former.until_ms)
+                && former.rights().includes(binding.rights())
+        });
+        if no_wider_than.is_none() && step.key.as_ref().is_some_and(KeyRecord::has_locked_grants) {
+            return Err(Refusal::GrantsLocked);
+        }
         if let Subject::Group(group) = &self.grant.subject {
             LimitKind::NameBytes.check(group.len(), limits::NAME_BYTES)?;
         }
         binding_limits_and_gc::check_room(step, &self.grant)?;
-        let (id, grant, until_ms) = (self.id, self.grant.clone(), self.until_ms);
-        // Rebinding a role without extending it must not invalidate an approver's acceptance.
-        let is_kept = |former: &BindingRecord| {
-            end_ms(until_ms) <= end_ms(former.until_ms)
-                && accepted_approvers::is_required(&step.read())
-        };
-        let since = step.read().binding(&grant).filter(is_kept).map_or(step.since(), |it| it.since);
-        step.state.put_binding(&BindingRecord { id, grant, until_ms, since });
-        Ok(Effect::Binding(id))
-    }
-}
-
-impl BindRole {
-    /// Refuses a new or longer right on a key whose policy locks grants while its deletion is pending.
-    fn check_unlocked(&self, step: &ApplyContext) -> Result<(), Refusal> {
-        let is_locked = step.key.as_ref().is_some_and(KeyRecord::has_locked_grants);
-        let shortens = |former: BindingRecord| end_ms(self.until_ms) <= end_ms(former.until_ms);
-        match is_locked && !step.read().binding(&self.grant).is_some_and(shortens) {
-            true => Err(Refusal::GrantsLocked),
-            false => Ok(()),
+        // Rebinding a role without extending or widening it must not invalidate an approver's acceptance.
+        if let Some(former) =
+            no_wider_than.filter(|_| accepted_approvers::is_required(&step.read()))
+        {
+            binding.since = former.since;
         }
+        step.state.put_binding(&binding);
+        Ok(Effect::Binding(id))
     }
 }
 
@@ -64,11 +68,12 @@ fn end_ms(until_ms: Option<u64>) -> u64 {
 }
 
 /// Checks that the subject exists and is not the caller (directly or through a group), and that the caller may grant
-/// the role.
-pub(super) fn check_grant(
+/// the role and the rights of each of the `affected` bindings.
+pub(super) fn check_grant<'a>(
     step: &ApplyContext,
     who: &Authenticated,
     grant: &Grant,
+    affected: impl IntoIterator<Item = &'a BindingRecord>,
 ) -> Result<(), Refusal> {
     let Caller::Principal { principal, .. } = who.caller() else {
         return Err(Refusal::WrongCaller);
@@ -84,9 +89,10 @@ pub(super) fn check_grant(
     }
     let held = HeldRoles::of(&read, who, step.time.rights_ms());
     let on = Resource::of_scope(&read, grant.scope);
-    if !held.on(on).any(|role| role.may_grant(grant.role)) {
+    if !held.on(on).any(|it| it.role.may_grant(grant.role)) {
         return Err(Refusal::GrantNotHeld { role: grant.role });
     }
+    affected.into_iter().try_for_each(|binding| held.permit_grant(binding.rights(), on))?;
     if grant.role.is_cluster_only() && grant.scope != Scope::Cluster {
         return Err(Refusal::RoleScope { role: grant.role });
     }

@@ -39,6 +39,10 @@ impl CommandRules for CreateToken {
         true
     }
 
+    fn widens_rights(&self, step: &ApplyContext) -> bool {
+        self.principal != step.principal
+    }
+
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         self.create(step, who, None)
     }

@@ -17,6 +17,7 @@ mod unbind_role;
 use super::credentials::Credential;
 use super::grant::Grant;
 use super::issuers::IssuerRecord;
+use super::restriction::Restriction;
 use crate::ids::{PrincipalId, TokenId};
 use minicbor::{Decode, Encode};
 use uuid::Uuid;
@@ -91,7 +92,7 @@ pub struct RevokeToken {
     pub token: TokenId,
 }
 
-/// Binds a role.
+/// Binds a role, or replaces the binding with the same role, subject and scope.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct BindRole {
     /// The role, subject and scope to bind.
@@ -103,6 +104,9 @@ pub struct BindRole {
     /// When the binding expires, in milliseconds since the Unix epoch.
     #[n(2)]
     pub until_ms: Option<u64>,
+    /// What the binding permits less than its role.
+    #[n(3)]
+    pub restriction: Option<Box<Restriction>>,
 }
 
 /// Removes a role binding.

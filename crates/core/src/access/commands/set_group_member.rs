@@ -26,6 +26,10 @@ impl CommandRules for SetGroupMember {
             .and("member", self.member)
     }
 
+    fn widens_rights(&self, _: &ApplyContext) -> bool {
+        self.member
+    }
+
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         // Joining a group confers its roles, which would bypass the rule against granting roles to oneself.
         if self.principal == step.principal && !Mutant::SelfGrant.active() {

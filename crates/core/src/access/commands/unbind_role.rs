@@ -9,13 +9,17 @@ impl CommandRules for UnbindRole {
         CommandSpec::of_place("UnbindRole", Action::BindRole, self.grant.scope)
     }
 
+    fn since(&self) -> u32 {
+        self.grant.role.since()
+    }
+
     fn facts(&self) -> AuditFacts {
         self.grant.facts()
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
-        check_grant(step, who, &self.grant)?;
         let binding = step.read().binding(&self.grant);
+        check_grant(step, who, &self.grant, &binding)?;
         let binding = binding.ok_or(Refusal::NotFound { what: ObjectKind::Binding })?;
         step.state.delete_binding(&self.grant);
         Ok(Effect::Binding(binding.id))

@@ -38,6 +38,14 @@ impl CommandRules for SetApprovalPolicy {
         self.existing_keys.into_iter().fold(facts, |facts, it| facts.and("existing_keys", it))
     }
 
+    fn widens_rights(&self, _: &ApplyContext) -> bool {
+        // Such a policy lets Writers delete keys among themselves.
+        let lends = |it: &ApprovalPolicy| {
+            it.covers(Action::DeleteKey) && !it.role.permits(Action::DeleteKey)
+        };
+        self.policy.as_ref().is_some_and(lends)
+    }
+
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
         match self.scope {

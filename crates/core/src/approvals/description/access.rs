@@ -67,10 +67,20 @@ impl CommandDescriber<'_> {
     }
 
     pub(super) fn bind_role(&self, command: &BindRole) -> String {
-        let BindRole { grant: Grant { role, subject, scope }, id: _, until_ms } = command;
+        let BindRole { grant: Grant { role, subject, scope }, id: _, until_ms, restriction } =
+            command;
         let until = until_ms.map_or_else(String::new, |at| format!(" until {}", self.0.time(at)));
         let (subject, scope) = (self.subject(subject), self.scope(scope));
-        format!("bind the role {role} to {subject} in {scope}{until}")
+        let (actions, context) = restriction
+            .as_deref()
+            .map_or((None, None), |it| (it.actions.as_ref(), it.context.as_ref()));
+        let only = actions.map_or_else(String::new, |all| {
+            format!(", only for {}", list(all.iter().map(ToString::to_string), "nothing"))
+        });
+        let context = context.map_or_else(String::new, |condition| {
+            format!(", for key uses whose encryption context has {condition}")
+        });
+        format!("bind the role {role} to {subject} in {scope}{until}{only}{context}")
     }
 
     pub(super) fn unbind_role(&self, command: &UnbindRole) -> String {

@@ -26,6 +26,10 @@ impl CommandRules for DeleteRing {
         AuditFacts::one("ring", self.ring)
     }
 
+    fn widens_rights(&self, _: &ApplyContext) -> bool {
+        self.force
+    }
+
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let (instance, id) = (self.instance, self.ring);
         let mut record = instances::find_open(step, instance)?;

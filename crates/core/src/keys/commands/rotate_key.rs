@@ -1,6 +1,7 @@
 //! Manual key rotation, and the import of a key version.
 
 use super::RotateKey;
+use crate::access::{self, Resource};
 use crate::approvals::PrivilegeImpact;
 use crate::keys::history::EventKind;
 use crate::keys::lifecycle::KeyAction;
@@ -26,7 +27,12 @@ impl CommandRules for RotateKey {
         if self.is_imported() { PrivilegeImpact::Material } else { PrivilegeImpact::Nothing }
     }
 
-    fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
+        // Whoever supplies the material can decrypt with it, which the right to rotate must not allow.
+        if let Some(key) = step.key.as_ref().filter(|_| self.is_imported()) {
+            let (on, now_ms) = (Resource::of_key(key), step.time.rights_ms());
+            access::authorize(&step.read(), who, Action::CreateKey, on, now_ms)?;
+        }
         let seal = seal::confirmed(step.state)?;
         on_key(step, self, |step, key| {
             let now_ms = step.now_ms;

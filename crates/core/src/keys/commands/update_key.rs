@@ -19,6 +19,10 @@ impl CommandRules for UpdateKey {
         }
     }
 
+    fn widens_rights(&self, _: &ApplyContext) -> bool {
+        self.ring.is_some()
+    }
+
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         self.may_move(step, who)?;
         on_key(step, self, |step, key| {

@@ -3,12 +3,14 @@
 mod ceremony_refusal;
 mod refusal;
 mod refusal_details;
+mod restriction_refusal;
 
 pub use ceremony_refusal::CeremonyProblem;
 pub use refusal::{Refusal, join_with_or};
 pub use refusal_details::{
     KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, TransitProblem, VersionToggleRefusal,
 };
+pub use restriction_refusal::RestrictionProblem;
 
 use crate::access::grant::Scope;
 use crate::access::roles::Action;

@@ -4,6 +4,7 @@ use super::ceremony_refusal::CeremonyProblem;
 use super::refusal_details::{
     KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, TransitProblem, VersionToggleRefusal,
 };
+use super::restriction_refusal::RestrictionProblem;
 use crate::access::roles::{Action, Role};
 use crate::approvals::entitlement::EntitlementKind;
 use crate::ids::{CeremonyId, MemberId};
@@ -56,7 +57,7 @@ pub enum Refusal {
         floor: u64,
     },
     /// No role permits the action.
-    #[error("{} requires {}", action.activity(), one_of(action.permitted_by()))]
+    #[error("{} requires the action {action}, from {}", action.activity(), one_of(action.permitted_by()))]
     #[n(4)]
     PermissionDenied {
         /// The action.
@@ -91,6 +92,10 @@ pub enum Refusal {
         #[n(0)]
         role: Role,
     },
+    /// A narrowed binding of the caller does not permit this, or a new restriction is invalid.
+    #[error("{0}")]
+    #[n(61)]
+    Restriction(#[n(0)] RestrictionProblem),
     /// The caller has already approved. Making the request counts as the requester's approval.
     #[error(
         "you have already approved this request; each principal counts once, including the requester"
@@ -464,6 +469,7 @@ impl Refusal {
             | Self::WrongCaller
             | Self::InSession
             | Self::GrantNotHeld { .. } => Reason::PermissionDenied,
+            Self::Restriction(problem) => problem.reason(),
             Self::Expired => Reason::Expired,
             Self::WindowOver { .. } => Reason::WindowOver,
             Self::Retention { .. } => Reason::Retention,
@@ -566,6 +572,7 @@ impl Refusal {
             Self::PermissionDenied { action } => {
                 facts.insert("action", action.to_string());
             }
+            Self::Restriction(problem) => problem.add_metadata(&mut facts),
             Self::OldEpoch { given, current } => {
                 facts.insert("given", given.to_string());
                 facts.insert("current", current.to_string());

@@ -102,6 +102,7 @@ fn add_admin(
         grant,
         until_ms: None,
         since,
+        restriction: None,
     });
     Ok(Some(Effect::Principal(principal)))
 }

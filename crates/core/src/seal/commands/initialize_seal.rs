@@ -102,7 +102,13 @@ fn add_first_admin(step: &mut ApplyContext, admin: &FirstAdmin) -> Option<u64> {
         let grant = first_grant(admin.principal, role);
         // Derive the id: `apply` has no randomness, and the command need not carry another id.
         let id = Uuid::from_u128(admin.principal.0.as_u128() ^ mark);
-        step.state.put_binding(&BindingRecord { id, grant, until_ms: None, since: None });
+        step.state.put_binding(&BindingRecord {
+            id,
+            grant,
+            until_ms: None,
+            since: None,
+            restriction: None,
+        });
     }
     expires_at_ms
 }

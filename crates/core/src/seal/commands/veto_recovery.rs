@@ -31,7 +31,7 @@ impl CommandRules for StopRecovery {
         }
         let held = HeldRoles::of(&state, who, now_ms);
         let mut roles = places.into_iter().flat_map(|it| held.on(Resource::of_scope(&state, it)));
-        if !roles.any(|role| role == Role::Manager) {
+        if !roles.any(|it| it.role == Role::Manager && it.is_unrestricted()) {
             return Err(CeremonyProblem::NoManager.into());
         }
         custodian_recovery::stop(step, &mut seal, |it| it.goal == goal);

@@ -105,6 +105,40 @@ fn place(visit: &ConsoleRequest) -> Result<(InProcessClient, String), ConsoleErr
     Ok((visit.with_reason(caller)?, scope))
 }
 
+/// Reads the form's actions, separated by commas, and its context pairs, one on each line.
+fn restriction(visit: &ConsoleRequest) -> v1::Restriction {
+    let items = |name, separator| {
+        visit.form(name).split(separator).map(str::trim).filter(|it| !it.is_empty())
+    };
+    // A line without a name is passed on as such, and the API refuses it.
+    let pair = |line: &str| {
+        let (name, value) = line.split_once('=').unwrap_or(("", line));
+        v1::ContextPair { name: name.to_owned(), value: value.to_owned() }
+    };
+    v1::Restriction {
+        actions: items("only", ',').map(str::to_owned).collect(),
+        context: items("context", '\n').map(pair).collect(),
+        exact_context: false,
+    }
+}
+
+async fn bind(visit: &ConsoleRequest) -> Result<v1::BindingAnswer, ConsoleError> {
+    let ((caller, scope), role) = (place(visit)?, visit.form("role").to_owned());
+    let (name, is_group) = (visit.form("subject").to_owned(), visit.form("kind") == "group");
+    let restriction = Some(restriction(visit)).filter(|it| *it != v1::Restriction::default());
+    if restriction.is_none() {
+        use v1::bind_role_request::Subject::{Group, Principal};
+        let subject = Some(if is_group { Group(name) } else { Principal(name) });
+        let request = v1::BindRoleRequest { role, subject, scope, ..Default::default() };
+        return Ok(caller.change::<rpc::BindRole>(request).await?);
+    }
+    use v1::bind_narrowed_role_request::Subject::{Group, Principal};
+    let subject = Some(if is_group { Group(name) } else { Principal(name) });
+    let request =
+        v1::BindNarrowedRoleRequest { role, subject, scope, restriction, ..Default::default() };
+    Ok(caller.change::<rpc::BindNarrowedRole>(request).await?)
+}
+
 pub(super) async fn change(visit: &ConsoleRequest) -> PageResult {
     let field = |name: &str| visit.form(name).to_owned();
     let said = match visit.form("do") {
@@ -112,16 +146,7 @@ pub(super) async fn change(visit: &ConsoleRequest) -> PageResult {
             let request = v1::RevokeTokenRequest { token_id: field("token"), ..Default::default() };
             FlashMessage::done("revoked", visit.change::<rpc::RevokeToken>(request).await?.replayed)
         }
-        "bind" => {
-            use v1::bind_role_request::Subject;
-            let subject = Some(match visit.form("kind") {
-                "group" => Subject::Group(field("subject")),
-                _ => Subject::Principal(field("subject")),
-            });
-            let ((caller, scope), role) = (place(visit)?, field("role"));
-            let request = v1::BindRoleRequest { role, subject, scope, ..Default::default() };
-            FlashMessage::done("bound", caller.change::<rpc::BindRole>(request).await?.replayed)
-        }
+        "bind" => FlashMessage::done("bound", bind(visit).await?.replayed),
         "unbind" => {
             use v1::unbind_role_request::Subject;
             let subject = Some(match field("subject").split_once(':') {

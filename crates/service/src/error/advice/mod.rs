@@ -6,7 +6,8 @@
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::keys::lifecycle::{Allowed, DeletionPolicyError, KeyAction, KeyState};
 use conclave_core::machine::outcome::{
-    CeremonyProblem, KeyKindProblem, ObjectKind, Refusal, VersionToggleRefusal, join_with_or,
+    CeremonyProblem, KeyKindProblem, ObjectKind, Refusal, RestrictionProblem, VersionToggleRefusal,
+    join_with_or,
 };
 use std::borrow::Cow;
 
@@ -25,6 +26,7 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
             "check whether the request took effect; if not, retry with a new request ID"
         }
         Refusal::PermissionDenied { action } => return Cow::Owned(after_denial(*action)),
+        Refusal::Restriction(problem) => after_restriction(problem),
         Refusal::WrongCaller => {
             "initialize with an operator certificate: `client_cert`, `client_key`; for anything else, use a principal's token: `token_file`"
         }
@@ -149,6 +151,27 @@ fn after_denial(action: Action) -> String {
         "use credentials with such a role in this scope, or ask {} other than yourself to grant you {role}: `BindRole`",
         join_with_or(role.granted_by().map(with_article))
     )
+}
+
+fn after_restriction(problem: &RestrictionProblem) -> &'static str {
+    use RestrictionProblem as P;
+    match problem {
+        P::ActionExcluded { .. } => {
+            "use other credentials, or ask a Manager or an Administrator to grant you the action"
+        }
+        P::ContextMismatch { .. } => {
+            "pass these pairs as the encryption context of AWS KMS, or as associated data that is a JSON object of strings"
+        }
+        P::NeedsUnrestricted { .. } | P::NotHeld { .. } => {
+            "ask a Manager or an Administrator whose binding is not narrowed"
+        }
+        P::Empty => "name an action or a pair, or bind the whole role",
+        P::NotOfRole { .. } => "leave the action out, or choose a role that permits it",
+        P::ActionWithoutContext { .. } | P::UnusedCondition => {
+            "bind the actions that have no encryption context separately, without a condition"
+        }
+        P::TooLarge => "use fewer or shorter pairs, or one principal for each set of pairs",
+    }
 }
 
 fn with_article(role: Role) -> String {

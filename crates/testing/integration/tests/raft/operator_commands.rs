@@ -144,5 +144,5 @@ fn token() -> Command {
 fn role() -> Command {
     let subject = Subject::Principal(PrincipalId(OPERATOR));
     let grant = Grant { role: Role::Operator, subject, scope: Scope::Cluster };
-    Command::BindRole(BindRole { grant, id: OPERATOR, until_ms: None })
+    Command::BindRole(BindRole { grant, id: OPERATOR, until_ms: None, restriction: None })
 }

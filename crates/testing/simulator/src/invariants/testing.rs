@@ -107,7 +107,12 @@ impl ScriptedRun {
         let grant = Grant { role: Role::KeyPurge, subject, scope: Scope::Cluster };
         script.step(
             admin(),
-            Command::BindRole(BindRole { grant, id: Uuid::from_u128(8), until_ms: None }),
+            Command::BindRole(BindRole {
+                grant,
+                id: Uuid::from_u128(8),
+                until_ms: None,
+                restriction: None,
+            }),
         );
         script
     }
@@ -448,7 +453,12 @@ impl ScriptedRun {
             Action::BindSelf => {
                 let subject = Subject::Principal(ADMIN);
                 let grant = Grant { role: Role::Auditor, subject, scope: Scope::Cluster };
-                Command::BindRole(BindRole { grant, id: Uuid::from_u128(7), until_ms: None })
+                Command::BindRole(BindRole {
+                    grant,
+                    id: Uuid::from_u128(7),
+                    until_ms: None,
+                    restriction: None,
+                })
             }
             Action::Seal => Command::Seal(Seal),
             other => panic!("{other:?} is no change by a client"),

@@ -29,7 +29,12 @@ pub(super) fn judge(subject: &BenchmarkFixture, bindings: u64, meter: &mut impl 
     for number in 1..=bindings {
         let group = Whom::Group(format!("group-{number}"));
         let grant = Grant { role: Role::Reader, subject: group, scope: Scope::Cluster };
-        let bind = BindRole { grant, id: Uuid::from_u64_pair(3, number), until_ms: None };
+        let bind = BindRole {
+            grant,
+            id: Uuid::from_u64_pair(3, number),
+            until_ms: None,
+            restriction: None,
+        };
         apply_to(&mut machine, &entry(&caller, number, Command::BindRole(bind)));
     }
     let view = StateView::load(&machine.records, machine.index);

@@ -149,6 +149,7 @@ fn command(from: &mut PostcardReader<'_>) -> PostcardResult<Command> {
             grant: grant(from)?,
             id: from.uuid()?,
             until_ms: from.optional_u64()?,
+            restriction: None,
         }),
         15 => Command::UnbindRole(c::UnbindRole { grant: grant(from)? }),
         16 => Command::Tick(c::Tick),

@@ -290,7 +290,7 @@ pub fn token(from: &mut PostcardReader<'_>) -> PostcardResult<TokenRecord> {
 
 pub fn binding(from: &mut PostcardReader<'_>) -> PostcardResult<BindingRecord> {
     let (id, grant) = (from.uuid()?, grant(from)?);
-    Ok(BindingRecord { id, grant, until_ms: from.optional_u64()?, since: None })
+    Ok(BindingRecord { id, grant, until_ms: from.optional_u64()?, since: None, restriction: None })
 }
 
 /// Decodes an audit record. Its hash is unchanged, so the audit chain continues across the migration.

@@ -303,6 +303,11 @@ async fn access(rpc: Access, w: Rc<World>) -> Option<Request> {
             json!({"ttlS": w.maybe(DAY_S), "keepSecret": w.maybe(true)})
         }
         BindRole => binding(w, false).await,
+        BindNarrowedRole => {
+            let mut request = binding(w, false).await;
+            request["restriction"] = json!({"actions": ["GetKey"]});
+            request
+        },
         UnbindRole => binding(w, true).await,
         GetPrincipal | ListPrincipals | ListIssuers | GetCaller | ListPermissions | ListTokens | ListBindings
         | ListKeyBindings | CheckRole => return None,

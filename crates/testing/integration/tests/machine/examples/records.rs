@@ -410,6 +410,7 @@ pub fn binding_record() -> BindingRecord {
         grant: group_grant(Role::Manager, "shop"),
         until_ms: Some(START_MS),
         since: Some(300),
+        restriction: None,
     }
 }
 

@@ -340,7 +340,7 @@ pub fn group_grant(role: Role, group: &str) -> Grant {
 
 pub fn bind(grant: Grant, until_ms: Option<u64>) -> Command {
     let id = id("binding", &format!("{grant:?}"));
-    Command::BindRole(BindRole { grant, id, until_ms })
+    Command::BindRole(BindRole { grant, id, until_ms, restriction: None })
 }
 
 pub fn unbind(grant: Grant) -> Command {

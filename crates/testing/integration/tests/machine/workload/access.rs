@@ -143,6 +143,7 @@ impl Workload {
             grant: Grant { role, subject, scope },
             id: self.fresh_id(),
             until_ms: self.maybe(25, |it| it.now_ms() + it.period()),
+            restriction: None,
         };
         self.by_staff(Command::BindRole(command))
     }

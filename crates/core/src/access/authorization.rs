@@ -1,0 +1,291 @@
+//! Decides whether a caller's role bindings permit an action on a resource. The default is to deny.
+
+use super::caller::Caller;
+use super::grant::{Scope, Subject};
+use super::model::BindingRecord;
+use super::restriction::{ContextCondition, Restriction, Rights};
+use super::roles::{Action, Role};
+use super::{AccessLookup, Authenticated, Resource};
+use crate::ids::PrincipalId;
+use crate::machine::outcome::{Refusal, RestrictionProblem};
+use std::collections::BTreeSet;
+
+/// Proof that a role of the caller permits `action` on a resource. Only this module makes one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Authorized {
+    action: Action,
+    on: Resource,
+    by: Option<Role>,
+    is_conditional: bool,
+}
+
+impl Authorized {
+    /// The permitted action.
+    pub fn action(self) -> Action {
+        self.action
+    }
+
+    /// The resource on which the action is permitted.
+    pub fn on(self) -> Resource {
+        self.on
+    }
+
+    /// The first role that permits the action; `None` if any authenticated caller may perform it.
+    pub fn by(self) -> Option<Role> {
+        self.by
+    }
+
+    /// Whether the permission depends on the call's encryption context, and so holds for no other call.
+    pub fn is_conditional(self) -> bool {
+        self.is_conditional
+    }
+}
+
+/// Says whether the encryption context of a call meets a condition.
+pub type ContextCheck<'a> = &'a dyn Fn(&ContextCondition) -> bool;
+
+/// For a call that has no encryption context.
+const NO_CONTEXT: ContextCheck<'static> = &|_| false;
+
+/// For the approval request of a key use. The node checks the context before the request, and again before the use.
+pub(crate) const CHECKED_BY_NODE: ContextCheck<'static> = &|_| true;
+
+/// Checks that a binding of the caller permits `action` on a resource at `now_ms`, for a call without an encryption
+/// context.
+///
+/// A resource outside all scopes of the caller's roles is reported as not found, to hide its existence. The cluster
+/// itself is not hidden. A caller without any role always gets "permission denied", which reveals nothing either.
+///
+/// # Errors
+/// [`Refusal::PermissionDenied`], [`Refusal::Restriction`] or [`Refusal::NotFound`].
+pub fn authorize(
+    facts: &dyn AccessLookup,
+    who: &Authenticated,
+    action: Action,
+    on: Resource,
+    now_ms: u64,
+) -> Result<Authorized, Refusal> {
+    authorize_in_context(facts, who, action, on, NO_CONTEXT, now_ms)
+}
+
+/// Like [`authorize`], for a call that may have an encryption context. `meets` is called only if a binding has a
+/// condition.
+///
+/// # Errors
+/// As [`authorize`].
+pub fn authorize_in_context(
+    facts: &dyn AccessLookup,
+    who: &Authenticated,
+    action: Action,
+    on: Resource,
+    meets: ContextCheck<'_>,
+    now_ms: u64,
+) -> Result<Authorized, Refusal> {
+    let free = |by| Ok(Authorized { action, on, by, is_conditional: false });
+    let principal = match who.caller() {
+        Caller::Principal { principal, .. } => *principal,
+        // An operator certificate permits reading the cluster status and no other role-based action.
+        Caller::Operator { .. } if action == Action::Status => return free(Some(Role::Operator)),
+        Caller::Operator { .. } | Caller::Custodian | Caller::Cluster => {
+            return Err(Refusal::PermissionDenied { action });
+        }
+    };
+    if action == Action::Random {
+        return free(None);
+    }
+    let mut check = PermissionCheck::of(action, on, meets);
+    let subjects = || subjects(principal, who.groups());
+    // The bindings in other scopes cannot permit a use, and a caller may have thousands of them.
+    for subject in subjects() {
+        facts.each_binding_on(&subject, on, &mut |it| check.see_current(it, now_ms));
+    }
+    if !check.holds_here {
+        subjects().for_each(|it| facts.each_binding(&it, &mut |it| check.see_current(it, now_ms)));
+    }
+    check.verdict()
+}
+
+/// A principal and its groups.
+fn subjects(principal: PrincipalId, groups: &BTreeSet<String>) -> impl Iterator<Item = Subject> {
+    [Subject::Principal(principal)].into_iter().chain(groups.iter().cloned().map(Subject::Group))
+}
+
+/// Accumulates a caller's bindings and decides whether they permit an action on a resource.
+struct PermissionCheck<'a> {
+    action: Action,
+    on: Resource,
+    meets: ContextCheck<'a>,
+    /// The first role that permits the action with any context.
+    always_by: Option<Role>,
+    /// The role of a binding whose condition the call meets.
+    matched_by: Option<Role>,
+    /// What keeps a binding from permitting the action although its role does.
+    obstacle: Option<RestrictionProblem>,
+    holds_any: bool,
+    holds_here: bool,
+}
+
+impl<'a> PermissionCheck<'a> {
+    fn of(action: Action, on: Resource, meets: ContextCheck<'a>) -> Self {
+        let (always_by, matched_by, obstacle, holds_any, holds_here) = Default::default();
+        Self { action, on, meets, always_by, matched_by, obstacle, holds_any, holds_here }
+    }
+
+    fn see_current(&mut self, binding: &BindingRecord, now_ms: u64) {
+        if binding.is_current(now_ms) {
+            self.see(binding.rights(), binding.grant.scope);
+        }
+    }
+
+    fn see(&mut self, rights: Rights<'_>, scope: Scope) {
+        let (action, role) = (self.action, rights.role);
+        // A role in any scope is enough to read the cluster status.
+        let here = self.on.is_in(scope) || action == Action::Status;
+        self.holds_any = true;
+        self.holds_here |= here;
+        if !here || !role.permits(action) {
+            return;
+        }
+        if !rights.permits(action) {
+            self.obstacle.get_or_insert(RestrictionProblem::ActionExcluded { role, action });
+            return;
+        }
+        match rights.condition(action) {
+            None => self.always_by = Some(self.always_by.map_or(role, |by| by.min(role))),
+            Some(_) if self.always_by.or(self.matched_by).is_some() => {}
+            Some(condition) if (self.meets)(condition) => self.matched_by = Some(role),
+            // An unmet condition tells the caller more than an excluded action. One of them is enough.
+            Some(_)
+                if matches!(self.obstacle, Some(RestrictionProblem::ContextMismatch { .. })) => {}
+            Some(condition) => {
+                let condition = Box::new(condition.clone());
+                self.obstacle = Some(RestrictionProblem::ContextMismatch { action, condition });
+            }
+        }
+    }
+
+    fn verdict(self) -> Result<Authorized, Refusal> {
+        let Self { action, on, always_by, matched_by, obstacle, holds_any, holds_here, .. } = self;
+        match (always_by.or(matched_by), obstacle) {
+            (by @ Some(_), _) => {
+                Ok(Authorized { action, on, by, is_conditional: always_by.is_none() })
+            }
+            (None, Some(obstacle)) => Err(obstacle.into()),
+            (None, None) if holds_here || !holds_any || on == Resource::Cluster => {
+                Err(Refusal::PermissionDenied { action })
+            }
+            (None, None) => Err(Refusal::NotFound { what: on.thing() }),
+        }
+    }
+}
+
+/// The role bindings that a principal holds at one moment, directly or through its groups.
+#[derive(Clone, Debug)]
+pub struct HeldRoles(BTreeSet<(Role, Scope, Option<Box<Restriction>>)>);
+
+impl HeldRoles {
+    /// The roles that `principal` holds at `now_ms`.
+    pub fn by(
+        facts: &dyn AccessLookup,
+        principal: PrincipalId,
+        groups: &BTreeSet<String>,
+        now_ms: u64,
+    ) -> Self {
+        let mut held = BTreeSet::new();
+        for subject in subjects(principal, groups) {
+            facts.each_binding(&subject, &mut |it| {
+                if it.is_current(now_ms) {
+                    held.insert((it.grant.role, it.grant.scope, it.restriction.clone()));
+                }
+            });
+        }
+        Self(held)
+    }
+
+    /// The roles that a caller holds at `now_ms`.
+    pub fn of(facts: &dyn AccessLookup, who: &Authenticated, now_ms: u64) -> Self {
+        Self::by(facts, who.caller().principal(), who.groups(), now_ms)
+    }
+
+    /// Checks that one of the bindings permits `action` on a resource, see [`authorize`].
+    ///
+    /// # Errors
+    /// As [`authorize`].
+    pub fn permit(&self, action: Action, on: Resource) -> Result<Authorized, Refusal> {
+        self.permit_in_context(action, on, NO_CONTEXT)
+    }
+
+    /// Like [`Self::permit`], for a call that may have an encryption context.
+    ///
+    /// # Errors
+    /// As [`authorize`].
+    pub fn permit_in_context(
+        &self,
+        action: Action,
+        on: Resource,
+        meets: ContextCheck<'_>,
+    ) -> Result<Authorized, Refusal> {
+        let mut check = PermissionCheck::of(action, on, meets);
+        self.all().for_each(|(rights, scope)| check.see(rights, scope));
+        check.verdict()
+    }
+
+    /// Checks that a binding without a restriction permits `action` on a resource. Commands that can widen rights in
+    /// other ways than by a grant need this, because no restriction could bound their effect.
+    ///
+    /// # Errors
+    /// [`RestrictionProblem::NeedsUnrestricted`].
+    pub fn permit_unrestricted(&self, action: Action, on: Resource) -> Result<(), Refusal> {
+        match self.on(on).any(|rights| rights.is_unrestricted() && rights.permits(action)) {
+            true => Ok(()),
+            false => Err(RestrictionProblem::NeedsUnrestricted { action }.into()),
+        }
+    }
+
+    /// Checks that the holder may create or remove a binding with the rights `granted` on a resource. Principals grant
+    /// only what they hold, except for an Administrator whose binding is not narrowed.
+    ///
+    /// # Errors
+    /// [`Refusal::GrantNotHeld`] or [`Refusal::Restriction`].
+    pub fn permit_grant(&self, granted: Rights<'_>, on: Resource) -> Result<(), Refusal> {
+        let binds =
+            |it: &Rights<'_>| it.permits(Action::BindRole) && it.role.may_grant(granted.role);
+        let binding: Vec<_> = self.on(on).filter(binds).collect();
+        if binding.is_empty() {
+            return Err(Refusal::GrantNotHeld { role: granted.role });
+        }
+        if binding.iter().any(|it| it.is_unrestricted()) {
+            return Ok(());
+        }
+        let holds = |action| self.on(on).any(|it| it.covers(action, granted.condition(action)));
+        if let Some(action) = granted.actions().find(|action| !holds(*action)) {
+            return Err(RestrictionProblem::NotHeld { action }.into());
+        }
+        if granted.is_unrestricted() && granted.permits(Action::BindRole) {
+            return Err(RestrictionProblem::NeedsUnrestricted { action: Action::BindRole }.into());
+        }
+        Ok(())
+    }
+
+    /// Whether the principal holds no role.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The rights of each binding, with its scope.
+    pub fn all(&self) -> impl Iterator<Item = (Rights<'_>, Scope)> {
+        self.0.iter().map(|(role, scope, restriction)| {
+            (Rights { role: *role, restriction: restriction.as_deref() }, *scope)
+        })
+    }
+
+    /// The rights of each binding that applies to a resource.
+    pub fn on(&self, on: Resource) -> impl Iterator<Item = Rights<'_>> {
+        self.all().filter(move |(_, scope)| on.is_in(*scope)).map(|(rights, _)| rights)
+    }
+
+    /// The scopes in which one of the bindings permits `action`, at least with some encryption context.
+    pub fn scopes(&self, action: Action) -> impl Iterator<Item = Scope> {
+        self.all().filter(move |(rights, _)| rights.permits(action)).map(|(_, scope)| scope)
+    }
+}
