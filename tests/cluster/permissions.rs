@@ -337,8 +337,7 @@ rules! { |client, world|
     ListKeyBindings => client.list_key_bindings(v1::ListKeyBindingsRequest { key: "orders".into(), ..Default::default() });
     ListBindings => client.list_bindings();
     CheckRole => client.check_role(v1::CheckRoleRequest {
-        principal: "spare".into(), action: "Encrypt".into(), key: "orders".into(),
-    });
+        principal: "spare".into(), action: "Encrypt".into(), key: "orders".into(), ..Default::default() });
 
     ListApprovalPolicies => client.list_approval_policies();
     ListKeyApprovalPolicies => client.list_key_approval_policies(Default::default());

@@ -202,6 +202,7 @@ async fn bindings_are_listed_checked_and_taken_away() {
         principal: "alice".to_owned(),
         action: action.to_owned(),
         key: "orders".to_owned(),
+        ..Default::default()
     };
     let verdict = admin.check_role(check("Encrypt")).await.unwrap();
     assert_eq!(

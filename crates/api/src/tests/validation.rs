@@ -356,6 +356,7 @@ async fn wrong_fields_of_access_requests() {
         principal: "admin".to_owned(),
         action: "Fly".to_owned(),
         key: String::new(),
+        ..Default::default()
     };
     table.push_str(&line("action", &admin.check_role(request).await.unwrap_err()));
     assert_eq!(cluster.index(), index);
