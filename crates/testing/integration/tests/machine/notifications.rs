@@ -20,7 +20,7 @@ fn company() -> ScriptedCluster {
     let mut script = ScriptedCluster::unsealed();
     let level = feature_levels::NOTICES;
     script.cluster().send(Command::RaiseFeatureLevel(RaiseFeatureLevel { level })).unwrap();
-    for role in Role::ALL {
+    for role in Role::ALL.into_iter().filter(|role| role.since() <= level) {
         let name = role.to_string();
         script.add(&name, &[role]);
         script.admin().send(mail(&name, Some("somebody@shop.example"))).unwrap();

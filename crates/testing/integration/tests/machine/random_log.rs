@@ -27,6 +27,9 @@ use conclave_core::membership::RevokedCertificate;
 use conclave_core::state::record_store::MemoryRecords;
 use uuid::Uuid;
 
+/// The log draws from the first roles only, so that new ones do not change its bytes.
+const ROLES_OF_PINNED_LOG: usize = 8;
+
 const PEOPLE: [&str; 6] = ["ann", "bob", "cid", "dan", "eve", "fay"];
 /// The number of entries after which fresh principals and keys are used; otherwise all would end up disabled.
 const ERA: u64 = 400;
@@ -655,6 +658,7 @@ impl RandomLogGenerator {
                         Command::TakeImportParams(TakeImportParams {
                             instance: instance_id(&instance),
                             id,
+                            scope: None,
                         })
                     }
                     None => create_import_params(&instance, &self.machine.index.to_string()),
@@ -755,7 +759,7 @@ impl RandomLogGenerator {
     }
 
     fn grant(&mut self) -> Grant {
-        let role = *self.dice.pick(&Role::ALL);
+        let role = *self.dice.pick(&Role::ALL[..ROLES_OF_PINNED_LOG]);
         if self.dice.chance(30) {
             return group_grant(role, &self.group());
         }

@@ -257,9 +257,10 @@ fn the_random_log_reaches_what_can_be_reached() {
         .map(|refusal| format!("{refusal:?}"))
         .collect();
     // Applying never uses a key version, and a random log does not rotate one key 100 times. `lone_attacker` covers
-    // random votes by fake approvers.
+    // random votes by fake approvers, and `escalation` narrowed bindings.
     let expected = [
         "FeatureLevel { needed: 2, level: 1 }",
+        "Restriction(NotHeld { action: Decrypt })",
         "NotAccepted { what: Role(Manager) }",
         "VersionDisabled { version: 2 }",
         "VersionTooOld { version: 1, minimum: 2 }",

@@ -8,10 +8,10 @@ use conclave_core::machine::apply::{TouchedRecords, apply};
 use conclave_core::machine::entry::Entry;
 use conclave_core::machine::model::MachineRecord;
 use conclave_core::machine::outcome::{Applied, Outcome};
-use conclave_core::state::digest::{StateDigest, TouchedRecordKey};
+use conclave_core::state::digest::{DigestTrackingRecords, StateDigest, TouchedRecordKey};
 use conclave_core::state::record_store::{Record, Records, Table};
 use conclave_core::state::view::StateView;
-use conclave_core::state::{MACHINE, State, key_id_of};
+use conclave_core::state::{MACHINE, State, StateMut, key_id_of};
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
@@ -36,6 +36,15 @@ impl<R: Records> TestStateMachine<R> {
             touched.for_each(|touched| before.assert_may_touch(&self.state(), &applied, touched));
         }
         (applied, changes)
+    }
+
+    /// Writes records directly, to set up a state that no command of the test's callers could.
+    pub fn overwrite(&mut self, write: impl FnOnce(&mut StateMut<'_>)) {
+        let mut touched = Vec::new();
+        let mut records =
+            DigestTrackingRecords::new(&mut self.records, &mut self.digest, &mut touched);
+        write(&mut StateMut(&mut records));
+        self.view = StateView::load(&self.records, self.index);
     }
 
     pub fn state(&self) -> State<'_> {

@@ -8,6 +8,7 @@ mod manual;
 mod oracle;
 mod outcomes;
 mod random;
+mod restrictions;
 mod transit;
 
 use crate::machine::approvals::{approve, company, set_policy, state, waits};

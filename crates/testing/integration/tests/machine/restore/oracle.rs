@@ -1,6 +1,7 @@
 //! Invariants that must hold after a restore, checked on full states without using the revocation log.
 
 use super::{Node, pass_time};
+use crate::machine::rights::permitted;
 use crate::machine::script::*;
 use conclave_core::access::issuers::IssuerRecord;
 use conclave_core::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
@@ -11,9 +12,7 @@ use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::timers;
 use conclave_core::machine::command::*;
 use conclave_core::machine::model::MachineRecord;
-use conclave_core::state::digest::DigestTrackingRecords;
-use conclave_core::state::view::StateView;
-use conclave_core::state::{State, StateMut};
+use conclave_core::state::State;
 
 const ALL: usize = usize::MAX;
 
@@ -35,10 +34,12 @@ pub fn assert_nothing_revived(restored: &Node, known: &Node) {
     }
     for binding in restored.bindings(ALL) {
         let end = |binding: &BindingRecord| binding.until_ms.unwrap_or(u64::MAX);
-        assert!(
-            known.binding(&binding.grant).is_some_and(|it| end(&it) >= end(&binding)),
-            "{binding:?}"
-        );
+        let includes = |it: BindingRecord| {
+            end(&it) >= end(&binding)
+                && permitted(&binding) & !permitted(&it) == 0
+                && (it.restriction.is_none() || binding.restriction.is_some())
+        };
+        assert!(known.binding(&binding.grant).is_some_and(includes), "{binding:?}");
     }
     for issuer in restored.issuers() {
         // The settings may have been changed, and changed back.
@@ -151,20 +152,18 @@ pub fn assert_nothing_lost(restored: Node, backup: &Node, crashed: &Node) -> usi
 
 /// Adds a Manager, as an Administrator or the custodians would. Its commands need no command signature.
 fn add_manager(node: &mut Node) {
-    let mut touched = Vec::new();
-    let mut records = DigestTrackingRecords::new(&mut node.records, &mut node.digest, &mut touched);
-    let mut state = StateMut(&mut records);
     let mut donor = ScriptedCluster::unsealed();
     donor.add("rescuer", &[Role::Manager]);
     let donor = donor.machine.state();
     let principal: PrincipalRecord = donor.principal(principal_id("rescuer")).unwrap();
-    state.put_principal(&principal);
-    state.put_token(&TokenRecord {
-        expires_at_ms: None,
-        ..donor.token(token_id("rescuer")).unwrap()
+    node.overwrite(|state| {
+        state.put_principal(&principal);
+        state.put_token(&TokenRecord {
+            expires_at_ms: None,
+            ..donor.token(token_id("rescuer")).unwrap()
+        });
+        state.put_binding(&donor.binding(&grant(Role::Manager, "rescuer")).unwrap());
+        let machine = state.read().machine();
+        state.put_machine(&MachineRecord { command_key: None, ..machine });
     });
-    state.put_binding(&donor.binding(&grant(Role::Manager, "rescuer")).unwrap());
-    let machine = state.read().machine();
-    state.put_machine(&MachineRecord { command_key: None, ..machine });
-    node.view = StateView::load(&node.records, node.index);
 }

@@ -1,6 +1,7 @@
 //! Restores random backups of the workload with the newest ledger, and compares what can be done before and after.
 
 use super::{Node, ledger_of, oracle, read, restore};
+use crate::machine::rights::permitted;
 use crate::machine::seeded_rng::SeededRng;
 use crate::machine::workload::{Coverage, Workload, seeds};
 use conclave_core::feature_levels;
@@ -238,6 +239,13 @@ impl Comparison<'_> {
         for issuer in backup.issuers() {
             let exists = |state: &State<'_>| state.issuer(&issuer.name).is_some();
             check("an issuer is lost", Uuid::nil(), &exists, Some(P::IssuerReplaced));
+        }
+        for binding in restored.bindings(ALL) {
+            let calls = |state: &State<'_>| state.binding(&binding.grant).map(|it| permitted(&it));
+            if calls(backup).zip(calls(end)).map(|(one, other)| one & other) != calls(restored) {
+                let finding = "a binding does not permit what both the backup and the end do";
+                findings.push((finding, binding.id.to_string()));
+            }
         }
         findings
     }

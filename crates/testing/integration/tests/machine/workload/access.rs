@@ -2,10 +2,14 @@
 
 use super::*;
 use crate::machine::examples::issuer_record;
+use crate::machine::rights;
 use conclave_core::access::issuers::IssuerRecord;
-use conclave_core::access::model::{AccessKey, PrincipalRecord, TokenRecord};
+use conclave_core::access::model::{AccessKey, BindingRecord, PrincipalRecord, TokenRecord};
+use conclave_core::access::restriction::{ContextCondition, Restriction, Rights};
+use conclave_core::access::roles::Action;
 use conclave_core::events::model::NotificationDestination;
 use conclave_core::events::topic::Topic;
+use conclave_core::feature_levels;
 use conclave_core::ids::{PrincipalId, RecipientId, TokenId};
 use conclave_core::keys::lifecycle::KeyAction;
 
@@ -76,6 +80,16 @@ impl Workload {
         self.by_staff(Command::SetGroupMember(SetGroupMember { group, principal, member }))
     }
 
+    pub(super) fn set_home_ring(&mut self) -> (Caller, Command) {
+        let (guest, instance) =
+            (or_create!(self.guest(), self.create_principal()), self.open_instance());
+        let removed = guest.home_ring(instance).filter(|_| self.flip());
+        let ring = removed.unwrap_or_else(|| self.ring_in(instance));
+        let command =
+            SetHomeRing { principal: guest.id, instance, ring, is_home: removed.is_none() };
+        self.by_staff(Command::SetHomeRing(command))
+    }
+
     pub(super) fn create_token(&mut self) -> (Caller, Command) {
         let access_key = |it: &mut Self| {
             Box::new(AccessKey { instance: it.open_instance(), account: 7, secret: it.material() })
@@ -87,6 +101,7 @@ impl Workload {
             ttl_ms: *self.rng.pick(&[DAY, 90 * DAY, 300 * DAY]),
             bound_certificate: self.maybe(10, Self::secret_hash),
             access_key: self.maybe(20, access_key),
+            max_ttl_ms: None,
         };
         self.by_staff(Command::CreateToken(command))
     }
@@ -133,25 +148,53 @@ impl Workload {
             Some(group) => Subject::Group(group.to_owned()),
             None => Subject::Principal(guest.id),
         };
-        let role = *self.rng.pick(&Role::ALL);
+        let known = Role::ALL.into_iter().filter(|role| role.since() <= self.level());
+        let role = *self.rng.pick(&known.collect::<Vec<_>>());
         let key = self.key_for(KeyAction::Read).filter(|_| !role.is_cluster_only());
         let scope = key.map_or(Scope::Cluster, |key| {
             let ring = Scope::Ring(key.instance, key.ring);
             *self.rng.pick(&[Scope::Instance(key.instance), ring, ring, Scope::Key(key.id)])
         });
+        // Binding again changes the restriction or the end date.
+        let again = self
+            .maybe(40, Self::guest_binding)
+            .flatten()
+            .filter(|it| it.grant.role.permits(Action::Encrypt));
+        let grant = again.map_or(Grant { role, subject, scope }, |it| it.grant);
+        let restriction = self.maybe(60, |it| it.restriction(grant.role)).flatten();
         let command = BindRole {
-            grant: Grant { role, subject, scope },
+            grant,
             id: self.fresh_id(),
             until_ms: self.maybe(25, |it| it.now_ms() + it.period()),
-            restriction: None,
+            restriction: restriction.map(Box::new),
         };
         self.by_staff(Command::BindRole(command))
     }
 
-    pub(super) fn unbind_role(&mut self) -> (Caller, Command) {
+    /// Returns a restriction for a binding of `role`, unless the draw is invalid or the feature level too low.
+    pub(super) fn restriction(&mut self, role: Role) -> Option<Restriction> {
+        let pairs = [("tenant", "a"), ("tenant", "b"), ("env", "prod")];
+        let context = self.maybe(50, |it| {
+            let pairs: Vec<_> = pairs.into_iter().filter(|_| it.flip()).collect();
+            ContextCondition { exact: it.rng.chance(20), ..rights::condition(&pairs) }
+        });
+        let context = context.filter(|_| Rights::of(role).actions().any(Action::has_context));
+        let fits = |it: &Action| context.is_none() || !it.is_use() || it.has_context();
+        let actions = self.maybe(60, |it| {
+            Rights::of(role).actions().filter(fits).filter(|_| it.flip()).collect()
+        });
+        let is_known = self.level() >= feature_levels::NARROWED_BINDINGS;
+        Some(Restriction { actions, context }).filter(|it| is_known && it.check(role).is_ok())
+    }
+
+    fn guest_binding(&mut self) -> Option<BindingRecord> {
         let mut bindings = self.state().bindings(usize::MAX);
         bindings.retain(|it| !matches!(it.grant.subject, Subject::Principal(id) if is_staff(id)));
-        let grant = or_create!(self.one_of(&bindings), self.bind_role()).grant;
+        self.one_of(&bindings)
+    }
+
+    pub(super) fn unbind_role(&mut self) -> (Caller, Command) {
+        let grant = or_create!(self.guest_binding(), self.bind_role()).grant;
         self.by_staff(Command::UnbindRole(UnbindRole { grant }))
     }
 

@@ -31,7 +31,7 @@ use conclave_core::state::digest::TouchedRecordKey;
 use uuid::Uuid;
 
 /// Principals with every role, a signing key and a token that no command takes away.
-const STAFF: [&str; 4] = ["admin", "mary", "max", "mia"];
+pub const STAFF: [&str; 4] = ["admin", "mary", "max", "mia"];
 
 /// The start of every generated text and key material. [`MARKER_DIGITS`] digits follow, which make it unique.
 pub const MARKER: &str = "marker-";
@@ -150,7 +150,8 @@ impl Workload {
         unreachable!("the number is below the sum of the weights")
     }
 
-    fn run(&mut self, kind: CommandKind) -> Step {
+    /// Applies one command of this kind, or one that prepares for it.
+    pub fn run(&mut self, kind: CommandKind) -> Step {
         self.cluster.wait_ms(SECOND);
         let (caller, command) = (commands::row(kind).generate)(self);
         let mut stamp = EntryTime::at(self.now_ms());
