@@ -12,6 +12,7 @@
 
 mod args;
 pub mod baseline;
+pub mod binding_cost;
 mod json;
 pub mod key_count_scaling;
 pub mod load;

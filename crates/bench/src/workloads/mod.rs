@@ -89,6 +89,11 @@ impl ClusterConnections {
         Ok(Self { leader, follower, all, bearer })
     }
 
+    /// Returns the same connections for the holder of another token.
+    pub(crate) fn with_token(self, token: &str) -> Self {
+        Self { bearer: format!("Bearer {token}").parse().expect("a token is ASCII text"), ..self }
+    }
+
     fn of(&self, place: NodeSelector) -> &[Channel] {
         match place {
             NodeSelector::Leader => &self.leader,
