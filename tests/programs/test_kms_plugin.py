@@ -13,9 +13,9 @@ SEED = bytes(range(32))
 
 
 class Plugin:
-    def __init__(self, site, key="orders"):
+    def __init__(self, site, key="orders", *options):
         self.path = site.directory / "run/kms.sock"
-        command = [CONCLAVE, "kms-plugin", "--socket", f"unix://{self.path}", "--key", key]
+        command = [CONCLAVE, "kms-plugin", "--socket", f"unix://{self.path}", "--key", key, *options]
         self.process = site.spawn("plugin", *command, environment=site.environment)
         # Like an API server of 1.31, it sends the path as the authority.
         options = [("grpc.default_authority", str(self.path)), ("grpc.use_local_subchannel_pool", 1)]
@@ -47,7 +47,8 @@ class Plugin:
 
 def test_the_key_id_follows_the_primary_version_and_old_seeds_still_decrypt(site):
     site.cluster()
-    plugin, key = Plugin(site), site.json("key", "show", "orders")["key"]["id"]
+    as_plugin = ["--token-file", site.principal("plugin", "key:orders", "Encrypter", "Decrypter")]
+    plugin, key = Plugin(site, "orders", *as_plugin), site.json("key", "show", "orders")["key"]["id"]
     assert stat.S_IMODE(plugin.path.stat().st_mode) == 0o600
     first = plugin.encrypt()
     assert plugin.status() == ("ok", first[2]) and first[2] == f"{key}/1".encode()
@@ -58,11 +59,27 @@ def test_the_key_id_follows_the_primary_version_and_old_seeds_still_decrypt(site
 
     # A new plugin takes over the socket of a killed one, here with another key.
     site.run("key", "create", "other")
+    for role in "Encrypter", "Decrypter":
+        site.run("role", "bind", role, "--principal", "plugin", "--scope", "key:other")
+    site.run("role", "unbind", "Encrypter", "--principal", "plugin", "--scope", "key:orders")
     plugin.process.kill()
     plugin.process.wait()
-    plugin = Plugin(site, "other")
+    plugin = Plugin(site, "other", *as_plugin)
     assert [plugin.call("Decrypt", *it)[1] for it in (first, second)] == [SEED, SEED]
     assert key.encode() not in plugin.status()[1]
+
+
+def test_the_plugin_needs_exactly_encrypt_and_decrypt_on_its_key(site):
+    site.cluster()
+    site.run("principal", "create", "kube")
+    site.run("token", "create", "kube", "--token-out", "kube.token")
+    plugin = Plugin(site, "orders", "--token-file", "kube.token")
+    bind = ["role", "bind", "Reader", "--principal", "kube", "--scope", "key:orders", "--only"]
+    for only, missing in (("Encrypt", "Decrypt"), ("Decrypt", "Encrypt")):
+        site.run(*bind, only)
+        assert f"requires the action {missing}" in plugin.status()[0]
+    site.run(*bind, "Encrypt,Decrypt")
+    assert plugin.status()[0] == "ok" and plugin.call("Decrypt", *plugin.encrypt())[1] == SEED
 
 
 def test_status_is_truthful_and_in_time(site):

@@ -55,6 +55,14 @@ impl CliError {
         self
     }
 
+    /// Replaces the suggested next step of a permission error.
+    pub(crate) fn if_denied(self, next: &str) -> Self {
+        match self.error().reason {
+            Reason::PermissionDenied => self.with_next(|_| next.to_owned()),
+            _ => self,
+        }
+    }
+
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
             Self::Usage(_) => exit::USAGE,

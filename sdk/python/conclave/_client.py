@@ -2,10 +2,11 @@
 
 import copy
 import dataclasses
+import datetime
 import os
 import time
 import urllib.parse
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from typing import IO, Self
 
 from . import _settings, _streams, services, v1
@@ -154,6 +155,41 @@ class Client:
             if not (cursor := page.next_cursor):
                 return
 
+    def bind_role(
+        self,
+        role: str,
+        *,
+        scope: str,
+        principal: str | None = None,
+        group: str | None = None,
+        only: str | Iterable[str] | None = None,
+        context: Mapping[str, str | Iterable[str]] | None = None,
+        until: datetime.datetime | None = None,
+        request_id: str = "",
+    ) -> v1.BindingAnswer:
+        """Grants a role, narrowed to the actions in `only` and to encryption contexts with the pairs in `context`.
+
+        A name in `context` can have several values, of which a call needs one.
+        """
+        if only is None and context is None:
+            return self.access.bind_role(
+                request_id=request_id, role=role, principal=principal, group=group, scope=scope, until=until
+            )
+        actions = [] if only is None else _some("only", only)
+        pairs = []
+        if context is not None:
+            for name in _some("context", context):
+                pairs += [v1.ContextPair(name=name, value=value) for value in _some(name, context[name])]
+        return self.access.bind_narrowed_role(
+            request_id=request_id,
+            role=role,
+            principal=principal,
+            group=group,
+            scope=scope,
+            until=until,
+            restriction=v1.Restriction(actions=actions, context=pairs),
+        )
+
     def wait_for_approval(self, approval_id: str, timeout: float) -> v1.Approval:
         """Returns an approval request once it is no longer open. Raises `TimeoutError` after `timeout` seconds."""
         deadline = time.monotonic() + timeout
@@ -175,6 +211,14 @@ class Client:
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+
+def _some(name: str, values: str | Iterable[str]) -> list[str]:
+    """Refuses an empty collection, which a node would read as no restriction."""
+    listed = [values] if isinstance(values, str) else list(values)
+    if not listed:
+        raise ValueError(f"{name} is empty, which would restrict nothing; give at least one value, or leave it out")
+    return listed
 
 
 def _required(version: int) -> int:

@@ -200,8 +200,21 @@ impl InstancesService {
         let snapshot = self.ctx.replica().state();
         let state = State(&*snapshot);
         let on = AccessTarget::Instance(&selector);
-        point.authorize_on(call, Action::GetInstance, &state, on)?;
-        let found = point.instance(Some(&selector)).and_then(|id| state.instance(id));
+        let id = match &call.lookup_purpose {
+            // A front end reads the call's instance for an operation in some part of it.
+            Some(purpose) => {
+                let held = point.held(&point.authenticate(call)?);
+                let listed = |_, &action| {
+                    point.listed(call, action, &state, &Visibility::of(&held, action, &state)).map(Some)
+                };
+                purpose.actions.iter().try_fold(None, listed)?
+            }
+            None => {
+                point.authorize_on(call, Action::GetInstance, &state, on)?;
+                point.instance(Some(&selector))
+            }
+        };
+        let found = id.and_then(|id| state.instance(id));
         let record = found.ok_or_else(|| on.missing(call))?;
         Ok(v1::InstanceAnswer {
             instance: Some(render::instance(&state, &point.view, &record)),
@@ -234,6 +247,35 @@ impl InstancesService {
             next_cursor,
             log_index: AppliedStateRecords::applied_index(&*snapshot),
         })
+    }
+
+    async fn list_instance_summaries(
+        &self,
+        call: &CallContext,
+        request: &v1::ListInstanceSummariesRequest,
+    ) -> Result<v1::ListInstanceSummariesAnswer, ApiError> {
+        let point = self.ctx.fresh(call).await?;
+        let snapshot = self.ctx.replica().state();
+        let state = State(&*snapshot);
+        let held = point.held(&point.authenticate(call)?);
+        let sight = Visibility::of_any_role(&held, &state);
+        let mut found = match request.selected_only {
+            true => Vec::from_iter(state.instance(point.listed(
+                call,
+                Action::GetInstance,
+                &state,
+                &sight,
+            )?)),
+            false => state.instances(),
+        };
+        found.retain(|instance| sight.has_instance(instance.id));
+        found.sort_by(|a, b| a.name.cmp(&b.name));
+        let beyond_keys = Visibility::beyond_single_keys(&held, &state);
+        let summary = |record: &InstanceRecord| v1::InstanceSummary {
+            instance: Some(render::mount(record)),
+            has_only_key_roles: !beyond_keys.has_instance(record.id),
+        };
+        Ok(v1::ListInstanceSummariesAnswer { summaries: found.iter().map(summary).collect() })
     }
 
     async fn instance_answer(

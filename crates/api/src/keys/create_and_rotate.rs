@@ -2,6 +2,8 @@
 
 use super::import::ImportedMaterial;
 use super::{KeysService, parse_deletion_policy, parse_options};
+use crate::access::parse_document::NewDocument;
+use conclave_core::access::Resource;
 use conclave_core::access::roles::Action;
 use conclave_core::feature_levels;
 use conclave_core::ids::KeyId;
@@ -18,7 +20,7 @@ use conclave_service::request::mutation::{
     AppliedMutation, Mutation, PrepareContext, unexpected_effect,
 };
 use conclave_service::request::read_point::AccessTarget;
-use conclave_service::request::selector;
+use conclave_service::request::selector::{self, RingSelector};
 use conclave_service::request::validate::{self, KeySelector};
 
 impl KeysService {
@@ -43,8 +45,10 @@ impl KeysService {
         let algorithm = validate::algorithm(&request.algorithm)?;
         validate::description(&request.description)?;
         let labels = validate::labels("labels", request.labels)?;
+        let policy = request.options.as_ref().and_then(|it| it.access_policy.as_ref());
+        let policy = policy.map(NewDocument::policy).transpose()?;
         let options = parse_options::key_options(request.options)?;
-        let ring = selector::ring(&request.ring)?;
+        let ring = selector::ring_of_new_key(&request.ring)?;
         let expires_at_ms = validate::time("expires_at", request.expires_at)?;
         let rotate_every_ms = match request.rotate_every_s {
             0 => None,
@@ -55,7 +59,8 @@ impl KeysService {
         if let Some(done) = self.replayed_import(&mutation, given.as_ref(), None).await? {
             return self.key_answer(call, done, None).await;
         }
-        let given = self.opened(call, given, action, on).await?;
+        let explain = |error| self.explain_home_ring(call, &ring, error);
+        let given = self.opened(call, given, action, on).await.map_err(explain)?;
         let algorithm = match &given {
             Some(given) if request.algorithm.is_empty() => given.detected()?.unwrap_or(algorithm),
             _ => algorithm,
@@ -78,9 +83,23 @@ impl KeysService {
         let key = KeyId(time_ordered_uuid(&*self.ctx.clock, &*self.entropy));
         let done = self
             .with_material(mutation, given.as_ref(), None, &|basis, material| {
+                // A key that is created on its first use must not remain if that use is refused.
+                if let Some(purpose) = &call.lookup_purpose {
+                    basis.point.authorize_purpose(call, purpose, &basis.state, on)?;
+                }
+                let in_home_ring = ring == RingSelector::Home
+                    && basis.point.check_level(feature_levels::HOME_RINGS).is_ok();
                 let (instance, ring) = basis.ring(&ring)?;
                 let material = self.key_use.wrap(basis.point, key, first, &material(algorithm)?)?;
                 let mut options = options.clone();
+                if let Some(policy) = &policy {
+                    let ring = Resource::Ring(instance, ring);
+                    options.get_or_insert_default().access_policy =
+                        Some(policy.resolve_for_new_key(call, basis, ring, key)?);
+                }
+                if in_home_ring {
+                    options.get_or_insert_default().in_home_ring = Some(true);
+                }
                 if let Some(import) = given.as_ref().and_then(|it| it.wrapped_import(basis)) {
                     options.get_or_insert_default().wrapped_import = Some(import);
                 }
@@ -102,7 +121,7 @@ impl KeysService {
             .await
             .map_err(|error| {
                 taken(
-                    error,
+                    explain(error),
                     alias
                         .as_deref()
                         .filter(|_| options.iter().all(|it| it.more_aliases.is_empty())),

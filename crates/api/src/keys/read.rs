@@ -6,6 +6,7 @@ use conclave_core::keys::model::KeyRecord;
 use conclave_core::keys::timers;
 use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
+use conclave_formats::Reason;
 use conclave_proto::v1;
 use conclave_service::error::ApiError;
 use conclave_service::keys::render;
@@ -29,7 +30,11 @@ impl KeysService {
     ) -> Result<AuthorizedKeyRead, ApiError> {
         let point = self.ctx.fresh(call).await?;
         let snapshot = self.ctx.replica().state();
-        point.authorize_on(call, action, &State(&*snapshot), AccessTarget::Key(selector))?;
+        let on = AccessTarget::Key(selector);
+        match &call.lookup_purpose {
+            Some(purpose) => point.authorize_purpose(call, purpose, &State(&*snapshot), on)?,
+            None => drop(point.authorize_on(call, action, &State(&*snapshot), on)?),
+        }
         let found = point.key(call, &State(&*snapshot), selector);
         let key = found.and_then(|key| timers::as_of(&key, point.now.at_ms));
         let key = key.ok_or_else(|| AccessTarget::Key(selector).missing(call))?;
@@ -47,8 +52,17 @@ impl KeysService {
         request: v1::GetKeyRequest,
     ) -> Result<v1::KeyAnswer, ApiError> {
         let selector = validate::key(&request.key)?;
-        let AuthorizedKeyRead { point, snapshot, key } =
-            self.see(call, Action::GetKey, &selector).await?;
+        let is_optional = call.lookup_purpose.as_ref().is_some_and(|it| it.is_optional);
+        let is_denial = |it: &ApiError| {
+            matches!(it.reason(), Some(Reason::PermissionDenied | Reason::NotFound))
+        };
+        let AuthorizedKeyRead { point, snapshot, key } = match self
+            .see(call, Action::GetKey, &selector)
+            .await
+        {
+            Err(error) if is_optional && is_denial(&error) => return Ok(v1::KeyAnswer::default()),
+            found => found?,
+        };
         Ok(v1::KeyAnswer {
             key_id: key.id.to_string(),
             key: Some(self.shown(&State(&*snapshot), &point, key)),

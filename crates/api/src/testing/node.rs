@@ -5,7 +5,7 @@ use conclave_core::health::alarms::Alarms;
 use conclave_core::ids::MemberId;
 use conclave_core::machine::apply::apply;
 use conclave_core::machine::entry::{EntryTime, Proposal};
-use conclave_core::machine::outcome::Applied;
+use conclave_core::machine::outcome::{Applied, Outcome};
 use conclave_core::ports::BoxFuture;
 use conclave_core::ports::platform::Clock;
 use conclave_core::ports::replica::{
@@ -63,7 +63,7 @@ struct VolatileNodeState {
 }
 
 struct FakeStateMachine {
-    records: MemoryRecords,
+    records: Arc<MemoryRecords>,
     digest: StateDigest,
     index: u64,
 }
@@ -91,7 +91,7 @@ impl FakeNode {
                 audit_writer: None,
             }),
             state: Mutex::new(FakeStateMachine {
-                records: MemoryRecords::default(),
+                records: Arc::default(),
                 digest: StateDigest::default(),
                 index: 0,
             }),
@@ -112,7 +112,7 @@ impl FakeNode {
         let mut running = self.running.write();
         let observer = running.shared.observer();
         observer.installed(&EmptyRecordStore, 0);
-        observer.installed(&state.records, state.index);
+        observer.installed(&*state.records, state.index);
         let replica = Arc::new(FakeReplica(self.clone()));
         running.audit_writer = Some(running.shared.watch.audit_writer(self.journal.clone()));
         running.services = Some(Services::new(running.shared.clone(), replica));
@@ -139,7 +139,8 @@ impl FakeNode {
     /// Restarts the node on a seal record that `change` has tampered with, as if its files had been modified.
     pub fn restart_with_forged_seal(self: &Arc<Self>, change: impl FnOnce(&mut SealRecord)) {
         {
-            let records = &mut self.state.lock().records;
+            let mut state = self.state.lock();
+            let records = Arc::make_mut(&mut state.records);
             let mut seal = State(records).seal().unwrap();
             change(&mut seal);
             StateMut(records).put_seal(&seal);
@@ -197,6 +198,8 @@ impl FakeNode {
         let observer = self.running.read().shared.observer();
         for (index, entry) in self.cluster().entries_after(state.index) {
             let FakeStateMachine { records, digest, .. } = &mut *state;
+            // The records are copied only while a call holds a snapshot of them.
+            let records = Arc::make_mut(records);
             let (_, changes) = apply(records, digest, index, &entry);
             observer.applied(records, index, &changes.touched);
             state.index = index;
@@ -207,9 +210,9 @@ impl FakeNode {
     pub fn install_newest(&self) {
         let mut state = self.state.lock();
         let (records, digest, index) = self.cluster().newest();
-        *state = FakeStateMachine { records, digest, index };
+        *state = FakeStateMachine { records: Arc::new(records), digest, index };
         let observer = self.running.read().shared.observer();
-        observer.installed(&state.records, index);
+        observer.installed(&*state.records, index);
     }
 
     pub(super) fn cluster(&self) -> Arc<FakeCluster> {
@@ -308,6 +311,15 @@ impl Replica for FakeReplica {
             let cluster = self.0.cluster();
             if !cluster.has_quorum() {
                 return Err(Unavailable::NoQuorum.into());
+            }
+            // A leader refuses a command above the feature level. Tests that never set a level can use every command.
+            let level = cluster.feature_level();
+            if let Some(refusal) = proposal.command.check_level(level).err().filter(|_| level > 1) {
+                return Ok(Applied {
+                    index: cluster.index(),
+                    replayed: false,
+                    outcome: Outcome::Refused(refusal),
+                });
             }
             let first = cluster.overtaken.lock().take();
             if let Some(first) = first {
@@ -412,7 +424,7 @@ impl Replica for FakeReplica {
 }
 
 struct FakeStateSnapshot {
-    records: MemoryRecords,
+    records: Arc<MemoryRecords>,
     index: u64,
 }
 

@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use conclave_client::{Client, message_digest};
+use conclave_client::{Client, Reason, message_digest};
+use conclave_formats::Algorithm;
 use conclave_formats::limits::MAX_SIGNED_MESSAGE;
 use conclave_formats::signature::parse_digest;
 
@@ -12,7 +13,7 @@ use crate::io::input::{Input, InputPrefix, blocking};
 use crate::io::{choice, output};
 
 /// The options that choose a signature scheme, or replace the message with its digest.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub(super) struct SchemeArgs {
     /// Hash function, for ECDSA and RSA [default: the curve's own; sha256 for RSA]
     #[arg(long, value_parser = choice::one_of(["sha256", "sha384", "sha512"]))]
@@ -66,7 +67,18 @@ impl Message {
                 Ok(Self { whole: bytes.to_vec(), digest: None })
             }
             InputPrefix::Partial(start, rest) => {
-                let algorithm = client.get_key(key).await?.key.unwrap_or_default().algorithm;
+                let algorithm = match client.get_key(key).await {
+                    Ok(answer) => answer.key.unwrap_or_default().algorithm,
+                    Err(error) if error.reason != Reason::PermissionDenied => {
+                        return Err(error.into());
+                    }
+                    Err(error) if hash.is_empty() => {
+                        let next = "a large message is hashed here, and the key's algorithm selects the hash; name it with --hash";
+                        return Err(CliError::from(error).if_denied(next));
+                    }
+                    // Any algorithm that takes a digest will do. The node checks that the key's own does.
+                    Err(_) => Algorithm::EcdsaP256.name().to_owned(),
+                };
                 let (stream, _cancel) = rest.stream(start);
                 let digest = blocking(move || message_digest(&algorithm, &hash, stream)).await?;
                 Ok(Self { whole: Vec::new(), digest: Some(digest) })

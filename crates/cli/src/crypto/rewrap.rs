@@ -65,7 +65,10 @@ pub(crate) async fn run(args: RewrapArgs, globals: &GlobalArgs) -> CliResult {
                 Ok(old)
             };
             let encrypts = client.encrypt_stream(&new_key, aad.clone(), reader, target.writer()?);
-            let (old, (new, _)) = tokio::try_join!(decrypts, encrypts)?;
+            let (old, (new, _)) = tokio::try_join!(decrypts, encrypts).map_err(|error| {
+                let next = "a stream is decrypted and encrypted again here, so use credentials with the actions Decrypt and Encrypt";
+                CliError::from(error).if_denied(next)
+            })?;
             target.finish()?;
             let shown = shape(Value::Null, &new_key, new.version, old.version, "binary");
             return Ok(CommandOutput::new(shown, ""));

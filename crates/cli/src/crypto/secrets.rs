@@ -105,7 +105,11 @@ impl SecretArgs {
         if let Some(version) = self.version {
             return Ok(version);
         }
-        match client.get_key(&self.key).await?.key.unwrap_or_default().primary_version {
+        let found = client.get_key(&self.key).await.map_err(|error| {
+            let next = "the key is read only to find its version; pass --version N instead";
+            CliError::from(error).if_denied(next)
+        })?;
+        match found.key.unwrap_or_default().primary_version {
             1 => Ok(1),
             newest => Err(CliError::usage(
                 format!("the key has versions up to {newest}, and the input does not name one"),

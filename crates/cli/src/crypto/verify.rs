@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use conclave_client::{Error, Reason, v1};
+use conclave_client::{Client, Error, Reason, v1};
 use conclave_formats::Algorithm;
 use conclave_formats::limits::MAX_PUBLIC_VALUE;
 use conclave_formats::signature::{Hash, SignatureText};
 use conclave_formats::text::InputText;
 use serde_json::{Value, json};
 
-use super::message::SchemeArgs;
+use super::message::{Message, SchemeArgs};
 use crate::error::CliError;
 use crate::exit;
 use crate::globals::GlobalArgs;
@@ -36,7 +36,13 @@ pub struct VerifyArgs {
 pub(crate) async fn run(mut args: VerifyArgs, globals: &GlobalArgs) -> CliResult {
     let client = globals.client()?;
     let (signature, text) = read_signature(&args.signature_file)?;
-    let key = client.get_key(&args.key).await?.key.unwrap_or_default();
+    let key = match client.get_key(&args.key).await {
+        Ok(answer) => answer.key.unwrap_or_default(),
+        Err(error) if error.reason == Reason::PermissionDenied => {
+            return verify_without_metadata(args, signature, text, &client).await;
+        }
+        Err(error) => return Err(error.into()),
+    };
     let scheme = &mut args.scheme;
     let algorithm = key.algorithm.parse::<Algorithm>().ok();
     let is_rsa = algorithm.is_some_and(|it| it.rsa_bits().is_some());
@@ -49,30 +55,15 @@ pub(crate) async fn run(mut args: VerifyArgs, globals: &GlobalArgs) -> CliResult
             scheme.padding.take().or(text.padding.filter(|_| is_rsa).map(|it| it.to_string()));
     }
     // Another key may have the same material, imported elsewhere, so its signature counts as a raw one.
-    let (own, other) = match text {
-        Some(text) if text.key_id.to_string() == key.id => (Some(text.version), None),
-        text => (None, text.map(|it| it.key_id)),
-    };
-    let message = scheme.message(args.file, &key.id, &client).await?;
+    let own = text.as_ref().filter(|it| it.key_id.to_string() == key.id).map(|it| it.version);
+    let message = scheme.message(args.file.clone(), &key.id, &client).await?;
     let request = v1::VerifyRequest {
-        key: key.id.clone(),
-        message: message.whole,
-        digest: message.digest,
-        hash: scheme.hash.clone().unwrap_or_default(),
-        padding: scheme.padding.clone().unwrap_or_default(),
-        signature,
+        key: key.id,
         version: args.version.or(own).unwrap_or_default(),
-        ..Default::default()
+        ..args.request(message, signature)
     };
-    let v1::VerifyAnswer { valid, version, versions_tried, .. } = client.verify(request).await?;
-    if valid {
-        let json = json!({"valid": true, "key_id": key.id, "version": version});
-        return Ok(CommandOutput::new(
-            json,
-            format!("Valid for version {version} of key {}.", args.key),
-        ));
-    }
-    if versions_tried == 0 && is_rsa && scheme.padding.is_none() {
+    let answer = client.verify(request).await?;
+    if !answer.valid && answer.versions_tried == 0 && is_rsa && args.scheme.padding.is_none() {
         let problem = "the signature does not match with PSS, and the node runs a release that tries no other padding";
         return Err(Error::new(
             Reason::FeatureLevel,
@@ -81,14 +72,51 @@ pub(crate) async fn run(mut args: VerifyArgs, globals: &GlobalArgs) -> CliResult
         )
         .into());
     }
-    let why = match other {
+    Ok(report(&args.key, &answer, text))
+}
+
+/// Verifies for a caller who may not read the key. Every node that has such bindings reads the text form itself.
+async fn verify_without_metadata(
+    args: VerifyArgs,
+    signature: Vec<u8>,
+    text: Option<SignatureText>,
+    client: &Client,
+) -> CliResult {
+    let mut hashed_as = args.scheme.clone();
+    hashed_as.hash = hashed_as.hash.or_else(|| Some(text.as_ref()?.hash?.to_string()));
+    let message = hashed_as.message(args.file.clone(), &args.key, client).await?;
+    let signature = text.as_ref().map_or(signature, |it| it.to_string().into_bytes());
+    Ok(report(&args.key, &client.verify(args.request(message, signature)).await?, text))
+}
+
+impl VerifyArgs {
+    fn request(&self, message: Message, signature: Vec<u8>) -> v1::VerifyRequest {
+        v1::VerifyRequest {
+            key: self.key.clone(),
+            message: message.whole,
+            digest: message.digest,
+            hash: self.scheme.hash.clone().unwrap_or_default(),
+            padding: self.scheme.padding.clone().unwrap_or_default(),
+            signature,
+            version: self.version.unwrap_or_default(),
+            ..Default::default()
+        }
+    }
+}
+
+fn report(name: &str, answer: &v1::VerifyAnswer, text: Option<SignatureText>) -> CommandOutput {
+    let v1::VerifyAnswer { valid, key_id, version, .. } = answer;
+    if *valid {
+        let json = json!({"valid": true, "key_id": key_id, "version": version});
+        return CommandOutput::new(json, format!("Valid for version {version} of key {name}."));
+    }
+    let why = match text.map(|it| it.key_id.to_string()).filter(|named| named != key_id) {
         Some(other) => format!("it names another key, {other}"),
         None => "the message has changed, or the signature is of another key, version or hash"
             .to_owned(),
     };
-    let json = json!({"valid": false, "key_id": key.id, "version": null});
-    Ok(CommandOutput::new(json, format!("NOT valid for key {}: {why}.", args.key))
-        .with_code(exit::REFUSED))
+    let json = json!({"valid": false, "key_id": key_id, "version": null});
+    CommandOutput::new(json, format!("NOT valid for key {name}: {why}.")).with_code(exit::REFUSED)
 }
 
 /// Returns the bytes of a signature, and its text form if it had one.

@@ -1,19 +1,29 @@
 //! Authentication and authorization: the only place where credentials and roles are checked. `apply` checks against the
 //! state at its log index, the data plane against a view at or after its read barrier.
 
+mod audit_credential;
 mod authorization;
 pub(crate) mod binding_limits_and_gc;
 pub(crate) mod caller;
 pub(crate) mod commands;
 pub mod credentials;
+pub mod document;
+pub(crate) mod document_change;
+pub mod front_end_calls;
 pub(crate) mod grant;
 pub mod issuers;
+pub mod last_use;
+pub mod login;
+pub(crate) mod login_rules;
 pub mod model;
 pub(crate) mod principal_helpers;
 mod resource;
 pub mod restriction;
 pub mod roles;
+pub(crate) mod shared_logins;
+pub mod subject_patterns;
 
+pub use audit_credential::audit_credential;
 pub(crate) use authorization::CHECKED_BY_NODE;
 pub use authorization::{Authorized, ContextCheck, HeldRoles, authorize, authorize_in_context};
 pub use resource::Resource;
@@ -23,8 +33,8 @@ use crate::machine::outcome::Refusal;
 use crate::mutants::Mutant;
 use crate::state::State;
 use caller::{Caller, CredentialRef};
-use credentials::Credential;
 use grant::Subject;
+use login::{Login, LoginKind};
 use model::{BindingRecord, PrincipalRecord, SessionConstraints, TokenRecord};
 use std::collections::BTreeSet;
 
@@ -34,7 +44,7 @@ pub trait AccessLookup {
     fn principal(&self, id: PrincipalId) -> Option<PrincipalRecord>;
     /// Looks up an API token by id.
     fn token(&self, id: TokenId) -> Option<TokenRecord>;
-    /// Returns the principal that owns the credential with this id, see [`Credential::id`].
+    /// Returns the principal that owns the credential with this id, see [`credentials::Credential::id`].
     fn owner_of(&self, credential: &str) -> Option<PrincipalId>;
     /// Whether a JWT issuer with this name exists.
     fn has_issuer(&self, name: &str) -> bool;
@@ -42,6 +52,8 @@ pub trait AccessLookup {
     fn generation(&self) -> u64;
     /// Whether certificates whose public key has this SHA-256 hash are revoked.
     fn is_revoked(&self, key: &[u8; 32]) -> bool;
+    /// Whether this login of `principal`, or one of its parents, is revoked.
+    fn is_login_revoked(&self, principal: PrincipalId, login: &Login) -> bool;
     /// Calls `see` for each role binding of `subject`.
     fn each_binding(&self, subject: &Subject, see: &mut dyn FnMut(&BindingRecord));
     /// Calls `see` for each role binding of `subject` that applies to the resource `on`, and perhaps for others.
@@ -80,6 +92,10 @@ impl AccessLookup for State<'_> {
         self.members().is_revoked(certificate)
     }
 
+    fn is_login_revoked(&self, principal: PrincipalId, login: &Login) -> bool {
+        self.login_revocations(login.revocations_id(principal)).is_some_and(|it| it.cover(login))
+    }
+
     fn each_binding(&self, subject: &Subject, see: &mut dyn FnMut(&BindingRecord)) {
         self.bindings_of(subject).iter().for_each(see);
     }
@@ -100,9 +116,15 @@ impl Authenticated {
         &self.caller
     }
 
-    /// The caller's long-lived credential. For a session, this is the credential that was used to sign in.
+    /// The caller's long-lived credential. For a session or a login token, this is the credential that was used to sign in.
+    /// Child tokens and temporary AWS credentials stand for themselves, so that they never count for an approval.
     pub(crate) fn credential(&self) -> Option<&CredentialRef> {
         match &self.caller {
+            Caller::Principal { credential: CredentialRef::Login(login), .. }
+                if login.kind == LoginKind::Session =>
+            {
+                Some(&login.origin)
+            }
             Caller::Principal { credential, .. } => {
                 Some(self.session.as_ref().map_or(credential, |session| &session.begun_with))
             }
@@ -110,9 +132,17 @@ impl Authenticated {
         }
     }
 
-    /// Whether the caller presented a session token.
+    /// The login, if the caller presented a login token, a child token or temporary AWS credentials.
+    pub fn login(&self) -> Option<&Login> {
+        match &self.caller {
+            Caller::Principal { credential: CredentialRef::Login(login), .. } => Some(login),
+            _ => None,
+        }
+    }
+
+    /// Whether the caller presented a session token or a login.
     pub(crate) fn is_in_session(&self) -> bool {
-        self.session.is_some()
+        self.session.is_some() || self.login().is_some()
     }
 
     /// The caller's groups: those stored in the cluster and those that its JWT asserts.
@@ -143,7 +173,9 @@ pub fn authenticate(
             }
         }
         who.groups = record.groups;
-        if let Some(CredentialRef::Subject { groups, .. }) = who.credential() {
+        if let Some(CredentialRef::Subject { groups, .. }) =
+            who.credential().map(CredentialRef::origin)
+        {
             let asserted = groups.clone();
             who.groups.extend(asserted);
         }
@@ -151,13 +183,14 @@ pub fn authenticate(
     Ok(who)
 }
 
-/// Whether a credential that a principal presented earlier is still unrevoked. Expiry is ignored.
+/// Whether a credential that a principal presented earlier is still unrevoked. Expiry is ignored, and so is the end of a
+/// login: what was asked for with it depends on the credential behind it.
 pub(crate) fn is_unrevoked(
     state: &State<'_>,
     who: PrincipalId,
     credential: &CredentialRef,
 ) -> bool {
-    check_credential(state, who, credential, 0).is_ok()
+    check_credential(state, who, credential.origin(), 0).is_ok()
 }
 
 /// Authenticates the requester of an approved command, with its current groups plus the `asserted` ones.
@@ -203,17 +236,24 @@ fn check_credential(
             check_credential(facts, principal, &session.begun_with, now_ms)?;
             Ok(Some(session))
         }
+        CredentialRef::Login(login) => {
+            check_credential(facts, principal, &login.origin, now_ms)?;
+            login.check(facts, principal, now_ms).map(|()| None)
+        }
         CredentialRef::Approval(_) => Err(Refusal::CredentialInvalid),
         CredentialRef::Certificate(_, Some(key)) if facts.is_revoked(key) => {
             Err(Refusal::CredentialInvalid)
         }
         CredentialRef::Certificate(uri, _) => check_owner(facts, principal, uri).map(|()| None),
-        CredentialRef::Subject { issuer, subject, expires_at_ms, .. } => {
+        CredentialRef::Subject { issuer, subject, expires_at_ms, pattern, .. } => {
             if !facts.has_issuer(issuer) {
                 return Err(Refusal::CredentialInvalid);
             }
-            let (issuer, subject) = (issuer.clone(), subject.clone());
-            check_owner(facts, principal, &Credential::Subject { issuer, subject }.id())?;
+            check_owner(
+                facts,
+                principal,
+                &credentials::jwt_id(issuer, subject, pattern.as_deref()),
+            )?;
             if now_ms < *expires_at_ms { Ok(None) } else { Err(Refusal::CredentialExpired) }
         }
     }

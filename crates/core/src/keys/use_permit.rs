@@ -84,7 +84,11 @@ pub fn permit_use(
 ) -> Result<UsePermit, Refusal> {
     let action = authorized.action();
     let needed = consent.operation.key_use().map_or(action, |spec| spec.action);
-    if authorized.on() != Resource::of_key(key) || consent.key != key.id || action != needed {
+    // A front end that encrypts for its client reads the public key; see `LookupPurpose::is_encryption`.
+    let encrypts = (consent.operation, action) == (Operation::GetPublicKey, Action::Encrypt)
+        && key.algorithm.spec().kind == KeyKind::Decryption;
+    let fits = action == needed || encrypts;
+    if authorized.on() != Resource::of_key(key) || consent.key != key.id || !fits {
         return Err(Refusal::PermissionDenied { action: needed });
     }
     check_key(key, closing, consent.operation, now_ms)?;
@@ -112,9 +116,9 @@ pub fn check_key(
     }
     let problem = match spec.key {
         _ if key.awaits_import.is_some() => Some(KeyKindProblem::AwaitsImport),
-        RequiredKeyKind::Exportable => {
-            (!key.origin().exportable).then_some(KeyKindProblem::NotExportable)
-        }
+        RequiredKeyKind::Exportable if key.origin().exportable => None,
+        RequiredKeyKind::Exportable if key.is_export_locked() => Some(KeyKindProblem::ExportLocked),
+        RequiredKeyKind::Exportable => Some(KeyKindProblem::NotExportable),
         RequiredKeyKind::Kinds(kinds) => {
             let fits = kinds.contains(&key.algorithm.spec().kind)
                 || key.supports_as_transit_key(operation);

@@ -5,14 +5,17 @@ use crate::failure::{AwsResult, Failure, NOT_FOUND, shown};
 use crate::input::Input;
 use crate::limits::MAX_JSON_VALUES;
 use crate::signature::{SignedParts, TARGET};
+use conclave_core::access::front_end_calls::LookupPurpose;
+use conclave_core::access::roles::Action;
 use conclave_core::keys::use_purpose::sha256;
 use conclave_crypto::identity::access_key::PresentedSignature;
 use conclave_formats::access_key::{AccessKeyId, Account};
 use conclave_formats::approval_reason;
 use conclave_formats::limits::MAX_JSON_DEPTH;
+use conclave_formats::token::login;
 use conclave_front::http_helpers::{MAX_ANONYMOUS_JSON_VALUES, json_object, json_values};
 use conclave_front::{InProcessClient, Params};
-use conclave_proto::{rpc, v1};
+use conclave_proto::v1;
 use http::header::AUTHORIZATION;
 use http::request::Parts;
 use serde_json::{Map, Value};
@@ -97,9 +100,13 @@ impl AwsRequest {
             string_to_sign,
             signature: claim.signature,
         }));
+        // A session token of AWS itself may be left in the environment of a client that has an access key.
+        let session_token = headers.get("x-amz-security-token").and_then(|it| it.to_str().ok());
+        if let Some(token) = session_token.filter(|it| it.starts_with(login::PREFIX)) {
+            client = client.with_token(token);
+        }
         client.copy_headers(headers, &[approval_reason::HEADER]);
-        let invocation = headers.get("amz-sdk-invocation-id");
-        if let Some(id) = invocation.and_then(|it| Uuid::try_parse_ascii(it.as_bytes()).ok()) {
+        if let Some(id) = invocation_id(headers) {
             client.derive_request_ids(move |path, request| request_id(id, path, request));
         }
         let (account, region) = (access_key.account, claim.region);
@@ -182,8 +189,17 @@ impl AwsRequest {
 
     /// Returns a key. One that is destroyed does not exist for AWS's clients.
     pub(crate) async fn get_key(&self, key: String) -> AwsResult<v1::Key> {
-        let key =
-            self.call::<rpc::GetKey>(v1::GetKeyRequest { key }).await?.key.unwrap_or_default();
+        self.key_for(Action::GetKey, &key).await
+    }
+
+    /// Like [`Self::get_key`], for an operation that needs `action` and not the right to read the key.
+    pub(crate) async fn key_for(&self, action: Action, key: &str) -> AwsResult<v1::Key> {
+        self.existing(self.look_up_key(LookupPurpose::required([action]), key).await?)
+    }
+
+    /// Returns the result of a lookup, unless the key is destroyed.
+    pub(crate) fn existing(&self, key: Option<v1::Key>) -> AwsResult<v1::Key> {
+        let key = key.unwrap_or_default();
         if key.state() == v1::KeyState::Destroyed {
             Err(Failure::no_key(&self.key_arn(&key.id)))
         } else {
@@ -192,8 +208,14 @@ impl AwsRequest {
     }
 }
 
-/// Derives a request ID from the ID that AWS's SDKs send with all attempts of one call. A mutation then takes effect once,
-/// even if the client repeats its call on another node.
+/// Returns the ID that AWS's SDKs send with all attempts of one call.
+pub(crate) fn invocation_id(headers: &http::HeaderMap) -> Option<Uuid> {
+    let given = headers.get("amz-sdk-invocation-id")?;
+    Uuid::try_parse_ascii(given.as_bytes()).ok().filter(|id| !id.is_nil())
+}
+
+/// Derives an idempotency key from the invocation ID. A mutation then takes effect once, even if the client repeats its call
+/// on another node.
 fn request_id(invocation: Uuid, path: &str, request: &[u8]) -> String {
     let hash = sha256(&[invocation.as_bytes(), path.as_bytes(), request].concat());
     Uuid::from_slice(&hash[..16]).expect("a UUID has 16 bytes").to_string()

@@ -61,6 +61,11 @@ impl CallError {
         self.fact("rule")
     }
 
+    /// Whether the caller's role bindings lack an action or do not permit its context. The message then says which.
+    pub fn lacks_permission(&self) -> bool {
+        self.reason == Some(Reason::PermissionDenied) && self.fact("action").is_some()
+    }
+
     /// The id of the approval request that the call waits for.
     pub fn pending_approval(&self) -> Option<&str> {
         self.fact("approval").filter(|_| self.reason == Some(Reason::ApprovalRequired))

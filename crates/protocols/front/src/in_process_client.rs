@@ -213,6 +213,17 @@ impl<E> InProcessClient<E> {
         Box::pin(self.call::<rpc::GetCaller>(v1::GetCallerRequest {}))
     }
 
+    /// Reads a key for another operation, which `purpose` describes to the service; it is a `LookupPurpose` of `core`.
+    /// Returns `None` if that operation is optional and not permitted.
+    pub async fn look_up_key<P: Clone + Send + Sync + 'static>(
+        &self,
+        purpose: P,
+        key: &str,
+    ) -> Result<Option<v1::Key>, E> {
+        let request = v1::GetKeyRequest { key: key.to_owned() };
+        Ok(self.attaching(purpose).call::<rpc::GetKey>(request).await?.key)
+    }
+
     fn decode<A: Message + Default>(&self, answer: Result<Bytes, CallError>) -> Result<A, E> {
         answer.and_then(|bytes| Ok(codec::decode(bytes)?)).map_err(&*self.translate)
     }

@@ -3,6 +3,8 @@
 use crate::error::RestError;
 use crate::key_json;
 use crate::request::RestRequest;
+use conclave_core::access::front_end_calls::LookupPurpose;
+use conclave_core::access::roles::Action;
 use conclave_core::machine::dry_run::DryRun;
 use conclave_formats::Reason;
 use conclave_front::{CallError, InProcessClient};
@@ -31,8 +33,24 @@ pub(crate) async fn awaited(
     }
 }
 
+/// Fetches a key for a caller who may request its deletion, or who can see an open request for that. An approval policy
+/// can name approvers whose role deletes nothing.
+pub(crate) async fn key_to_delete(asked: &RestRequest, key: &str) -> Result<v1::Key, RestError> {
+    let look_up =
+        async |action| asked.caller.look_up_key(LookupPurpose::optional([action]), key).await;
+    if let Some(found) = look_up(Action::DeleteKey).await? {
+        return Ok(found);
+    }
+    if let Some(found) = look_up(Action::GetKey).await?
+        && !awaited(asked, std::slice::from_ref(&found)).await?.is_empty()
+    {
+        return Ok(found);
+    }
+    asked.key_for(Action::DeleteKey, key).await
+}
+
 async fn dual_key(asked: &RestRequest, key: &str) -> Result<v1::Key, RestError> {
-    let key = asked.key(key).await?;
+    let key = key_to_delete(asked, key).await?;
     key_json::must_be_active(&key)?;
     if !key.dual_auth {
         let message = "The key does not need dual authorization to be deleted";

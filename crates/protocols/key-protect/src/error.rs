@@ -20,7 +20,7 @@ pub(crate) type RestResult = Result<Response<Body>, RestError>;
 #[derive(Debug)]
 pub(crate) struct RestError {
     status: StatusCode,
-    /// The Key Protect error code. Empty for access errors, whose cause is not disclosed.
+    /// The Key Protect error code. Empty for access errors, which have only a message.
     code: &'static str,
     message: String,
     /// Advice on what to do next, returned as `moreInfo`.
@@ -169,6 +169,9 @@ impl From<CallError> for RestError {
             of_detail(&error, reason).unwrap_or(of_reason(reason)),
             error.key_origin(),
         ) {
+            ((status, ""), _) if error.lacks_permission() => {
+                return Self::new(status, "", format!("{}: {message}", denied().message));
+            }
             ((_, ""), _) => return denied(),
             (_, Some(KeyOrigin::Imported)) => Self::bad("KEY_PAYLOAD_REQ_ERR", message),
             (_, Some(_)) => Self::bad("INVALID_QUERY_PARAM_ERR", message),
@@ -232,7 +235,7 @@ fn denied() -> RestError {
     RestError::new(StatusCode::UNAUTHORIZED, "", message)
 }
 
-/// Maps a Conclave reason to an HTTP status and Key Protect code. An empty code hides the cause from the client.
+/// Maps a Conclave reason to an HTTP status and Key Protect code. Access errors have no code.
 fn of_reason(reason: Reason) -> (StatusCode, &'static str) {
     let conflict = |code| (StatusCode::CONFLICT, code);
     let bad = |code| (StatusCode::BAD_REQUEST, code);

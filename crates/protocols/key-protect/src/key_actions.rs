@@ -6,6 +6,8 @@ use crate::key_json::version_id;
 use crate::limits::AAD_CHARACTERS;
 use crate::request::{JsonObject, RestRequest, base64};
 use crate::response::{self, ACTION};
+use conclave_core::access::front_end_calls::LookupPurpose;
+use conclave_core::access::roles::Action;
 use conclave_formats::ciphertext::TEXT_PREFIX;
 use conclave_proto::{rpc, v1};
 use data_encoding::BASE64;
@@ -76,7 +78,10 @@ pub(crate) async fn unwrap(asked: &RestRequest, key: &str) -> RestResult {
         "plaintext": BASE64.encode(&opened.plaintext),
         "keyVersion": { "id": version_id(&opened.key_id, opened.version) },
     });
-    if opened.version != opened.primary_version {
+    let rewrap = LookupPurpose::optional([Action::Rewrap]).with_associated_data(&associated_data);
+    if opened.version != opened.primary_version
+        && matches!(asked.caller.look_up_key(rewrap, key).await, Ok(Some(_)))
+    {
         let request = v1::RewrapRequest {
             ciphertext,
             associated_data,

@@ -5,6 +5,8 @@ use crate::limits::MAX_PAGE_SIZE;
 use crate::request::RestRequest;
 use crate::response::{self, KEY, VERSION};
 use crate::{dual_authorization, key_json, list};
+use conclave_core::access::front_end_calls::LookupPurpose;
+use conclave_core::access::roles::Action;
 use conclave_proto::{rpc, v1};
 use http::StatusCode;
 use serde_json::Value;
@@ -29,11 +31,16 @@ pub(crate) async fn metadata(asked: &RestRequest, key: &str) -> RestResult {
     Ok(response::one(StatusCode::OK, KEY, full(asked, &key).await?))
 }
 
-/// Returns a key, including its payload (the key material) if it is exportable and active or deactivated.
+/// Returns a key, including its payload (the key material) if it is exportable and active or deactivated, and the
+/// caller may export it.
 pub(crate) async fn get(asked: &RestRequest, key: &str) -> RestResult {
     let key = asked.key(key).await?;
     let mut shown = full(asked, &key).await?;
-    if key.exportable && matches!(key_json::state(&key), 1 | 3) {
+    let export = LookupPurpose::optional([Action::ExportKey]);
+    if key.exportable
+        && matches!(key_json::state(&key), 1 | 3)
+        && asked.caller.look_up_key(export, &key.id).await?.is_some()
+    {
         let request = v1::ExportKeyRequest { key: key.id.clone(), version: 0 };
         let exported = asked.caller.call::<rpc::ExportKey>(request).await?;
         shown["payload"] = data_encoding::BASE64.encode(&exported.material).into();
@@ -128,10 +135,15 @@ pub(crate) async fn change(asked: &RestRequest, key: &str) -> RestResult {
     let ring = change.text("keyRingID")?;
     let ring =
         ring.ok_or_else(|| RestError::field("keyRingID", "the target key ring is required"))?;
-    let key = asked.key(key).await?.id;
+    let key = asked.key_for(Action::UpdateKey, key).await?.id;
     let request = v1::UpdateKeyRequest { key, ring: ring.to_owned(), ..Default::default() };
     let moved = asked.caller.change::<rpc::UpdateKey>(request).await?.key.unwrap_or_default();
     Ok(response::one(StatusCode::OK, KEY, changed(asked, &moved).await))
+}
+
+/// Returns a key for the response to a delete or purge, whose caller need not be permitted to read it.
+async fn readable(asked: &RestRequest, key: &str) -> Option<v1::Key> {
+    asked.caller.look_up_key(LookupPurpose::optional([Action::GetKey]), key).await.ok()?
 }
 
 /// Responds to a delete or purge: with the key for `Prefer: return=representation`, otherwise with no content.
@@ -146,7 +158,7 @@ async fn gone(asked: &RestRequest, key: Option<&v1::Key>) -> RestResult {
 
 pub(crate) async fn delete(asked: &RestRequest, key: &str) -> RestResult {
     let force = asked.is_set("force")?;
-    let key = asked.key(key).await?;
+    let key = dual_authorization::key_to_delete(asked, key).await?;
     if key.deletion_policy.as_ref().is_some_and(|policy| policy.grace_s > 0) {
         let message = "the key has a deletion grace period, which the Key Protect API does not support; delete it with `conclave key delete`";
         return Err(RestError::conflict("KEY_ACTION_INVALID_STATE_ERR", message));
@@ -154,7 +166,7 @@ pub(crate) async fn delete(asked: &RestRequest, key: &str) -> RestResult {
     if key.dual_auth && key_json::state(&key) != 5 {
         dual_authorization::approve(asked, &key, force).await?;
         // Without a restore window, the key may have been purged already.
-        return gone(asked, asked.key(&key.id).await.ok().as_ref()).await;
+        return gone(asked, readable(asked, &key.id).await.as_ref()).await;
     }
     let request = v1::DeleteKeyRequest { key: key.id, force, ..Default::default() };
     let deleted = asked.caller.change::<rpc::DeleteKey>(request).await?;
@@ -168,8 +180,7 @@ pub(crate) async fn restore(asked: &RestRequest, key: &str) -> RestResult {
 }
 
 pub(crate) async fn purge(asked: &RestRequest, key: &str) -> RestResult {
-    // A caller with only the purge permission cannot read the key, so tolerate a failed read.
-    let before = asked.key(key).await.ok();
+    let before = readable(asked, key).await;
     let request = v1::KeyRequest { key: key.to_owned(), ..Default::default() };
     asked.caller.change::<rpc::PurgeKey>(request).await?;
     gone(asked, before.as_ref()).await

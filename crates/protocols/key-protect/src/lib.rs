@@ -20,12 +20,14 @@ mod token_exchange;
 
 pub use resource_controller::ControllerOperation;
 
+use conclave_core::access::roles::Action;
+use conclave_core::audit::client_request::ClientRequestId;
 use conclave_core::ports::platform::Clock;
 use conclave_front::{FrontEnd, InProcessClient, ResponseFuture};
-use conclave_proto::rpc;
+use conclave_proto::{rpc, v1};
 use error::{RestError, RestResult};
 use http::request::Parts;
-use http::{Method, StatusCode};
+use http::{HeaderValue, Method, StatusCode};
 use request::RestRequest;
 use response::no_content;
 use std::sync::Arc;
@@ -42,7 +44,13 @@ impl KeyProtect {
         Self { clock }
     }
 
-    async fn answer(&self, mut parts: Parts, body: Body, client: InProcessClient) -> RestResult {
+    async fn answer(
+        &self,
+        mut parts: Parts,
+        body: Body,
+        client: InProcessClient,
+        correlation: &HeaderValue,
+    ) -> RestResult {
         token_exchange::unpack(&mut parts.headers);
         let is_login = token_exchange::PATHS.contains(&parts.uri.path());
         let is_controller = resource_controller::matches(parts.uri.path());
@@ -51,6 +59,7 @@ impl KeyProtect {
             return Err(RestError::header("Bluemix-Instance", sentence));
         }
         let asked = RestRequest::read(parts, body, client, self.clock.clone()).await?;
+        asked.attempt.set_request_id(ClientRequestId::parse(correlation.as_bytes()));
         let answer = match is_controller {
             true => resource_controller::route(&asked).await,
             false => route(&asked).await,
@@ -71,18 +80,20 @@ impl FrontEnd for KeyProtect {
 
     fn serve(&self, request: Parts, body: Body, client: InProcessClient) -> ResponseFuture<'_> {
         let names = ["correlation-id", "x-correlation-id"];
-        let correlation = names.iter().find_map(|name| request.headers.get(*name)).cloned();
+        let given =
+            names.iter().filter_map(|name| request.headers.get(*name)).find(|it| !it.is_empty());
+        let correlation = given.cloned().unwrap_or_else(|| {
+            HeaderValue::try_from(client.new_request_id().to_string()).expect("a UUID is ASCII")
+        });
         let about = about(&request.method, request.uri.path());
         let is_controller = resource_controller::matches(request.uri.path());
         Box::pin(async move {
-            let answer = self.answer(request, body, client).await;
+            let answer = self.answer(request, body, client, &correlation).await;
             let mut response = answer.unwrap_or_else(|error| match is_controller {
                 true => error.into_controller_http(),
                 false => error.into_http(about),
             });
-            if let Some(correlation) = correlation {
-                response.headers_mut().insert("correlation-id", correlation);
-            }
+            response.headers_mut().insert("correlation-id", correlation);
             response
         })
     }
@@ -99,21 +110,26 @@ async fn route(asked: &RestRequest) -> RestResult {
             action => path.extend(["actions", action]),
         }
     }
-    asked.attempt.set_name(Operation::audit_name_at((method, &path[..])));
+    let call = Operation::audit_name_at((method, &path[..]));
+    asked.attempt.set_name(call);
     // If the request names a key ring, a key in any other ring is reported as not found.
     if let ["keys", key, ..] = path[..]
         && key != "registrations"
         && let Some(ring) = asked.ring()
+        && key_of_call(asked, call.unwrap_or_default(), key).await?.ring != ring
     {
-        match asked.key(key).await {
-            Ok(found) if found.ring == ring => {}
-            Ok(_) => return Err(subresources::not_in_ring(asked, ring).await),
-            // A caller with only the purge permission cannot read the key, so tolerate a failed read.
-            Err(_) if path[2..] == ["purge"] => {}
-            Err(refused) => return Err(refused),
-        }
+        return Err(subresources::not_in_ring(asked, ring).await);
     }
     dispatch((method, &path[..]), asked).await
+}
+
+/// Fetches a key with the permission that the native `call` needs. Most calls have the name of their action.
+async fn key_of_call(asked: &RestRequest, call: &str, key: &str) -> Result<v1::Key, RestError> {
+    match call {
+        "DeleteKey" | "WithdrawApproval" => dual_authorization::key_to_delete(asked, key).await,
+        "AddAlias" | "RemoveAlias" => asked.key_for(Action::ManageAliases, key).await,
+        _ => asked.key_for(call.parse().unwrap_or(Action::GetKey), key).await,
+    }
 }
 
 conclave_front::routes! {

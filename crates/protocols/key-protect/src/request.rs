@@ -2,6 +2,8 @@
 
 use crate::error::RestError;
 use crate::limits::{MAX_JSON_VALUES, MAX_PAGE_SIZE};
+use conclave_core::access::front_end_calls::{LookupPurpose, OpaqueAssociatedData};
+use conclave_core::access::roles::Action;
 use conclave_core::audit::attempt::Attempt;
 use conclave_core::ports::platform::Clock;
 use conclave_formats::approval_reason;
@@ -92,6 +94,8 @@ impl RestRequest {
         }
         let attempt = Attempt::default();
         caller.attach(attempt.clone());
+        // The list `aad` has no names.
+        caller.attach(OpaqueAssociatedData);
         let host = || headers.get(HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
         let authority = uri.authority().cloned().or_else(host);
         Ok(Self {
@@ -122,6 +126,12 @@ impl RestRequest {
     pub(crate) async fn key(&self, key: &str) -> Result<v1::Key, RestError> {
         let request = v1::GetKeyRequest { key: key.to_owned() };
         Ok(self.caller.call::<rpc::GetKey>(request).await?.key.unwrap_or_default())
+    }
+
+    /// Fetches a key for an operation that needs `action`, and not the right to read the key.
+    pub(crate) async fn key_for(&self, action: Action, key: &str) -> Result<v1::Key, RestError> {
+        let purpose = LookupPurpose::required([action]);
+        Ok(self.caller.look_up_key(purpose, key).await?.unwrap_or_default())
     }
 
     /// Fetches the instance that the request selects.

@@ -247,7 +247,9 @@ impl<'a> Batch<'a> {
         if let Some(problems) = self.items.iter().map(problem).collect::<Option<Vec<_>>>() {
             return Ok(problems.into_iter().map(Err).collect());
         }
-        keys::create_on_first_use(self.request, self.name, &key).await?;
+        let mut all = self.items.iter().filter_map(|it| Some(self.item(*it).ok()?.associated_data));
+        let shared = all.next().filter(|first| all.all(|other| other == *first));
+        keys::create_on_first_use(self.request, self.name, &key, shared).await?;
         let (is_limited, mut pauses) = (|it: &Failure| it.reason == Some(Reason::RateLimited), 0);
         loop {
             let results = self.attempt().await;

@@ -1,5 +1,6 @@
 //! Authorizes data-plane key use against one consistent state, and provides the key material.
 
+pub(crate) mod login_keys;
 mod material;
 pub mod purpose;
 mod record_cache;
@@ -133,7 +134,7 @@ pub enum KeyUseBlocker {
     /// The records read do not match the view's log index. Retry with a newer view.
     Behind,
     /// An approval policy covers this use, so it must be approved first. Has the key's algorithm and the version.
-    Guarded(Caller, KeyId, Algorithm, u32),
+    Guarded(Box<Caller>, KeyId, Algorithm, u32),
     /// The key has a usage limit, and this node has no reserved uses left.
     Unreserved(KeyId),
     /// The use is refused.
@@ -265,7 +266,7 @@ impl KeyUseAuthorizer {
                         UseKey { key, purpose: purpose.full_purpose(algorithm, version)? };
                     approved = Some(command.purpose.clone());
                     // Box the future: few calls take this path, and inlining it would enlarge the future of every call.
-                    consent = Some(Box::pin(self.consume_approval(call, caller, command)).await?);
+                    consent = Some(Box::pin(self.consume_approval(call, *caller, command)).await?);
                     point = self.ctx.fresh(call).await?;
                 }
                 Err(KeyUseBlocker::Unreserved(key)) => {
@@ -307,8 +308,14 @@ impl KeyUseAuthorizer {
         let (view, is_counted) = (&point.view, spec.counts_against_limit);
         let who = point.identified(call, draft)?;
         let seal = view.seal().ok_or_else(ApiError::not_initialized)?;
-        let wanted =
-            WantedUse { action: spec.action, context: LazyContext::of(purpose.associated_data()) };
+        let action = match &call.lookup_purpose {
+            Some(it) if operation == Operation::GetPublicKey && it.is_encryption() => {
+                Action::Encrypt
+            }
+            _ => spec.action,
+        };
+        let context = LazyContext::of(call.context_source(purpose.associated_data()));
+        let wanted = WantedUse { action, context };
         let (key, authorized) = self.selected_key(call, &who, &wanted, target, point, draft)?;
         if !self.seal.is_open() {
             return Err(ApiError::sealed().into());
@@ -422,7 +429,12 @@ impl KeyUseAuthorizer {
             // Reserve first, so that approvals are not consumed by a use that the usage limit would refuse.
             KeyUseBlocker::Unreserved(key.id)
         } else {
-            KeyUseBlocker::Guarded(who.caller().clone(), key.id, key.algorithm, version.version)
+            KeyUseBlocker::Guarded(
+                Box::new(who.caller().clone()),
+                key.id,
+                key.algorithm,
+                version.version,
+            )
         }
     }
 
@@ -470,6 +482,9 @@ impl KeyUseAuthorizer {
         let meets = |condition: &_| wanted.context.meets(condition);
         let authorized = point.permit_in_context(call, who, action, on, place, &meets)?;
         let usable = (key.ok_or_else(|| on.missing(call))?, authorized);
+        if authorized.is_conditional() {
+            check_authenticates_context(&usable.0, action)?;
+        }
         // The next item may have another context.
         if let Some(batch) = batch.filter(|_| !authorized.is_conditional()) {
             batch.remember(action, selector, &usable);
@@ -521,6 +536,19 @@ impl KeyUseAuthorizer {
         table.insert(key, record.clone(), as_of);
         Ok(Some(record))
     }
+}
+
+/// Refuses a use of a convergent key that only a condition permits. Its nonce ignores the associated data, so whoever
+/// encrypts one plaintext with two contexts can forge tags, and pass another tenant's ciphertext off as its own.
+fn check_authenticates_context(key: &KeyRecord, action: Action) -> Result<(), ApiError> {
+    if !key.transit().features.is_some_and(|it| it.convergent) {
+        return Ok(());
+    }
+    let message = format!(
+        "you have the action {action} only with a condition on the encryption context, which a convergent key cannot enforce"
+    );
+    let next = "use a key that is not convergent, or ask for a binding without a condition";
+    Err(ApiError::new(Reason::PermissionDenied, message, next).with("action", action.to_string()))
 }
 
 /// Refuses a ciphertext of a different key than the caller specified, before the ciphertext's key is looked up.

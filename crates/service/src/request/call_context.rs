@@ -13,12 +13,15 @@ use crate::access::credential::{self, PresentedCredential};
 use crate::access::jwt_verifier::JwtVerifier;
 use crate::error::ApiError;
 use crate::keyring::seal_state::WrappingKeyStore;
+use conclave_core::access::front_end_calls::{LookupPurpose, OpaqueAssociatedData};
 use conclave_core::audit::attempt::Attempt;
+use conclave_core::audit::caller_credential::{CallerCredential, CredentialId};
+use conclave_core::audit::client_request::ClientRequestId;
 use conclave_core::codec::canonical_hash::CanonicalHasher;
 use conclave_core::ids::{InstanceId, KeyId, PrincipalId, RequestId};
 use conclave_core::machine::dry_run::DryRun;
 use conclave_core::ports::platform::{Entropy, random_uuid};
-use conclave_core::ports::replica::AppliedStateRecords;
+use conclave_core::ports::replica::{AppliedStateRecords, Replica};
 use conclave_crypto::identity::access_key::PresentedSignature;
 use conclave_formats::approval_reason;
 pub use conclave_formats::metadata::INDEX;
@@ -34,7 +37,7 @@ use std::sync::{Arc, OnceLock};
 #[derive(Clone, Copy, Debug)]
 pub struct IdempotencyKey {
     /// The caller's request id.
-    pub(crate) id: RequestId,
+    pub id: RequestId,
     /// Digest of the request. A retry with the same id must have the same digest.
     pub digest: [u8; 32],
 }
@@ -65,12 +68,20 @@ pub struct CallContext {
     pub(crate) rounds: Arc<ReadBarrierBatcher>,
     /// Verifies JWTs against the keys of the trusted issuers.
     pub(crate) issuers: Arc<JwtVerifier>,
-    /// Unwraps the secret of an access key. Set only if the call is signed.
+    /// Unwraps the secret of an access key, and decrypts a login token. Set only if the call has one of them.
     pub(super) wrapping_keys: Option<Arc<WrappingKeyStore>>,
+    /// Knows the members that may have signed a login token. Set only if the call has one.
+    pub(super) replica: Option<Arc<dyn Replica>>,
     /// The request of a front end to which the call belongs.
     pub(crate) attempt: Option<Attempt>,
     /// Set if a front end only wants to know the outcome of the call's mutation.
     pub(crate) dry_run: Option<DryRun>,
+    /// Set if a front end reads a key for another operation.
+    pub lookup_purpose: Option<Box<LookupPurpose>>,
+    /// Whether the associated data meets no condition; see [`OpaqueAssociatedData`].
+    has_opaque_associated_data: bool,
+    /// The request id in the header for audit records.
+    header_request: Option<RequestId>,
     quota: Arc<CallRateLimits>,
     entropy: Arc<dyn Entropy>,
     progress: CallProgress,
@@ -80,6 +91,10 @@ pub struct CallContext {
 #[derive(Default)]
 struct CallProgress {
     principal: OnceLock<PrincipalId>,
+    /// The credential that was presented, once it has been identified.
+    audit_credential: OnceLock<Option<CallerCredential>>,
+    /// The idempotency key, if the client has chosen it.
+    message_request: OnceLock<RequestId>,
     /// The key or instance that the call targets, once resolved.
     object: OnceLock<RefusalAuditTarget>,
     /// Whether the control-plane audit log already records the outcome of this call.
@@ -109,7 +124,11 @@ impl CallContext {
         let id = match id.is_empty() {
             // The request runs once, and its caller cannot retry it safely.
             true => RequestId(random_uuid(&*self.entropy)),
-            false => validate::request_id(&id)?,
+            false => {
+                let id = validate::request_id(&id)?;
+                self.progress.message_request.get_or_init(|| id);
+                id
+            }
         };
         let instance = self.instance.as_ref().map(ToString::to_string);
         let mut form = CanonicalHasher::new("conclave request v2");
@@ -127,22 +146,38 @@ impl CallContext {
         let signature: Option<&Arc<PresentedSignature>> = extensions.get();
         let peer: PeerIdentity = extensions.get().cloned().unwrap_or_default();
         quota.count_source(peer.source, clock.elapsed_ms())?;
+        let claim = PresentedCredential::of(headers, signature, &peer, config, &**clock);
+        let login = match &claim {
+            Ok(
+                PresentedCredential::Login(token)
+                | PresentedCredential::TemporarySignature(_, token),
+            ) => Some(token),
+            _ => None,
+        };
+        let (has_login, login_instance) = (login.is_some(), login.and_then(|it| it.instance));
         Ok(Self {
-            claim: Arc::new(PresentedCredential::of(headers, signature, &peer, config, &**clock)),
+            claim: Arc::new(claim),
             batch: None,
             peer,
             deadline: Deadline::of(headers, clock)?,
             min_index: min_index(headers)?,
-            instance: match signature {
-                Some(signature) => Some(InstanceSelector::OfAccessKey(signature.access_key)),
-                None => instance(headers)?,
+            instance: match (signature, login_instance) {
+                (Some(_), Some(id)) => Some(InstanceSelector::Id(InstanceId(id))),
+                (Some(signature), None) => {
+                    Some(InstanceSelector::OfAccessKey(signature.access_key))
+                }
+                (None, _) => instance(headers)?,
             },
             reason: reason(headers)?,
             rounds: extensions.get().cloned().unwrap_or_default(),
             issuers: node.issuers.clone(),
-            wrapping_keys: signature.map(|_| node.wrapping_keys.clone()),
+            wrapping_keys: (has_login || signature.is_some()).then(|| node.wrapping_keys.clone()),
+            replica: node.attached().filter(|_| has_login).cloned(),
             attempt: extensions.get().cloned(),
             dry_run: extensions.get().cloned(),
+            lookup_purpose: extensions.get().cloned().map(Box::new),
+            has_opaque_associated_data: extensions.get::<OpaqueAssociatedData>().is_some(),
+            header_request: validate::request_id_header(headers).ok().flatten(),
             quota: quota.clone(),
             entropy: node.entropy.clone(),
             progress: CallProgress::default(),
@@ -162,8 +197,12 @@ impl CallContext {
             rounds: self.rounds.clone(),
             issuers: self.issuers.clone(),
             wrapping_keys: self.wrapping_keys.clone(),
+            replica: self.replica.clone(),
             attempt: self.attempt.clone(),
             dry_run: self.dry_run.clone(),
+            lookup_purpose: self.lookup_purpose.clone(),
+            has_opaque_associated_data: self.has_opaque_associated_data,
+            header_request: self.header_request,
             quota: self.quota.clone(),
             entropy: self.entropy.clone(),
             progress: CallProgress::default(),
@@ -181,6 +220,11 @@ impl CallContext {
         }
     }
 
+    /// Returns `associated_data` if it may be read as an encryption context.
+    pub(crate) fn context_source<'a>(&self, associated_data: Option<&'a [u8]>) -> Option<&'a [u8]> {
+        associated_data.filter(|_| !self.has_opaque_associated_data)
+    }
+
     /// Returns the call's batch if what it has checked holds at `point`.
     pub(crate) fn batch_at(&self, point: &ViewAndTime) -> Option<&CallBatch> {
         self.batch.as_deref().filter(|batch| batch.is_at(point))
@@ -194,6 +238,31 @@ impl CallContext {
     /// Returns the principal whose credential was presented, if it has been identified.
     pub fn principal(&self) -> Option<PrincipalId> {
         self.progress.principal.get().copied()
+    }
+
+    /// Returns the credential that was presented, if it has been identified.
+    pub(crate) fn audit_credential(&self) -> Option<&CallerCredential> {
+        self.progress.audit_credential.get()?.as_ref()
+    }
+
+    /// Records the credential that was presented, whether or not it is still valid, and returns it.
+    pub(super) fn presents(
+        &self,
+        credential: impl FnOnce() -> Option<CallerCredential>,
+    ) -> Option<&CallerCredential> {
+        self.progress.audit_credential.get_or_init(credential).as_ref()
+    }
+
+    /// Notes that a credential of `principal` has authenticated this call.
+    pub(super) fn note_use(&self, id: &CredentialId, principal: PrincipalId, at_ms: u64) {
+        self.quota.credential_uses.note(id, principal, at_ms);
+    }
+
+    /// Returns the id by which the client knows this request: that of a front end, of the message, or of the header.
+    pub(crate) fn client_request(&self) -> Option<ClientRequestId> {
+        let native = || self.progress.message_request.get().copied().or(self.header_request);
+        let of_front_end = self.attempt.as_ref().and_then(Attempt::request_id).cloned();
+        of_front_end.or_else(|| native().map(|id| id.0.into()))
     }
 
     /// Returns the key or instance that the call targets, if it has been resolved.
@@ -276,7 +345,7 @@ impl CallContext {
     /// node is contacted.
     pub fn credential(&self) -> Result<&PresentedCredential, ApiError> {
         match self.claim()? {
-            PresentedCredential::Nothing => Err(credential::missing()),
+            PresentedCredential::Nothing => Err(credential::missing(&self.peer)),
             claim => Ok(claim),
         }
     }

@@ -4,17 +4,20 @@ use super::call_context::{CallContext, RefusalAuditTarget};
 use super::selector::{InstanceSelector, RingSelector, ScopeSelector};
 use super::validate::KeySelector;
 use super::visibility::Visibility;
+use crate::access::encryption_context::LazyContext;
 use crate::audit::journal_writer::AuditDraft;
 use crate::error::ApiError;
+use conclave_core::access::front_end_calls::LookupPurpose;
 use conclave_core::access::restriction::Rights;
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::access::{self, Authenticated, Authorized, ContextCheck, HeldRoles, Resource};
 use conclave_core::approvals;
+use conclave_core::audit::caller_credential::CredentialId;
 use conclave_core::ids::{InstanceId, KeyId, RingId, TokenId};
 use conclave_core::instances::DEFAULT;
 use conclave_core::keys::model::KeyRecord;
 use conclave_core::machine::command::Scope;
-use conclave_core::machine::entry::{Caller, EntryTime};
+use conclave_core::machine::entry::{Caller, CredentialRef, EntryTime};
 use conclave_core::machine::outcome::{ObjectKind, Refusal};
 use conclave_core::state::State;
 use conclave_core::state::view::StateView;
@@ -129,10 +132,28 @@ impl ViewAndTime {
 
     /// Checks the credential's validity, marks the connection as authenticated and applies the rate limit.
     fn good(&self, call: &CallContext, caller: &Caller) -> Result<Authenticated, ApiError> {
-        let who = access::authenticate(&*self.view, caller, self.now.rights_ms())?;
+        let who =
+            access::authenticate(&*self.view, caller, self.now.rights_ms()).inspect_err(|_| {
+                call.presents(|| access::audit_credential(&*self.view, caller));
+            })?;
+        self.note_credential(call, &who);
         call.peer.standing.mark_authenticated();
         call.count(caller.principal())?;
         Ok(who)
+    }
+
+    /// Keeps the caller's credential for the audit records of the call, and updates its last use.
+    fn note_credential(&self, call: &CallContext, who: &Authenticated) {
+        let lasting = call.presents(|| who.audit_credential());
+        let (Some(lasting), Caller::Principal { principal, credential }) = (lasting, who.caller())
+        else {
+            return;
+        };
+        call.note_use(&lasting.id, *principal, self.now.unscaled_ms);
+        // Of the credentials that stand in for another, only sessions are stored and listed.
+        if let (Some(session), CredentialRef::Token(_)) = (lasting.session, credential) {
+            call.note_use(&CredentialId::Token(session), *principal, self.now.unscaled_ms);
+        }
     }
 
     /// Resolves the presented credential to a caller, without checking that it is still valid.
@@ -194,6 +215,28 @@ impl ViewAndTime {
         self.seen(call, action, on, place, judged)
     }
 
+    /// Checks that the caller may perform the operation for which a front end makes this call.
+    pub fn authorize_purpose(
+        &self,
+        call: &CallContext,
+        purpose: &LookupPurpose,
+        state: &State<'_>,
+        on: AccessTarget<'_>,
+    ) -> Result<(), ApiError> {
+        debug_assert!(!purpose.actions.is_empty(), "a lookup without actions checks nothing");
+        for &action in &purpose.actions {
+            let who = self.authorize_to_request(call, action, state, on)?;
+            if let Some(associated_data) = &purpose.associated_data {
+                let (context, place) = (
+                    LazyContext::of(call.context_source(Some(associated_data))),
+                    self.place(call, state, on),
+                );
+                self.permit_in_context(call, &who, action, on, place, &|it| context.meets(it))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Like `authorize_on`, but checks the weaker permission to request a change that may need approval.
     pub fn authorize_to_request(
         &self,
@@ -236,7 +279,7 @@ impl ViewAndTime {
 
     /// Applies the instance's rules and quota to a call. The network rules spare an Administrator in what that role
     /// permits, so that a wrong rule can always be corrected.
-    fn admit(
+    pub fn admit(
         &self,
         call: &CallContext,
         action: Action,
@@ -355,6 +398,11 @@ impl ViewAndTime {
         let ring = match selector {
             RingSelector::Id(id) => state.ring(within, *id)?.id,
             RingSelector::Name(name) => state.ring_named(within, name)?,
+            RingSelector::Home => {
+                let caller = call.principal().and_then(|id| state.principal(id));
+                let ring = caller.map_or(within.default_ring(), |it| it.ring_for_new_keys(within));
+                state.ring(within, ring)?.id
+            }
         };
         Some((within, ring))
     }
@@ -429,11 +477,13 @@ impl ViewAndTime {
             let principal = who.caller().principal();
             call.shows(principal);
             draft.by(principal);
+            draft.recorded.details.credential = call.presents(|| who.audit_credential()).cloned();
             return call.count(principal).map(|()| who.clone());
         }
         let caller = self.identify(call)?;
         draft.by(caller.principal());
         let who = self.good(call, &caller)?;
+        draft.recorded.details.credential = call.audit_credential().cloned();
         if let Some(batch) = batch {
             batch.caller.get_or_init(|| who.clone());
         }

@@ -7,7 +7,10 @@ use crate::key_spec::{ENCRYPT, KeySpec, SYMMETRIC};
 use crate::keys;
 use crate::limits::{MAX_CIPHERTEXT, MAX_PLAINTEXT};
 use crate::request::AwsRequest;
+use conclave_core::access::front_end_calls::LookupPurpose;
+use conclave_core::access::roles::Action;
 use conclave_crypto::algorithm::rsa_oaep::{OaepHash, encrypt_with_hash};
+use conclave_formats::ciphertext::Envelope;
 use conclave_formats::limits::{MAX_DATA_KEY, MIN_DATA_KEY};
 use conclave_formats::signature::Hash;
 use conclave_proto::{rpc, v1};
@@ -93,12 +96,13 @@ impl Cipher {
         hash: OaepHash,
         plaintext: Zeroizing<Vec<u8>>,
     ) -> AwsResult<(Vec<u8>, String)> {
-        let key = request.get_key(self.key).await?;
+        let key = request.key_for(Action::Encrypt, &self.key).await?;
         KeySpec::for_use(&key, ENCRYPT, self.scheme.name)?;
         if key.state() == v1::KeyState::Deactivated {
             return Err(Failure::new(INVALID_STATE, "the key has expired, and only decrypts"));
         }
         let public = request
+            .attaching(LookupPurpose::required([Action::Encrypt]))
             .call::<rpc::GetPublicKey>(v1::GetPublicKeyRequest { key: key.id, version: 0 })
             .await?;
         let too_long = || {
@@ -182,11 +186,18 @@ pub(crate) async fn re_encrypt(request: &AwsRequest) -> AwsResult {
     )?;
     let schemes = (from.scheme.name, to.scheme.name);
     // Look first, so that a wrong destination does not use up an approval of the decryption.
-    let destination = request.get_key(to.key.clone()).await?;
+    let (destination, rewraps) = destination(request, &from, &to, &ciphertext).await?;
     KeySpec::for_use(&destination, ENCRYPT, to.scheme.name)?;
     keys::check_enabled(request, &destination)?;
-    let (plaintext, source) = from.decrypt(request, ciphertext).await?;
-    let (ciphertext, key) = to.encrypt(request, plaintext).await?;
+    let (source, (ciphertext, key)) = if rewraps {
+        let Cipher { key, associated_data, .. } = from;
+        let call = v1::RewrapRequest { key, ciphertext, associated_data, ..Default::default() };
+        let made = request.call::<rpc::Rewrap>(call).await?;
+        (made.key_id.clone(), (made.ciphertext, made.key_id))
+    } else {
+        let (plaintext, source) = from.decrypt(request, ciphertext).await?;
+        (source, to.encrypt(request, plaintext).await?)
+    };
     Ok(json!({
         "CiphertextBlob": base64(&ciphertext),
         "SourceKeyId": request.key_arn(&source),
@@ -194,6 +205,34 @@ pub(crate) async fn re_encrypt(request: &AwsRequest) -> AwsResult {
         "SourceEncryptionAlgorithm": schemes.0,
         "DestinationEncryptionAlgorithm": schemes.1,
     }))
+}
+
+/// Returns the destination key of `ReEncrypt`, and whether to rewrap instead of decrypting and encrypting.
+///
+/// Within one key and context, `Rewrap` is enough. A caller who can decrypt and encrypt does that even then, so that an
+/// approval policy on either action guards all its calls alike.
+async fn destination(
+    request: &AwsRequest,
+    from: &Cipher,
+    to: &Cipher,
+    ciphertext: &[u8],
+) -> AwsResult<(v1::Key, bool)> {
+    let look_up = async |purpose: LookupPurpose| request.look_up_key(purpose, &to.key).await;
+    let is_symmetric = from.scheme.oaep.is_none() && to.scheme.oaep.is_none();
+    if is_symmetric && from.associated_data == to.associated_data {
+        let both = LookupPurpose::optional([Action::Decrypt, Action::Encrypt]);
+        if let found @ Some(_) = look_up(both.with_associated_data(&to.associated_data)).await? {
+            return Ok((request.existing(found)?, false));
+        }
+        let source = Envelope::decode(ciphertext).ok().map(|it| it.key_id.to_string());
+        let found = look_up(LookupPurpose::optional([Action::Rewrap])).await?;
+        if let found @ Some(_) = found.filter(|key| Some(&key.id) == source.as_ref()) {
+            return Ok((request.existing(found)?, true));
+        }
+    }
+    let encrypt = LookupPurpose::required([Action::Encrypt]);
+    let found = look_up(encrypt.with_associated_data(&to.associated_data)).await?;
+    Ok((request.existing(found)?, false))
 }
 
 pub(crate) async fn data_key(request: &AwsRequest, with_plaintext: bool) -> AwsResult {

@@ -6,6 +6,7 @@ use crate::key_spec::{AGREE, ENCAPSULATE, KeySpec};
 use crate::keys;
 use crate::limits::MAX_CIPHERTEXT;
 use crate::request::AwsRequest;
+use conclave_core::access::roles::Action;
 use conclave_formats::Reason;
 use conclave_formats::limits::MAX_PUBLIC_VALUE;
 use conclave_proto::{rpc, v1};
@@ -51,15 +52,20 @@ pub(crate) async fn data_key_pair(request: &AwsRequest, with_plaintext: bool) ->
 }
 
 /// Returns the key of the request, if it has this usage and computes the algorithm in `parameter`.
-async fn key_for(request: &AwsRequest, usage: &str, parameter: &str) -> AwsResult<v1::Key> {
+async fn key_for(
+    request: &AwsRequest,
+    action: Action,
+    usage: &str,
+    parameter: &str,
+) -> AwsResult<v1::Key> {
     let scheme = request.input().required(parameter)?;
-    let key = request.get_key(request.key("KeyId")?).await?;
+    let key = request.key_for(action, &request.key("KeyId")?).await?;
     KeySpec::for_use(&key, usage, scheme).map(|_| key)
 }
 
 pub(crate) async fn shared_secret(request: &AwsRequest) -> AwsResult {
     let peer_public_key = request.input().blob("PublicKey", MAX_PUBLIC_VALUE)?;
-    let key = key_for(request, AGREE, "KeyAgreementAlgorithm").await?;
+    let key = key_for(request, Action::Decrypt, AGREE, "KeyAgreementAlgorithm").await?;
     let call = v1::DeriveSharedSecretRequest { key: key.id.clone(), peer_public_key, version: 0 };
     Ok(json!({
         "SharedSecret": secret_base64(request.call::<rpc::DeriveSharedSecret>(call).await?.plaintext),
@@ -70,7 +76,7 @@ pub(crate) async fn shared_secret(request: &AwsRequest) -> AwsResult {
 }
 
 pub(crate) async fn encapsulate(request: &AwsRequest) -> AwsResult {
-    let key = key_for(request, ENCAPSULATE, "EncapsulationAlgorithm").await?.id;
+    let key = key_for(request, Action::Encrypt, ENCAPSULATE, "EncapsulationAlgorithm").await?.id;
     let made = request.call::<rpc::Encapsulate>(v1::EncapsulateRequest { key }).await?;
     Ok(json!({
         "SharedSecret": secret_base64(made.plaintext),
@@ -82,7 +88,7 @@ pub(crate) async fn encapsulate(request: &AwsRequest) -> AwsResult {
 
 pub(crate) async fn decapsulate(request: &AwsRequest) -> AwsResult {
     let ciphertext = request.input().blob("SharedSecretCiphertextBlob", MAX_CIPHERTEXT)?;
-    let key = key_for(request, ENCAPSULATE, "EncapsulationAlgorithm").await?.id;
+    let key = key_for(request, Action::Decrypt, ENCAPSULATE, "EncapsulationAlgorithm").await?.id;
     let made = request
         .call::<rpc::Decapsulate>(v1::DecapsulateRequest { key, ciphertext, version: 0 })
         .await?;

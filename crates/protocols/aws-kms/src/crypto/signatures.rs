@@ -6,12 +6,16 @@ use crate::input::not_one_of;
 use crate::key_spec::{KeySpec, MAC, SIGN};
 use crate::limits::{MAX_CIPHERTEXT, MAX_PLAINTEXT};
 use crate::request::AwsRequest;
+use conclave_core::access::roles::Action;
 use conclave_formats::Reason;
 use conclave_proto::{rpc, v1};
 use serde_json::json;
 
 /// Reads what `Sign` and `Verify` have in common, and returns it with the name of the algorithm.
-async fn signed_message(request: &AwsRequest) -> AwsResult<(v1::SignRequest, &str)> {
+async fn signed_message(
+    request: &AwsRequest,
+    action: Action,
+) -> AwsResult<(v1::SignRequest, &str)> {
     let input = request.input();
     let (message, scheme) =
         (input.blob("Message", MAX_PLAINTEXT)?, input.required("SigningAlgorithm")?);
@@ -26,7 +30,7 @@ async fn signed_message(request: &AwsRequest) -> AwsResult<(v1::SignRequest, &st
     if scheme == "ED25519_PH_SHA_512" {
         return Err(Failure::unsupported("Conclave has no prehashed Ed25519; use ED25519_SHA_512"));
     }
-    let key = request.get_key(request.key("KeyId")?).await?;
+    let key = request.key_for(action, &request.key("KeyId")?).await?;
     if !KeySpec::is_scheme(scheme) {
         return Err(not_one_of(
             "SigningAlgorithm",
@@ -63,7 +67,7 @@ async fn signed_message(request: &AwsRequest) -> AwsResult<(v1::SignRequest, &st
 }
 
 pub(crate) async fn sign(request: &AwsRequest) -> AwsResult {
-    let (call, scheme) = signed_message(request).await?;
+    let (call, scheme) = signed_message(request, Action::Sign).await?;
     let made = request.call::<rpc::Sign>(call).await?;
     Ok(
         json!({"KeyId": request.key_arn(&made.key_id), "Signature": base64(&made.signature), "SigningAlgorithm": scheme}),
@@ -73,7 +77,7 @@ pub(crate) async fn sign(request: &AwsRequest) -> AwsResult {
 pub(crate) async fn verify(request: &AwsRequest) -> AwsResult {
     let signature = request.input().blob("Signature", MAX_CIPHERTEXT)?;
     let (v1::SignRequest { key, message, digest, hash, padding, .. }, scheme) =
-        signed_message(request).await?;
+        signed_message(request, Action::Verify).await?;
     let call =
         v1::VerifyRequest { key, message, digest, hash, padding, signature, ..Default::default() };
     let checked = check(request, call, "KMSInvalidSignatureException", "signature").await?;
@@ -83,16 +87,19 @@ pub(crate) async fn verify(request: &AwsRequest) -> AwsResult {
 }
 
 /// Reads what `GenerateMac` and `VerifyMac` have in common, and returns it with the name of the algorithm.
-async fn authenticated_message(request: &AwsRequest) -> AwsResult<(v1::MacRequest, &str)> {
+async fn authenticated_message(
+    request: &AwsRequest,
+    action: Action,
+) -> AwsResult<(v1::MacRequest, &str)> {
     let message = request.input().blob("Message", MAX_PLAINTEXT)?;
     let scheme = request.input().required("MacAlgorithm")?;
-    let key = request.get_key(request.key("KeyId")?).await?;
+    let key = request.key_for(action, &request.key("KeyId")?).await?;
     KeySpec::for_use(&key, MAC, scheme)?;
     Ok((v1::MacRequest { key: key.id, message }, scheme))
 }
 
 pub(crate) async fn mac(request: &AwsRequest) -> AwsResult {
-    let (call, scheme) = authenticated_message(request).await?;
+    let (call, scheme) = authenticated_message(request, Action::Sign).await?;
     let made = request.call::<rpc::Mac>(call).await?;
     Ok(
         json!({"KeyId": request.key_arn(&made.key_id), "Mac": base64(&made.mac), "MacAlgorithm": scheme}),
@@ -101,7 +108,8 @@ pub(crate) async fn mac(request: &AwsRequest) -> AwsResult {
 
 pub(crate) async fn verify_mac(request: &AwsRequest) -> AwsResult {
     let signature = request.input().blob("Mac", MAX_CIPHERTEXT)?;
-    let (v1::MacRequest { key, message }, scheme) = authenticated_message(request).await?;
+    let (v1::MacRequest { key, message }, scheme) =
+        authenticated_message(request, Action::Verify).await?;
     let call = v1::VerifyRequest { key, message, signature, ..Default::default() };
     let checked = check(request, call, "KMSInvalidMacException", "MAC").await?;
     Ok(json!({"KeyId": request.key_arn(&checked.key_id), "MacValid": true, "MacAlgorithm": scheme}))

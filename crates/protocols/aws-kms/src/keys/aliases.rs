@@ -7,6 +7,8 @@ use crate::input::{invalid_marker, page};
 use crate::key_spec::KeySpec;
 use crate::limits::MAX_NAME;
 use crate::request::AwsRequest;
+use conclave_core::access::front_end_calls::LookupPurpose;
+use conclave_core::access::roles::Action;
 use conclave_formats::Reason;
 use conclave_proto::v1::KeyState;
 use conclave_proto::{rpc, v1};
@@ -66,8 +68,9 @@ pub(crate) async fn create(request: &AwsRequest) -> AwsResult {
         answer => return answer.map(|_| json!({})),
     }
     // In AWS, an alias is free once its key is deleted. Here the key keeps it until it is purged.
-    let holder = request.call::<rpc::GetKey>(v1::GetKeyRequest { key: alias.clone() }).await;
-    match holder.ok().and_then(|it| it.key).filter(|it| it.state() == KeyState::Destroyed) {
+    let holder =
+        request.look_up_key(LookupPurpose::optional([Action::ManageAliases]), &alias).await;
+    match holder.ok().flatten().filter(|it| it.state() == KeyState::Destroyed) {
         Some(holder) => move_alias(request, holder.id, alias, key).await,
         None => Err(Failure::new(
             "AlreadyExistsException",
@@ -78,9 +81,9 @@ pub(crate) async fn create(request: &AwsRequest) -> AwsResult {
 
 pub(crate) async fn update(request: &AwsRequest) -> AwsResult {
     let ((name, alias), key) = (alias_name(request)?, target(request)?);
-    let from =
-        request.get_key(alias.clone()).await.map_err(|failure| explain(request, name, failure))?;
-    let to = request.get_key(key).await?;
+    let from = request.key_for(Action::ManageAliases, &alias).await;
+    let from = from.map_err(|failure| explain(request, name, failure))?;
+    let to = request.key_for(Action::ManageAliases, &key).await?;
     if to.state() == KeyState::PendingDeletion {
         return Err(Failure::pending_deletion(&request.key_arn(&to.id)));
     }
@@ -138,7 +141,7 @@ pub(crate) async fn list(request: &AwsRequest) -> AwsResult {
     };
     let (mut found, mut cursor) = (Vec::new(), String::new());
     if input.text("KeyId")?.is_some() {
-        found = entries(&request.get_key(request.key_id("KeyId")?).await?);
+        found = entries(&request.key_for(Action::ListKeys, &request.key_id("KeyId")?).await?);
     } else {
         cursor
             .extend(resumed.map(|id| Uuid::from_u128(id.as_u128().saturating_sub(1)).to_string()));

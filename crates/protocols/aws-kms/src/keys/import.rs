@@ -6,6 +6,7 @@ use crate::input::missing;
 use crate::key_spec::{KeySpec, SYMMETRIC};
 use crate::limits::MAX_CIPHERTEXT;
 use crate::request::AwsRequest;
+use conclave_core::access::roles::Action;
 use conclave_formats::{Algorithm, KeyKind};
 use conclave_proto::v1::ImportScheme;
 use conclave_proto::v1::import_key_request::Material;
@@ -26,7 +27,7 @@ const SCHEMES: [(&str, Option<ImportScheme>); 6] = [
 ];
 
 async fn external_key(request: &AwsRequest) -> AwsResult<v1::Key> {
-    let key = request.get_key(request.key_id("KeyId")?).await?;
+    let key = request.key_for(Action::CreateKey, &request.key_id("KeyId")?).await?;
     if key.origin() != v1::KeyOrigin::Imported {
         return Err(Failure::unsupported(
             "the key's origin is AWS_KMS; create one with the Origin EXTERNAL",

@@ -3,6 +3,7 @@
 use super::{DAY_S, state, time};
 use crate::failure::{AwsResult, Failure, INVALID_STATE};
 use crate::request::AwsRequest;
+use conclave_core::access::roles::Action;
 use conclave_proto::v1::KeyState;
 use conclave_proto::{rpc, v1};
 use serde_json::json;
@@ -18,7 +19,7 @@ pub(crate) async fn enable(request: &AwsRequest) -> AwsResult {
             if matches!(failure.key_state(), Some(KeyState::Enabled | KeyState::Deactivated)) =>
         {
             // The key may have been disabled since, which must not fail this call.
-            let key = request.get_key(request.key_id("KeyId")?).await?;
+            let key = request.key_for(Action::EnableKey, &request.key_id("KeyId")?).await?;
             if key.awaits_import {
                 return Err(Failure::pending_import(&request.key_arn(&key.id)));
             }

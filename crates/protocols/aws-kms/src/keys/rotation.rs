@@ -4,6 +4,7 @@ use super::{DAY_S, check_enabled, time};
 use crate::failure::{AwsResult, Failure, INVALID_STATE};
 use crate::key_spec::{KeySpec, SYMMETRIC};
 use crate::request::AwsRequest;
+use conclave_core::access::roles::Action;
 use conclave_proto::{rpc, v1};
 use serde_json::json;
 use std::ops::RangeInclusive;
@@ -12,8 +13,8 @@ const PERIOD_DAYS: RangeInclusive<u32> = 90..=2560;
 
 /// Returns the key of the request, if it is one that rotates in AWS. Clients cannot name a version, so they could no
 /// longer use what an older version of another kind of key has made.
-async fn symmetric_key(request: &AwsRequest) -> AwsResult<v1::Key> {
-    let key = request.get_key(request.key_id("KeyId")?).await?;
+async fn symmetric_key(request: &AwsRequest, action: Action) -> AwsResult<v1::Key> {
+    let key = request.key_for(action, &request.key_id("KeyId")?).await?;
     if KeySpec::of_algorithm(&key.algorithm)?.name != SYMMETRIC {
         return Err(Failure::unsupported("only symmetric encryption keys rotate"));
     }
@@ -26,7 +27,8 @@ pub(crate) async fn schedule(request: &AwsRequest, is_on: bool) -> AwsResult {
     } else {
         0
     };
-    let (key, every_s) = (symmetric_key(request).await?, u64::from(days) * DAY_S);
+    let (key, every_s) =
+        (symmetric_key(request, Action::SetKeyPolicy).await?, u64::from(days) * DAY_S);
     check_enabled(request, &key)?;
     if key.origin() == v1::KeyOrigin::Imported {
         return Err(Failure::unsupported("an imported key rotates only when it gets new material"));
@@ -42,7 +44,7 @@ pub(crate) async fn schedule(request: &AwsRequest, is_on: bool) -> AwsResult {
 }
 
 pub(crate) async fn rotate(request: &AwsRequest) -> AwsResult {
-    let key = symmetric_key(request).await?;
+    let key = symmetric_key(request, Action::RotateKey).await?;
     check_enabled(request, &key)?;
     match key.origin() {
         // In AWS this call follows the import of new material, which here has done the rotation.
@@ -81,7 +83,7 @@ pub(crate) async fn list(request: &AwsRequest) -> AwsResult {
     let first = request
         .input()
         .choice("IncludeKeyMaterial", &[("ROTATIONS_ONLY", 2), ("ALL_KEY_MATERIAL", 1)])?;
-    let key = symmetric_key(request).await?;
+    let key = symmetric_key(request, Action::GetHistory).await?;
     let history =
         request.call::<rpc::GetHistory>(v1::GetKeyRequest { key: key.id.clone() }).await?.entries;
     let entry = |version: &v1::KeyVersion| {

@@ -5,6 +5,7 @@ use crate::error::{RestError, RestResult};
 use crate::key_json;
 use crate::request::{JsonObject, RestRequest, only};
 use crate::response::{self, POLICY};
+use conclave_core::access::roles::Action;
 use conclave_proto::{rpc, v1};
 use serde_json::{Value, json};
 
@@ -90,7 +91,8 @@ pub(crate) async fn get(asked: &RestRequest, key: &str) -> RestResult {
 pub(crate) async fn put(asked: &RestRequest, key: &str) -> RestResult {
     let is_of = |policy: JsonObject<'_>, kind: &str| policy.get(kind).is_some();
     let given = super::given(asked, &KINDS, is_of)?;
-    let (key, mut wanted) = (asked.key(key).await?, KeyPolicies::default());
+    let (key, mut wanted) =
+        (asked.key_for(Action::SetKeyPolicy, key).await?, KeyPolicies::default());
     for &policy in &given {
         only(policy, &[&KINDS[..], &READ_ONLY].concat())?;
         if !KINDS.iter().any(|kind| is_of(policy, kind)) {

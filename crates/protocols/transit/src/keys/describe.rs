@@ -3,6 +3,8 @@
 use super::NamedKey;
 use crate::portable::{COUNTER_KDF, IMPORTED, PortableKey, type_of};
 use crate::response::{Failure, Reply, TransitResult, time_text};
+use conclave_core::access::front_end_calls::LookupPurpose;
+use conclave_core::access::roles::Action;
 use conclave_crypto::transit::encoding::public_key_text;
 use conclave_formats::{Algorithm, KeyKind, Reason};
 use conclave_proto::v1::{self, TransitOperation};
@@ -67,11 +69,16 @@ impl NamedKey<'_> {
         self.request.use_key(call).await
     }
 
-    /// Returns the public keys of the listed versions. Those of disabled ones are empty, and those of a derived key without a context.
+    /// Returns the public keys of the listed versions. Those of disabled ones are empty, those of a derived key without a
+    /// context, and all for a caller who may not read public keys.
     async fn public_keys(&self, key: &v1::Key, shown: &PortableKey) -> TransitResult<Vec<String>> {
         if !shown.algorithm.is_key_pair()
             || (shown.features.derived && self.request.params().bytes("context")?.is_empty())
         {
+            return Ok(Vec::new());
+        }
+        let purpose = LookupPurpose::optional([Action::Verify]);
+        if self.request.look_up_key(purpose, &key.id).await?.is_none() {
             return Ok(Vec::new());
         }
         let text = |result: TransitResult<v1::TransitOutput>| match result {

@@ -12,6 +12,8 @@ use crate::portable::{self, PortableKey, alias_of, name_of};
 use crate::request::Verb::{Delete, List, Read, Write};
 use crate::request::{Client, TransitRequest, Verb};
 use crate::response::{Failure, Reply, TransitResult};
+use conclave_core::access::front_end_calls::LookupPurpose;
+use conclave_core::access::roles::Action;
 use conclave_formats::{Algorithm, KeyKind, Reason};
 use conclave_proto::{rpc, v1};
 use http::StatusCode;
@@ -67,8 +69,9 @@ conclave_front::routes! {
 pub(crate) async fn serve(request: &TransitRequest, path: &[&str], now_ms: u64) -> TransitResult {
     match dispatch((request.verb, path), request, now_ms).await {
         Err(failure) if failure.is_missing_key => {
-            mounts::require(request).await?;
-            Err(if matches!(request.verb, Read | List) { Failure::not_found() } else { failure })
+            let absent =
+                if matches!(request.verb, Read | List) { Failure::not_found() } else { failure };
+            Err(mounts::require(request).await?.no_key(absent))
         }
         answer => answer,
     }
@@ -134,11 +137,11 @@ pub(crate) async fn key_for_first_use(
     name: &str,
     upsert: Option<Params<'_>>,
 ) -> TransitResult<PortableKey> {
-    let upserts = mounts::require(request).await?;
-    let Some(item) = upsert.filter(|_| upserts) else {
-        return Err(Failure::bad(format!(
+    let mount = mounts::require(request).await?;
+    let Some(item) = upsert.filter(|_| mount.upserts()) else {
+        return Err(mount.no_key(Failure::bad(format!(
             "encryption key not found: no key is named {name}, or you have no role on it"
-        )));
+        ))));
     };
     let named = NamedKey::new(request, name)?;
     let mut key = named.settings(
@@ -154,13 +157,17 @@ pub(crate) async fn key_for_first_use(
     Ok(key)
 }
 
-/// Creates the result of [`key_for_first_use`], unless another request has been faster.
+/// Creates the result of [`key_for_first_use`], unless another request has been faster. The caller must be permitted to
+/// encrypt with it, and with `associated_data` if all items have the same.
 pub(crate) async fn create_on_first_use(
     request: &TransitRequest,
     name: &str,
     key: &PortableKey,
+    associated_data: Option<Vec<u8>>,
 ) -> TransitResult<()> {
-    NamedKey::new(request, name)?.create_unless_present(key).await.map(drop)
+    let purpose = LookupPurpose { associated_data, ..LookupPurpose::required([Action::Encrypt]) };
+    let creator = request.attaching(purpose);
+    NamedKey::new(request, name)?.create_unless_present(&creator, key).await.map(drop)
 }
 
 impl<'a> NamedKey<'a> {
@@ -177,11 +184,15 @@ impl<'a> NamedKey<'a> {
             .unwrap_or_default())
     }
 
-    async fn find(&self) -> TransitResult<Option<v1::Key>> {
-        match self.get().await {
-            Err(failure) if failure.is_missing_key => Ok(None),
-            key => key.map(Some),
-        }
+    /// Reads the key for an operation that needs `action`, and not the right to read it.
+    async fn get_for(&self, action: Action) -> TransitResult<v1::Key> {
+        let purpose = LookupPurpose::required([action]);
+        Ok(self.request.look_up_key(purpose, &self.alias).await?.unwrap_or_default())
+    }
+
+    /// Returns the key if it exists and the caller has `action` on it.
+    async fn find_for(&self, action: Action) -> TransitResult<Option<v1::Key>> {
+        self.request.look_up_key(LookupPurpose::optional([action]), &self.alias).await
     }
 
     /// Returns a key of this type with the default settings.
@@ -226,19 +237,40 @@ impl<'a> NamedKey<'a> {
             ));
         }
         mounts::require(self.request).await?;
-        self.changed(&self.create_unless_present(&key).await?).await
+        match self.create_unless_present(self.request, &key).await? {
+            Some(key) => self.changed(&key).await,
+            None => Ok(Reply::Empty),
+        }
     }
 
-    /// As in Vault, creating a key that exists changes nothing.
-    async fn create_unless_present(&self, key: &PortableKey) -> TransitResult<v1::Key> {
-        if let Some(present) = self.find().await? {
-            return Ok(present);
+    /// As in Vault, creating a key that exists changes nothing. Returns `None` for such a key if the caller has a role on it
+    /// that does not permit reading it.
+    async fn create_unless_present(&self, creator: &Client, key: &PortableKey) -> TransitResult<Option<v1::Key>> {
+        let is_denied = |failure: &Failure| failure.reason == Some(Reason::PermissionDenied);
+        if let Some(present) = self.find_for(Action::GetKey).await? {
+            return Ok(Some(present));
         }
-        match self.request.change::<rpc::CreateKey>(key.create_request(self.alias.clone())).await {
-            Err(failure) if failure.reason == Some(Reason::AlreadyExists) => {
-                self.find().await?.ok_or(failure)
+        let name = self.name;
+        match creator.change::<rpc::CreateKey>(key.create_request(self.alias.clone())).await {
+            Err(failure) if failure.reason == Some(Reason::AlreadyExists) => match self.get().await
+            {
+                // Names are unique in a mount, so a caller who may create keys learns this much, and nothing about the key.
+                Err(failure) if failure.is_missing_key => {
+                    let problem =
+                        format!("the name {name} is taken outside your roles; choose another name");
+                    Err(Failure::denied(problem).because(Reason::PermissionDenied))
+                }
+                Err(failure) if is_denied(&failure) => Ok(None),
+                present => present.map(Some),
+            },
+            Err(failure) if is_denied(&failure) => {
+                let message = format!(
+                    "{} (no key that you may read is named {name}, so this request would create one)",
+                    failure.message
+                );
+                Err(Failure { message, ..failure })
             }
-            created => Ok(created?.key.unwrap_or_default()),
+            created => Ok(created?.key),
         }
     }
 
@@ -261,7 +293,7 @@ impl<'a> NamedKey<'a> {
             min_encryption_version: params.number("min_encryption_version")?,
             min_decryption_version: params.number("min_decryption_version")?,
         };
-        let key = self.get().await?;
+        let key = self.get_for(Action::SetKeyPolicy).await?;
         // Setting the period again would restart it, and tools repeat their configuration.
         let present_s = key.rotation.map_or(0, |it| it.every_s);
         let rotate_every_s = params.seconds("auto_rotate_period")?.filter(|it| *it != present_s);
@@ -291,7 +323,7 @@ impl<'a> NamedKey<'a> {
     }
 
     async fn delete(&self) -> TransitResult {
-        let key = self.get().await?;
+        let key = self.get_for(Action::DeleteKey).await?;
         if !key.transit.is_some_and(|it| it.deletion_allowed) {
             return Err(Failure::bad(
                 "deletion is not allowed for this key; set deletion_allowed in its configuration first",

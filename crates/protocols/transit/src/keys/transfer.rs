@@ -6,6 +6,7 @@ use crate::mounts;
 use crate::portable::{PortableKey, PortableVersion, backup, type_of};
 use crate::request::{Client, TransitRequest};
 use crate::response::{Failure, Reply, TransitResult};
+use conclave_core::access::roles::Action;
 use conclave_crypto::key_pair::public_key::pem;
 use conclave_crypto::transit::encoding;
 use conclave_formats::{Algorithm, KeyKind, Reason};
@@ -13,6 +14,7 @@ use conclave_proto::rpc;
 use conclave_proto::v1::import_key_request::Material;
 use conclave_proto::v1::{self, TransitOperation};
 use data_encoding::BASE64;
+use http::StatusCode;
 use serde_json::{Map, json};
 
 /// The lifetime of a wrapping key: the longest that import parameters can have.
@@ -107,7 +109,8 @@ impl NamedKey<'_> {
     }
 
     pub(super) async fn import_version(&self) -> TransitResult {
-        let (key, version) = (self.get().await?, self.request.params().number("version")?);
+        let key = self.get_for(Action::RotateKey).await?;
+        let version = self.request.params().number("version")?;
         if key.versions.iter().any(|it| Some(it.version) == version) {
             return Err(Failure::bad(
                 "version: an existing version cannot be changed; omit it to add a new one",
@@ -139,7 +142,11 @@ impl NamedKey<'_> {
                 "invalid export type; use encryption-key, signing-key, hmac-key or public-key",
             ));
         }
-        let key = self.get().await?;
+        let (action, operation) = match part {
+            "public-key" => (Action::Verify, TransitOperation::PublicKey),
+            _ => (Action::ExportKey, TransitOperation::Export),
+        };
+        let key = self.get_for(action).await?;
         let algorithm = self.portable(&key)?.algorithm;
         let has_part = match part {
             "encryption-key" => algorithm.is_cipher() || algorithm.rsa_bits().is_some(),
@@ -167,11 +174,6 @@ impl NamedKey<'_> {
                 ));
             }
         }
-        let operation = if part == "public-key" {
-            TransitOperation::PublicKey
-        } else {
-            TransitOperation::Export
-        };
         let format = self.request.params().text("format")?;
         if !matches!(
             (&*format, algorithm.is_key_pair() && part != "hmac-key"),
@@ -190,8 +192,11 @@ impl NamedKey<'_> {
     }
 
     pub(super) async fn backup(&self) -> TransitResult {
-        let key = self.get().await?;
+        let key = self.get_for(Action::ExportKey).await?;
         let shown = self.portable(&key)?;
+        if key.export_locked {
+            return Err(Failure::internal("exporting is disallowed on the policy; the key is permanently locked against export").because(Reason::KeyKind));
+        }
         // Vault gives these errors the status 500, and clients test for it.
         if !shown.config.exportable {
             return Err(Failure::internal(
@@ -221,17 +226,21 @@ impl NamedKey<'_> {
     }
 }
 
-/// Imports all versions into a key without a name, so that no client uses a part of it.
+/// Imports all versions into a key without a name, so that no client uses a part of it. An empty `ring` is the home ring.
 async fn import_all(
     client: &Client,
     key: &PortableKey,
     versions: &[PortableVersion],
+    ring: &str,
     id: &mut String,
 ) -> TransitResult<()> {
     let mut imported = v1::Key::default();
     for version in versions {
         let import = match id.is_empty() {
-            true => key.import_request(String::new(), version.version),
+            true => v1::ImportKeyRequest {
+                ring: ring.to_owned(),
+                ..key.import_request(String::new(), version.version)
+            },
             false => v1::ImportKeyRequest { into: id.clone(), ..Default::default() },
         };
         let answer = client.change::<rpc::ImportKey>(version.added_to(import)).await?;
@@ -249,7 +258,8 @@ async fn set_policy(client: &Client, key: &PortableKey, imported: &v1::Key) -> T
     }
 }
 
-/// Gives `alias` to the restored key `id`. The key that has it is deleted in the same step.
+/// Gives `alias` to the restored key `id`. The key that has it is deleted in the same step, and hands over its role
+/// bindings and its lock against export.
 async fn give_name(
     client: &Client,
     id: &str,
@@ -260,9 +270,62 @@ async fn give_name(
         let alias = v1::AliasRequest { key: id.into(), alias: alias.into(), ..Default::default() };
         return client.change::<rpc::AddAlias>(alias).await.map(drop);
     };
-    let (key, move_aliases_to) = (replaced.id.clone(), id.to_owned());
-    let deletion = v1::DeleteKeyRequest { key, move_aliases_to, ..Default::default() };
-    client.change::<rpc::DeleteKey>(deletion).await.map(drop)
+    let (key, successor) = (replaced.id.clone(), id.to_owned());
+    let replacement = v1::ReplaceKeyRequest { key: key.clone(), successor, ..Default::default() };
+    match client.change::<rpc::ReplaceKey>(replacement).await {
+        // Until all nodes are upgraded no key is locked, and only the name can move.
+        Err(failure) if failure.reason == Some(Reason::FeatureLevel) => {
+            let deletion =
+                v1::DeleteKeyRequest { key, move_aliases_to: id.to_owned(), ..Default::default() };
+            client.change::<rpc::DeleteKey>(deletion).await.map(drop)
+        }
+        Err(failure)
+            if matches!(failure.reason, Some(Reason::PermissionDenied | Reason::SamePrincipal)) =>
+        {
+            let message = format!(
+                "{} (a restore with force deletes the key, and grants its roles on the new one)",
+                failure.message
+            );
+            Err(Failure { status: StatusCode::FORBIDDEN, message, ..failure })
+        }
+        answer => answer.map(drop),
+    }
+}
+
+/// Checks the steps of a restore before the first is taken. Only the last one can wait for an approval.
+async fn check_restore(
+    named: &NamedKey<'_>,
+    key: &PortableKey,
+    versions: &[PortableVersion],
+    replaced: Option<&v1::Key>,
+) -> TransitResult<()> {
+    let (dry_run, mut id) = (named.request.dry_run(), String::new());
+    let needs = |action: &str| {
+        let problem = format!(
+            "restoring a key requires the action {action} in its key ring, which the role Manager permits"
+        );
+        Failure::denied(problem).because(Reason::PermissionDenied)
+    };
+    let ring = replaced.map_or("", |it| &it.ring);
+    import_all(&dry_run, key, versions, ring, &mut id).await.map_err(|failure| {
+        match failure.reason {
+            // The caller's role is only on the replaced key.
+            Some(Reason::NotFound) if replaced.is_some() => needs("CreateKey"),
+            _ => {
+                needs_one_step(failure, "import its versions one by one with `conclave key import`")
+            }
+        }
+    })?;
+    // Even if no step needs a Manager, only one can remove what a failed restore has left.
+    let no_change = v1::SetKeyPolicyRequest { key: id.clone(), ..Default::default() };
+    let managed = dry_run.change::<rpc::SetKeyPolicy>(no_change).await;
+    if managed.is_err_and(|failure| failure.reason == Some(Reason::PermissionDenied)) {
+        return Err(needs("SetKeyPolicy"));
+    }
+    match give_name(&dry_run, &id, &named.alias, replaced).await {
+        Err(failure) if failure.reason != Some(Reason::ApprovalRequired) => Err(failure),
+        _ => Ok(()),
+    }
 }
 
 /// Explains the failure of a dry run in which a step needs approval. The approval would not cover the other steps.
@@ -301,23 +364,15 @@ fn exported_text(
 
 pub(super) async fn restore(request: &TransitRequest, name: Option<&str>) -> TransitResult {
     mounts::require(request).await?;
-    // The last steps need a Manager, who can also remove what the first ones have left.
-    let scope = format!("instance:{}", request.instance);
-    let permissions = request
-        .call::<rpc::ListPermissions>(v1::ListPermissionsRequest { scope })
-        .await?
-        .permissions;
-    if !permissions.iter().any(|it| it.action == "SetKeyPolicy") {
-        return Err(Failure::denied("restoring a key requires the Manager role in the instance"));
-    }
     let (mut key, versions) =
         backup::read(&request.params().text("backup")?).map_err(Failure::bad)?;
     let in_body = request.params().text("name")?;
     if let Some(name) = name.or(Some(&*in_body).filter(|it| !it.is_empty())) {
         name.clone_into(&mut key.name);
     }
-    let named = NamedKey::new(request, &key.name)?;
-    let replaced = named.find().await?;
+    let name = key.name.clone();
+    let named = NamedKey::new(request, &name)?;
+    let replaced = named.find_for(Action::CreateKey).await?;
     if replaced.is_some() && !request.params().flag("force")? {
         return Err(Failure::internal(format!(
             "key {} already exists; restore under another name, or set force",
@@ -331,18 +386,15 @@ pub(super) async fn restore(request: &TransitRequest, name: Option<&str>) -> Tra
             key.name
         )));
     }
-    let (dry_run, mut id) = (request.dry_run(), String::new());
-    let advice = "import its versions one by one with `conclave key import`";
-    let imported = import_all(&dry_run, &key, &versions, &mut id).await;
-    imported.map_err(|failure| needs_one_step(failure, advice))?;
-    // The last step can wait for an approval.
-    match give_name(&dry_run, &id, &named.alias, replaced.as_ref()).await {
-        Err(failure) if failure.reason != Some(Reason::ApprovalRequired) => return Err(failure),
-        _ => {}
+    // The new key gets the lock in the last step, and must not be exportable until then.
+    if replaced.as_ref().is_some_and(|it| it.export_locked) {
+        key.forbid_export();
     }
+    check_restore(&named, &key, &versions, replaced.as_ref()).await?;
+    let ring = replaced.as_ref().map_or("", |it| &it.ring);
     let (mut id, mut is_complete) = (String::new(), false);
     let restored = async {
-        import_all(request, &key, &versions, &mut id).await?;
+        import_all(request, &key, &versions, ring, &mut id).await?;
         is_complete = true;
         give_name(request, &id, &named.alias, replaced.as_ref()).await
     };

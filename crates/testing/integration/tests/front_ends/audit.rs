@@ -32,11 +32,14 @@ async fn a_refusal_is_recorded_once_under_the_attempted_operation() {
     node.admin.instance("shop", Default::default()).await;
     let rita = node.admin.colleague("rita", "Reader").await;
     let tess = node.admin.colleague_in("instance:shop", "tess", "Manager").await;
-    node.admin.key("orders").await;
+    let admin = &node.admin;
+    admin.key("orders").await;
     for (who, line, status, expected) in [
-        (&rita, "PUT /v1/transit/restore", 403, "rita ImportKey PERMISSION_DENIED"),
-        (&rita, "DELETE /v1/transit/keys/orders", 400, "rita DeleteKey PERMISSION_DENIED key"),
-        (&rita, "GET /v1/transit/backup/orders", 500, "rita ExportKey KEY_KIND key"),
+        (&rita, "PUT /v1/transit/restore", 400, "rita ImportKey INVALID_ARGUMENT"),
+        (&rita, "DELETE /v1/transit/keys/orders", 403, "rita DeleteKey PERMISSION_DENIED key"),
+        (admin, "DELETE /v1/transit/keys/orders", 400, "admin DeleteKey PERMISSION_DENIED key"),
+        (&rita, "GET /v1/transit/backup/orders", 403, "rita ExportKey PERMISSION_DENIED key"),
+        (admin, "GET /v1/transit/backup/orders", 500, "admin ExportKey KEY_KIND key"),
         (
             &rita,
             "PUT /v1/transit/keys/orders/config",
@@ -54,7 +57,8 @@ async fn a_refusal_is_recorded_once_under_the_attempted_operation() {
         (&tess, "GET /v1/transit/keys/orders", 404, "tess GetKey NOT_FOUND key"),
         (&tess, "DELETE /v1/sys/mounts/transit", 204, "tess DeleteInstance NOT_FOUND"),
         (&tess, "DELETE /api/v2/keys/orders", 404, "tess DeleteKey NOT_FOUND key"),
-        (&rita, "DELETE /api/v2/keys/orders", 409, "rita DeleteKey KEY_STATE key"),
+        (&rita, "DELETE /api/v2/keys/orders", 401, "rita DeleteKey PERMISSION_DENIED key"),
+        (admin, "DELETE /api/v2/keys/orders", 409, "admin DeleteKey KEY_STATE key"),
         (&rita, "PATCH /api/v2/keys/orders", 400, "rita UpdateKey INVALID_ARGUMENT"),
     ] {
         assert_eq!(send(&node, who, line, "").await, status, "{line}");

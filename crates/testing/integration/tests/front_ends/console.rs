@@ -412,3 +412,188 @@ async fn incomplete_usage_counts_never_read_as_no_use() {
     browser.get("/keys/orders").await.has("<dt>Last used</dt><dd>unknown</dd>");
     browser.get("/keys").await.has(">not recorded<");
 }
+
+#[tokio::test]
+async fn the_pages_show_a_home_ring_and_a_lock_against_export() {
+    let node = node().await;
+    node.admin.ring("team").await;
+    let home = v1::SetHomeRingRequest {
+        principal: "admin".into(),
+        ring: "team".into(),
+        ..Default::default()
+    };
+    node.admin.set_home_ring(home).await.unwrap();
+    let key = node.admin.key("orders").await;
+    node.admin.lock_key_export(TestCaller::of_key(&key)).await.unwrap();
+    let browser = Browser::signed_in(&node, &node.admin).await;
+    browser.get("/access").await.has("Home ring: default/team");
+    browser.get(&format!("/keys/{key}")).await.has("permanently locked against export");
+}
+
+#[tokio::test]
+async fn the_console_shows_last_uses_and_finds_records_by_credential_and_request() {
+    let node = node().await;
+    let wendy = node.admin.colleague("wendy", "Writer").await;
+    let browser = Browser::signed_in(&node, &node.admin).await;
+    let unused =
+        async || browser.get("/access").await.is(200).text().matches("none recorded").count();
+    let report = async || assert!(node.cluster.nodes[0].shared().reporter.report_round().await);
+    assert_eq!(unused().await, 3, "two tokens and the session");
+    report().await;
+    assert_eq!(unused().await, 1);
+    let request = v1::CreateKeyRequest { request_id: request_id(), ..Default::default() };
+    let key = wendy.create_key(request.clone()).await.unwrap().key_id;
+    let other = node.admin.key("orders").await;
+    report().await;
+    assert_eq!(unused().await, 0);
+    let token = wendy.get_caller(Default::default()).await.unwrap().token.unwrap().id;
+    for filter in [format!("credential={token}"), format!("request={}", request.request_id)] {
+        let page = browser.get(&format!("/audit?{filter}")).await.is(200).has(&key).lacks(&other);
+        page.has(&format!("with {token}")).has(&format!("request {}", request.request_id));
+        browser.get(&format!("/audit/records.jsonl?{filter}")).await.has(&token).lacks(&other);
+    }
+}
+
+#[tokio::test]
+async fn a_narrow_role_is_offered_only_its_own_uses_and_browses_without_refusals() {
+    let node = Node::with_shares().await.0;
+    let (cipher, pair) =
+        (node.admin.key("orders").await, node.admin.key_of("ed25519").await.unwrap());
+    let pages = [
+        format!("/keys/{cipher}"),
+        format!("/keys/{cipher}/encrypt"),
+        format!("/keys/{pair}"),
+        format!("/keys/{pair}/sign"),
+    ];
+    let offers = [
+        "Encrypt or decrypt…",
+        ">Encrypt<",
+        ">Decrypt<",
+        "Sign or verify…",
+        ">Sign<",
+        ">Verify<",
+        ">public key<",
+        ">Rotate<",
+    ];
+    for (role, expected) in [
+        ("Viewer", &[][..]),
+        ("Encrypter", &["Encrypt or decrypt…", ">Encrypt<"]),
+        ("Decrypter", &["Encrypt or decrypt…", ">Decrypt<"]),
+        ("Rewrapper", &[]),
+        ("Signer", &["Sign or verify…", ">Sign<"]),
+        ("Verifier", &["Sign or verify…", ">Verify<", ">public key<"]),
+        ("Rotator", &[">Rotate<"]),
+    ] {
+        let user = node.admin.colleague_in("instance:default", &role.to_lowercase(), role).await;
+        let browser = Browser::signed_in(&node, &user).await;
+        node.refusals.take();
+        browser.get("").await.is(200);
+        browser.get("/keys").await.is(200).has("orders");
+        let mut text = String::new();
+        for page in &pages {
+            text += browser.get(page).await.is(200).text();
+        }
+        let offered: Vec<_> = offers.into_iter().filter(|it| text.contains(it)).collect();
+        assert_eq!((&offered[..], node.refusals.take().len()), (expected, 0), "{role}");
+        let reply = browser.submit(&pages[3], &[("action", "sign"), ("message", "hello")]).await;
+        match role {
+            "Signer" => reply.is(200).has("conclave:sig:v1:"),
+            _ => reply.is(403).has("requires the action Sign"),
+        };
+    }
+}
+
+#[tokio::test]
+async fn the_access_page_narrows_a_role_by_action_and_context() {
+    let node = node().await;
+    let (key, app) = (node.admin.key("orders").await, node.admin.colleague("app", "").await);
+    let browser = Browser::signed_in(&node, &node.admin).await;
+    let form = |only, context| {
+        [
+            ("do", "bind"),
+            ("subject", "app"),
+            ("role", "Reader"),
+            ("scope", "instance:default"),
+            ("only", only),
+            ("context", context),
+        ]
+    };
+    for (only, context, problem) in
+        [("RotateKey", "", "does not permit the action RotateKey"), ("", "tenant", "name")]
+    {
+        browser
+            .submit("/access", &form(only, context))
+            .await
+            .is(400)
+            .has("role=\"alert\"")
+            .has(problem);
+        assert!(app.encrypt_bytes(&key, b"hello").await.is_err());
+    }
+    let page =
+        browser.complete("/access", &form("Encrypt, GetKey", "tenant=a\r\nregion=e=u")).await;
+    page.has("only Encrypt, GetKey").has("<code>region=e=u</code> <code>tenant=a</code>");
+
+    let (user, page) = (Browser::signed_in(&node, &app).await, format!("/keys/{key}/encrypt"));
+    let encrypt =
+        |context| [("action", "encrypt"), ("plaintext", "hello"), ("associated_data", context)];
+    user.submit(&page, &encrypt(r#"{"tenant":"a","region":"e=u"}"#))
+        .await
+        .is(200)
+        .has("Encrypted with version 1.")
+        .lacks(">Decrypt<");
+    user.submit(&page, &encrypt(r#"{"tenant":"b","region":"e=u"}"#))
+        .await
+        .is(403)
+        .has("only with an encryption context");
+}
+
+#[tokio::test]
+async fn a_binding_from_a_grant_or_a_key_policy_is_removed_by_its_source() {
+    let node = node().await;
+    let key = node.admin.key("orders").await;
+    node.admin.colleague_in(&format!("key:{key}"), "app", "Reader").await;
+    let allowance = v1::Allowance {
+        principal: "app".into(),
+        actions: vec!["Decrypt".into()],
+        ..Default::default()
+    };
+    let grant = v1::CreateGrantRequest {
+        key: key.clone(),
+        allowance: Some(allowance.clone()),
+        ..Default::default()
+    };
+    let policy = Some(v1::AccessPolicy { text: "{}".into(), allowances: vec![allowance] });
+    let policy = v1::PutAccessPolicyRequest { key: key.clone(), policy, ..Default::default() };
+    let grant = format!("aws-grant:{}", node.admin.create_grant(grant).await.unwrap().id);
+    let policy = format!("aws-policy:{}", node.admin.put_access_policy(policy).await.unwrap().id);
+    let browser = Browser::signed_in(&node, &node.admin).await;
+    browser.get(&format!("/keys/{key}")).await.has(&grant).has(&policy);
+    for (source, button, left) in
+        [(&grant, "revoke-grant", vec!["", &policy]), (&policy, "remove-policy", vec![""])]
+    {
+        let page = browser.get("/access").await;
+        let form = page
+            .text()
+            .split("<form")
+            .find(|it| it.contains(&format!("name=\"source\" value=\"{source}\"")))
+            .unwrap();
+        let form = form.split("</form>").next().unwrap();
+        assert!(
+            form.contains(&format!("value=\"{button}\"")) && !form.contains("unbind"),
+            "{form}"
+        );
+        browser
+            .complete(
+                "/access",
+                &[("do", button), ("scope", &format!("key:{key}")), ("source", source)],
+            )
+            .await;
+        let all = node.admin.list_bindings(Default::default()).await.unwrap().bindings;
+        let sources: Vec<_> = all
+            .iter()
+            .filter(|it| it.subject == "principal:app")
+            .map(|it| it.source.as_str())
+            .collect();
+        assert_eq!(sources, left);
+    }
+}

@@ -272,14 +272,18 @@ async fn an_alias_names_one_key_until_it_is_removed() {
     fails(api.call("GET keys/orders").await, 404, "KEY_NOT_FOUND_ERR");
 }
 
-/// Key Protect has no 403: it does not tell a missing permission from a missing credential.
+/// Key Protect has no 403.
 #[tokio::test]
-async fn a_missing_credential_and_a_missing_permission_look_the_same() {
+async fn a_missing_permission_adds_only_its_action_to_the_error_of_a_missing_credential() {
     let api = Api::new().await;
     let reader = api.0.admin.colleague("rita", "Reader").await;
     let line = format!("DELETE keys/{}", api.root_key("root").await);
     let denied = api.send_as(&reader, &line, Value::Null).await.is(401).lacks("reasons");
-    assert_eq!(api.send_as(&api.0.nobody, &line, Value::Null).await.is(401).text(), denied.text());
+    let mut unknown = api.send_as(&api.0.nobody, &line, Value::Null).await.is(401).json();
+    let message = &mut unknown["resources"][0]["errorMsg"];
+    let cause = "deleting keys requires the action DeleteKey, from the Manager role";
+    *message = format!("{}: {cause}", message.as_str().unwrap()).into();
+    assert_eq!(denied.json(), unknown);
 }
 
 #[tokio::test]

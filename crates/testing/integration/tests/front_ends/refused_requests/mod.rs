@@ -20,7 +20,7 @@ use std::fmt::Debug;
 use std::rc::Rc;
 use world::World;
 
-/// The requests to one cluster. The fake cluster copies its state for each call, so it must stay small.
+/// The requests to one cluster. The oracle copies the state for each one, so it must stay small.
 const REQUESTS_PER_CLUSTER: u32 = 30;
 /// How many clusters a run may add to the planned ones to cover every operation.
 const MAX_OVERRUN: u64 = 100;
