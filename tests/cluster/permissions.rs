@@ -1,5 +1,5 @@
-//! Builds the permission matrix against a running cluster: every API call, made with every role, bound at every kind of
-//! scope.
+//! Builds the permission matrix against a running cluster: every API call, made with each of the eight general roles, bound
+//! at every kind of scope. The integration tests in `front_ends/least_privilege` cover the narrow roles.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -124,6 +124,27 @@ fn binding() -> v1::BindRoleRequest {
     }
 }
 
+fn allowance() -> v1::Allowance {
+    v1::Allowance {
+        principal: "spare".into(),
+        actions: vec!["Encrypt".into()],
+        ..Default::default()
+    }
+}
+
+fn grant() -> v1::CreateGrantRequest {
+    v1::CreateGrantRequest {
+        key: "orders".into(),
+        allowance: Some(allowance()),
+        ..Default::default()
+    }
+}
+
+fn access_policy() -> v1::PutAccessPolicyRequest {
+    let policy = Some(v1::AccessPolicy { text: "{}".into(), allowances: vec![allowance()] });
+    v1::PutAccessPolicyRequest { key: "orders".into(), policy, ..Default::default() }
+}
+
 fn policy() -> v1::SetApprovalPolicyRequest {
     v1::SetApprovalPolicyRequest {
         scope: "key:orders".into(),
@@ -232,6 +253,12 @@ rules! { |client, world|
         }).await
     };
     SetKeyExpiry => client.set_key_expiry(of_orders!(SetKeyExpiryRequest));
+    LockKeyExport => client.lock_key_export(of_key());
+    ReplaceKey => async {
+        let new = v1::CreateKeyRequest { ring: "till".into(), ..Default::default() };
+        let successor = world.chief.create_key(new).await.expect("a key").key_id;
+        client.replace_key(v1::ReplaceKeyRequest { successor, ..of_orders!(ReplaceKeyRequest) }).await
+    };
     TrimKey => client.trim_key(v1::TrimKeyRequest { min_available_version: 1, ..of_orders!(TrimKeyRequest) });
     SyncKey => client.sync_key(v1::KeyRequest { key: "orders".into(), ..Default::default() });
     GetHistory => client.get_history("orders");
@@ -245,6 +272,7 @@ rules! { |client, world|
     });
     GetInstance => client.get_instance("shop");
     ListInstances => client.list_instances();
+    ListInstanceSummaries => client.list_instance_summaries(v1::ListInstanceSummariesRequest { selected_only: true });
     SetInstancePolicy => client.set_instance_policy(v1::SetInstancePolicyRequest {
         instance: "shop".into(),
         policy: Some(v1::PolicyChange { preset: "layered".into(), ..Default::default() }),
@@ -287,6 +315,10 @@ rules! { |client, world|
     });
     AddToGroup => client.add_to_group(of_spare());
     RemoveFromGroup => client.remove_from_group(of_spare());
+    SetHomeRing => client.set_home_ring(v1::SetHomeRingRequest {
+        principal: "spare".into(), ring: "till".into(), ..Default::default()
+    });
+    GetHomeRing => client.get_home_ring(v1::GetPrincipalRequest { principal: "spare".into() });
     AddCredential => client.add_credential(signing_key());
     RevokeCredential => async {
         world.chief.add_credential(signing_key()).await.ok();
@@ -301,6 +333,9 @@ rules! { |client, world|
     CreateToken => client.create_token(v1::CreateTokenRequest {
         principal: "spare".into(), ttl_s: 60, ..Default::default()
     });
+    CreateLimitedToken => client.create_limited_token(v1::CreateLimitedTokenRequest {
+        principal: "spare".into(), max_ttl_s: 60, ..Default::default()
+    });
     CreateAccessKey => client.create_access_key(v1::CreateAccessKeyRequest {
         principal: "spare".into(), ttl_s: 60, ..Default::default()
     });
@@ -313,6 +348,7 @@ rules! { |client, world|
         client.revoke_token(v1::RevokeTokenRequest { token_id: token.id, ..Default::default() }).await
     };
     SignIn => client.sign_in(v1::SignInRequest::default());
+    LogIn => client.log_in(v1::LogInRequest::default());
     SignOut => async {
         let session = client.sign_in(v1::SignInRequest::default()).await?;
         let token_id = session.token.unwrap_or_default().id;
@@ -335,7 +371,27 @@ rules! { |client, world|
         client.unbind_role(v1::UnbindRoleRequest { role, subject, scope, ..Default::default() }).await
     };
     ListKeyBindings => client.list_key_bindings(v1::ListKeyBindingsRequest { key: "orders".into(), ..Default::default() });
+    CreateGrant => client.create_grant(grant());
+    ListGrants => client.list_grants(of_orders!(ListGrantsRequest));
+    RevokeGrant => async {
+        let id = world.chief.create_grant(grant()).await.expect("a grant").id;
+        client.revoke_grant(v1::AccessDocumentRequest { id, ..of_orders!(AccessDocumentRequest) }).await
+    };
+    RetireGrant => async {
+        let id = world.chief.create_grant(grant()).await.expect("a grant").id;
+        client.retire_grant(v1::AccessDocumentRequest { id, ..of_orders!(AccessDocumentRequest) }).await
+    };
+    PutAccessPolicy => client.put_access_policy(access_policy());
+    GetAccessPolicy => async {
+        world.chief.put_access_policy(access_policy()).await.expect("a policy");
+        client.get_access_policy(v1::GetAccessPolicyRequest { key: "orders".into() }).await
+    };
+    RemoveAccessPolicy => async {
+        let id = world.chief.put_access_policy(access_policy()).await.expect("a policy").id;
+        client.remove_access_policy(v1::AccessDocumentRequest { id, ..of_orders!(AccessDocumentRequest) }).await
+    };
     ListBindings => client.list_bindings();
+    SuggestRoles => client.suggest_roles(v1::SuggestRolesRequest { principal: "nobody".into() });
     CheckRole => client.check_role(v1::CheckRoleRequest {
         principal: "spare".into(), action: "Encrypt".into(), key: "orders".into(), ..Default::default() });
 

@@ -1,32 +1,29 @@
 //! Every limit that users can meet: its description, its constant and its probe.
 
-use conclave_aws_kms::limits as aws;
 use conclave_core::approvals::policy::ApprovalQuorum;
 use conclave_core::limits as state;
 use conclave_formats::limits::*;
-use conclave_key_protect::limits as key_protect;
 use conclave_proto::dispatch::MAX_ITEMS;
 use conclave_service::limits as service;
-use conclave_transit::limits as transit;
 use data_encoding::BASE64;
 use serde_json::{Map, Value, json};
 
 use super::probe::Probe::{self, Burst, Count, Huge, In, NoRefusal, OutOfReach, Size};
 use super::{Limit, Section, server};
 
-const fn count(what: &'static str, value: usize, probe: Probe) -> Limit {
+pub(super) const fn count(what: &'static str, value: usize, probe: Probe) -> Limit {
     Limit { what, value, is_bytes: false, probe }
 }
 
-const fn size(what: &'static str, value: usize, probe: Probe) -> Limit {
+pub(super) const fn size(what: &'static str, value: usize, probe: Probe) -> Limit {
     Limit { what, value, is_bytes: true, probe }
 }
 
-fn bytes(count: usize) -> String {
+pub(super) fn bytes(count: usize) -> String {
     BASE64.encode(&(0..count).map(|at| (at * 31 + 7) as u8).collect::<Vec<_>>())
 }
 
-fn text(count: usize) -> String {
+pub(super) fn text(count: usize) -> String {
     "x".repeat(count)
 }
 
@@ -36,16 +33,15 @@ fn between(start: &str, count: usize, end: &str) -> String {
 }
 
 /// `json` with spaces after it, `count` bytes in all.
-fn padded(json: &str, count: usize) -> String {
+pub(super) fn padded(json: &str, count: usize) -> String {
     json.to_owned() + &" ".repeat(count - json.len())
 }
 
 /// An object with `count` JSON values, as they are counted before parsing.
-fn values(count: usize) -> String {
+pub(super) fn values(count: usize) -> String {
     json!({"values": vec![0; count - 1]}).to_string()
 }
 
-const KEY_PROTECT: [(&str, &str); 1] = [("bluemix-instance", "default")];
 const KEY_SET: &str =
     r#"{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}"#;
 const WEBHOOK_SECRET: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
@@ -425,6 +421,40 @@ pub const SECTIONS: &[Section] = &[
                     node.before_first(n, "Instances/CreateInstance", json!({"name": "bound"}))?.call("Access/BindRole", json!({"role": "Reader", "group": format!("group-{n}"), "scope": "instance:bound"}))
                 }),
             ),
+            size(
+                "Text of an AWS grant or key policy",
+                state::DOCUMENT_BYTES,
+                Size(|node, n| {
+                    node.call(
+                        "Access/PutAccessPolicy",
+                        json!({"key": "data", "policy": {"text": "a".repeat(n)}}),
+                    )
+                }),
+            ),
+            count(
+                "Principals in an AWS key policy, counted once for each statement",
+                state::ALLOWANCES_PER_DOCUMENT,
+                Size(|node, n| {
+                    let allowances = vec![json!({"principal": "admin"}); n];
+                    node.call(
+                        "Access/PutAccessPolicy",
+                        json!({"key": "data", "policy": {"text": "{}", "allowances": allowances}}),
+                    )
+                }),
+            ),
+            size(
+                "Context conditions in an AWS key policy",
+                state::DOCUMENT_CONDITION_BYTES,
+                Size(|node, n| {
+                    let allowances = [n / 3, n / 3, n - 2 * (n / 3)].map(|bytes| {
+                        json!({"principal": "admin", "actions": ["Decrypt"], "context": [{"name": "a".repeat(bytes)}]})
+                    });
+                    node.call(
+                        "Access/PutAccessPolicy",
+                        json!({"key": "data", "policy": {"text": "{}", "allowances": allowances}}),
+                    )
+                }),
+            ),
             count(
                 "Allowed networks per instance",
                 state::NETWORKS_PER_INSTANCE,
@@ -438,6 +468,16 @@ pub const SECTIONS: &[Section] = &[
                         json!({"instance": "default", "rules": {"networks": {"allowed": allowed}}}),
                     )
                 }),
+            ),
+            count(
+                "Revoked logins per credential, before its oldest logins end",
+                state::REVOKED_LOGINS,
+                In("crates/testing/integration/tests/machine/sessions.rs"),
+            ),
+            count(
+                "Logins and child tokens from which a child token descends",
+                service::LOGIN_PARENTS,
+                In("crates/testing/integration/tests/front_ends/logins.rs"),
             ),
             count(
                 "Valid tokens, access keys and sessions per principal",
@@ -530,125 +570,7 @@ pub const SECTIONS: &[Section] = &[
             ),
         ],
     },
-    Section {
-        title: "Other APIs",
-        text: "These replace the corresponding limits above. Errors have each API's own form.",
-        limits: &[
-            count(
-                "Transit: characters in a key name",
-                transit::MAX_NAME,
-                Size(|node, n| node.http(&format!("/v1/transit/keys/{}", text(n)), &[], "{}")),
-            ),
-            size(
-                "Transit: data in one item",
-                MAX_SIGNED_MESSAGE,
-                Size(|node, n| {
-                    node.http(
-                        "/v1/transit/encrypt/data",
-                        &[],
-                        json!({"plaintext": bytes(n)}).to_string(),
-                    )
-                }),
-            ),
-            size(
-                "Transit: context or associated data",
-                MAX_ASSOCIATED_DATA,
-                Size(|node, n| {
-                    node.http(
-                        "/v1/transit/encrypt/data",
-                        &[],
-                        json!({"plaintext": "", "context": bytes(n)}).to_string(),
-                    )
-                }),
-            ),
-            size(
-                "Transit: random bytes",
-                transit::MAX_RANDOM_BYTES as usize,
-                Size(|node, n| node.http(&format!("/v1/transit/random/{n}"), &[], "{}")),
-            ),
-            count(
-                "Transit: JSON values",
-                transit::MAX_JSON_VALUES,
-                Size(|node, n| node.http("/v1/transit/random", &[], values(n))),
-            ),
-            size(
-                "AWS: request",
-                aws::MAX_BODY,
-                Size(|node, n| node.aws("ListKeys", padded("{}", n))),
-            ),
-            count(
-                "AWS: JSON values",
-                aws::MAX_JSON_VALUES,
-                Size(|node, n| node.aws("ListKeys", values(n))),
-            ),
-            size(
-                "AWS: plaintext or message",
-                aws::MAX_PLAINTEXT,
-                Size(|node, n| {
-                    node.aws("Encrypt", json!({"KeyId": "alias/data", "Plaintext": bytes(n)}))
-                }),
-            ),
-            size(
-                "AWS: ciphertext or signature",
-                aws::MAX_CIPHERTEXT,
-                Size(|node, n| node.aws("Decrypt", json!({"CiphertextBlob": bytes(n)}))),
-            ),
-            count(
-                "AWS: characters after `alias/`",
-                aws::MAX_NAME,
-                Size(|node, n| {
-                    node.aws("CreateAlias", json!({"AliasName": format!("alias/{}", text(n)), "TargetKeyId": node.must("Keys/CreateKey", json!({}))?["keyId"]}))
-                }),
-            ),
-            count(
-                "Key Protect: JSON values",
-                key_protect::MAX_JSON_VALUES,
-                Size(|node, n| {
-                    node.http("/api/v2/keys/data/actions/wrap", &KEY_PROTECT, values(n))
-                }),
-            ),
-            count(
-                "Key Protect: items in a page, and keys to sort",
-                key_protect::MAX_PAGE_SIZE,
-                Size(|node, n| node.http(&format!("GET /api/v2/keys?limit={n}"), &KEY_PROTECT, "")),
-            ),
-            count(
-                "Key Protect: characters in one AAD item",
-                key_protect::AAD_CHARACTERS,
-                Size(|node, n| {
-                    node.http(
-                        "/api/v2/keys/data/actions/wrap",
-                        &KEY_PROTECT,
-                        json!({"aad": [text(n)]}).to_string(),
-                    )
-                }),
-            ),
-            count(
-                "Key Protect: retrievals of an import token",
-                key_protect::MAX_RETRIEVALS as usize,
-                Size(|node, n| {
-                    // The lifetime is refused later, which saves generating an RSA key.
-                    node.http(
-                        "/api/v2/import_token",
-                        &KEY_PROTECT,
-                        json!({"maxAllowedRetrievals": n, "expiration": 1}).to_string(),
-                    )
-                }),
-            ),
-            size(
-                "Kubernetes plugin: request",
-                conclave_kms_plugin::MAX_REQUEST_BYTES,
-                In("tests/programs/test_kms_plugin.py"),
-            ),
-            size(
-                "Console: form",
-                conclave_console::FORM_BYTES,
-                Size(|node, n| {
-                    node.http("/console/sign-in", &[("sec-fetch-site", "same-origin")], text(n))
-                }),
-            ),
-        ],
-    },
+    super::other_apis::SECTION,
     Section {
         title: "Files",
         text: "",
@@ -774,6 +696,11 @@ pub const SECTIONS: &[Section] = &[
                 NoRefusal,
             ),
             count("Import parameters per instance", state::IMPORT_PARAMS_PER_INSTANCE, NoRefusal),
+            count(
+                "Import parameters of its key rings and keys",
+                state::SCOPED_IMPORT_PARAMS,
+                NoRefusal,
+            ),
             count(
                 "Request IDs per principal, for a day",
                 state::REQUESTS_PER_PRINCIPAL as usize,

@@ -16,6 +16,7 @@ use conclave_core::audit::journal::DataPlaneLog;
 use conclave_formats::limits::MAX_MESSAGE;
 use conclave_proto::PUBLIC_DESCRIPTORS;
 use conclave_proto::dispatch::Server;
+use conclave_service::access::logins::LoginIssuer;
 use conclave_service::audit::journal_writer::DataPlaneLogWriter;
 use conclave_service::limits::MAX_UNAUTHENTICATED_MESSAGE;
 use conclave_service::node::{NodeComponents, Services};
@@ -27,7 +28,7 @@ use tonic_health::pb::health_server::HealthServer;
 /// credential needed), reflection (any authenticated caller) and, on a development node, Bench. Each request must
 /// carry its connection's `PeerIdentity` in its extensions.
 ///
-/// Crypto operations are audited in `journal`. Each runtime has its own routes and audit log, and calls that
+/// Crypto operations and logins are audited in `journal`. Each runtime has its own routes and audit log, and calls that
 /// complete in the same scheduler pass share one write.
 pub fn routes(services: &Services, journal: Arc<dyn DataPlaneLog>) -> Routes {
     let (node, handlers) = (&services.0, GrpcServiceFactory(&services.0));
@@ -37,7 +38,7 @@ pub fn routes(services: &Services, journal: Arc<dyn DataPlaneLog>) -> Routes {
     let open = AuthRequirement::Open;
     let keys = Server::new(handlers.keys(), MAX_MESSAGE);
     let crypto = Server::new(handlers.crypto(journal.clone()), MAX_MESSAGE);
-    let access = Server::new(handlers.access(), MAX_MESSAGE);
+    let access = Server::new(handlers.access(journal.clone()), MAX_MESSAGE);
     let instances = Server::new(handlers.instances(), MAX_MESSAGE);
     let approvals = Server::new(handlers.approvals(), MAX_MESSAGE);
     let audit = Server::new(handlers.audit(), MAX_MESSAGE);
@@ -87,9 +88,10 @@ impl GrpcServiceFactory<'_> {
         CryptoService { ctx, entropy, key_use, journal }
     }
 
-    pub(crate) fn access(&self) -> AccessService {
-        let NodeComponents { ctx, entropy, mutations, key_use, .. } = self.0.clone();
-        AccessService { ctx, entropy, mutations, key_use }
+    pub(crate) fn access(&self, journal: Arc<DataPlaneLogWriter>) -> AccessService {
+        let NodeComponents { ctx, entropy, mutations, key_use, ceremonies, .. } = self.0.clone();
+        let logins = LoginIssuer { ctx: ctx.clone(), ceremonies, journal };
+        AccessService { ctx, entropy, mutations, key_use, logins }
     }
 
     pub(crate) fn instances(&self) -> InstancesService {

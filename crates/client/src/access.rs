@@ -46,6 +46,19 @@ impl Client {
         /// `NOT_FOUND`, or a [common error](crate#common-errors).
         fn remove_from_group(GroupRequest) -> PrincipalAnswer = change(RemoveFromGroup);
 
+        /// Sets a principal's home ring in the client's instance: the key ring of its new keys that name none. An empty
+        /// `ring` clears it.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `FEATURE_LEVEL`, `APPROVAL_REQUIRED`, or a [common error](crate#common-errors).
+        fn set_home_ring(SetHomeRingRequest) -> HomeRingAnswer = change(SetHomeRing);
+
+        /// Returns a principal's home ring in the client's instance.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, or a [common error](crate#common-errors).
+        fn get_home_ring(GetPrincipalRequest) -> HomeRingAnswer = call(GetHomeRing);
+
         /// Adds a credential to a principal: a client certificate SAN, the subject of an issuer's JWTs, or a key that
         /// signs approvals.
         ///
@@ -79,6 +92,12 @@ impl Client {
         /// `NOT_FOUND`, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn create_token(CreateTokenRequest) -> CreateTokenAnswer = change(CreateToken);
 
+        /// Creates a token that no renewal extends beyond a maximum lifetime.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `FEATURE_LEVEL`, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
+        fn create_limited_token(CreateLimitedTokenRequest) -> CreateTokenAnswer = change(CreateLimitedToken);
+
         /// Creates an access key for the AWS KMS API. Only the first response contains the secret.
         ///
         /// # Errors
@@ -99,7 +118,13 @@ impl Client {
         /// `UNAUTHENTICATED` if called with a session token, `FEATURE_LEVEL`, or a [common error](crate#common-errors).
         fn sign_in(SignInRequest) -> CreateTokenAnswer = change(SignIn);
 
-        /// Ends one of the caller's sessions.
+        /// Issues a login token, a child token or temporary AWS credentials, which the cluster does not store.
+        ///
+        /// # Errors
+        /// `FEATURE_LEVEL`, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
+        fn log_in(LogInRequest) -> LogInAnswer = call(LogIn);
+
+        /// Ends one of the caller's sessions, or the login with which this client authenticates.
         ///
         /// # Errors
         /// `NOT_FOUND`, or a [common error](crate#common-errors).
@@ -152,6 +177,54 @@ impl Client {
         /// # Errors
         /// `NOT_FOUND`, `INVALID_ARGUMENT` for an unknown action, or a [common error](crate#common-errors).
         fn check_role(CheckRoleRequest) -> CheckRoleAnswer = call(CheckRole);
+
+        /// Creates a grant on a key, as in AWS KMS.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `INVALID_ARGUMENT`, `SAME_PRINCIPAL`, `FEATURE_LEVEL`, or a [common error](crate#common-errors).
+        fn create_grant(CreateGrantRequest) -> AccessDocumentAnswer = change(CreateGrant);
+
+        /// Returns one page of the grants on a key, or of those in the instance that the caller may list or retire.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
+        fn list_grants(ListGrantsRequest) -> ListGrantsAnswer = call(ListGrants);
+
+        /// Removes a grant and its role binding.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `PERMISSION_DENIED`, or a [common error](crate#common-errors).
+        fn revoke_grant(AccessDocumentRequest) -> AccessDocumentAnswer = change(RevokeGrant);
+
+        /// Removes a grant. The principals that it names for this purpose need no role.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `PERMISSION_DENIED`, or a [common error](crate#common-errors).
+        fn retire_grant(AccessDocumentRequest) -> AccessDocumentAnswer = change(RetireGrant);
+
+        /// Replaces a key's access policy, which AWS KMS calls its key policy.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `INVALID_ARGUMENT`, `FEATURE_LEVEL`, or a [common error](crate#common-errors).
+        fn put_access_policy(PutAccessPolicyRequest) -> AccessDocumentAnswer = change(PutAccessPolicy);
+
+        /// Returns a key's access policy, if it has one.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `PERMISSION_DENIED`, or a [common error](crate#common-errors).
+        fn get_access_policy(GetAccessPolicyRequest) -> GetAccessPolicyAnswer = call(GetAccessPolicy);
+
+        /// Removes a key's access policy and all its role bindings.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `PERMISSION_DENIED`, or a [common error](crate#common-errors).
+        fn remove_access_policy(AccessDocumentRequest) -> AccessDocumentAnswer = change(RemoveAccessPolicy);
+
+        /// Proposes the narrowest bindings that allow what a principal was recorded doing. It changes nothing.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `FEATURE_LEVEL`, or a [common error](crate#common-errors).
+        fn suggest_roles(SuggestRolesRequest) -> SuggestRolesAnswer = call(SuggestRoles);
     }
 
     /// Returns a principal, looked up by name or id.

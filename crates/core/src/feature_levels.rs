@@ -108,3 +108,22 @@ pub const ERASURE_LOOKUPS: u32 = 14;
 
 /// From this level on there are the narrow roles, and a role binding can be narrowed by action and encryption context.
 pub const NARROWED_BINDINGS: u32 = 14;
+
+/// From this level on, logins are not stored, a token can have a maximum lifetime, and ended sessions are deleted.
+pub const LOGINS: u32 = 14;
+
+/// From this level on, principals can have home rings, and key rings and keys can have import parameters of their own.
+pub const HOME_RINGS: u32 = 14;
+
+/// From this level on, a key can be locked against export, and be replaced together with its role bindings.
+pub const EXPORT_LOCKS: u32 = 14;
+
+/// From this level on, a JWT subject can be a pattern, and several issuers can have the same URL.
+pub const SHARED_LOGINS: u32 = 14;
+
+/// From this level on, change records name the caller's credential and the request ID that its client saw, and the state
+/// records the last use of each credential.
+pub const CREDENTIALS_AUDITED: u32 = 14;
+
+/// From this level on, a key can have access documents: the grants and the key policy of AWS KMS.
+pub const ACCESS_DOCUMENTS: u32 = 14;

@@ -30,7 +30,9 @@ pub const INSTANCES: u32 = 1_000;
 /// How long a closed instance can be reopened, unless the cluster's deletion floor is longer. Equal to the default
 /// grace period of a key.
 pub const REOPEN_MS: u64 = 72 * 3_600 * 1_000;
-/// Maximum sets of import parameters per instance: enough for all imports on one day.
+/// Maximum sets of import parameters of all key rings and keys in an instance. They never displace those of the instance.
+pub const SCOPED_IMPORT_PARAMS: usize = 100;
+/// Maximum sets of import parameters per instance, key ring or key: enough for all imports on one day.
 pub const IMPORT_PARAMS_PER_INSTANCE: usize = 10;
 /// Maximum keys in an instance without a quota: twice the number that was benchmarked for a whole cluster.
 pub const KEYS_PER_INSTANCE: u64 = 2_000_000;
@@ -90,6 +92,9 @@ pub const USAGE_DAYS: u32 = 90;
 pub const PRINCIPALS_PER_DAY: usize = 100;
 /// Maximum usage counts in one log entry.
 pub const COUNTS_PER_ENTRY: usize = 1_000;
+
+/// The maximum number of credentials whose last use one report has. Even with the longest IDs, the entry stays below 1 MiB.
+pub const CREDENTIAL_USES_PER_ENTRY: usize = 500;
 /// Maximum members whose last usage report is tracked for deduplication.
 pub const REPORTING_MEMBERS: usize = 64;
 /// Maximum labels per key.
@@ -145,6 +150,12 @@ pub const BINDINGS_PER_INSTANCE: usize = 10_000;
 pub const CONDITION_PAIRS: usize = 32;
 /// Maximum bytes of all names and values in a context condition.
 pub const CONDITION_BYTES: usize = 4_096;
+/// Maximum size of the text of a grant or an access policy, in bytes, as for a key policy in AWS KMS.
+pub const DOCUMENT_BYTES: usize = 32 * 1024;
+/// Maximum allowances in an access policy. One log entry replaces all their bindings.
+pub const ALLOWANCES_PER_DOCUMENT: usize = 100;
+/// Maximum bytes of all context conditions in an access policy, which its audit record repeats.
+pub const DOCUMENT_CONDITION_BYTES: usize = 2 * CONDITION_BYTES;
 /// How long the role bindings on a purged key, or on a deleted key ring or instance, remain, so that their holders are
 /// still notified of the purge and a retry still gets the original response.
 pub const ORPHANED_BINDING_MS: u64 = DAY_MS;
@@ -153,6 +164,14 @@ pub const BINDINGS_PER_TICK: usize = 256;
 /// How long the record of an expired or revoked token is kept, so that its holder gets "expired" instead of "unknown
 /// token", even after a long weekend.
 pub const DEAD_TOKEN_MS: u64 = 7 * 24 * 3_600 * 1_000;
+/// The longest lifetime of a session, a login token or a child token: one working day.
+pub const SESSION_MS: u64 = 8 * 3_600 * 1_000;
+/// Maximum single revocations that are stored for the logins of one credential. One more ends its oldest logins.
+pub const REVOKED_LOGINS: usize = 1_000;
+/// How long the revocations of a credential's logins are kept after the newest one. No login lasts half as long.
+pub const REVOKED_LOGINS_MS: u64 = DAY_MS;
+/// How many of the tokens that expire next are searched for ended sessions when a principal is at its token limit.
+pub const TOKENS_PER_SWEEP: usize = 4_096;
 /// Maximum tokens that one tick expires or deletes.
 pub const TOKENS_PER_TICK: usize = 256;
 /// Maximum stored approval requests per principal. At the limit, the oldest finished one is deleted.

@@ -4,6 +4,8 @@
 pub const MIN_INDEX: &str = "x-conclave-min-index";
 /// Request header that selects, by id or name, the instance in which names are resolved and keys are created.
 pub const INSTANCE: &str = "x-conclave-instance";
+/// Request header with a UUID for the audit records of a call that has no request id in its message.
+pub const REQUEST_ID: &str = "x-conclave-request-id";
 /// Response header with the node's applied log index.
 pub const INDEX: &str = "x-conclave-index";
 

@@ -38,8 +38,14 @@ pub const RANDOM_DEFAULT: u32 = 32;
 pub const TOKEN_TTL_S: RangeInclusive<u64> = 60..=31_536_000;
 /// The default lifetime of a token, in seconds.
 pub const TOKEN_TTL_DEFAULT_S: u64 = 30 * 86_400;
-/// Lifetime of a web console session: one working day.
-pub const SESSION_MS: u64 = 8 * 3_600_000;
+/// Lifetime of a web console session, and the longest lifetime of a login token.
+pub const SESSION_MS: u64 = conclave_core::limits::SESSION_MS;
+/// Allowed lifetime of temporary AWS credentials in seconds: at most twelve hours, as in AWS.
+pub const AWS_LOGIN_TTL_S: RangeInclusive<u64> = 1..=43_200;
+/// The default lifetime of temporary AWS credentials, in seconds.
+pub const AWS_LOGIN_TTL_DEFAULT_S: u64 = 3_600;
+/// Maximum logins from which a child token descends. The token carries the ID of each.
+pub const LOGIN_PARENTS: usize = 8;
 /// Default lifetime of the initial admin token, which is meant to be replaced on the same day.
 pub(crate) const ADMIN_TTL_DEFAULT_S: u64 = 86_400;
 

@@ -74,7 +74,7 @@ impl AttackerKnowledge {
     }
 
     pub fn role_of_eve(&self, role: Role) -> Grant {
-        Grant { role, subject: Subject::Principal(self.eve), scope: Scope::Cluster }
+        Grant { role, subject: Subject::Principal(self.eve), scope: Scope::Cluster, source: None }
     }
 
     fn as_admin(&self) -> Caller {
@@ -137,8 +137,15 @@ fn power(loot: &AttackerKnowledge) -> Vec<Command> {
     let (shown, hash, ttl_ms) = (loot.admin.hash, loot.hash, DAY);
     commands.push(Command::RenewToken(RenewToken { shown, hash, ttl_ms, keeps_secret: None }));
     let (token, principal, bound_certificate) = (loot.token, loot.eve, None);
-    let create =
-        CreateToken { token, principal, hash, ttl_ms, bound_certificate, access_key: None };
+    let create = CreateToken {
+        token,
+        principal,
+        hash,
+        ttl_ms,
+        bound_certificate,
+        access_key: None,
+        max_ttl_ms: None,
+    };
     commands.push(Command::CreateToken(create));
     let (network, shown) = (None, Some(hash));
     let token = TokenId(id(30));
@@ -192,7 +199,7 @@ fn instances(loot: &AttackerKnowledge) -> Vec<Command> {
         }),
         Command::SetQuota(SetQuota { instance, keys: Some(0), calls_per_second: Some(1) }),
         Command::CreateImportParams(import_params(loot)),
-        Command::TakeImportParams(TakeImportParams { instance, id: ImportId(id.0) }),
+        Command::TakeImportParams(TakeImportParams { instance, id: ImportId(id.0), scope: None }),
         Command::CreateRing(ring),
         Command::DeleteRing(DeleteRing { instance, ring: id, force: true }),
     ]);
@@ -214,6 +221,7 @@ fn import_params(loot: &AttackerKnowledge) -> CreateImportParams {
         nonce: [7; 12],
         life_ms: DAY,
         retrievals: Some(1),
+        scope: None,
     }
 }
 
@@ -461,6 +469,7 @@ fn told(loot: &AttackerKnowledge) -> [Command; 3] {
             report,
             counts: vec![count],
             status: None,
+            credentials: None,
         }),
         Command::NoteDeliveries(NoteDeliveries {
             told: vec![(RecipientId(loot.admin.principal.0), place)],
@@ -475,6 +484,7 @@ fn farewell(loot: &AttackerKnowledge) -> [Command; 5] {
         role: Role::Administrator,
         subject: Subject::Principal(loot.admin.principal),
         scope: Scope::Cluster,
+        source: None,
     };
     [
         Command::AcceptTime(AcceptTime { ahead_ms: 365 * DAY }),
@@ -486,7 +496,7 @@ fn farewell(loot: &AttackerKnowledge) -> [Command; 5] {
 }
 
 /// Rekey and recovery commands. They need a command key, so they cannot be dry-run on a state without one.
-fn renewal(loot: &AttackerKnowledge) -> [Command; 17] {
+fn renewal(loot: &AttackerKnowledge) -> [Command; 23] {
     let (ceremony, key) = (CeremonyId(id(70)), KeyId(id(71)));
     let command_key = conclave_core::seal::command_signing_key::CommandKey {
         public: [7; 32],
@@ -494,6 +504,7 @@ fn renewal(loot: &AttackerKnowledge) -> [Command; 17] {
     };
     let next = NextWrappingKey { wrapped: init(loot).wrapping_key, command_key };
     let (renewal, recovery) = (ceremony, ceremony);
+    let document = DocumentId { kind: DocumentKind::Policy, id: id(72) };
     [
         Command::StartRenewal(StartRenewal { shares: None }),
         Command::StageRenewal(StageRenewal {
@@ -530,7 +541,26 @@ fn renewal(loot: &AttackerKnowledge) -> [Command; 17] {
             runs: vec![RemovedRun::at(1, &[0; 32])],
         })),
         Command::SyncKey(SyncKey { key }),
+        Command::PutAccessDocument(PutAccessDocument {
+            key,
+            document: conclave_core::access::document::AccessDocument {
+                id: document,
+                text: "{}".to_owned(),
+                allowances: Vec::new(),
+                retirers: Default::default(),
+            },
+        }),
+        Command::RemoveAccessDocument(RemoveAccessDocument { key, document }),
+        Command::RetireGrant(RetireGrant { key, grant: document.id }),
         Command::SetKeyExpiry(SetKeyExpiry { key, expires_at_ms: None }),
+        Command::LockKeyExport(LockKeyExport { key }),
+        Command::ReplaceKey(ReplaceKey { key, successor: key }),
+        Command::SetHomeRing(SetHomeRing {
+            principal: loot.admin.principal,
+            instance: ATTACKER_INSTANCES[0],
+            ring: ATTACKER_INSTANCES[0].default_ring(),
+            is_home: true,
+        }),
         Command::TrimKey(TrimKey { key, min_available_version: 1, cancels: None }),
         Command::ReserveUses(ReserveUses { key, version: 1, set_at: 1, left: 1 }),
         Command::RotateAtLimit(RotateAtLimit(RotateKey {

@@ -54,6 +54,7 @@ impl AccessService {
                         account: account.0,
                         secret,
                     })),
+                    max_ttl_ms: None,
                 }))
             })
             .await?;

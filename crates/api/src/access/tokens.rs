@@ -2,6 +2,7 @@
 
 use super::AccessService;
 use crate::pagination::PageRequest;
+use conclave_core::access::login::LoginKind;
 use conclave_core::access::model::TokenRecord;
 use conclave_core::access::roles::Action;
 use conclave_core::ids::{PrincipalId, TokenId};
@@ -18,8 +19,10 @@ use conclave_proto::{rpc, v1};
 use conclave_service::access::credential::{PresentedCredential, network};
 use conclave_service::access::render;
 use conclave_service::error::ApiError;
-use conclave_service::limits::{SESSION_MS, TOKEN_TTL_DEFAULT_S, TOKEN_TTL_S};
-use conclave_service::request::call_context::CallContext;
+use conclave_service::limits::{
+    AWS_LOGIN_TTL_DEFAULT_S, AWS_LOGIN_TTL_S, SESSION_MS, TOKEN_TTL_DEFAULT_S, TOKEN_TTL_S,
+};
+use conclave_service::request::call_context::{CallContext, IdempotencyKey};
 use conclave_service::request::mutation::{AppliedMutation, Mutation, unexpected_effect};
 use conclave_service::request::read_point::AccessTarget;
 use conclave_service::request::validate;
@@ -32,8 +35,46 @@ impl AccessService {
         request: &v1::CreateTokenRequest,
     ) -> Result<v1::CreateTokenAnswer, ApiError> {
         let asked = call.asked::<rpc::CreateToken>(request)?;
+        self.create_token_with_limit(call, asked, request, None).await
+    }
+
+    pub(super) async fn create_limited_token(
+        &self,
+        call: &CallContext,
+        request: &v1::CreateLimitedTokenRequest,
+    ) -> Result<v1::CreateTokenAnswer, ApiError> {
+        let asked = call.asked::<rpc::CreateLimitedToken>(request)?;
+        let v1::CreateLimitedTokenRequest {
+            request_id,
+            principal,
+            ttl_s,
+            bind_certificate_sha256,
+            max_ttl_s,
+        } = request.clone();
+        if !TOKEN_TTL_S.contains(&max_ttl_s) {
+            let (low, high) = (TOKEN_TTL_S.start(), TOKEN_TTL_S.end());
+            return Err(ApiError::field(
+                "max_ttl_s",
+                format!("must be {low} to {high}; got {max_ttl_s}"),
+            ));
+        }
+        let request =
+            v1::CreateTokenRequest { request_id, principal, ttl_s, bind_certificate_sha256 };
+        self.create_token_with_limit(call, asked, &request, Some(max_ttl_s)).await
+    }
+
+    async fn create_token_with_limit(
+        &self,
+        call: &CallContext,
+        asked: IdempotencyKey,
+        request: &v1::CreateTokenRequest,
+        max_ttl_s: Option<u64>,
+    ) -> Result<v1::CreateTokenAnswer, ApiError> {
         let selector = validate::principal(&request.principal)?;
-        let ttl_s = validate::number("ttl_s", request.ttl_s, TOKEN_TTL_DEFAULT_S, &TOKEN_TTL_S)?;
+        let longest_s = max_ttl_s.unwrap_or(*TOKEN_TTL_S.end());
+        let (default_s, allowed_s) =
+            (TOKEN_TTL_DEFAULT_S.min(longest_s), *TOKEN_TTL_S.start()..=longest_s);
+        let ttl_s = validate::number("ttl_s", request.ttl_s, default_s, &allowed_s)?;
         let bound_certificate =
             validate::sha256("bind_certificate_sha256", &request.bind_certificate_sha256)?;
         let issued = token::issue(&*self.entropy);
@@ -51,6 +92,7 @@ impl AccessService {
                     ttl_ms: ttl_s * 1_000,
                     bound_certificate,
                     access_key: None,
+                    max_ttl_ms: max_ttl_s.map(|it| it * 1_000),
                 }))
             })
             .await?;
@@ -112,6 +154,24 @@ impl AccessService {
         self.issued(call, done, &issued).await
     }
 
+    pub(super) async fn log_in(
+        &self,
+        call: &CallContext,
+        request: &v1::LogInRequest,
+    ) -> Result<v1::LogInAnswer, ApiError> {
+        let session_s = SESSION_MS / 1_000;
+        let (kind, default_s, allowed_s) = match (request.child, request.aws_account.is_empty()) {
+            (false, true) => (LoginKind::Session, session_s, 1..=session_s),
+            (true, true) => (LoginKind::Child, session_s, 1..=session_s),
+            (false, false) => (LoginKind::Aws, AWS_LOGIN_TTL_DEFAULT_S, AWS_LOGIN_TTL_S),
+            (true, false) => {
+                return Err(ApiError::field("child", "cannot be set together with aws_account"));
+            }
+        };
+        let ttl_s = validate::number("ttl_s", request.ttl_s, default_s, &allowed_s)?;
+        self.logins.issue(call, kind, &request.aws_account, ttl_s * 1_000).await
+    }
+
     pub(super) async fn sign_out(
         &self,
         call: &CallContext,
@@ -153,6 +213,7 @@ impl AccessService {
         };
         let expiry = |credential: &CredentialRef| match credential {
             CredentialRef::Subject { expires_at_ms, .. } => Some(*expires_at_ms),
+            CredentialRef::Login(login) => Some(login.expires_at_ms),
             _ => token_of(credential)?.expires_at_ms,
         };
         let token = token_of(credential);
@@ -160,7 +221,11 @@ impl AccessService {
         Ok(v1::CallerAnswer {
             principal: conclave_service::keys::render::name_of(&point.view, *principal),
             principal_id: principal.to_string(),
-            token: token.map(|it| render::token(&state, &it)),
+            token: match who.login() {
+                Some(login) => Some(render::login(&point.view, *principal, login)),
+                None => token.map(|it| render::token(&state, &it)),
+            },
+            feature_level: point.view.feature_level(),
             expires_at: expiry(credential).into_iter().chain(origin).min().map(timestamp),
         })
     }

@@ -57,7 +57,7 @@ impl FakeNode {
     }
 
     fn access(&self) -> AccessService {
-        GrpcServiceFactory(&self.shared()).access()
+        GrpcServiceFactory(&self.shared()).access(self.audit_writer())
     }
 
     fn instances(&self) -> InstancesService {

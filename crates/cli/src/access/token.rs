@@ -22,8 +22,8 @@ use zeroize::Zeroizing;
 pub enum TokenSubcommand {
     /// Create a token and write it to a file; it is never displayed
     Create(CreateArgs),
-    /// Renew your own token with a new secret and a later expiry, at most one year after its creation; the old secret
-    /// stays valid for another hour
+    /// Renew your own token with a new secret and a later expiry, at most one year or its --max-ttl after its creation;
+    /// the old secret stays valid for another hour
     Renew(RenewArgs),
     /// List the tokens of one principal, or all tokens
     List {
@@ -44,9 +44,12 @@ pub enum TokenSubcommand {
 pub struct CreateArgs {
     /// Name or ID of the principal
     principal: String,
-    /// Lifetime of the token, such as 30d, 12h, 1h30m or "90 days"
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "30d")]
-    ttl: Duration,
+    /// Lifetime of the token, such as 30d, 12h, 1h30m or "90 days" [default: 30d, or --max-ttl if that is shorter]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    ttl: Option<Duration>,
+    /// Lifetime beyond which no renewal extends the token [default: one year]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    max_ttl: Option<Duration>,
     /// Bind the token to this client certificate
     #[arg(long, value_name = "FILE")]
     bind_cert: Option<PathBuf>,
@@ -99,13 +102,30 @@ async fn create(args: CreateArgs, globals: &GlobalArgs, client: &Client) -> CliR
         None => Vec::new(),
     };
     let file = OutputFile::create_to_keep(&args.token_out, OverwritePolicy::Keep)?;
-    let request = v1::CreateTokenRequest {
-        request_id: globals.request_id(),
-        principal: args.principal,
-        ttl_s: args.ttl.as_secs(),
-        bind_certificate_sha256,
+    let (request_id, principal) = (globals.request_id(), args.principal);
+    let ttl_s = args.ttl.map_or(0, |it| it.as_secs());
+    let answer = match args.max_ttl.map(|it| it.as_secs()) {
+        None => {
+            client
+                .create_token(v1::CreateTokenRequest {
+                    request_id,
+                    principal,
+                    ttl_s,
+                    bind_certificate_sha256,
+                })
+                .await?
+        }
+        Some(max_ttl_s) => {
+            let request = v1::CreateLimitedTokenRequest {
+                request_id,
+                principal,
+                ttl_s,
+                bind_certificate_sha256,
+                max_ttl_s,
+            };
+            client.create_limited_token(request).await?
+        }
     };
-    let answer = client.create_token(request).await?;
     let secret = Zeroizing::new(answer.secret);
     let token = answer.token.unwrap_or_default();
     if secret.is_empty() && !answer.approval.is_empty() {
@@ -165,6 +185,7 @@ fn answer_of(
         ("id", token.id.clone()),
         ("principal", token.principal.clone()),
         ("expires", expiry(token)),
+        ("renewable until", time_text(token.max_expires_at).unwrap_or_default()),
         ("revoked", if token.revoked { "yes" } else { "" }.to_owned()),
         ("file", file.map(|path| path.display().to_string()).unwrap_or_default()),
     ]);
@@ -177,7 +198,9 @@ fn token_json(token: &v1::Token, file: Option<&Path>) -> Value {
         "principal": token.principal,
         "created_at": time_json(token.created_at),
         "expires_at": time_json(token.expires_at),
+        "max_expires_at": time_json(token.max_expires_at),
         "revoked": token.revoked,
+        "last_used_at": time_json(token.last_used_at),
         "bound_certificate": text_json(&token.bound_certificate),
         "file": file.map(|path| path.display().to_string()),
     })
@@ -187,9 +210,19 @@ fn list_text(tokens: &[v1::Token]) -> String {
     let rows = tokens.iter().map(|token| {
         let kind = if token.access_key_id.is_empty() { "" } else { "access key" };
         let revoked = if token.revoked { "revoked" } else { kind };
-        [token.id.clone(), token.principal.clone(), expiry(token), revoked.to_owned()]
+        [
+            token.id.clone(),
+            token.principal.clone(),
+            expiry(token),
+            last_use(token),
+            revoked.to_owned(),
+        ]
     });
-    table::table(["ID", "PRINCIPAL", "EXPIRES", ""], rows)
+    table::table(["ID", "PRINCIPAL", "EXPIRES", "LAST USED", ""], rows)
+}
+
+pub(super) fn last_use(token: &v1::Token) -> String {
+    time_text(token.last_used_at).unwrap_or_else(|| "none recorded".to_owned())
 }
 
 fn expiry(token: &v1::Token) -> String {
@@ -220,7 +253,7 @@ mod tests {
         assert_eq!(
             token_json(&token, Some(Path::new("/run/app.token"))),
             json!({"id": "t1", "principal": "app", "created_at": null,
-                "expires_at": "2026-11-21T10:00:00Z", "revoked": false,
+                "expires_at": "2026-11-21T10:00:00Z", "max_expires_at": null, "revoked": false, "last_used_at": null,
                 "bound_certificate": null, "file": "/run/app.token"})
         );
     }

@@ -1,5 +1,7 @@
 //! The identity on whose behalf a command runs.
 
+use super::credentials::jwt_id;
+use super::login::{Login, LoginKind};
 use crate::ids::{ApprovalId, PrincipalId, TokenId};
 use minicbor::{Decode, Encode};
 use std::collections::BTreeSet;
@@ -73,21 +75,47 @@ pub enum CredentialRef {
         /// request approvals, but never to approve.
         #[n(3)]
         groups: BTreeSet<String>,
+        /// The prefix of the pattern that the subject has matched; `None` if the subject itself is a credential.
+        #[n(4)]
+        pattern: Option<String>,
     },
     /// An access key. Whoever can unseal a backup knows its secret, so it never counts for an approval.
     #[n(4)]
     AccessKey(#[n(0)] TokenId),
+    /// A login token, a child token or temporary AWS credentials.
+    #[n(5)]
+    Login(#[n(0)] Box<Login>),
 }
 
 impl CredentialRef {
-    /// Whether this is an access key, whose requests and votes count for no approval.
-    pub fn is_access_key(&self) -> bool {
-        matches!(self, Self::AccessKey(_))
+    /// Whether this is an access key, a child token or temporary AWS credentials, whose requests and votes count for no
+    /// approval.
+    pub fn never_votes(&self) -> bool {
+        match self {
+            Self::Login(login) => login.kind != LoginKind::Session,
+            _ => matches!(self, Self::AccessKey(_)),
+        }
+    }
+
+    /// Returns the credential behind a login. Any other credential is its own origin.
+    pub fn origin(&self) -> &Self {
+        if let Self::Login(login) = self { &login.origin } else { self }
+    }
+
+    /// The [`super::credentials::Credential::id`] of a certificate or a JWT.
+    pub(crate) fn credential_id(&self) -> Option<String> {
+        match self {
+            Self::Certificate(uri, _) => Some(uri.clone()),
+            Self::Subject { issuer, subject, pattern, .. } => {
+                Some(jwt_id(issuer, subject, pattern.as_deref()))
+            }
+            _ => None,
+        }
     }
 
     /// The groups that a JWT asserts; empty for other credentials.
     pub(crate) fn asserted(&self) -> BTreeSet<String> {
-        match self {
+        match self.origin() {
             Self::Subject { groups, .. } => groups.clone(),
             _ => BTreeSet::new(),
         }

@@ -5,7 +5,7 @@ use super::credentials::CredentialRecord;
 use super::grant::Grant;
 use super::restriction::{Restriction, Rights};
 use crate::codec::Encodable;
-use crate::ids::{InstanceId, PrincipalId, TokenId};
+use crate::ids::{InstanceId, PrincipalId, RingId, TokenId};
 use crate::keys::wrapped::WrappedMaterial;
 use crate::limits;
 use minicbor::{Decode, Encode};
@@ -48,11 +48,27 @@ pub struct PrincipalRecord {
     /// The log index at which the principal joined each group. Older releases did not record it.
     #[n(10)]
     pub joined: Option<BTreeMap<String, u64>>,
+    /// For each instance, the key ring of the principal's new keys that name none. The ring may have been deleted.
+    #[n(11)]
+    pub home_rings: Option<HomeRings>,
 }
 
 impl Encodable for PrincipalRecord {}
 
+/// A principal's home ring in each instance in which it has one.
+pub type HomeRings = BTreeMap<InstanceId, RingId>;
+
 impl PrincipalRecord {
+    /// The principal's home ring in an instance, if one was set.
+    pub fn home_ring(&self, instance: InstanceId) -> Option<RingId> {
+        self.home_rings.as_ref()?.get(&instance).copied()
+    }
+
+    /// The key ring of the principal's new keys that name none.
+    pub fn ring_for_new_keys(&self, instance: InstanceId) -> RingId {
+        self.home_ring(instance).unwrap_or(instance.default_ring())
+    }
+
     pub(crate) fn joined_at(&self, group: &str) -> Option<u64> {
         self.joined.as_ref()?.get(group).copied()
     }
@@ -103,6 +119,9 @@ pub struct TokenRecord {
     /// Set if this is an access key.
     #[n(13)]
     pub access_key: Option<Box<AccessKey>>,
+    /// The time beyond which no renewal extends the token, if its creator has set a maximum lifetime.
+    #[n(14)]
+    pub max_expires_at_ms: Option<u64>,
 }
 
 impl Encodable for TokenRecord {}

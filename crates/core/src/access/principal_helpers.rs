@@ -1,13 +1,14 @@
 //! Helpers shared by the commands on principals and tokens, and token expiry.
 
+use super::caller::CredentialRef;
 use super::model::{PrincipalRecord, TokenRecord};
 use crate::ids::{PrincipalId, TokenId};
-use crate::limits;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::{ObjectKind, Refusal};
 use crate::mutants::Mutant;
 use crate::state::StateMut;
 use crate::state::record_store::Table;
+use crate::{feature_levels, limits};
 
 pub(crate) fn find(state: &StateMut<'_>, id: PrincipalId) -> Result<PrincipalRecord, Refusal> {
     state.read().principal(id).ok_or(Refusal::NotFound { what: ObjectKind::Principal })
@@ -24,11 +25,40 @@ pub(crate) fn end_tokens(step: &mut ApplyContext) -> u32 {
         let Some(token) = step.read().token(TokenId(id)) else { continue };
         match token.over_ms {
             Some(_) => step.state.delete_token(token.id),
+            // Any principal can start sessions, so keeping the expired ones would let the state grow without bound.
+            None if token.session.is_some()
+                && step.machine.feature_level() >= feature_levels::LOGINS =>
+            {
+                delete_session(step, token)
+            }
             None => end(step.state, token, at_ms),
         }
         ended += 1;
     }
     ended
+}
+
+/// Deletes the sessions of a principal that have ended before their expiry, by a seal or with their credential.
+pub(crate) fn delete_ended_sessions(step: &mut ApplyContext, principal: PrincipalId) {
+    let now_ms = step.time.rights_ms();
+    let last_ms = now_ms.saturating_add(limits::SESSION_MS);
+    for (_, id) in step.read().due(Table::TokenEnds, last_ms, limits::TOKENS_PER_SWEEP) {
+        let Some(token) = step.read().token(TokenId(id)) else { continue };
+        let counts = token.principal == principal && token.over_ms.is_none();
+        let presented = CredentialRef::Token(token.id);
+        if counts
+            && token.session.is_some()
+            && super::check_credential(&step.read(), principal, &presented, now_ms).is_err()
+        {
+            delete_session(step, token);
+        }
+    }
+}
+
+fn delete_session(step: &mut ApplyContext, session: TokenRecord) {
+    let id = session.id;
+    end(step.state, session, step.time.unscaled_ms);
+    step.state.delete_token(id);
 }
 
 /// Marks a token as expired or revoked, so that it no longer counts towards its principal's token limit.

@@ -67,7 +67,7 @@ impl AcceptedEntitlements {
 }
 
 fn of_binding(who: &PrincipalRecord, binding: &BindingRecord) -> Vec<Entitlement> {
-    let Grant { role, subject, scope } = &binding.grant;
+    let Grant { role, subject, scope, source: _ } = &binding.grant;
     let bound_at = binding.since.filter(|_| *scope == Scope::Cluster);
     let mut found = each(who.id, bound_at, &EntitlementKind::Role(*role));
     if let Subject::Group(group) = subject {
@@ -115,7 +115,7 @@ pub(super) fn of_call(
             let (issuer, subject) = (issuer.clone(), subject.clone());
             of_credential(state, who, &Credential::Subject { issuer, subject })
         }
-        CredentialRef::AccessKey(_) => Vec::new(),
+        CredentialRef::AccessKey(_) | CredentialRef::Login(_) => Vec::new(),
         CredentialRef::Approval(id) => match state.approval(*id) {
             Some(request) => of_call(state, who, &request.credential, None),
             None => Vec::new(),

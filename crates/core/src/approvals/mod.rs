@@ -34,7 +34,7 @@ mod votes;
 pub(crate) use dry_run::dry_run_command;
 pub use privilege_impact::{ImpliedAction, PrivilegeImpact};
 pub use request_record::{Approval, ApprovalRecord, ApprovalState};
-pub use requirements::{ApprovalPolicySource, PolicyInForce, approvers};
+pub use requirements::{ApprovalPolicySource, PolicyInForce, approvers, in_force_within};
 pub use votes::awaits;
 pub(crate) use votes::{
     awaits_requester, check_approver, check_requester, check_signature, has_enough_approvals,
@@ -160,9 +160,9 @@ pub(crate) fn ask(
     votes::check_session(&state, who)?;
     let before = state.approvals_of(step.principal);
     let is_open = |found: &ApprovalRecord| found.takes_votes(&state, step.time.approvals_ms());
-    // A request by an access key lacks the requester's vote, so it does not stand in for one that has it.
+    // A request that lacks the requester's vote does not stand in for one that has it.
     let counts_as_much =
-        |found: &ApprovalRecord| credential.is_access_key() || !found.credential.is_access_key();
+        |found: &ApprovalRecord| !credential.can_vote(&state) || found.credential.can_vote(&state);
     if let Some(found) =
         before.iter().find(|it| it.command == command && is_open(it) && counts_as_much(it))
     {

@@ -14,7 +14,7 @@ use crate::access::roles::Role;
 use crate::access::{self, Authenticated, Resource};
 use crate::ids::PrincipalId;
 use crate::machine::context::ApplyContext;
-use crate::machine::outcome::Refusal;
+use crate::machine::outcome::{IssuerProblem, Refusal};
 use crate::mutants::Mutant;
 use crate::state::State;
 use crate::time::EntryTime;
@@ -44,7 +44,8 @@ impl ApprovalVote<'_> {
     /// An approver needs the policy's role, and must have had it before the request.
     fn as_approver(self, need: &PolicyInForce) -> VoteValidity {
         let before = |since: Option<u64>| since.is_none_or(|at| at < self.request.requested_index);
-        if self.who.disabled || !before(self.who.since) {
+        let is_shared = self.credential.is_some_and(|it| it.is_shared_login(self.state));
+        if self.who.disabled || !before(self.who.since) || is_shared {
             return VoteValidity::NoRole;
         }
         let on = Resource::of_scope(self.state, need.place);
@@ -67,7 +68,7 @@ impl ApprovalVote<'_> {
 
     /// Checks the requester like a voter: its request counts as a vote, so a fake requester would replace an approver.
     fn as_requester(self, need: &PolicyInForce) -> VoteValidity {
-        if self.credential.is_some_and(CredentialRef::is_access_key) {
+        if self.credential.is_some_and(|it| !it.can_vote(self.state)) {
             return VoteValidity::NoRole;
         }
         if need.source == ApprovalPolicySource::BuiltIn
@@ -123,6 +124,9 @@ fn issuer_changed(state: &State<'_>, credential: &CredentialRef, since: u64) -> 
 /// # Errors
 /// [`Refusal::CredentialExpired`].
 pub(crate) fn check_session(state: &State<'_>, who: &Authenticated) -> Result<(), Refusal> {
+    if who.login().is_some_and(|login| issuer_changed(state, &login.origin, login.index)) {
+        return Err(Refusal::CredentialExpired);
+    }
     let Caller::Principal { credential: CredentialRef::Token(id), .. } = who.caller() else {
         return Ok(());
     };
@@ -131,6 +135,15 @@ pub(crate) fn check_session(state: &State<'_>, who: &Authenticated) -> Result<()
         Some((with, at)) if issuer_changed(state, &with, at) => Err(Refusal::CredentialExpired),
         _ => Ok(()),
     }
+}
+
+/// Refuses a vote from an outdated session or a shared login.
+fn check_voter(state: &State<'_>, who: &Authenticated) -> Result<(), Refusal> {
+    check_session(state, who)?;
+    if who.credential().is_some_and(|it| it.is_shared_login(state)) {
+        return Err(IssuerProblem::CannotVote.into());
+    }
+    Ok(())
 }
 
 /// Whether a request is waiting for this principal, which could approve it and has not done so yet.
@@ -159,7 +172,7 @@ pub(crate) fn check_approver(
     signature: Option<&ApproverSignature>,
 ) -> Result<(), Refusal> {
     let state = &step.read();
-    check_session(state, caller)?;
+    check_voter(state, caller)?;
     let needs = request.needs(state);
     let role = needs.first().map_or(Role::Manager, |need| need.policy.role);
     let refused = || Refusal::NoApprover { role };
@@ -173,7 +186,7 @@ pub(crate) fn check_approver(
             who.added_at(&Credential::Subject { issuer, subject }.id())
         }
         CredentialRef::Approval(_) => None,
-        CredentialRef::AccessKey(_) => return Err(refused()),
+        CredentialRef::AccessKey(_) | CredentialRef::Login(_) => return Err(refused()),
     };
     // Otherwise a credential could be made for the purpose of approving a known request.
     if since.is_some_and(|since| since >= request.requested_index) {
@@ -205,7 +218,7 @@ pub(crate) fn check_requester(
     signature: Option<&ApproverSignature>,
 ) -> Result<(), Refusal> {
     let state = &step.read();
-    check_session(state, caller)?;
+    check_voter(state, caller)?;
     let Some(who) = &state.principal(step.principal) else { return Ok(()) };
     let vote = ApprovalVote {
         state,

@@ -154,6 +154,8 @@ operations! {
     }),
     /// Generation of a key pair, whose private key is returned in plaintext and wrapped form.
     GenerateDataKeyPair = 19 => Operation::Encrypt.spec(),
+    /// The node issued a login token, a child token or temporary AWS credentials.
+    LogIn = 20 => OperationSpec::AuditOnly,
 }
 
 /// What kind of operation an [`Operation`] is.
@@ -206,10 +208,11 @@ impl Operation {
     /// The feature level from which all members can decode this operation in a usage report or an approval request.
     pub fn since(self) -> u32 {
         const _: () =
-            assert!(Operation::ALL.len() == 19, "give the new operation its feature level");
+            assert!(Operation::ALL.len() == 20, "give the new operation its feature level");
         match self as u8 {
             ..=10 => 1,
-            _ => feature_levels::SIGNING,
+            11..=19 => feature_levels::SIGNING,
+            _ => feature_levels::LOGINS,
         }
     }
 

@@ -14,6 +14,7 @@ use crate::approvals::{
     justification,
 };
 use crate::audit::attributes::AuditFacts;
+use crate::audit::caller_credential::CallerCredential;
 use crate::audit::{self, AuditRecordDraft};
 use crate::ids::{ApprovalId, PrincipalId, RequestId};
 use crate::seal::rewrap;
@@ -67,7 +68,7 @@ pub fn apply(
         now_ms: time.at_ms,
         time,
         principal: entry.proposal.caller.principal(),
-        request: entry.proposal.request,
+        request: entry.proposal.recorded_request(),
         key: None,
         approved_by: Vec::new(),
         held_event: None,
@@ -153,23 +154,33 @@ fn apply_cluster_command(step: &mut ApplyContext, entry: &Entry) -> Applied {
         Outcome::Refused(refusal) => !refusal.is_remembered(),
     };
     if !is_void {
-        append_audit_record(step, entry, &outcome);
+        append_audit_record(step, entry, &outcome, None);
     }
     Applied { index: step.index, replayed: false, outcome }
 }
 
 fn judge(step: &mut ApplyContext, entry: &Entry) -> Applied {
-    let applied = answer(step, entry);
+    let who = authenticate(step, entry);
+    let credential = match &who {
+        _ if !audits_credentials(step) => None,
+        Ok(who) => who.audit_credential(),
+        Err(_) => access::audit_credential(&step.read(), &entry.proposal.caller),
+    };
+    let applied = answer(step, entry, who);
     if !applied.replayed {
-        append_audit_record(step, entry, &applied.outcome);
+        append_audit_record(step, entry, &applied.outcome, credential.as_ref());
     }
     applied
 }
 
-fn answer(step: &mut ApplyContext, entry: &Entry) -> Applied {
+fn audits_credentials(step: &ApplyContext) -> bool {
+    step.machine.feature_level() >= feature_levels::CREDENTIALS_AUDITED
+}
+
+fn answer(step: &mut ApplyContext, entry: &Entry, who: Result<Authenticated, Refusal>) -> Applied {
     let (proposal, index) = (&entry.proposal, step.index);
     let refused = |refusal| Applied { index, replayed: false, outcome: Outcome::Refused(refusal) };
-    let who = match authenticate(step, entry) {
+    let who = match who {
         Ok(who) => who,
         Err(refusal) => return refused(refusal),
     };
@@ -302,6 +313,9 @@ fn execute_approved(step: &mut ApplyContext, id: ApprovalId) -> Result<Effect, R
     if step.machine.feature_level() >= feature_levels::AUDIT_SOURCES {
         about = about.and("approval", id).with_approvers(&approved_by);
     }
+    if audits_credentials(step) {
+        about = about.with_credential(record.credential.audit_credential().as_ref());
+    }
     audit::append_with(step.state, step.machine, draft, None, about);
     let state = match done {
         // The key use happens on a node, which must consume this grant first.
@@ -351,7 +365,8 @@ fn permit(
         return Err(Refusal::InSession);
     }
     // It could otherwise make a credential that counts for approvals.
-    if command.issues_credentials() && who.credential().is_some_and(CredentialRef::is_access_key) {
+    if command.issues_credentials() && matches!(who.credential(), Some(CredentialRef::AccessKey(_)))
+    {
         return Err(Refusal::CredentialInvalid);
     }
     match (given_by, who.caller()) {
@@ -386,9 +401,21 @@ fn permit_widening(
     HeldRoles::of(&step.read(), who, step.time.rights_ms()).permit_unrestricted(action, on)
 }
 
-fn append_audit_record(step: &mut ApplyContext, entry: &Entry, outcome: &Outcome) {
+fn append_audit_record(
+    step: &mut ApplyContext,
+    entry: &Entry,
+    outcome: &Outcome,
+    credential: Option<&CallerCredential>,
+) {
     let draft = audited(entry, step.index, outcome);
-    let about = facts(step, &entry.proposal.command).with_source(entry.proposal.source);
+    let client_request = entry.proposal.client_request.as_ref();
+    let about = facts(step, &entry.proposal.command)
+        .with_source(entry.proposal.source)
+        .with_credential(credential)
+        .and_some(
+            AuditFacts::CORRELATION_ID,
+            client_request.and_then(|it| it.correlation_id.as_ref()),
+        );
     let parts = step.take_held_parts();
     audit::append_with_parts(step.state, step.machine, draft, about, parts);
 }
@@ -411,6 +438,6 @@ fn audited<'a>(entry: &'a Entry, index: u64, outcome: &Outcome) -> AuditRecordDr
             Outcome::Done(_) => None,
             Outcome::Refused(refusal) => Some(refusal.reason().as_str()),
         },
-        request: proposal.request,
+        request: proposal.recorded_request(),
     }
 }

@@ -3,7 +3,7 @@
 //! A fact never contains key material, a secret or the hash of one.
 
 use crate::access::issuers::IssuerRecord;
-use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use crate::access::model::{BindingRecord, HomeRings, PrincipalRecord, TokenRecord};
 use crate::access::restriction::Restriction;
 use crate::annotations::Annotations;
 use crate::approvals::policy::ApprovalPolicy;
@@ -31,7 +31,7 @@ use std::collections::BTreeSet;
 /// The part of one record that the ledger (revocation log) stores.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(super) enum LedgerFact {
-    /// A tombstone or a key ring, for which only existence matters.
+    /// A tombstone, a key ring or an access document, for which only existence matters.
     #[n(0)]
     Exists,
     #[n(1)]
@@ -106,6 +106,8 @@ pub(super) enum LedgerFact {
         credentials: BTreeSet<String>,
         #[n(3)]
         mail: Option<String>,
+        #[n(4)]
+        home_rings: Option<HomeRings>,
     },
     /// A token's status. A renewal, which replaces the secret, is detected by a change in the two times.
     #[n(11)]
@@ -169,6 +171,8 @@ pub(super) struct KeyLedgerFact {
     /// Format 2 does not record these.
     #[n(11)]
     pub(super) settings: Option<KeySettings>,
+    #[n(12)]
+    pub(super) export_locked: Option<bool>,
 }
 
 /// What a ledger knows about a key's names and transit settings.
@@ -253,7 +257,7 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
             (!enabled || reserved.is_some()).then_some(LedgerFact::Version { enabled, reserved })
         },
         Table::Registrations => |_, value| Some(LedgerFact::Registration(decode_record(value))),
-        Table::Rings => |_, _| Some(LedgerFact::Exists),
+        Table::Rings | Table::AccessDocuments => |_, _| Some(LedgerFact::Exists),
         Table::Tombstones => |_, value| match decode_record::<Tombstone>(value).drops_history {
             Some(true) => Some(LedgerFact::DroppedHistory),
             _ => Some(LedgerFact::Exists),
@@ -283,8 +287,8 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
         Table::Principals => |_, value| {
             let principal: PrincipalRecord = decode_record(value);
             let credentials = principal.credentials().map(|it| it.id()).collect();
-            let PrincipalRecord { disabled, groups, mail, .. } = principal;
-            Some(LedgerFact::Principal { disabled, groups, credentials, mail })
+            let PrincipalRecord { disabled, groups, mail, home_rings, .. } = principal;
+            Some(LedgerFact::Principal { disabled, groups, credentials, mail, home_rings })
         },
         Table::Tokens => |_, value| Some(token(&decode_record(value))),
         Table::Bindings => |_, value| {
@@ -297,6 +301,8 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
         }
         // A restore voids all pending approval requests, regardless of their later outcome.
         Table::Approvals | Table::ApprovalsOf | Table::ApprovalEnds => return None,
+        // A restore starts a new lineage, which ends all logins, whether they were revoked or not.
+        Table::LoginRevocations | Table::LoginRevocationEnds => return None,
         // Indexes of the tables above.
         Table::Aliases
         | Table::PrincipalNames
@@ -330,6 +336,7 @@ pub(super) fn of_table(table: Table) -> Option<DeriveFactFn> {
         | Table::Events
         | Table::Usage
         | Table::LastUses
+        | Table::CredentialUses
         | Table::Erasures
         | Table::ErasureReceipts
         | Table::Deliveries => return None,
@@ -380,6 +387,7 @@ fn key(key: &KeyRecord) -> Option<LedgerFact> {
             .filter(|it| *it != [0; 3]),
         expires_at_ms: Some(key.expires_at_ms.unwrap_or(u64::MAX)),
         lost_versions: key.lost_versions.clone(),
+        export_locked: key.export_locked,
         settings: Some(KeySettings {
             has_alias: !key.aliases.is_empty(),
             deletion_allowed: key.transit().deletion_allowed,

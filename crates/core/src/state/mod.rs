@@ -1,8 +1,10 @@
 //! Typed access to the records of the replicated state.
 
+mod access_documents;
 mod approvals;
 mod bindings;
 pub mod changes;
+mod credentials;
 pub mod digest;
 mod erasure;
 pub(crate) mod overlay;
@@ -19,6 +21,7 @@ pub(crate) use table_keys::subject_of;
 pub use table_keys::{alias_of, key_id_of, version_key};
 
 use crate::access::issuers::IssuerRecord;
+use crate::access::login::LoginRevocations;
 use crate::access::model::{PrincipalRecord, TokenRecord};
 use crate::approvals::policy::ApprovalPolicy;
 use crate::approvals::request_record::ApprovalRecord;
@@ -191,7 +194,7 @@ impl State<'_> {
     pub fn import_params_of(&self, instance: InstanceId) -> Vec<ImportParams> {
         let from = pair_key(instance.bytes(), &[0; 16]);
         let to = pair_key(instance.bytes(), &[0xff; 16]);
-        let limit = crate::limits::IMPORT_PARAMS_PER_INSTANCE;
+        let limit = crate::limits::IMPORT_PARAMS_PER_INSTANCE + crate::limits::SCOPED_IMPORT_PARAMS;
         self.page(Table::ImportParams, Bound::Included(&from), Bound::Included(&to), limit)
     }
 
@@ -221,6 +224,11 @@ impl State<'_> {
         found
     }
 
+    /// Returns the revoked logins of a credential; see [`crate::access::login::Login::revocations_id`].
+    pub fn login_revocations(&self, id: Uuid) -> Option<LoginRevocations> {
+        self.read(Table::LoginRevocations, id.as_bytes())
+    }
+
     /// Returns the tombstone of a purged key or a deleted instance.
     pub fn tombstone(&self, id: Uuid) -> Option<Tombstone> {
         self.read(Table::Tombstones, id.as_bytes())
@@ -236,6 +244,7 @@ impl State<'_> {
         let is_due = |table, now_ms| !self.due(table, now_ms, 1).is_empty();
         is_due(Table::Deadlines, now.at_ms)
             || is_due(Table::TokenEnds, now.unscaled_ms)
+            || is_due(Table::LoginRevocationEnds, now.unscaled_ms)
             || is_due(Table::MemoryEnds, now.unscaled_ms)
             || is_due(Table::ApprovalEnds, now.at_ms)
             || is_due(Table::Warnings, now.at_ms)

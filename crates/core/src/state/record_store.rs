@@ -33,7 +33,7 @@ crate::named_enum::named_enum! {
     CertificateNames = 6 => "certificate_names",
     /// Token id (16 bytes) -> token record (hash, expiry; never the token).
     Tokens = 7 => "tokens",
-    /// Subject, scope and role -> role binding record.
+    /// Subject, scope, role and source -> role binding record.
     Bindings = 8 => "bindings",
     /// Principal id (16 bytes), request id (16 bytes) -> idempotency record.
     Requests = 9 => "requests",
@@ -118,6 +118,14 @@ crate::named_enum::named_enum! {
     RequestSegments = 47 => "request_segments",
     /// Expiry of import parameters in ms (u64 big endian), fingerprint (16 bytes) -> the first import of those bytes.
     ImportFingerprints = 48 => "import_fingerprints",
+    /// Hash of a principal and a credential (16 bytes) -> the revoked logins of that credential.
+    LoginRevocations = 49 => "login_revocations",
+    /// Time in ms (u64 big endian), key in `LoginRevocations` (16 bytes) -> nothing: when that record is deleted.
+    LoginRevocationEnds = 50 => "login_revocation_ends",
+    /// Id of a token or another credential (UTF-8) -> the time of its last use.
+    CredentialUses = 51 => "credential_uses",
+    /// Instance id (16 bytes), kind (1), key id and document id (16 bytes each) -> grant or access policy.
+    AccessDocuments = 52 => "access_documents",
 }
 
 impl Table {

@@ -5,7 +5,10 @@ use super::record_store::Table;
 use super::requests::IdempotencyRecord;
 use super::usage_and_notifications::USAGE_COVERAGE;
 use super::{MACHINE, MEMBERS, SEAL, alias_of, subject_of};
+use crate::access::document::DocumentRecord;
 use crate::access::issuers::IssuerRecord;
+use crate::access::last_use::CredentialUseRecord;
+use crate::access::login::LoginRevocations;
 use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use crate::approvals::policy::ApprovalPolicy;
 use crate::approvals::request_record::ApprovalRecord;
@@ -45,7 +48,9 @@ pub fn is_well_formed(table: Table, key: &[u8], value: &[u8]) -> bool {
         Table::Principals => is_id && is::<PrincipalRecord>(value),
         Table::PrincipalNames | Table::CertificateNames => is_text && is::<PrincipalId>(value),
         Table::Tokens => is_id && is::<TokenRecord>(value),
+        Table::LoginRevocations => is_id && is::<LoginRevocations>(value),
         Table::Bindings => subject_of(key).is_some() && is::<BindingRecord>(value),
+        Table::AccessDocuments => is::<DocumentRecord>(value),
         Table::Audit => is::<AuditRecord>(value),
         Table::Instances => is_id && is::<InstanceRecord>(value),
         Table::InstanceNames => is_text && is::<InstanceId>(value),
@@ -62,6 +67,7 @@ pub fn is_well_formed(table: Table, key: &[u8], value: &[u8]) -> bool {
         Table::ImportParams => is::<ImportParams>(value),
         Table::ImportFingerprints => key.len() == 24 && is::<FirstImport>(value),
         Table::Usage => is::<UsageRecord>(value),
+        Table::CredentialUses => is_text && is::<CredentialUseRecord>(value),
         Table::LastUses => is::<LastUse>(value),
         Table::Subscriptions => is::<SubscriptionRecord>(value),
         Table::Deliveries => is::<DeliveryRecord>(value),

@@ -5,6 +5,7 @@ use super::digest::TouchedRecordKey;
 use super::record_store::{RecordsRead, Table};
 use crate::access::grant::Subject;
 use crate::access::issuers::IssuerRecord;
+use crate::access::login::{Login, LoginRevocations};
 use crate::access::model::{AccessKey, BindingRecord, PrincipalRecord, TokenRecord};
 use crate::access::{AccessLookup, Resource};
 use crate::approvals::policy::ApprovalPolicy;
@@ -48,6 +49,7 @@ struct AccessIndex {
     credentials: PersistentMap<String, PrincipalId>,
     issuers: PersistentMap<String, Arc<IssuerRecord>>,
     tokens: PersistentMap<TokenId, Arc<TokenRecord>>,
+    revoked_logins: PersistentMap<Uuid, Arc<LoginRevocations>>,
     bindings: PersistentMap<Subject, Vec<BindingRecord>>,
 }
 
@@ -92,6 +94,7 @@ impl StateView {
                 | Table::PrincipalNames
                 | Table::CertificateNames
                 | Table::Tokens
+                | Table::LoginRevocations
                 | Table::Issuers
                 | Table::Bindings => Arc::make_mut(&mut next.access).follow(&state, *table, key),
                 Table::Instances | Table::InstanceNames => {
@@ -200,6 +203,11 @@ impl AccessLookup for StateView {
         self.members.is_revoked(certificate)
     }
 
+    fn is_login_revoked(&self, principal: PrincipalId, login: &Login) -> bool {
+        let revocations = self.access.revoked_logins.get(&login.revocations_id(principal));
+        revocations.is_some_and(|it| it.cover(login))
+    }
+
     fn each_binding(&self, subject: &Subject, see: &mut dyn FnMut(&BindingRecord)) {
         self.access.bindings.get(subject).into_iter().flatten().for_each(see);
     }
@@ -237,6 +245,11 @@ impl AccessIndex {
         for record in state.tokens(None, usize::MAX) {
             access.tokens.insert_mut(record.id, Arc::new(record));
         }
+        for (key, value) in
+            state.0.range(Table::LoginRevocations, Bound::Unbounded, Bound::Unbounded, usize::MAX)
+        {
+            access.revoked_logins.insert_mut(id_of(&key), Arc::new(state::decode_record(&value)));
+        }
         for record in state.issuers() {
             access.issuers.insert_mut(record.name.clone(), Arc::new(record));
         }
@@ -269,6 +282,10 @@ impl AccessIndex {
             Table::Tokens => {
                 let id = TokenId(id_of(key));
                 set(&mut self.tokens, id, state.token(id).map(Arc::new));
+            }
+            Table::LoginRevocations => {
+                let id = id_of(key);
+                set(&mut self.revoked_logins, id, state.login_revocations(id).map(Arc::new));
             }
             Table::Bindings => {
                 let subject = state::subject_of(key).expect(VALID_TABLE_KEY);

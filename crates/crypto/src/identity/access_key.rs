@@ -11,12 +11,17 @@ use crate::canonical::CanonicalEncoder;
 use crate::hierarchy::wrap::WrapContext;
 use crate::secret::SecretBytes;
 
-const RANDOM_BYTES: usize = 24;
+pub(super) const RANDOM_BYTES: usize = 24;
 
 /// Generates a secret access key, as ASCII text. With 192 random bits, it fits into one block of HMAC-SHA256.
 pub fn generate(entropy: &dyn Entropy) -> SecretBytes {
     let mut random = SecretBytes::zeroed(RANDOM_BYTES);
     entropy.fill(random.expose_mut());
+    as_text(&random)
+}
+
+/// Returns the secret access key that consists of these [`RANDOM_BYTES`] bytes.
+pub(super) fn as_text(random: &SecretBytes) -> SecretBytes {
     let mut text = SecretBytes::zeroed(SECRET_PREFIX.len() + 2 * RANDOM_BYTES);
     let (prefix, digits) = text.expose_mut().split_at_mut(SECRET_PREFIX.len());
     prefix.copy_from_slice(SECRET_PREFIX.as_bytes());

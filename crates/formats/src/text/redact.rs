@@ -7,9 +7,15 @@ const REDACTED: &str = "[secret not shown]";
 /// The prefix of an API token, and the number of characters after it.
 const TOKEN_PREFIX: &str = "cnclv_";
 const TOKEN_CHARS: usize = 84;
-/// The prefixes of one-word secrets: API tokens, access keys, JWTs, webhook secrets and age identities.
-const PREFIXES: [&str; 5] =
-    [TOKEN_PREFIX, crate::access_key::SECRET_PREFIX, "eyJ", "whsec_", "AGE-SECRET-KEY-"];
+/// The prefixes of one-word secrets: API and login tokens, access keys, JWTs, webhook secrets and age identities.
+const PREFIXES: [&str; 6] = [
+    TOKEN_PREFIX,
+    crate::token::login::PREFIX,
+    crate::access_key::SECRET_PREFIX,
+    "eyJ",
+    "whsec_",
+    "AGE-SECRET-KEY-",
+];
 /// A shorter word is a mention of a prefix, not a secret.
 const MIN_SECRET_CHARS: usize = 24;
 /// The most characters that a share's three lines span, with generous whitespace.

@@ -85,7 +85,7 @@ impl Failure {
             (Some(Reason::Unauthenticated), _) => Self::unrecognized(),
             (Some(Reason::TokenExpired), _) => Self::new(
                 "ExpiredTokenException",
-                "the credential has expired; get a new one: conclave access-key create",
+                "the credential has expired; get a new one with AssumeRoleWithWebIdentity, or: conclave access-key create",
             ),
             (reason, _) => {
                 let (status, kind) = kind_of(&error);
@@ -119,6 +119,7 @@ impl Failure {
         let own = match self.kind {
             NOT_FOUND => Reason::NotFound,
             INVALID_STATE | "DisabledException" => Reason::KeyState,
+            "AccessDeniedException" => Reason::PermissionDenied,
             INVALID_USAGE => Reason::KeyKind,
             // The verification has its own record.
             "KMSInvalidSignatureException" | "KMSInvalidMacException" => return None,
@@ -145,6 +146,7 @@ impl Failure {
 fn with_commands(advice: &str) -> String {
     let commands = [
         ("`BindRole`", "conclave role bind"),
+        ("`SetHomeRing`", "conclave principal home"),
         ("`Approve`", "conclave approval approve"),
         ("`SubmitShare`", "conclave operator unseal"),
     ];

@@ -3,6 +3,7 @@
 //! This is a stateless front end: each request becomes in-process `conclave.v1` calls that carry the request's signature.
 //! The service verifies it with each call, so Conclave's roles, limits, approvals and auditing apply.
 
+mod access;
 mod alias_name;
 mod crypto;
 mod failure;
@@ -13,8 +14,10 @@ pub mod limits;
 mod request;
 pub mod signature;
 mod sts;
+mod web_identity;
 
 use crate::limits::MAX_BODY;
+use access::{grants, policies};
 use conclave_core::audit::attempt::Attempt;
 use conclave_core::ports::BoxFuture;
 use conclave_core::ports::platform::Clock;
@@ -25,11 +28,12 @@ use failure::{AwsResult, Failure};
 use http::header::{AUTHORIZATION, CONTENT_LENGTH};
 use http::request::Parts;
 use http::{HeaderValue, Method, Response, StatusCode};
-use keys::{aliases, import, lifecycle, policies, rotation, tags};
+use keys::{aliases, import, lifecycle, rotation, tags};
 use request::AwsRequest;
 use signature::TARGET;
 use std::sync::Arc;
 use tonic::body::Body;
+use uuid::Uuid;
 
 /// What precedes the name of the operation.
 const TARGET_PREFIX: &str = "TrentService.";
@@ -52,12 +56,17 @@ impl AwsKms {
         parts: &Parts,
         body: Body,
         mut client: InProcessClient,
+        request_id: Uuid,
         id: &str,
     ) -> AwsResult<String> {
         let body =
             read_body(body, MAX_BODY).await.map_err(|it| Failure::invalid(it.to_string()))?;
         let attempt = Attempt::default();
+        attempt.set_request_id(request_id.into());
         client.attach(attempt.clone());
+        if let Some(form) = web_identity::form(parts, &body) {
+            return Box::pin(web_identity::assume_role(&form, client, &attempt, id)).await;
+        }
         let mut request = AwsRequest::new(parts, &body, client, self.clock.wall_ms())?;
         let Some(target) = parts.headers.get(TARGET) else {
             return Box::pin(sts::serve(&request, &body, id)).await;
@@ -123,11 +132,14 @@ conclave_front::routes! {
         ListResourceTags as GetKey: "ListResourceTags" => boxed(tags::list(request)).await,
         GetParametersForImport as CreateImportParams: "GetParametersForImport" => boxed(import::parameters(request)).await,
         ImportKeyMaterial as ImportKey: "ImportKeyMaterial" => boxed(import::material(request)).await,
-        GetKeyPolicy as GetKey: "GetKeyPolicy" => boxed(policies::get(request)).await,
-        PutKeyPolicy as BindRole: "PutKeyPolicy" => boxed(policies::put(request)).await,
+        GetKeyPolicy as GetAccessPolicy: "GetKeyPolicy" => boxed(policies::get(request)).await,
+        PutKeyPolicy as PutAccessPolicy: "PutKeyPolicy" => boxed(policies::put(request)).await,
         ListKeyPolicies as GetKey: "ListKeyPolicies" => boxed(policies::list(request)).await,
-        ListGrants as GetKey: "ListGrants" => boxed(policies::list_grants(request, true)).await,
-        ListRetirableGrants as GetCaller: "ListRetirableGrants" => boxed(policies::list_grants(request, false)).await,
+        CreateGrant as CreateGrant: "CreateGrant" => boxed(grants::create(request)).await,
+        ListGrants as ListGrants: "ListGrants" => boxed(grants::list(request)).await,
+        ListRetirableGrants as ListGrants: "ListRetirableGrants" => boxed(grants::list_retirable(request)).await,
+        RetireGrant as RetireGrant: "RetireGrant" => boxed(grants::retire(request)).await,
+        RevokeGrant as RevokeGrant: "RevokeGrant" => boxed(grants::revoke(request)).await,
     } else {
         _ => Err(absent(operation)),
     }
@@ -142,7 +154,6 @@ fn boxed<'a>(
 
 fn absent(operation: &str) -> Failure {
     Failure::unsupported(match operation {
-        "CreateGrant" | "RetireGrant" | "RevokeGrant" => policies::USE_ROLES,
         "DeleteImportedKeyMaterial" => {
             "Conclave deletes material only with its key; use DisableKey or ScheduleKeyDeletion"
         }
@@ -163,16 +174,21 @@ impl FrontEnd for AwsKms {
         let is_signed = || {
             request.headers.get(AUTHORIZATION).is_some_and(|it| it.as_bytes().starts_with(b"AWS4-"))
         };
+        // An endpoint may have a path. A call of the JSON API stays one, whatever headers a proxy adds to it.
         request.method == Method::POST
-            && request.uri.path() == "/"
-            && (request.headers.contains_key(TARGET) || is_signed())
+            && !request.uri.path().starts_with("/conclave.v1.")
+            && (request.headers.contains_key(TARGET)
+                || is_signed()
+                || web_identity::may_be(request))
     }
 
     fn serve(&self, parts: Parts, body: Body, client: InProcessClient) -> ResponseFuture<'_> {
         Box::pin(async move {
-            let (id, is_kms) =
-                (client.new_request_id().to_string(), parts.headers.contains_key(TARGET));
-            let (status, text) = match self.answer(&parts, body, client, &id).await {
+            // A retry that is answered from the first attempt leaves no record, so all attempts have the same ID.
+            let request_id =
+                request::invocation_id(&parts.headers).unwrap_or_else(|| client.new_request_id());
+            let (id, is_kms) = (request_id.to_string(), parts.headers.contains_key(TARGET));
+            let (status, text) = match self.answer(&parts, body, client, request_id, &id).await {
                 Ok(text) => (StatusCode::OK, text),
                 Err(failure) if is_kms => (failure.status, failure.json()),
                 Err(failure) => sts::error(&failure, &id),

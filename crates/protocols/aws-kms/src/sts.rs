@@ -1,29 +1,37 @@
-//! `GetCallerIdentity`, the one operation of STS. Clients check their credentials with it.
+//! The errors of STS, and `GetCallerIdentity`, with which clients check their credentials.
 
 use crate::failure::{AwsResult, Failure, UNRECOGNIZED};
 use crate::request::AwsRequest;
+use conclave_formats::access_key::Account;
 use conclave_front::http_helpers::fields;
 use http::StatusCode;
 
-const NAMESPACE: &str = "https://sts.amazonaws.com/doc/2011-06-15/";
+pub(crate) const ACCESS_DENIED: &str = "AccessDeniedException";
+/// An expired JWT, for which STS has another code than for expired credentials.
+pub(crate) const EXPIRED_IDENTITY: &str = "ExpiredIdentityToken";
+pub(crate) const NAMESPACE: &str = "https://sts.amazonaws.com/doc/2011-06-15/";
 
 pub(crate) async fn serve(request: &AwsRequest, body: &[u8], id: &str) -> AwsResult<String> {
     let (caller, account) = (request.caller().await?, request.account);
     if fields(body).get("Action").is_none_or(|action| action != "GetCallerIdentity") {
         return Err(Failure::new(
             "InvalidAction",
-            "of STS, Conclave serves only GetCallerIdentity",
+            "of STS, Conclave serves only GetCallerIdentity and AssumeRoleWithWebIdentity",
         ));
     }
     Ok(format!(
         "<GetCallerIdentityResponse xmlns=\"{NAMESPACE}\"><GetCallerIdentityResult>\
-         <Arn>arn:{}:iam::{account}:user/{}</Arn><UserId>{}</UserId><Account>{account}</Account>\
+         <Arn>{}</Arn><UserId>{}</UserId><Account>{account}</Account>\
          </GetCallerIdentityResult><ResponseMetadata><RequestId>{id}</RequestId></ResponseMetadata>\
          </GetCallerIdentityResponse>",
-        request.partition,
-        escaped(&caller.principal),
+        escaped(&arn(request.partition, account, &caller.principal)),
         caller.principal_id,
     ))
+}
+
+/// Returns the ARN of a principal, which is the same with every kind of credentials.
+pub(crate) fn arn(partition: &str, account: Account, principal: &str) -> String {
+    format!("arn:{partition}:iam::{account}:user/{principal}")
 }
 
 /// Returns the status and the body of an error, for which STS has its own names.
@@ -32,6 +40,8 @@ pub(crate) fn error(failure: &Failure, id: &str) -> (StatusCode, String) {
         UNRECOGNIZED => (StatusCode::FORBIDDEN, "InvalidClientTokenId"),
         "InvalidSignatureException" => (StatusCode::FORBIDDEN, "SignatureDoesNotMatch"),
         "ExpiredTokenException" => (StatusCode::FORBIDDEN, "ExpiredToken"),
+        EXPIRED_IDENTITY => (failure.status, "ExpiredTokenException"),
+        ACCESS_DENIED => (StatusCode::FORBIDDEN, "AccessDenied"),
         "KMSInternalException" => (failure.status, "ServiceUnavailable"),
         kind => (failure.status, kind.trim_end_matches("Exception")),
     };
@@ -44,6 +54,6 @@ pub(crate) fn error(failure: &Failure, id: &str) -> (StatusCode, String) {
     (status, text)
 }
 
-fn escaped(text: &str) -> String {
+pub(crate) fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }

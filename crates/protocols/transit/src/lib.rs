@@ -118,11 +118,13 @@ conclave_front::routes! {
         LookUpToken as GetCaller: (Read | Write, ["auth", "token", "lookup-self"]) => auth::lookup(request, now_ms).await,
         RenewToken as RenewToken: (Write, ["auth", "token", "renew-self"]) => auth::renew(request, now_ms).await,
         RevokeToken as SignOut: (Write, ["auth", "token", "revoke-self"]) => auth::revoke(request).await,
-        LogIn as SignIn: (Write, ["auth", _, .., "login"]) => auth::login(request, now_ms).await,
+        CreateChildToken as LogIn: (Write, ["auth", "token", "create"]) => auth::create_child(request).await,
+        LogIn as LogIn: (Write, ["auth", _, .., "login"]) => auth::login(request, now_ms).await,
     } else {
         (Write, ["auth", _, .., "login", _]) => {
-            Err(Failure::bad("unsupported login method; use a JWT, Kubernetes or AppRole"))
+            Err(Failure::bad("unsupported login method; use a JWT, Kubernetes, AppRole or a certificate"))
         }
+        (Write, ["auth", "token", "create-orphan"]) => Err(Failure::bad(auth::USE_API_TOKEN)),
         (_, ["sys", "mounts", mount @ ..]) if mount.is_empty() || is_mount(mount) => {
             Err(Failure::unsupported_operation())
         }
@@ -196,6 +198,7 @@ impl FrontEnd for Transit {
             let answer = async {
                 let body = read_body(body, MAX_MESSAGE).await?;
                 let mut request = TransitRequest::new(&parts, client)?;
+                request.attempt.set_request_id(id.into());
                 let segments = path_segments(parts.uri.path());
                 let path: Vec<&str> = segments.iter().skip(1).map(String::as_str).collect();
                 let answer = match self.route(&path, &mut request, &body).await {

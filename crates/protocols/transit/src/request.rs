@@ -154,6 +154,11 @@ impl TransitRequest {
         Some(())
     }
 
+    /// Makes further calls with the client certificate, whatever token the request has.
+    pub(crate) fn authenticate_with_certificate(&mut self) {
+        self.client = self.client.clone().without_token();
+    }
+
     pub(crate) fn without_token(&self) -> Self {
         let (client, (instance, namespace, params)) =
             (self.client.clone().without_token(), Default::default());

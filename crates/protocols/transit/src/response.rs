@@ -141,6 +141,11 @@ impl Failure {
         self.reason.filter(|_| !is_outage).or(reason_of_status(self.status))
     }
 
+    /// Whether the credential is unknown, revoked or expired, so that a new login may help.
+    pub(crate) fn is_invalid_token(&self) -> bool {
+        matches!(self.reason, Some(Reason::Unauthenticated | Reason::TokenExpired))
+    }
+
     /// Whether the front end has found the problem itself.
     pub(crate) fn is_local(&self) -> bool {
         self.reason.is_none() && self.status.is_client_error()
@@ -152,6 +157,8 @@ impl Failure {
             self.status == StatusCode::FORBIDDEN && self.reason != Some(Reason::ApprovalRequired);
         let errors =
             is_denied.then_some("permission denied").into_iter().chain([self.message.as_str()]);
+        // Vault's agent and proxy log in again on these words.
+        let errors = errors.chain(self.is_invalid_token().then_some("invalid token"));
         let errors: Vec<&str> = errors.filter(|it| !it.is_empty()).collect();
         response(self.status, JSON, json!({ "errors": errors }).to_string())
     }

@@ -9,6 +9,7 @@ use conclave_crypto::identity::access_key::PresentedSignature;
 use conclave_crypto::identity::token::PresentedTokenHash;
 use conclave_formats::Reason;
 use conclave_formats::names::CertName;
+use conclave_formats::token::login::{self, LoginToken};
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use std::sync::Arc;
@@ -25,6 +26,10 @@ pub enum PresentedCredential {
     Jwt(Jwt),
     /// The signature of an access key. It takes precedence over a client certificate.
     Signature(Arc<PresentedSignature>),
+    /// A login token or a child token. It takes precedence over a client certificate.
+    Login(LoginToken),
+    /// The signature of temporary AWS credentials, and their session token.
+    TemporarySignature(Arc<PresentedSignature>, LoginToken),
     /// A principal's client certificate, identified by its SAN URI.
     Principal(String),
     /// The name in an operator certificate of this cluster that the configuration accepts.
@@ -33,6 +38,7 @@ pub enum PresentedCredential {
 
 impl PresentedCredential {
     /// Parses the credential from a signature, else from the `authorization` header, else from the client certificate.
+    /// With a signature, that header has the session token of temporary credentials.
     pub(crate) fn of(
         headers: &HeaderMap,
         signature: Option<&Arc<PresentedSignature>>,
@@ -41,7 +47,7 @@ impl PresentedCredential {
         clock: &dyn Clock,
     ) -> Result<Self, ApiError> {
         check_certificate_expiry(peer, clock)?;
-        if let Some(signature) = signature {
+        if let Some(signature) = signature.filter(|_| !headers.contains_key(AUTHORIZATION)) {
             return Ok(Self::Signature(signature.clone()));
         }
         if let Some(value) = headers.get(AUTHORIZATION) {
@@ -51,6 +57,14 @@ impl PresentedCredential {
             let text = text.ok_or_else(|| {
                 unauthenticated("the authorization header must have the form `Bearer TOKEN`")
             })?;
+            if text.starts_with(login::PREFIX) {
+                let token = LoginToken::parse(text)
+                    .ok_or_else(|| unauthenticated("the login token is damaged; log in again"))?;
+                return Ok(match signature {
+                    Some(signature) => Self::TemporarySignature(signature.clone(), token),
+                    None => Self::Login(token),
+                });
+            }
             return match text.split('.').count() {
                 3 => Jwt::parse(text).map(Self::Jwt),
                 5 => Err(unauthenticated(
@@ -80,6 +94,7 @@ pub(crate) fn operator_of(
     check_certificate_expiry(peer, clock)?;
     match of_certificate(peer, config)? {
         PresentedCredential::Operator(name) => Ok(Some(name)),
+        _ if peer.standing.ignored_certificate.get().is_some() => Err(missing(peer)),
         _ => Ok(None),
     }
 }
@@ -131,8 +146,13 @@ fn operator(name: &str, config: &ApiConfig) -> Result<PresentedCredential, ApiEr
 }
 
 /// Returns the error for a call that requires a credential but presents none.
-pub(crate) fn missing() -> ApiError {
-    unauthenticated("no credential was provided")
+pub(crate) fn missing(peer: &PeerIdentity) -> ApiError {
+    match peer.standing.ignored_certificate.get() {
+        Some(why) => unauthenticated(format!("the client certificate is not trusted: {why}")).with_next(
+            "use an unexpired client certificate issued by the cluster's CA (`client_cert`, `client_key`), or a token (`token_file`)",
+        ),
+        None => unauthenticated("no credential was provided"),
+    }
 }
 
 pub(crate) fn unauthenticated(message: impl Into<std::borrow::Cow<'static, str>>) -> ApiError {

@@ -2,8 +2,12 @@
 
 pub mod client_identity;
 pub mod credential;
+pub(crate) mod credential_uses;
 pub mod encryption_context;
 pub mod jwt;
 pub mod jwt_verifier;
+pub(crate) mod login_contents;
+pub mod logins;
 pub mod render;
+pub mod suggestion;
 mod token_cache;

@@ -2,7 +2,9 @@
 
 use crate::time::timestamp;
 use conclave_core::access::credentials::Credential;
+use conclave_core::access::document::DocumentRecord;
 use conclave_core::access::issuers::IssuerRecord;
+use conclave_core::access::login::{Login, LoginKind};
 use conclave_core::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use conclave_core::access::restriction::{ContextCondition, Restriction};
 use conclave_core::access::roles::Action;
@@ -15,11 +17,16 @@ use conclave_formats::access_key::{AccessKeyId, Account};
 use conclave_proto::v1;
 
 /// Renders a principal with its credentials. Entries of `tokens` that belong to other principals are ignored.
-pub fn principal(record: PrincipalRecord, tokens: &[TokenRecord]) -> v1::Principal {
+pub fn principal(
+    state: &State<'_>,
+    record: PrincipalRecord,
+    tokens: &[TokenRecord],
+) -> v1::Principal {
     let credentials = record.credentials().map(|credential| v1::Credential {
         kind: kind(&credential).to_owned(),
         id: credential.id(),
         expires_at: None,
+        last_used_at: state.credential_used_at_ms(&credential.id()).map(timestamp),
     });
     let credentials: Vec<_> = credentials.collect();
     let own = tokens.iter().filter(|token| token.principal == record.id && !token.revoked);
@@ -27,8 +34,14 @@ pub fn principal(record: PrincipalRecord, tokens: &[TokenRecord]) -> v1::Princip
         kind: if token.access_key.is_some() { "access-key" } else { "token" }.to_owned(),
         id: token.id.to_string(),
         expires_at: token.expires_at_ms.map(timestamp),
+        last_used_at: state.credential_used_at_ms(&token.id.to_string()).map(timestamp),
     });
+    let instances = record.home_rings.iter().flat_map(|all| all.keys());
+    let mut home_rings: Vec<_> =
+        instances.filter_map(|it| home_ring(state, &record, *it)).collect();
+    home_rings.sort_by(|a, b| a.instance.cmp(&b.instance));
     v1::Principal {
+        home_rings,
         id: record.id.to_string(),
         name: record.name,
         disabled: record.disabled,
@@ -38,10 +51,26 @@ pub fn principal(record: PrincipalRecord, tokens: &[TokenRecord]) -> v1::Princip
     }
 }
 
+/// Renders a principal's home ring in an instance; `None` if it has none, or the instance was deleted.
+pub fn home_ring(
+    state: &State<'_>,
+    principal: &PrincipalRecord,
+    instance: InstanceId,
+) -> Option<v1::HomeRing> {
+    let id = principal.home_ring(instance)?;
+    let name = state.ring(instance, id).map(|ring| ring.name);
+    Some(v1::HomeRing {
+        instance: state.instance(instance)?.name,
+        deleted: name.is_none(),
+        ring: name.unwrap_or_else(|| id.to_string()),
+    })
+}
+
 fn kind(credential: &Credential) -> &'static str {
     match credential {
         Credential::Certificate(_) => "cert",
         Credential::Subject { .. } => "jwt",
+        Credential::SubjectPattern { .. } => "jwt-pattern",
         Credential::SigningKey(_) => "signing-key",
     }
 }
@@ -65,8 +94,11 @@ pub fn token(state: &State<'_>, record: &TokenRecord) -> v1::Token {
         created_at: Some(timestamp(record.created_at_ms)),
         expires_at: record.expires_at_ms.map(timestamp),
         revoked: record.revoked,
+        last_used_at: state.credential_used_at_ms(&record.id.to_string()).map(timestamp),
         bound_certificate: record.bound_certificate.map_or_else(String::new, |hash| hex(&hash)),
         session: record.session.is_some(),
+        max_expires_at: record.max_expires_at_ms.map(timestamp),
+        child: false,
         instance: record
             .access_key
             .as_ref()
@@ -79,9 +111,23 @@ pub fn token(state: &State<'_>, record: &TokenRecord) -> v1::Token {
     }
 }
 
+/// Renders a login like a stored session.
+pub fn login(view: &StateView, principal: PrincipalId, login: &Login) -> v1::Token {
+    v1::Token {
+        id: login.id.to_string(),
+        principal: crate::keys::render::name_of(view, principal),
+        created_at: Some(timestamp(login.created_at_ms)),
+        expires_at: Some(timestamp(login.expires_at_ms)),
+        max_expires_at: Some(timestamp(login.expires_at_ms)),
+        session: true,
+        child: login.kind == LoginKind::Child,
+        ..v1::Token::default()
+    }
+}
+
 /// Renders a role binding.
 pub fn binding(state: &State<'_>, view: &StateView, record: &BindingRecord) -> v1::Binding {
-    let Grant { role, subject, scope } = &record.grant;
+    let Grant { role, subject, scope, source } = &record.grant;
     v1::Binding {
         id: record.id.to_string(),
         role: role.to_string(),
@@ -92,6 +138,18 @@ pub fn binding(state: &State<'_>, view: &StateView, record: &BindingRecord) -> v
         scope: scope_text(state, view, *scope),
         until: record.until_ms.map(timestamp),
         restriction: record.restriction.as_deref().map(restriction),
+        source: source.map_or_else(String::new, |it| it.document.to_string()),
+    }
+}
+
+/// Renders a grant or an access policy.
+pub fn access_document(record: DocumentRecord) -> v1::AccessDocument {
+    v1::AccessDocument {
+        id: record.document.id.id.to_string(),
+        key_id: record.key.to_string(),
+        created_at: Some(timestamp(record.created_at_ms)),
+        names_principals: !record.document.allowances.is_empty(),
+        text: record.document.text,
     }
 }
 

@@ -83,7 +83,7 @@ pub fn approval(
     v1::Approval {
         id: record.id.to_string(),
         command: record.name.clone(),
-        by_access_key: record.credential.is_access_key(),
+        by_access_key: !record.credential.can_vote(state),
         target: scope_text(state, view, record.scope),
         description: description(state, record, instance),
         irreversible: match now {

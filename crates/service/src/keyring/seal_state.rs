@@ -1,6 +1,7 @@
 //! This node's seal state: the latest applied seal generation, and the plaintext wrapping keys that the node holds
 //! while it is unsealed.
 
+use super::login_keys::LoginKeys;
 use super::scoped_keys::ScopedKeys;
 use conclave_core::ids::KeyspaceId;
 use conclave_core::seal::model::SealRecord;
@@ -8,6 +9,7 @@ use conclave_core::seal::renewal_model::NextWrappingKey;
 use conclave_crypto::WrappingKey;
 use conclave_crypto::hierarchy::wrapping_keys_codec;
 use conclave_crypto::identity::command_signing_key::CommandSigner;
+use conclave_crypto::identity::login_key::LoginKey;
 use conclave_crypto::identity::node_key::SIGNATURE_LEN;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
@@ -57,12 +59,25 @@ pub(crate) struct UnsealedWrappingKeys {
     next: BTreeMap<[u8; 32], WrappingKey>,
     /// Kept here, so that a seal wipes them too.
     pub(crate) scoped_keys: ScopedKeys,
+    pub(crate) logins: LoginKeys,
 }
 
 impl UnsealedWrappingKeys {
     /// The wrapping key of a generation.
     pub(crate) fn key(&self, generation: u32) -> Option<&WrappingKey> {
         self.keys.iter().map(|(key, _)| key).find(|key| key.generation() == generation)
+    }
+
+    /// Runs `work` with the login key of a generation, if that is in use or was the last to be retired.
+    pub(crate) fn with_login_key<R>(
+        &self,
+        generation: u32,
+        work: impl FnOnce(&LoginKey) -> R,
+    ) -> Option<R> {
+        match self.key(generation) {
+            Some(wrapping) => Some(work(&LoginKey::of(wrapping))),
+            None => self.logins.retired(generation).map(work),
+        }
     }
 
     /// Returns the pending wrapping key `which`, if this node holds it.
@@ -72,6 +87,11 @@ impl UnsealedWrappingKeys {
 
     /// Drops retired wrapping keys, and returns whether all generations in `in_use` are present.
     fn narrow_to(&mut self, in_use: &RangeInclusive<u32>) -> bool {
+        let retired =
+            self.keys.iter().map(|(key, _)| key).filter(|key| key.generation() < *in_use.start());
+        if let Some(newest) = retired.max_by_key(|key| key.generation()) {
+            self.logins.retire(newest);
+        }
         self.keys.retain(|(key, _)| in_use.contains(&key.generation()));
         in_use.clone().all(|generation| self.key(generation).is_some())
     }
@@ -106,6 +126,7 @@ impl WrappingKeyStore {
             keys,
             next: BTreeMap::new(),
             scoped_keys: ScopedKeys::default(),
+            logins: LoginKeys::default(),
         };
         let mut held = self.held.write();
         let is_whole = held.in_use.as_ref().is_none_or(|in_use| opened.narrow_to(in_use));
@@ -114,7 +135,9 @@ impl WrappingKeyStore {
         if self.generation.now() > seal_generation || !is_whole {
             return Err(StaleUnsealError);
         }
-        opened.next = held.opened.take().map(|before| before.next).unwrap_or_default();
+        if let Some(before) = held.opened.take() {
+            (opened.next, opened.logins) = (before.next, before.logins);
+        }
         held.opened = Some(opened);
         self.changed.send_replace(());
         Ok(())

@@ -9,6 +9,7 @@ use super::fair_slots::{FairSlots, SlotLimits};
 use super::read_point::ViewAndTime;
 use crate::access::credential::PresentedCredential;
 use crate::access::jwt_verifier::JwtVerifier;
+use crate::access::login_contents::{LoginProof, OpenedLogin};
 use crate::config::ApiConfig;
 use crate::error::ApiError;
 use crate::keyring::seal_state::WrappingKeyStore;
@@ -43,7 +44,8 @@ pub struct NodeContext {
     /// Key uses that are not reported to the cluster yet.
     pub tally: Arc<UsageCounters>,
     pub(super) entropy: Arc<dyn Entropy>,
-    pub(super) issuers: Arc<JwtVerifier>,
+    /// Verifies JWTs.
+    pub issuers: Arc<JwtVerifier>,
     pub(crate) wrapping_keys: Arc<WrappingKeyStore>,
     pub(crate) quota: Arc<CallRateLimits>,
     /// Serializes reads of the audit logs.
@@ -185,9 +187,19 @@ impl NodeContext {
 
     /// Fetches the issuer's keys, if needed, so that the caller's JWT can be verified.
     pub(crate) async fn prepare(&self, call: &CallContext, point: &ViewAndTime) {
-        if let Ok(PresentedCredential::Jwt(jwt)) = call.claim() {
-            self.issuers.prepare(&point.view, jwt, call.deadline.remaining()).await;
-        }
+        let opened = match call.claim() {
+            Ok(PresentedCredential::TemporarySignature(_, token)) => {
+                call.open_login(&point.view, token).ok()
+            }
+            _ => None,
+        };
+        let ((Ok(PresentedCredential::Jwt(jwt)), _)
+        | (_, Some(OpenedLogin { proof: LoginProof::Jwt(jwt), .. }))) =
+            (call.claim(), opened.as_deref())
+        else {
+            return;
+        };
+        self.issuers.prepare(&point.view, jwt, call.deadline.remaining()).await;
     }
 
     /// Waits for a read barrier that is not batched with those of other calls.

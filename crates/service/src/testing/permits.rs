@@ -1,5 +1,6 @@
 //! Builds `UsePermit` values for tests of code that requires one.
 
+use conclave_core::access::login::Login;
 use conclave_core::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::access::{AccessLookup, Resource, authenticate, authorize};
@@ -32,6 +33,7 @@ impl AccessLookup for FakeAccessFacts {
             mail: None,
             until_ms: None,
             joined: None,
+            home_rings: None,
         })
     }
 
@@ -55,8 +57,17 @@ impl AccessLookup for FakeAccessFacts {
         false
     }
 
+    fn is_login_revoked(&self, _: PrincipalId, _: &Login) -> bool {
+        false
+    }
+
     fn each_binding(&self, subject: &Subject, see: &mut dyn FnMut(&BindingRecord)) {
-        let grant = Grant { role: Role::Reader, subject: subject.clone(), scope: Scope::Cluster };
+        let grant = Grant {
+            role: Role::Reader,
+            subject: subject.clone(),
+            scope: Scope::Cluster,
+            source: None,
+        };
         see(&BindingRecord {
             id: Uuid::nil(),
             grant,
@@ -128,5 +139,6 @@ fn record(id: KeyId, primary_version: u32, changed_at: u64) -> KeyRecord {
         awaits_import: None,
         lost_versions: None,
         holds_copy: None,
+        export_locked: None,
     }
 }

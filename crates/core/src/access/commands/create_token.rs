@@ -4,6 +4,7 @@ use super::CreateToken;
 use crate::access::grant::Subject;
 use crate::access::model::{SessionConstraints, TokenRecord};
 use crate::access::principal_helpers;
+use crate::access::shared_logins;
 use crate::approvals::{PrivilegeImpact, accepted_approvers};
 use crate::keys::rotation;
 use crate::machine::prelude::*;
@@ -16,7 +17,10 @@ impl CommandRules for CreateToken {
     }
 
     fn since(&self) -> u32 {
-        self.access_key.as_ref().map_or(1, |_| feature_levels::AWS_KMS)
+        match self.max_ttl_ms {
+            Some(_) => feature_levels::LOGINS,
+            None => self.access_key.as_ref().map_or(1, |_| feature_levels::AWS_KMS),
+        }
     }
 
     fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
@@ -29,6 +33,10 @@ impl CommandRules for CreateToken {
 
     fn facts(&self) -> AuditFacts {
         let facts = AuditFacts::one("token", self.token).and("principal", self.principal);
+        let facts = match self.max_ttl_ms {
+            Some(max_ttl_ms) => facts.and("max_ttl_s", max_ttl_ms / 1_000),
+            None => facts,
+        };
         match &self.access_key {
             Some(access_key) => facts.and("instance", access_key.instance),
             None => facts,
@@ -44,6 +52,7 @@ impl CommandRules for CreateToken {
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
+        shared_logins::check_new_credential(&step.read(), who, self.principal)?;
         self.create(step, who, None)
     }
 }
@@ -68,6 +77,14 @@ impl CreateToken {
             rotation::accept_generation(&seal, &access_key.secret)?;
         }
         let expires_at_ms = Some(step.access_expiry_ms(self.ttl_ms)?);
+        let max_expires_at_ms = self.max_ttl_ms.map(|it| step.access_expiry_ms(it)).transpose()?;
+        // This changes nothing unless it makes room for the token.
+        if owner.tokens as usize >= limits::TOKENS_PER_PRINCIPAL
+            && step.machine.feature_level() >= feature_levels::LOGINS
+        {
+            principal_helpers::delete_ended_sessions(step, self.principal);
+            owner = principal_helpers::find(step.state, self.principal)?;
+        }
         owner.tokens += 1;
         LimitKind::Tokens.check(owner.tokens as usize, limits::TOKENS_PER_PRINCIPAL)?;
         step.state.put_principal(&owner);
@@ -87,6 +104,7 @@ impl CreateToken {
                 .filter(|_| session.is_none()),
             session: session.map(Box::new),
             access_key: self.access_key.clone(),
+            max_expires_at_ms,
         };
         step.state.put_token(&token);
         Ok(Effect::Token { token: token.id, expires_at_ms: token.expires_at_ms })

@@ -2,23 +2,28 @@
 
 mod add_credential;
 mod add_issuer;
-mod bind_role;
+pub(crate) mod bind_role;
 mod create_principal;
 mod create_token;
 mod disable_principal;
+mod put_access_document;
+mod remove_access_document;
 mod remove_issuer;
 mod renew_token;
+mod retire_grant;
 mod revoke_credential;
 mod revoke_token;
 mod set_group_member;
+mod set_home_ring;
 mod sign_in;
 mod sign_out;
 mod unbind_role;
 use super::credentials::Credential;
-use super::grant::Grant;
+use super::document::AccessDocument;
+use super::grant::{DocumentId, Grant};
 use super::issuers::IssuerRecord;
 use super::restriction::Restriction;
-use crate::ids::{PrincipalId, TokenId};
+use crate::ids::{InstanceId, KeyId, PrincipalId, RingId, TokenId};
 use minicbor::{Decode, Encode};
 use uuid::Uuid;
 
@@ -82,6 +87,9 @@ pub struct CreateToken {
     /// Makes the token an access key.
     #[n(5)]
     pub access_key: Option<Box<crate::access::model::AccessKey>>,
+    /// The lifetime beyond which no renewal extends the token, in milliseconds.
+    #[n(6)]
+    pub max_ttl_ms: Option<u64>,
 }
 
 /// Revokes a token. Revoking an already revoked token succeeds.
@@ -115,6 +123,39 @@ pub struct UnbindRole {
     /// The role, subject and scope of the binding to remove.
     #[n(0)]
     pub grant: Grant,
+}
+
+/// Creates a grant on a key, or replaces the key's access policy, together with their role bindings.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct PutAccessDocument {
+    /// The key.
+    #[n(0)]
+    pub key: KeyId,
+    /// The grant or the policy.
+    #[n(1)]
+    pub document: AccessDocument,
+}
+
+/// Removes a grant or an access policy, together with its role bindings.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RemoveAccessDocument {
+    /// The key.
+    #[n(0)]
+    pub key: KeyId,
+    /// The grant or the policy.
+    #[n(1)]
+    pub document: DocumentId,
+}
+
+/// Removes a grant at the request of a principal that the grant names for this purpose.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RetireGrant {
+    /// The key.
+    #[n(0)]
+    pub key: KeyId,
+    /// The id of the grant.
+    #[cbor(n(1), with = "crate::codec::uuid")]
+    pub grant: Uuid,
 }
 
 /// Adds a credential other than a token to a principal. Tokens have their own command.
@@ -192,7 +233,7 @@ pub struct SignIn {
     pub shown: Option<[u8; 32]>,
 }
 
-/// Ends one of the caller's sessions. Revoking other tokens requires permission to manage principals.
+/// Ends one of the caller's sessions, or the login that it presents. Revoking other tokens requires permission to manage principals.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SignOut {
     /// The token of the session.
@@ -201,4 +242,21 @@ pub struct SignOut {
     /// Whether `token` may also be the API token that the caller has presented.
     #[n(1)]
     pub revokes_own_token: Option<bool>,
+}
+
+/// Sets or removes a principal's home ring in an instance. It grants nothing.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SetHomeRing {
+    /// The principal.
+    #[n(0)]
+    pub principal: PrincipalId,
+    /// The instance that contains the ring.
+    #[n(1)]
+    pub instance: InstanceId,
+    /// The new home ring, or the one to remove.
+    #[n(2)]
+    pub ring: RingId,
+    /// Set (true) or remove (false).
+    #[n(3)]
+    pub is_home: bool,
 }

@@ -38,6 +38,7 @@ impl CommandRules for SignIn {
             ttl_ms,
             bound_certificate,
             access_key: None,
+            max_ttl_ms: None,
         };
         token.create(
             step,

@@ -22,6 +22,10 @@ impl CommandRules for SignOut {
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
+        if let Some(login) = who.login().filter(|login| login.id == self.token) {
+            login.revoke(step);
+            return Ok(Effect::Token { token: login.id, expires_at_ms: Some(login.expires_at_ms) });
+        }
         let is_presented =
             !who.is_in_session() && who.credential() == Some(&CredentialRef::Token(self.token));
         let revokes = is_presented && self.revokes_own_token == Some(true);

@@ -31,7 +31,7 @@ impl CommandRules for Approve {
             return Err(Refusal::ApprovalOver { state: ApprovalState::Expired.name().to_owned() });
         }
         check_executable(step, &record)?;
-        if who.credential().is_some_and(|it| it.is_access_key()) {
+        if who.credential().is_some_and(|it| it.never_votes()) {
             return Err(Refusal::CredentialInvalid);
         }
         let principal = step.principal;

@@ -2,6 +2,8 @@
 
 use super::CommandDescriber;
 use super::format_values::{duration, list, quoted};
+use crate::access::credentials::Credential;
+use crate::access::document::{AccessDocument, Allowance};
 use crate::codec::hex;
 use crate::events::model::NotificationDestination;
 use crate::machine::command::*;
@@ -38,9 +40,26 @@ impl CommandDescriber<'_> {
         }
     }
 
+    pub(super) fn set_home_ring(&self, command: &SetHomeRing) -> String {
+        let SetHomeRing { principal, instance, ring, is_home } = command;
+        let (principal, ring) =
+            (self.principal(principal), self.scope(&Scope::Ring(*instance, *ring)));
+        match is_home {
+            true => format!("make {ring} the home ring of {principal}"),
+            false => format!("remove {ring} as the home ring of {principal}"),
+        }
+    }
+
     pub(super) fn create_token(&self, command: &CreateToken) -> String {
-        let CreateToken { token, principal, hash: _, ttl_ms, bound_certificate, access_key } =
-            command;
+        let CreateToken {
+            token,
+            principal,
+            hash: _,
+            ttl_ms,
+            bound_certificate,
+            access_key,
+            max_ttl_ms,
+        } = command;
         let bound = bound_certificate.map_or_else(String::new, |sha256| {
             format!(", bound to the certificate with SHA-256 {}", hex(&sha256))
         });
@@ -48,13 +67,19 @@ impl CommandDescriber<'_> {
         let kind = access_key.as_ref().map_or("a token".to_owned(), |it| {
             format!("an access key in {}", self.scope(&Scope::Instance(it.instance)))
         });
-        format!("create {kind} for {owner} with ID {token}, valid for {life}{bound}")
+        let most = max_ttl_ms
+            .map_or_else(String::new, |it| format!(" and renewable up to {}", duration(it)));
+        format!("create {kind} for {owner} with ID {token}, valid for {life}{most}{bound}")
     }
 
     pub(super) fn add_credential(&self, command: &AddCredential) -> String {
         let AddCredential { principal, credential } = command;
+        let matches = match credential {
+            Credential::SubjectPattern { .. } => ", which accepts every subject that matches it,",
+            _ => "",
+        };
         let credential = quoted(&credential.id());
-        format!("add the credential {credential} to {}", self.principal(principal))
+        format!("add the credential {credential}{matches} to {}", self.principal(principal))
     }
 
     pub(super) fn revoke_credential(&self, command: &RevokeCredential) -> String {
@@ -67,8 +92,12 @@ impl CommandDescriber<'_> {
     }
 
     pub(super) fn bind_role(&self, command: &BindRole) -> String {
-        let BindRole { grant: Grant { role, subject, scope }, id: _, until_ms, restriction } =
-            command;
+        let BindRole {
+            grant: Grant { role, subject, scope, source: _ },
+            id: _,
+            until_ms,
+            restriction,
+        } = command;
         let until = until_ms.map_or_else(String::new, |at| format!(" until {}", self.0.time(at)));
         let (subject, scope) = (self.subject(subject), self.scope(scope));
         let (actions, context) = restriction
@@ -84,9 +113,41 @@ impl CommandDescriber<'_> {
     }
 
     pub(super) fn unbind_role(&self, command: &UnbindRole) -> String {
-        let UnbindRole { grant: Grant { role, subject, scope } } = command;
+        let UnbindRole { grant: Grant { role, subject, scope, source: _ } } = command;
         let (subject, scope) = (self.subject(subject), self.scope(scope));
         format!("unbind the role {role} from {subject} in {scope}")
+    }
+
+    pub(super) fn put_access_document(&self, command: &PutAccessDocument) -> String {
+        let PutAccessDocument { key, document } = command;
+        let (key, described) = (self.key(key), self.access_document(document));
+        match document.id.kind {
+            DocumentKind::Grant => format!("give {key} the grant {described}"),
+            DocumentKind::Policy => format!("replace the access policy of {key} by {described}"),
+        }
+    }
+
+    pub(super) fn remove_access_document(&self, command: &RemoveAccessDocument) -> String {
+        let RemoveAccessDocument { key, document } = command;
+        format!("remove {document} and its role bindings from {}", self.key(key))
+    }
+
+    /// Leaves the text out, because only the allowances decide what the document permits.
+    pub(super) fn access_document(&self, document: &AccessDocument) -> String {
+        let AccessDocument { id, text: _, allowances, retirers } = document;
+        let allowed = |Allowance { principal, actions, context }: &Allowance| {
+            let actions = list(actions.iter().map(ToString::to_string), "nothing");
+            let context = context.as_ref().map_or_else(String::new, |condition| {
+                format!(", for key uses whose encryption context has {condition}")
+            });
+            format!("allows {} {actions}{context}", self.principal(principal))
+        };
+        let retires = retirers.iter().map(|it| format!("{} can retire it", self.principal(it)));
+        let parts: Vec<_> = allowances.iter().map(allowed).chain(retires).collect();
+        format!(
+            "{id} ({})",
+            if parts.is_empty() { "allows nothing".to_owned() } else { parts.join("; ") }
+        )
     }
 
     pub(super) fn add_subscription(&self, command: &AddSubscription) -> String {

@@ -1,7 +1,7 @@
 //! Periodic, time-driven housekeeping.
 
 use super::Tick;
-use crate::access::{binding_limits_and_gc, principal_helpers};
+use crate::access::{binding_limits_and_gc, login_rules, principal_helpers};
 use crate::approvals::{self, key_policy_sweep};
 use crate::audit::{self, AuditRecordDraft};
 use crate::keys::due_timers;
@@ -20,6 +20,7 @@ impl CommandRules for Tick {
             + instances::purge_closed(step)
             + deletion_hold::release_keys(step);
         let lapsed = principal_helpers::end_tokens(step)
+            + login_rules::forget_revocations(step)
             + binding_limits_and_gc::remove_orphans(step)
             + idempotency::forget_old(step)
             + approvals::lapse(step)

@@ -77,6 +77,7 @@ fn add_admin(
         mail: None,
         until_ms,
         joined: None,
+        home_rings: None,
     });
     step.state.put_token(&TokenRecord {
         id: token,
@@ -93,10 +94,11 @@ fn add_admin(
         inherited: None,
         extended_from_ms: None,
         access_key: None,
+        max_expires_at_ms: None,
     });
     // The binding does not expire, so requests made during the principal's one-hour life can be approved later.
     let (role, subject) = (Role::Administrator, Subject::Principal(principal));
-    let grant = Grant { role, subject, scope: Scope::Cluster };
+    let grant = Grant { role, subject, scope: Scope::Cluster, source: None };
     step.state.put_binding(&BindingRecord {
         id: form.text("binding").id(),
         grant,

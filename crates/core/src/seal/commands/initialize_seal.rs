@@ -81,6 +81,7 @@ fn add_first_admin(step: &mut ApplyContext, admin: &FirstAdmin) -> Option<u64> {
         mail: None,
         until_ms: None,
         joined: None,
+        home_rings: None,
     });
     step.state.put_token(&TokenRecord {
         id: admin.token,
@@ -97,6 +98,7 @@ fn add_first_admin(step: &mut ApplyContext, admin: &FirstAdmin) -> Option<u64> {
         inherited: None,
         extended_from_ms: None,
         access_key: None,
+        max_expires_at_ms: None,
     });
     for (role, mark) in FIRST_ROLES {
         let grant = first_grant(admin.principal, role);
@@ -118,7 +120,7 @@ fn add_first_admin(step: &mut ApplyContext, admin: &FirstAdmin) -> Option<u64> {
 const FIRST_ROLES: [(Role, u128); 2] = [(Role::Administrator, 8), (Role::Manager, 4)];
 
 fn first_grant(principal: PrincipalId, role: Role) -> Grant {
-    Grant { role, subject: Subject::Principal(principal), scope: Scope::Cluster }
+    Grant { role, subject: Subject::Principal(principal), scope: Scope::Cluster, source: None }
 }
 
 fn remove_first_admin(state: &mut StateMut<'_>, before: &SealRecord) {

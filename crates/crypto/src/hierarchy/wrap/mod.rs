@@ -212,8 +212,8 @@ fn check_generation(key: &WrappingKey, context: u32) -> Result<(), WrapError> {
 
 /// AES-256-SIV under a key that is derived from a secret. The key exists only during a call.
 pub(crate) struct SivCipher<'a> {
-    label: &'static str,
-    secret: &'a [u8],
+    pub(crate) label: &'static str,
+    pub(crate) secret: &'a [u8],
 }
 
 impl SivCipher<'_> {

@@ -26,6 +26,7 @@ struct Signed {
     date: String,
     target: String,
     authorization: String,
+    session_token: String,
     body: String,
 }
 
@@ -77,7 +78,14 @@ impl Api {
             "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={names}, Signature={signature}",
             who.access_key_id
         );
-        Signed { host: "kms".into(), date, target, authorization, body }
+        Signed {
+            host: "kms".into(),
+            date,
+            target,
+            authorization,
+            session_token: String::new(),
+            body,
+        }
     }
 
     async fn send_signed(&self, signed: Signed) -> Reply {
@@ -85,6 +93,7 @@ impl Api {
             .header("host", signed.host)
             .header("x-amz-date", signed.date)
             .header("x-amz-target", signed.target)
+            .header("x-amz-security-token", signed.session_token)
             .header("amz-sdk-invocation-id", invocation(&signed.body))
             .header("authorization", signed.authorization);
         self.0.send(&self.0.nobody, request, &signed.body).await
@@ -110,6 +119,19 @@ impl Api {
 /// Signs and sends a request, for the tests of other modules.
 pub(super) async fn send(node: &Node, who: &Credentials, operation: &str, body: Value) -> Reply {
     Api(node.clone()).send(who, operation, body).await
+}
+
+/// Like [`send`], with temporary credentials.
+pub(super) async fn send_in_session(
+    node: &Node,
+    who: &Credentials,
+    session_token: &str,
+    operation: &str,
+    body: Value,
+) -> Reply {
+    let api = Api(node.clone());
+    let signed = api.sign(who, 0, operation, &body);
+    api.send_signed(Signed { session_token: session_token.to_owned(), ..signed }).await
 }
 
 /// Requests that mention a retry count as attempts of one call.

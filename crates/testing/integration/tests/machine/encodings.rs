@@ -3,7 +3,9 @@
 use crate::machine::examples::*;
 use crate::machine::replay::{log_of, replay};
 use crate::machine::script::*;
+use conclave_core::access::last_use::{CredentialUse, CredentialUseRecord};
 use conclave_core::access::roles::Role;
+use conclave_core::audit::client_request::ClientRequestId;
 use conclave_core::audit::model::AuditRecord;
 use conclave_core::codec::{self, DecodeError, Encodable};
 use conclave_core::keys::history::Tombstone;
@@ -82,6 +84,13 @@ fn records_as_bytes() {
     hex(&mut table, "VersionRecord", &codec::encode(&version_record()));
     hex(&mut table, "PrincipalRecord", &codec::encode(&principal_record()));
     hex(&mut table, "TokenRecord", &codec::encode(&token_record()));
+    let revoked = [(301, token_id("login"))].into();
+    let revocations = conclave_core::access::login::LoginRevocations {
+        valid_from: 300,
+        revoked,
+        until_ms: START_MS,
+    };
+    hex(&mut table, "LoginRevocations", &codec::encode(&revocations));
     hex(&mut table, "MemoryRecord", &codec::encode(&memory_record()));
     hex(&mut table, "BindingRecord", &codec::encode(&binding_record()));
     hex(&mut table, "ApprovalRecord", &codec::encode(&approval_record()));
@@ -112,6 +121,31 @@ fn records_as_bytes() {
     hex(&mut table, "AuditRecord", &codec::encode(&audit_record()));
     hex(&mut table, "AuditRecord, its hash", &audit_record().hash());
     insta::assert_snapshot!("records", table);
+}
+
+#[test]
+fn patterns_request_ids_and_credential_uses_as_bytes() {
+    let mut table = String::new();
+    hex(&mut table, "SubjectPattern", &bytes_of(&pattern("okta", "shop:")));
+    let mut proposal = ScriptedCluster::unsealed()
+        .by_pattern("bob", "okta", "shop:")
+        .proposal(Command::Seal(Seal));
+    proposal.client_request = Some(Box::new(ClientRequestId::parse(b"order 17")));
+    hex(&mut table, "Proposal", &bytes_of(&proposal));
+    let digest = conclave_core::machine::command_signature::digest(&proposal);
+    hex(&mut table, "Proposal, its digest", &digest);
+    let (credential, principal) = ("jwt:okta:bob".into(), principal_id("bob"));
+    hex(
+        &mut table,
+        "CredentialUse",
+        &bytes_of(&CredentialUse { credential, principal, at_ms: START_MS }),
+    );
+    hex(
+        &mut table,
+        "CredentialUseRecord",
+        &codec::encode(&CredentialUseRecord { at_ms: START_MS }),
+    );
+    insta::assert_snapshot!("credentials", table);
 }
 
 /// Pins the encoding of a whole state: the keys of all tables, an idempotency record and the state digest.

@@ -1,13 +1,17 @@
-//! Tests of browser sessions: their lifetime and their permissions.
+//! Tests of browser sessions and logins: their lifetime, their permissions and the state that they leave.
 
-use crate::machine::approvals::{agreed, approve, company, set_policy, waits};
+use crate::machine::approvals::{agreed, approve, company, current_company, set_policy, waits};
 use crate::machine::script::*;
+use conclave_core::access::login::{Login, LoginKind};
 use conclave_core::access::roles::Role;
 use conclave_core::approvals::policy::{
     ApprovalPolicy, ApprovalPreset, ApprovalQuorum, CoveredActions,
 };
 use conclave_core::machine::command::*;
+use conclave_core::machine::entry::{Caller, CredentialRef};
 use conclave_core::machine::outcome::{ObjectKind, Refusal};
+use conclave_core::state::record_store::Table;
+use conclave_core::{codec, limits};
 
 fn sign_out(token: &str) -> Command {
     Command::SignOut(SignOut { token: token_id(token), revokes_own_token: None })
@@ -15,7 +19,10 @@ fn sign_out(token: &str) -> Command {
 
 /// Returns a cluster with the Managers mary and max. mary has an eight-hour session and a second token.
 fn signed_in() -> ScriptedCluster {
-    let mut script = company();
+    signed_in_at(company())
+}
+
+fn signed_in_at(mut script: ScriptedCluster) -> ScriptedCluster {
     script.admin().send(create_token("mary", "second", DAY)).unwrap();
     script.by("mary").send(sign_in("browser", 8 * HOUR)).unwrap();
     script
@@ -126,4 +133,91 @@ fn whoever_has_signed_in_can_ask_and_approve() {
     script.by_token("max", "max's browser").send(approve(id)).unwrap();
     script.by("max").send(sign_out("max's browser")).unwrap();
     assert_eq!(script.by_token("mary", "browser").send(approve(id)), agreed(id));
+}
+
+#[test]
+fn ended_sessions_neither_use_up_the_token_limit_nor_stay_in_the_state() {
+    let mut script = signed_in_at(current_company());
+    script.unchecked = true;
+    let count = |script: &ScriptedCluster| {
+        script.machine.state().principal(principal_id("mary")).unwrap().tokens
+    };
+    for number in count(&script) as usize..limits::TOKENS_PER_PRINCIPAL {
+        script
+            .by_token("mary", "second")
+            .send(sign_in(&format!("session {number}"), HOUR))
+            .unwrap();
+    }
+    assert!(matches!(
+        script.admin().send(create_token("mary", "third", DAY)),
+        Err(Refusal::Limit { .. })
+    ));
+    script.admin().send(revoke("second")).unwrap();
+    for name in ["third", "fourth"] {
+        script.admin().send(create_token("mary", name, DAY)).unwrap();
+    }
+    // Her first token, her session in the browser, and the two new ones.
+    assert_eq!(count(&script), 4);
+    script.wait_ms(8 * HOUR);
+    script.tick();
+    assert_eq!((count(&script), script.machine.state().token(token_id("browser"))), (3, None));
+}
+
+/// Returns a login that mary made with a token at a log index.
+fn login(script: &ScriptedCluster, token: &str, index: u64) -> Login {
+    Login {
+        id: token_id(&format!("login {index}")),
+        kind: LoginKind::Session,
+        origin: CredentialRef::Token(token_id(token)),
+        parents: Vec::new(),
+        index,
+        created_at_ms: script.now_ms,
+        expires_at_ms: script.now_ms + 8 * HOUR,
+    }
+}
+
+fn holder(login: Login) -> Caller {
+    Caller::Principal {
+        principal: principal_id("mary"),
+        credential: CredentialRef::Login(Box::new(login)),
+    }
+}
+
+#[test]
+fn past_the_bound_on_revocations_the_older_logins_of_that_credential_end() {
+    let mut script = signed_in_at(current_company());
+    script.unchecked = true;
+    let revoke = |script: &mut ScriptedCluster, index| {
+        let caller = holder(login(script, "second", index));
+        script.act(caller).send(sign_out(&format!("login {index}"))).unwrap();
+    };
+    let works = |script: &ScriptedCluster, token, index| {
+        let caller = holder(login(script, token, index));
+        conclave_core::access::authenticate(&script.machine.view, &caller, script.now_ms).is_ok()
+    };
+    let bound = limits::REVOKED_LOGINS as u64;
+    (10..10 + bound).for_each(|index| revoke(&mut script, index));
+    assert!(works(&script, "second", 9) && !works(&script, "second", 10));
+    revoke(&mut script, 10 + bound);
+    assert!((9..=10 + bound).all(|index| !works(&script, "second", index)));
+    assert!(works(&script, "second", 11 + bound) && works(&script, "mary", 9));
+
+    let stored = |script: &ScriptedCluster| {
+        let tables = [Table::LoginRevocations, Table::LoginRevocationEnds];
+        script.machine.records.iter().filter(|it| tables.contains(&it.0)).count()
+    };
+    script.wait_ms(limits::REVOKED_LOGINS_MS - 1);
+    script.tick();
+    assert_eq!(stored(&script), 2);
+    script.wait_ms(1);
+    script.tick();
+    assert_eq!(stored(&script), 0);
+}
+
+#[test]
+fn a_login_inside_a_login_does_not_decode() {
+    let inner = login(&signed_in(), "mary", 1);
+    let outer = Login { origin: CredentialRef::Login(Box::new(inner.clone())), ..inner.clone() };
+    let decodes = |login| codec::decode::<Caller>(&codec::encode(&holder(login))).is_ok();
+    assert_eq!([decodes(inner), decodes(outer)], [true, false]);
 }

@@ -75,6 +75,7 @@ fn given(caller: Caller, command: Command) -> Proposal {
         proof: None,
         source: None,
         reason: None,
+        client_request: None,
     }
 }
 
@@ -138,11 +139,12 @@ fn token() -> Command {
         ttl_ms,
         bound_certificate: None,
         access_key: None,
+        max_ttl_ms: None,
     })
 }
 
 fn role() -> Command {
     let subject = Subject::Principal(PrincipalId(OPERATOR));
-    let grant = Grant { role: Role::Operator, subject, scope: Scope::Cluster };
+    let grant = Grant { role: Role::Operator, subject, scope: Scope::Cluster, source: None };
     Command::BindRole(BindRole { grant, id: OPERATOR, until_ms: None, restriction: None })
 }

@@ -64,6 +64,7 @@ impl RetryFixture {
             proof: None,
             source: None,
             reason: None,
+            client_request: None,
         };
         self.members[self.follower].node.propose(proposal, PATIENCE).await
     }
@@ -163,6 +164,7 @@ async fn a_token_ends_without_anybody_asking() {
         ttl_ms: 0,
         bound_certificate: None,
         access_key: None,
+        max_ttl_ms: None,
     };
     stage.propose(admin, Command::CreateToken(create)).await.unwrap();
     let node = &stage.members[stage.follower].node;

@@ -104,7 +104,7 @@ impl ScriptedRun {
             script.step(admin(), command);
         }
         let subject = Subject::Principal(GUEST);
-        let grant = Grant { role: Role::KeyPurge, subject, scope: Scope::Cluster };
+        let grant = Grant { role: Role::KeyPurge, subject, scope: Scope::Cluster, source: None };
         script.step(
             admin(),
             Command::BindRole(BindRole {
@@ -389,6 +389,7 @@ impl ScriptedRun {
             proof: None,
             source: None,
             reason: None,
+            client_request: None,
         };
         let entry = Entry { stamp: EntryTime::at(self.wall_ms), proposal };
         apply(&mut self.records, &mut self.digest, self.index, &entry).0
@@ -452,7 +453,8 @@ impl ScriptedRun {
             Action::Revoke(token) => Command::RevokeToken(RevokeToken { token: token_id(token) }),
             Action::BindSelf => {
                 let subject = Subject::Principal(ADMIN);
-                let grant = Grant { role: Role::Auditor, subject, scope: Scope::Cluster };
+                let grant =
+                    Grant { role: Role::Auditor, subject, scope: Scope::Cluster, source: None };
                 Command::BindRole(BindRole {
                     grant,
                     id: Uuid::from_u128(7),
@@ -593,6 +595,7 @@ fn create_token(token: TokenNo) -> Command {
         ttl_ms,
         bound_certificate,
         access_key: None,
+        max_ttl_ms: None,
     })
 }
 

@@ -70,6 +70,7 @@ fn entry(from: &mut PostcardReader<'_>) -> PostcardResult<Entry> {
         proof: None,
         source: None,
         reason: None,
+        client_request: None,
     };
     Ok(Entry { stamp, proposal })
 }
@@ -143,6 +144,7 @@ fn command(from: &mut PostcardReader<'_>) -> PostcardResult<Command> {
             ttl_ms: from.u64()?,
             bound_certificate: from.option(|from| from.hash())?,
             access_key: None,
+            max_ttl_ms: None,
         }),
         13 => Command::RevokeToken(c::RevokeToken { token: TokenId(from.uuid()?) }),
         14 => Command::BindRole(c::BindRole {

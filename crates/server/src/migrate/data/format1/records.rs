@@ -105,6 +105,7 @@ pub fn key(from: &mut PostcardReader<'_>) -> PostcardResult<KeyRecord> {
         awaits_import: None,
         lost_versions: None,
         holds_copy: None,
+        export_locked: None,
     })
 }
 
@@ -266,6 +267,7 @@ pub fn principal(from: &mut PostcardReader<'_>) -> PostcardResult<PrincipalRecor
         mail: None,
         until_ms: None,
         joined: None,
+        home_rings: None,
     })
 }
 
@@ -285,6 +287,7 @@ pub fn token(from: &mut PostcardReader<'_>) -> PostcardResult<TokenRecord> {
         inherited: None,
         extended_from_ms: None,
         access_key: None,
+        max_expires_at_ms: None,
     })
 }
 

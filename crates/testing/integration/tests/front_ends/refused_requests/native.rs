@@ -110,7 +110,7 @@ async fn keys(rpc: Keys, w: Rc<World>) -> Option<Request> {
             w.select(w.pick(&["default", "shop"]));
             json!({})
         }
-        RotateKey | DisableKey | SyncKey => json!({"key": w.key().await.name}),
+        RotateKey | DisableKey | SyncKey | LockKeyExport => json!({"key": w.key().await.name}),
         EnableKey => json!({"key": w.key_in(KeyState::Disabled).await.name}),
         CancelDeletion | DeleteNow => json!({"key": w.key_in(KeyState::PendingDeletion).await.id}),
         RestoreKey | PurgeKey => json!({"key": w.key_in(KeyState::Destroyed).await.id}),
@@ -128,6 +128,10 @@ async fn keys(rpc: Keys, w: Rc<World>) -> Option<Request> {
             "minGraceS": w.rarely(7 * DAY_S),
             "moveAliasesTo": if w.chance(20) { Some(w.key().await.id) } else { None },
         }),
+        ReplaceKey => {
+            let (successor, key) = (w.key().await, w.key().await);
+            json!({"key": key.id, "successor": successor.id})
+        }
         AddAlias => json!({"key": w.key().await.id, "alias": w.name()}),
         RemoveAlias => {
             let (to, key) = (w.key().await, w.key().await);
@@ -245,7 +249,7 @@ async fn instances(rpc: Instances, w: Rc<World>) -> Option<Request> {
         CreateKeyRing => json!({"name": w.name()}),
         DeleteKeyRing => json!({"ring": w.ring().await, "force": w.maybe(true)}),
         SetDeletionFloor => json!({"floorS": w.pick(&[0, DAY_S])}),
-        GetInstance | ListInstances | ListKeyRings | GetDeletionFloor => return None,
+        GetInstance | ListInstances | ListInstanceSummaries | ListKeyRings | GetDeletionFloor => return None,
     }))
 }
 
@@ -267,6 +271,30 @@ pub async fn binding(w: &World, is_bound: bool) -> Value {
     binding
 }
 
+async fn allowance(w: &World) -> Value {
+    json!({"principal": w.principal().await, "actions": [w.pick(&["Decrypt", "DisableKey"])]})
+}
+
+async fn new_grant(w: &World) -> Value {
+    json!({"key": w.key().await.id, "allowance": allowance(w).await, "retiringPrincipal": w.maybe("rita"), "name": w.maybe("new")})
+}
+
+async fn new_access_policy(w: &World) -> Value {
+    json!({"key": w.key().await.id, "policy": {"text": "{}", "allowances": [allowance(w).await]}})
+}
+
+/// Creates a grant, and returns its key and ID.
+pub async fn stored_grant(w: &World) -> Value {
+    let grant = new_grant(w).await;
+    json!({"key": grant["key"], "id": w.prepare::<rpc::CreateGrant>(grant.clone()).await["id"]})
+}
+
+/// Puts an access policy, and returns its key and ID.
+pub async fn stored_access_policy(w: &World) -> Value {
+    let policy = new_access_policy(w).await;
+    json!({"key": policy["key"], "id": w.prepare::<rpc::PutAccessPolicy>(policy.clone()).await["id"]})
+}
+
 pub async fn token_id(w: &World) -> Value {
     w.prepare::<rpc::CreateToken>(json!({"principal": "rita"})).await["token"]["id"].take()
 }
@@ -280,6 +308,8 @@ async fn access(rpc: Access, w: Rc<World>) -> Option<Request> {
     Some(rpc.request(match rpc {
         CreatePrincipal => json!({"name": w.name(), "certSan": w.maybe(certificate()), "email": w.rarely("a@example.org")}),
         UpdatePrincipal => json!({"principal": "rita", "email": "rita@example.org"}),
+        SetHomeRing => json!({"principal": w.principal().await, "ring": w.maybe(w.ring().await)}),
+        GetHomeRing => return None,
         DisablePrincipal => json!({"principal": w.principal().await}),
         AddToGroup => json!({"principal": w.principal().await, "group": "staff"}),
         RemoveFromGroup => {
@@ -295,6 +325,8 @@ async fn access(rpc: Access, w: Rc<World>) -> Option<Request> {
         AddIssuer => issuer(),
         RemoveIssuer => json!({"name": w.prepare::<rpc::AddIssuer>(issuer()).await["issuer"]["name"]}),
         SignIn => json!({"ttlS": w.maybe(3_600)}),
+        LogIn => json!({"ttlS": w.maybe(3_600), "child": w.maybe(true)}),
+        CreateLimitedToken => json!({"principal": "rita", "ttlS": w.maybe(3_600), "maxTtlS": DAY_S}),
         SignOut => json!({"tokenId": w.call::<rpc::SignIn>(&w.token(), json!({})).await["token"]["id"]}),
         CreateToken | CreateAccessKey => json!({"principal": w.pick(&["rita", "ann"]), "ttlS": w.maybe(DAY_S)}),
         RevokeToken => json!({"tokenId": token_id(w).await}),
@@ -309,8 +341,13 @@ async fn access(rpc: Access, w: Rc<World>) -> Option<Request> {
             request
         },
         UnbindRole => binding(w, true).await,
+        CreateGrant => new_grant(w).await,
+        RevokeGrant | RetireGrant => stored_grant(w).await,
+        PutAccessPolicy => new_access_policy(w).await,
+        RemoveAccessPolicy => stored_access_policy(w).await,
+        ListGrants | GetAccessPolicy => return None,
         GetPrincipal | ListPrincipals | ListIssuers | GetCaller | ListPermissions | ListTokens | ListBindings
-        | ListKeyBindings | CheckRole => return None,
+        | ListKeyBindings | CheckRole | SuggestRoles => return None,
     }))
 }
 

@@ -44,6 +44,10 @@ async fn system(operation: SystemOperation, w: Rc<World>) -> Option<Request> {
             w.use_new_token().await;
             Request::new("PUT auth/token/revoke-self", Value::Null)
         }
+        CreateChildToken => Request::new(
+            "PUT auth/token/create",
+            json!({"ttl": w.maybe("20m"), "policies": w.rarely(vec!["reader"])}),
+        ),
         LogIn => Request::new(
             "PUT auth/approle/login",
             json!({"role_id": w.caller_name(), "secret_id": w.token()}),

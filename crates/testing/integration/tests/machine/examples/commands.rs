@@ -6,6 +6,8 @@ use super::records::{
 };
 use crate::machine::random_ceremonies::{next_epoch, next_key, plan};
 use crate::machine::script::*;
+use conclave_core::access::document::{AccessDocument, Allowance};
+use conclave_core::access::login::{Login, LoginKind};
 use conclave_core::access::roles::Role;
 use conclave_core::approvals::entitlement::{Entitlement, EntitlementKind};
 use conclave_core::audit::journal::Operation;
@@ -158,6 +160,7 @@ pub fn commands() -> Vec<Command> {
                 last_ms: START_MS,
             }],
             status: None,
+            credentials: None,
         }),
         Command::SetMail(SetMail {
             principal: principal_id("bob"),
@@ -250,7 +253,38 @@ pub fn commands() -> Vec<Command> {
             key: key_id("orders"),
             expires_at_ms: Some(START_MS + 400 * DAY),
         }),
+        Command::SetHomeRing(SetHomeRing {
+            principal: principal_id("bob"),
+            instance: instance_id("shop"),
+            ring: ring_id("till"),
+            is_home: true,
+        }),
+        Command::LockKeyExport(LockKeyExport { key: key_id("orders") }),
+        Command::ReplaceKey(ReplaceKey { key: key_id("orders"), successor: key_id("stock") }),
+        Command::PutAccessDocument(PutAccessDocument {
+            key: key_id("orders"),
+            document: access_document(),
+        }),
+        Command::RemoveAccessDocument(RemoveAccessDocument {
+            key: key_id("orders"),
+            document: access_document().id,
+        }),
+        Command::RetireGrant(RetireGrant { key: key_id("orders"), grant: access_document().id.id }),
     ]
+}
+
+/// Returns a grant with which bob decrypts for one tenant, and which eve may retire.
+pub fn access_document() -> AccessDocument {
+    let pairs = [("tenant".to_owned(), ["a".to_owned()].into())].into();
+    let context =
+        Some(conclave_core::access::restriction::ContextCondition { pairs, exact: false });
+    let actions = [conclave_core::access::roles::Action::Decrypt].into();
+    AccessDocument {
+        id: DocumentId { kind: DocumentKind::Grant, id: id("grant", "bob") },
+        text: "{}".into(),
+        allowances: vec![Allowance { principal: principal_id("bob"), actions, context }],
+        retirers: [principal_id("eve")].into(),
+    }
 }
 
 /// Returns the member description that node `node_id` presents when it joins.
@@ -378,6 +412,12 @@ pub fn position_of_command(command: &Command) -> usize {
         Command::DisableAutoUnseal(_) => 85,
         Command::RecordAutoUnseal(_) => 86,
         Command::SetKeyExpiry(_) => 87,
+        Command::SetHomeRing(_) => 88,
+        Command::LockKeyExport(_) => 89,
+        Command::ReplaceKey(_) => 90,
+        Command::PutAccessDocument(_) => 91,
+        Command::RemoveAccessDocument(_) => 92,
+        Command::RetireGrant(_) => 93,
     }
 }
 
@@ -387,6 +427,19 @@ pub fn jwt() -> CredentialRef {
         subject: "bob@shop".into(),
         expires_at_ms: START_MS + HOUR,
         groups: BTreeSet::from(["okta:shop".into()]),
+        pattern: None,
+    }
+}
+
+pub fn login() -> Login {
+    Login {
+        id: token_id("child"),
+        kind: LoginKind::Child,
+        origin: CredentialRef::Token(token_id("bob")),
+        parents: vec![token_id("login")],
+        index: 300,
+        created_at_ms: START_MS,
+        expires_at_ms: START_MS + HOUR,
     }
 }
 
@@ -402,6 +455,7 @@ pub fn callers() -> Vec<Caller> {
         Caller::Operator { name: "ops".into() },
         Caller::Custodian,
         Caller::Cluster,
+        Caller::Principal { principal, credential: CredentialRef::Login(Box::new(login())) },
     ]
 }
 
@@ -422,6 +476,7 @@ pub fn entry(caller: Caller, command: Command) -> Entry {
             proof: None,
             source: None,
             reason: None,
+            client_request: None,
         },
     }
 }

@@ -99,6 +99,7 @@ pub fn key_record() -> KeyRecord {
         awaits_import: Some(true),
         lost_versions: None,
         holds_copy: None,
+        export_locked: None,
     }
 }
 
@@ -112,6 +113,7 @@ pub fn import_params() -> ImportParams {
         created_by: principal_id("bob"),
         expires_at_ms: START_MS + DAY,
         retrievals: Some(ImportParamsFetchLimit { most: 5, left: 4 }),
+        scope: Some(Scope::Ring(instance_id("shop"), ring_id("till"))),
     }
 }
 
@@ -311,6 +313,7 @@ pub fn principal_record() -> PrincipalRecord {
         mail: Some("bob@shop.example".into()),
         until_ms: Some(START_MS),
         joined: Some([("shop".into(), 302)].into()),
+        home_rings: Some([(instance_id("shop"), ring_id("till"))].into()),
     }
 }
 
@@ -345,6 +348,7 @@ pub fn token_record() -> TokenRecord {
                 wrapped: vec![7; 8],
             },
         })),
+        max_expires_at_ms: None,
     }
 }
 

@@ -138,6 +138,19 @@ pub fn set_min_versions(alias: &str, version: u32) -> Command {
     )
 }
 
+pub fn lock_export(alias: &str) -> Command {
+    Command::LockKeyExport(LockKeyExport { key: key_id(alias) })
+}
+
+pub fn replace_key(alias: &str, successor: &str) -> Command {
+    Command::ReplaceKey(ReplaceKey { key: key_id(alias), successor: key_id(successor) })
+}
+
+pub fn set_home_ring(name: &str, instance: &str, ring: RingId, is_home: bool) -> Command {
+    let (principal, instance) = (principal_id(name), instance_id(instance));
+    Command::SetHomeRing(SetHomeRing { principal, instance, ring, is_home })
+}
+
 pub fn register(alias: &str, resource: &str, prevent_deletion: bool) -> Command {
     Command::RegisterResource(RegisterResource {
         key: key_id(alias),
@@ -223,12 +236,13 @@ pub fn create_import_params(instance: &str, name: &str) -> Command {
         nonce: [0x4b; 12],
         life_ms: DAY,
         retrievals: Some(1),
+        scope: None,
     })
 }
 
 pub fn take_import_params(instance: &str, name: &str) -> Command {
     let (instance, id) = (instance_id(instance), import_id(name));
-    Command::TakeImportParams(TakeImportParams { instance, id })
+    Command::TakeImportParams(TakeImportParams { instance, id, scope: None })
 }
 
 pub fn update(alias: &str, description: &str) -> UpdateKey {
@@ -266,6 +280,10 @@ pub fn create_principal_with_certificate(name: &str, uri: &str) -> Command {
 
 pub fn subject(issuer: &str, subject: &str) -> Credential {
     Credential::Subject { issuer: issuer.into(), subject: subject.into() }
+}
+
+pub fn pattern(issuer: &str, prefix: &str) -> Credential {
+    Credential::SubjectPattern { issuer: issuer.into(), prefix: prefix.into() }
 }
 
 pub fn add_credential(name: &str, credential: Credential) -> Command {
@@ -307,6 +325,7 @@ pub fn create_token(owner: &str, token: &str, ttl_ms: u64) -> Command {
         ttl_ms,
         bound_certificate: None,
         access_key: None,
+        max_ttl_ms: None,
     })
 }
 
@@ -331,15 +350,20 @@ pub fn grant(role: Role, name: &str) -> Grant {
 }
 
 pub fn grant_in(scope: Scope, role: Role, name: &str) -> Grant {
-    Grant { role, subject: Subject::Principal(principal_id(name)), scope }
+    Grant { role, subject: Subject::Principal(principal_id(name)), scope, source: None }
 }
 
 pub fn group_grant(role: Role, group: &str) -> Grant {
-    Grant { role, subject: Subject::Group(group.into()), scope: Scope::Cluster }
+    Grant { role, subject: Subject::Group(group.into()), scope: Scope::Cluster, source: None }
 }
 
 pub fn bind(grant: Grant, until_ms: Option<u64>) -> Command {
-    let id = id("binding", &format!("{grant:?}"));
+    // Pinned states and logs contain this id, so its input must not change when `Grant` gets a field.
+    let Grant { role, subject, scope, source: _ } = &grant;
+    let id = id(
+        "binding",
+        &format!("Grant {{ role: {role:?}, subject: {subject:?}, scope: {scope:?} }}"),
+    );
     Command::BindRole(BindRole { grant, id, until_ms, restriction: None })
 }
 

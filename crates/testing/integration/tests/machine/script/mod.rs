@@ -135,6 +135,19 @@ impl ScriptedCluster {
             subject: name.into(),
             expires_at_ms: START_MS + 30 * DAY,
             groups: groups.iter().map(|group| (*group).to_owned()).collect(),
+            pattern: None,
+        };
+        self.act(Caller::Principal { principal: principal_id(name), credential })
+    }
+
+    /// Acts as the principal `name`, using a JWT from `issuer` whose subject has matched the pattern `PREFIX*`.
+    pub fn by_pattern(&mut self, name: &str, issuer: &str, prefix: &str) -> ScriptedCaller<'_> {
+        let credential = CredentialRef::Subject {
+            issuer: issuer.into(),
+            subject: format!("{prefix}{name}"),
+            expires_at_ms: START_MS + 30 * DAY,
+            groups: [].into(),
+            pattern: Some(prefix.into()),
         };
         self.act(Caller::Principal { principal: principal_id(name), credential })
     }
@@ -152,7 +165,8 @@ impl ScriptedCluster {
         }
     }
 
-    fn act(&mut self, caller: Caller) -> ScriptedCaller<'_> {
+    /// Acts as any caller.
+    pub fn act(&mut self, caller: Caller) -> ScriptedCaller<'_> {
         self.requests += 1;
         let request = RequestId(Uuid::from_u128(self.requests));
         ScriptedCaller { script: self, caller, request, seen_index: None }
@@ -281,6 +295,7 @@ impl ScriptedCaller<'_> {
             proof: None,
             source: None,
             reason: None,
+            client_request: None,
         }
     }
 

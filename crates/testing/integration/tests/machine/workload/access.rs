@@ -1,9 +1,10 @@
 //! Generates the commands on principals, credentials, roles and recipients. None of them takes anything from the staff.
 
 use super::*;
-use crate::machine::examples::issuer_record;
+use crate::machine::examples::{issuer_record, login};
 use crate::machine::rights;
 use conclave_core::access::issuers::IssuerRecord;
+use conclave_core::access::login::Login;
 use conclave_core::access::model::{AccessKey, BindingRecord, PrincipalRecord, TokenRecord};
 use conclave_core::access::restriction::{ContextCondition, Restriction, Rights};
 use conclave_core::access::roles::Action;
@@ -101,7 +102,7 @@ impl Workload {
             ttl_ms: *self.rng.pick(&[DAY, 90 * DAY, 300 * DAY]),
             bound_certificate: self.maybe(10, Self::secret_hash),
             access_key: self.maybe(20, access_key),
-            max_ttl_ms: None,
+            max_ttl_ms: self.maybe(20, |_| 300 * DAY),
         };
         self.by_staff(Command::CreateToken(command))
     }
@@ -136,6 +137,21 @@ impl Workload {
     }
 
     pub(super) fn sign_out(&mut self) -> (Caller, Command) {
+        if self.rng.chance(30) {
+            let (_, token) = or_create!(self.guest_token(false), self.create_token());
+            let login = Login {
+                id: TokenId(self.fresh_id()),
+                origin: CredentialRef::Token(token.id),
+                expires_at_ms: self.now_ms() + HOUR,
+                ..login()
+            };
+            let command = SignOut { token: login.id, revokes_own_token: None };
+            let credential = CredentialRef::Login(Box::new(login));
+            return (
+                Caller::Principal { principal: token.principal, credential },
+                Command::SignOut(command),
+            );
+        }
         let found = self.guest_token(true).or_else(|| self.guest_token(false));
         let (holder, token) = or_create!(found, self.create_token());
         let revokes_own_token = token.session.is_none().then_some(true);
@@ -160,7 +176,7 @@ impl Workload {
             .maybe(40, Self::guest_binding)
             .flatten()
             .filter(|it| it.grant.role.permits(Action::Encrypt));
-        let grant = again.map_or(Grant { role, subject, scope }, |it| it.grant);
+        let grant = again.map_or(Grant { role, subject, scope, source: None }, |it| it.grant);
         let restriction = self.maybe(60, |it| it.restriction(grant.role)).flatten();
         let command = BindRole {
             grant,
@@ -190,6 +206,7 @@ impl Workload {
     fn guest_binding(&mut self) -> Option<BindingRecord> {
         let mut bindings = self.state().bindings(usize::MAX);
         bindings.retain(|it| !matches!(it.grant.subject, Subject::Principal(id) if is_staff(id)));
+        bindings.retain(|it| it.grant.source.is_none());
         self.one_of(&bindings)
     }
 
@@ -200,7 +217,8 @@ impl Workload {
 
     pub(super) fn add_credential(&mut self) -> (Caller, Command) {
         let principal = or_create!(self.guest(), self.create_principal()).id;
-        let credential = match self.rng.below(3) {
+        let credential = match self.rng.below(4) {
+            3 => pattern(self.rng.pick::<&str>(&ISSUERS), &format!("{}:", self.text())),
             0 => Credential::SigningKey(self.secret_hash()),
             1 => Credential::Certificate(format!("conclave://test/principal/{}", self.text())),
             _ => subject(self.rng.pick::<&str>(&ISSUERS), &self.text()),
@@ -217,8 +235,10 @@ impl Workload {
 
     pub(super) fn add_issuer(&mut self) -> (Caller, Command) {
         let name = (*self.rng.pick(&ISSUERS)).to_owned();
-        let url = format!("https://{name}-{}.example", self.rng.below(2));
-        let issuer = IssuerRecord { name, url, ..issuer_record() };
+        // Issuers sometimes have the same URL, and then sometimes the same keys.
+        let url = format!("https://issuer-{}.example", self.rng.below(2));
+        let issuer =
+            IssuerRecord { name, url, keys: self.maybe(70, Self::text), ..issuer_record() };
         self.by_staff(Command::AddIssuer(AddIssuer { issuer }))
     }
 

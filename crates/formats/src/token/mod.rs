@@ -2,6 +2,8 @@
 //! (32 bytes) and four bytes of a BLAKE3 digest of both. The checksum distinguishes a mistyped or truncated token from
 //! a revoked one, and the prefix lets scanners find leaked tokens.
 
+pub mod login;
+
 use std::fmt;
 use std::sync::LazyLock;
 
@@ -126,13 +128,26 @@ fn in_text(mut text: &str) -> Result<Option<Token>, TokenError> {
     Ok(found)
 }
 
-/// Reads the one API token or JWT in a saved or pasted text, and returns it as it is sent after `Bearer`.
+/// Reads the one API token, login token or JWT in a saved or pasted text, and returns it as it is sent after `Bearer`.
 pub fn find_bearer(input: &InputText) -> Result<Zeroizing<String>, TokenError> {
+    if let Some(token) = input.parse(login_token)? {
+        return Ok(token);
+    }
     match (input.parse(jwt)?, Token::find(input)) {
         (Some(_), Ok(_)) => Err(InputError::Several { what: "token" }.into()),
         (Some(jwt), Err(_)) => Ok(jwt),
         (None, token) => token.map(|token| token.encode()),
     }
+}
+
+/// Finds a login token. The nodes check it.
+fn login_token(text: &str) -> Result<Option<Zeroizing<String>>, InputError> {
+    let mut found = login::in_text(text);
+    let Some(first) = found.next() else { return Ok(None) };
+    if found.any(|other| other != first) || matches!(in_text(text), Ok(Some(_))) {
+        return Err(InputError::Several { what: "token" });
+    }
+    Ok(Some(Zeroizing::new(first.to_owned())))
 }
 
 /// Finds a JWT: three parts, of which the first is JSON in base64. The nodes verify it.
