@@ -98,6 +98,34 @@ def test_every_key_moves_with_its_versions_and_settings(site, program):
     assert kms.get("keys/ed25519")["auto_rotate_period"] == 0
 
 
+def test_copies_stay_exportable_unless_they_are_locked(site):
+    source, kms = start_openbao(site), start_conclave(site)
+    migrate = command(site, source)
+    source.put("keys/early", exportable=True, allow_plaintext_backup=True)
+    assert "Copies that stay exportable: 1." in site.run(*migrate).stdout
+    assert kms.get("export/encryption-key/early")["keys"]
+
+    def run(*options: str) -> list[int]:
+        report = json.loads(site.run("-o", "json", *migrate, *options).stdout)
+        return [*counts(report), report["exportable"], report["export_locked"]]
+
+    source.put("keys/late", exportable=True, allow_plaintext_backup=True, type="ed25519")
+    assert run("--lock-export", "--dry-run") == [1, 1, 0, 0, 2] and kms.get("keys/early")["exportable"]
+    assert run("--lock-export") == [1, 1, 0, 0, 2]
+    assert run("--lock-export") == [0, 0, 2, 0, 2]
+    # A later run takes over a new version, also without the option.
+    source.put("keys/early/rotate")
+    assert run() == [0, 1, 1, 0, 2]
+    ciphertext = source.put("encrypt/early", plaintext=b64(b"hello"))["ciphertext"]
+    assert kms.put("decrypt/early", ciphertext=ciphertext)["plaintext"] == b64(b"hello")
+    for name in ("early", "late"):
+        shown = kms.get(f"keys/{name}")
+        assert not shown["exportable"] and not shown["allow_plaintext_backup"]
+        refused = site.run("key", "export", name, "--out", "material", check=False)
+        assert refused.returncode == 1 and "locked against export" in refused.stderr
+        assert "locked permanently" in site.run("key", "show", name).stdout
+
+
 def test_a_derived_key_that_was_imported_into_openbao_moves(site):
     source, kms = start_openbao(site), start_conclave(site)
     for kind in ("aes256-gcm96", "chacha20-poly1305"):

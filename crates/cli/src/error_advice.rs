@@ -28,7 +28,7 @@ const INSTANCE_GROUPS: [&str; 14] = [
 ];
 
 /// API names, each with the equivalent command or option.
-const CLI_EQUIVALENTS: [(&str, &str); 56] = [
+const CLI_EQUIVALENTS: [(&str, &str); 59] = [
     ("AcceptApprovers", "conclave policy accept SCOPE PRINCIPAL"),
     ("AcceptTime", "conclave operator accept-time"),
     ("AddCredential", "conclave principal credential add"),
@@ -56,10 +56,13 @@ const CLI_EQUIVALENTS: [(&str, &str); 56] = [
     ("ListSubscriptions", "conclave notify list"),
     ("ListUnacceptedApprovers", "conclave policy unaccepted SCOPE"),
     ("PurgeKey", "conclave key purge KEY"),
+    ("RemoveAccessPolicy", "conclave role revoke aws-policy:ID --key KEY"),
     ("ReopenInstance", "conclave instance reopen INSTANCE"),
     ("RestoreKey", "conclave key restore KEY"),
+    ("RevokeGrant", "conclave role revoke aws-grant:ID --key KEY"),
     ("RotateKey", "conclave key rotate KEY"),
     ("ScheduleBackups", "conclave operator snapshot schedule --to /var/lib/conclave/backups"),
+    ("SetHomeRing", "conclave principal home PRINCIPAL --ring RING"),
     ("SetQuota", "conclave instance quota INSTANCE"),
     ("SetVersionEnabled", "conclave key version-enable KEY VERSION"),
     ("Status", "conclave status"),

@@ -54,6 +54,9 @@ pub enum MigrateSubcommand {
         /// path, unless --instance or its variable is set
         #[arg(long, value_name = "PATH", default_value = "transit")]
         mount: String,
+        /// Lock each copy against export, permanently. Without this, the copies stay exportable, as they are in the source
+        #[arg(long)]
+        lock_export: bool,
         /// Show what would be copied, without exporting or changing anything
         #[arg(long)]
         dry_run: bool,
@@ -73,7 +76,14 @@ pub(crate) async fn run(
                 discard_incomplete_write,
             }
         }
-        MigrateSubcommand::Vault { from, vault_token_file, vault_ca_cert, mount, dry_run } => {
+        MigrateSubcommand::Vault {
+            from,
+            vault_token_file,
+            vault_ca_cert,
+            mount,
+            lock_export,
+            dry_run,
+        } => {
             let instance = match globals.instance.clone().filter(|it| !it.is_empty()) {
                 Some(instance) => instance,
                 None => instance_of_mount(&mount).map_err(|problem| {
@@ -93,6 +103,7 @@ pub(crate) async fn run(
                 source,
                 client: globals.client_in(&instance)?,
                 instance,
+                lock_export,
                 dry_run,
             }
         }

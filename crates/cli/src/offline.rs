@@ -82,6 +82,8 @@ pub enum OfflineTask {
         client: Client,
         /// The name of that instance.
         instance: String,
+        /// Whether to lock the copies against export.
+        lock_export: bool,
         /// Whether only to report what would be copied.
         dry_run: bool,
     },

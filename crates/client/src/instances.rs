@@ -16,6 +16,12 @@ impl Client {
         /// `ALREADY_EXISTS`, `POLICY_INVALID`, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn create_instance(CreateInstanceRequest) -> InstanceAnswer = change(CreateInstance);
 
+        /// Lists the instances in which the caller has any role, with their settings as mounts for Vault clients.
+        ///
+        /// # Errors
+        /// `NOT_FOUND` for the selected instance, or a [common error](crate#common-errors).
+        fn list_instance_summaries(ListInstanceSummariesRequest) -> ListInstanceSummariesAnswer = call(ListInstanceSummaries);
+
         /// Changes the deletion policy that new keys in the instance inherit. Existing keys keep theirs.
         ///
         /// # Errors

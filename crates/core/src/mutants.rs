@@ -130,6 +130,8 @@ crate::named_enum::named_enum! {
     AttestsBeforeErasing => "attests_before_erasing",
     /// An erasure pass misses the changes that are synced while it copies the state.
     RewriteMissesChanges => "rewrite_misses_changes",
+    /// A key that is locked against export becomes exportable through its policy or a restore.
+    ExportLockIgnored => "export_lock_ignored",
 }
 
 impl Mutant {

@@ -38,8 +38,8 @@ pub fn run(work: OfflineTask) -> Pin<Box<dyn Future<Output = OfflineResult>>> {
                 Ok((BASE64.encode(&signature).into(), String::new()))
             }
             OfflineTask::RecoverQuorum { data_dir, ledgers } => recover(&data_dir, &ledgers).await,
-            OfflineTask::MigrateVault { source, client, instance, dry_run } => {
-                crate::migrate::vault::run(&source, &client, &instance, dry_run).await
+            OfflineTask::MigrateVault { source, client, instance, lock_export, dry_run } => {
+                crate::migrate::vault::run(&source, &client, &instance, lock_export, dry_run).await
             }
             OfflineTask::MigrateData { from, data_dir, discard_incomplete_write } => {
                 crate::migrate::data::run(from, data_dir, discard_incomplete_write).await

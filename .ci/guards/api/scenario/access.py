@@ -33,6 +33,10 @@ def principals(s: Session) -> None:
     s.ok("principal create app --cert-san conclave://dev/principal/app")
     s.ok("principal update app --email app@example.org")
     s.ok("principal group add services app")
+    if s.offers("principal home"):
+        s.ok("principal home app --ring billing")
+        s.ok("principal home app")
+        s.ok("principal home app --clear")
     s.ok(f"role bind Reader --group services --scope ring:billing --until {FUTURE}")
     s.ok("role bind Writer --principal app --scope key:demo")
     s.ok("role bind Auditor --principal app --scope instance:shop")
@@ -42,6 +46,10 @@ def principals(s: Session) -> None:
     for action in " ".join([ACTIONS, *later]).split():
         s.ok(f"role check mary {action}")
     s.ok("role list")
+    if s.offers("role suggest"):
+        s.ok("role suggest app")
+    if s.offers("role revoke"):
+        s.fails("NOT_FOUND", "role revoke aws-grant:5f0c2a9e-7b1d-8c3f-9a64-2e8d1b7c4a50 --key orders")
     s.fails("SAME_PRINCIPAL", "role bind Operator --principal admin")
     token = pick(s.ok("token create app --token-out app.token"), "token.id")
     s.ok("token create app --bind-cert dev/pki/app.pem --token-out bound.token")

@@ -163,7 +163,7 @@ impl AccessService {
         Ok(v1::ListPrincipalsAnswer {
             principals: records
                 .into_iter()
-                .map(|record| render::principal(record, &tokens))
+                .map(|record| render::principal(&state, record, &tokens))
                 .collect(),
             next_cursor: next.unwrap_or_default(),
         })
@@ -187,7 +187,7 @@ impl AccessService {
 
 fn shown(state: &State<'_>, id: PrincipalId) -> Result<v1::Principal, ApiError> {
     let record = state.principal(id).ok_or(Refusal::NotFound { what: ObjectKind::Principal })?;
-    Ok(render::principal(record, &all_tokens(state)))
+    Ok(render::principal(state, record, &all_tokens(state)))
 }
 
 /// Returns all tokens. The state indexes tokens only by id, but their number per principal is bounded.

@@ -48,6 +48,16 @@ pub(crate) fn partly_visible_instance(record: &InstanceRecord) -> v1::Instance {
     v1::Instance { id: record.id.to_string(), name: record.name.clone(), ..v1::Instance::default() }
 }
 
+/// Renders the id and name of an instance, and its settings as a mount of the transit front end.
+pub(crate) fn mount(record: &InstanceRecord) -> v1::Instance {
+    let of_transit =
+        record.annotations.iter().flatten().filter(|(name, _)| name.starts_with("transit."));
+    let values = of_transit.map(|(name, it)| {
+        (name.clone(), v1::Annotation { value: it.value.clone(), ..Default::default() })
+    });
+    v1::Instance { annotations: values.collect(), ..partly_visible_instance(record) }
+}
+
 /// Renders a key ring.
 pub(crate) fn ring(view: &StateView, record: &RingRecord) -> v1::KeyRing {
     v1::KeyRing {

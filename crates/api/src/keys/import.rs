@@ -1,7 +1,9 @@
 //! RPCs that import externally generated key material.
 
 use super::KeysService;
+use super::home_ring::ImportParamsOwner;
 use super::new_material::GivenMaterial;
+use conclave_core::access::Resource;
 use conclave_core::access::roles::Action;
 use conclave_core::ids::{ImportId, InstanceId, KeyspaceId};
 use conclave_core::instances::model::ImportParams;
@@ -148,10 +150,7 @@ impl KeysService {
             let state = self.ctx.replica().state();
             let state = State(&*state);
             point.authorize_to_request(call, action, &state, on)?;
-            // Only callers who can fetch the instance's import parameters may use material wrapped under them.
-            point.authorize_to_request(call, Action::CreateKey, &state, AccessTarget::Here)?;
-            let instance = point.within(call)?;
-            (instance, import_params_newest_first(&state, instance, &wrapped.params)?)
+            (point.within(call)?, usable_params(&point, call, &state, &wrapped.params)?)
         };
         for params in candidates.iter().filter(|params| is_valid(&point, params)) {
             let opened = self.try_unwrap(&point, instance, params, scheme, &wrapped.material);
@@ -235,8 +234,9 @@ impl KeysService {
             0 => None,
             most => Some(validate::number("retrievals", most, most, &RETRIEVALS)?),
         };
-        let (action, on) = (Action::CreateKey, AccessTarget::Here);
         let point = self.ctx.fresh(call).await?;
+        let owner = ImportParamsOwner::of(&point, call, &State(&*self.ctx.replica().state()))?;
+        let (action, on) = (Action::CreateKey, owner.target());
         point.authorize_to_request(call, action, &State(&*self.ctx.replica().state()), on)?;
         let pair = self.key_use.generation.run(point.within(call)?, new_pair).await?;
         let pair = pair.ok_or_else(|| ApiError::alarm("cannot generate an RSA key pair"))?;
@@ -259,6 +259,7 @@ impl KeysService {
                     nonce,
                     life_ms: valid_s * 1_000,
                     retrievals,
+                    scope: owner.scope,
                 }))
             })
             .await?;
@@ -271,14 +272,20 @@ impl KeysService {
         request: v1::GetImportParamsRequest,
     ) -> Result<v1::ImportParamsAnswer, ApiError> {
         let asked = call.asked::<rpc::GetImportParams>(&request)?;
-        let (action, on) = (Action::CreateKey, AccessTarget::Here);
+        let point = self.ctx.fresh(call).await?;
+        let owner = ImportParamsOwner::of(&point, call, &State(&*self.ctx.replica().state()))?;
+        let (action, on, scope) = (Action::CreateKey, owner.target(), owner.scope);
         let done = self
             .mutations
             .run(Mutation { call, asked, action, on }, &mut |basis| {
                 let instance = basis.point.within(call)?;
-                let newest = basis.state.import_params_of(instance).pop();
+                let newest = basis
+                    .state
+                    .import_params_of(instance)
+                    .into_iter()
+                    .rfind(|it| it.scope == scope);
                 let id = newest.filter(|it| is_valid(basis.point, it)).ok_or_else(no_params)?.id;
-                Ok(Command::TakeImportParams(TakeImportParams { instance, id }))
+                Ok(Command::TakeImportParams(TakeImportParams { instance, id, scope }))
             })
             .await?;
         self.import_params_answer(call, done).await
@@ -353,17 +360,29 @@ fn check_length(length: usize, min: u32, max: u32) -> Result<(), ApiError> {
         .with_next("import material of that length, or choose another kind of key"))
 }
 
-/// Returns the import parameters with this id or, if `id` is empty, all of the instance. They may have expired.
-fn import_params_newest_first(
+/// Returns the import parameters with this id or, if `id` is empty, all that the caller retrieves, newest first. They may
+/// have expired. Only a caller who may create keys in their scope can use material that is wrapped under them.
+fn usable_params(
+    point: &ViewAndTime,
+    call: &CallContext,
     state: &State<'_>,
-    instance: InstanceId,
     id: &str,
 ) -> Result<Vec<ImportParams>, ApiError> {
+    let owner = ImportParamsOwner::of(point, call, state)?;
+    let held =
+        point.held(&point.authorize_to_request(call, Action::CreateKey, state, owner.target())?);
+    let instance = point.within(call)?;
     if id.is_empty() {
-        return Ok(state.import_params_of(instance).into_iter().rev().collect());
+        let all = state.import_params_of(instance).into_iter().rev();
+        return Ok(all.filter(|params| params.scope == owner.scope).collect());
     }
     let id = Uuid::try_parse(id).map_err(|_| ApiError::field("params", "expected a UUID"))?;
-    Ok(state.import_params(instance, ImportId(id)).into_iter().collect())
+    let is_usable = |params: &ImportParams| {
+        let permits =
+            |scope| held.permit(Action::CreateKey, Resource::of_scope(state, scope)).is_ok();
+        params.scope == owner.scope || params.scope.is_some_and(permits)
+    };
+    Ok(state.import_params(instance, ImportId(id)).into_iter().filter(is_usable).collect())
 }
 
 fn is_valid(point: &ViewAndTime, params: &ImportParams) -> bool {

@@ -2,6 +2,7 @@
 
 mod create_and_rotate;
 mod erasure;
+mod home_ring;
 mod import;
 mod import_retry;
 mod list;

@@ -30,6 +30,8 @@ pub(super) fn key_options(
         transit: given.transit.map(new_transit_key).transpose()?,
         awaits_import: given.awaits_import.then_some(true),
         wrapped_import: None,
+        access_policy: None,
+        in_home_ring: None,
     };
     Ok((options != KeyOptions::default()).then(|| Box::new(options)))
 }

@@ -5,9 +5,10 @@ use conclave_core::access::roles::Action;
 use conclave_core::ids::KeyId;
 use conclave_core::limits::MAX_WINDOW_MS;
 use conclave_core::machine::command::{
-    AliasRelease, CancelDeletion, Command, DeleteKey, DeleteNow, DisableKey, EnableKey, PurgeKey,
-    RegisterResource, RestoreKey, RotationChange, SetAlias, SetKeyExpiry, SetKeyPolicy,
-    SetVersionEnabled, SyncKey, TrimKey, UnregisterResource, UpdateKey, UsageLimitChange,
+    AliasRelease, CancelDeletion, Command, DeleteKey, DeleteNow, DisableKey, EnableKey,
+    LockKeyExport, PurgeKey, RegisterResource, ReplaceKey, RestoreKey, RotationChange, SetAlias,
+    SetKeyExpiry, SetKeyPolicy, SetVersionEnabled, SyncKey, TrimKey, UnregisterResource, UpdateKey,
+    UsageLimitChange,
 };
 use conclave_core::machine::outcome::Refusal;
 use conclave_formats::Reason;
@@ -105,6 +106,16 @@ impl KeysService {
         self.transition_key::<rpc::SyncKey>(call, request, Action::SyncKey, command).await
     }
 
+    pub(super) async fn lock_key_export(
+        &self,
+        call: &CallContext,
+        request: v1::KeyRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let command = |key| Command::LockKeyExport(LockKeyExport { key });
+        self.transition_key::<rpc::LockKeyExport>(call, request, Action::SetKeyPolicy, command)
+            .await
+    }
+
     /// Runs a lifecycle command whose request has no parameter other than the key.
     async fn transition_key<R: Rpc<Request = v1::KeyRequest>>(
         &self,
@@ -154,6 +165,24 @@ impl KeysService {
         let change = KeyChangeRequest { asked, key: &key, action };
         self.change_key(call, change, &|_, key| {
             Ok(Command::DeleteKey(DeleteKey { key, force, aliases, min_grace_ms }))
+        })
+        .await
+    }
+
+    pub(super) async fn replace_key(
+        &self,
+        call: &CallContext,
+        request: v1::ReplaceKeyRequest,
+    ) -> Result<v1::KeyAnswer, ApiError> {
+        let asked = call.asked::<rpc::ReplaceKey>(&request)?;
+        let key = validate::key(&request.key)?;
+        // Only the state machine looks the successor up, so that its error is the same for a hidden and a missing key.
+        let KeySelector::Id(successor) = validate::key(&request.successor)? else {
+            return Err(ApiError::field("successor", "expected a key ID (UUID)"));
+        };
+        let change = KeyChangeRequest { asked, key: &key, action: Action::DeleteKey };
+        self.change_key(call, change, &|_, key| {
+            Ok(Command::ReplaceKey(ReplaceKey { key, successor }))
         })
         .await
     }

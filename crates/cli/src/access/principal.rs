@@ -1,6 +1,6 @@
 //! `conclave principal …`.
 
-use super::ed25519_key_file;
+use super::{ed25519_key_file, home_ring};
 use crate::error::CliError;
 use crate::globals::GlobalArgs;
 use crate::io::output::{CliResult, CommandOutput, change_json};
@@ -45,6 +45,11 @@ pub enum PrincipalSubcommand {
     Show(PrincipalNameArg),
     /// Disable a principal, so that all of its credentials are rejected
     Disable(PrincipalNameArg),
+    /// Show, set or clear the key ring into which a principal's new keys go
+    ///
+    /// Vault and AWS clients cannot name a key ring, so a role on one ring lets them create keys only if it is their home
+    /// ring. A principal has at most one in each instance. Setting it grants nothing.
+    Home(home_ring::HomeRingArgs),
     /// Manage group membership
     #[command(subcommand)]
     Group(GroupMemberSubcommand),
@@ -74,7 +79,7 @@ pub enum GroupMemberSubcommand {
 pub enum CredentialSubcommand {
     /// Add a client certificate SAN, a JWT subject or an approval signing key; for tokens, use `token create`
     Add(AddCredentialArgs),
-    /// List the credentials of a principal, tokens included
+    /// List the credentials of a principal, tokens included, with their last use
     List(PrincipalNameArg),
     /// Revoke a credential immediately
     Revoke {
@@ -92,7 +97,7 @@ pub struct AddCredentialArgs {
     /// SAN URI of client certificates
     #[arg(long, value_name = "URI")]
     cert_san: Option<String>,
-    /// Issuer name and the `sub` claim of the principal's JWTs
+    /// Issuer name and the `sub` claim of the principal's JWTs, or a pattern that ends in `:*` or `/*`
     #[arg(long, value_name = "ISSUER:SUB")]
     jwt_sub: Option<String>,
     /// File with an Ed25519 public key, as OpenSSH (.pub) or PEM
@@ -114,6 +119,7 @@ pub(crate) async fn run(verb: PrincipalSubcommand, globals: &GlobalArgs) -> CliR
     let request_id = globals.request_id();
     let answer = match verb {
         PrincipalSubcommand::List => return list(&client).await,
+        PrincipalSubcommand::Home(args) => return home_ring::run(args, request_id, &client).await,
         PrincipalSubcommand::Create { name, cert_san, email } => {
             let request = v1::CreatePrincipalRequest { request_id, name, cert_san, email };
             client.create_principal(request).await?
@@ -160,6 +166,9 @@ fn credential_request(
 ) -> Result<v1::AddCredentialRequest, CliError> {
     let credential = match (args.cert_san, args.jwt_sub, args.signing_key) {
         (Some(uri), ..) => Some(Credential::CertSan(uri)),
+        (_, Some(pattern), _) if pattern.contains('*') => {
+            Some(Credential::JwtSubjectPattern(pattern))
+        }
         (_, Some(subject), _) => Some(Credential::JwtSubject(subject)),
         (.., Some(path)) => {
             Some(Credential::SigningKey(ed25519_key_file::public_key(&path)?.to_vec()))
@@ -223,6 +232,7 @@ fn principal_json(principal: &v1::Principal) -> Value {
         "groups": principal.groups,
         "credentials": principal.credentials.iter().map(credential_json).collect::<Vec<_>>(),
         "email": text_json(&principal.email),
+        "home_rings": principal.home_rings.iter().map(home_ring::to_json).collect::<Vec<_>>(),
     })
 }
 
@@ -233,6 +243,10 @@ fn principal_text(principal: &v1::Principal) -> String {
         ("state", if principal.disabled { "disabled" } else { "active" }.to_owned()),
         ("groups", principal.groups.join(", ")),
         ("email", principal.email.clone()),
+        (
+            "home rings",
+            principal.home_rings.iter().map(home_ring::to_text).collect::<Vec<_>>().join(", "),
+        ),
     ]);
     text.extend(principal.credentials.iter().map(credential_text));
     text
@@ -243,13 +257,16 @@ fn credential_json(credential: &v1::Credential) -> Value {
         "kind": credential.kind,
         "id": credential.id,
         "expires_at": time_json(credential.expires_at),
+        "last_used_at": time_json(credential.last_used_at),
     })
 }
 
 fn credential_text(credential: &v1::Credential) -> String {
     let expiry = time_text(credential.expires_at);
     let expiry = expiry.map(|time| format!(", expires {time}")).unwrap_or_default();
-    format!("{}  {}{expiry}\n", credential.kind, credential.id)
+    let used = time_text(credential.last_used_at);
+    let used = used.map(|time| format!(", last used {time}")).unwrap_or_default();
+    format!("{}  {}{expiry}{used}\n", credential.kind, credential.id)
 }
 
 #[cfg(test)]
@@ -267,16 +284,28 @@ mod tests {
                 kind: "token".to_owned(),
                 id: "t1".to_owned(),
                 expires_at: Some(prost_types::Timestamp { seconds: 1_795_255_200, nanos: 0 }),
+                last_used_at: Some(prost_types::Timestamp { seconds: 1_795_251_600, nanos: 0 }),
             }],
             email: String::new(),
+            home_rings: vec![v1::HomeRing {
+                instance: "shop".into(),
+                ring: "till".into(),
+                deleted: false,
+            }],
         };
         assert_eq!(
             principal_json(&principal),
             json!({"id": "7b", "name": "app", "disabled": false, "groups": ["services"],
             "credentials": [
-                {"kind": "token", "id": "t1", "expires_at": "2026-11-21T10:00:00Z"}
-            ], "email": null})
+                {"kind": "token", "id": "t1", "expires_at": "2026-11-21T10:00:00Z",
+                    "last_used_at": "2026-11-21T09:00:00Z"}
+            ], "email": null,
+            "home_rings": [{"instance": "shop", "ring": "till", "deleted": false}]})
         );
-        assert!(principal_text(&principal).contains("token  t1, expires 2026-11-21T10:00:00Z"));
+        assert!(
+            principal_text(&principal).contains(
+                "token  t1, expires 2026-11-21T10:00:00Z, last used 2026-11-21T09:00:00Z"
+            )
+        );
     }
 }

@@ -22,6 +22,7 @@ pub(super) enum KeyChange {
     PolicyChanged,
     ExpiryChanged,
     DualAuthRequired,
+    ExportLocked,
     Registered {
         resource: String,
         prevent_deletion: bool,
@@ -63,6 +64,7 @@ fn action(change: &KeyChange, key: &v1::Key) -> String {
         C::Updated => format!("Updated key {name}."),
         C::AliasesChanged => format!("Changed the aliases of key {}.", key.id),
         C::PolicyChanged | C::DualAuthRequired => format!("Changed the policy of key {name}."),
+        C::ExportLocked => format!("Locked key {name} against export."),
         C::ExpiryChanged => match time_text(key.expires_at) {
             Some(at) => format!("Key {name} expires at {at}."),
             None => format!("Key {name} does not expire."),
@@ -102,6 +104,9 @@ fn consequence(change: &KeyChange, key: &v1::Key) -> String {
         ),
         C::AliasesChanged if key.aliases.is_empty() => "The key now has no aliases.".to_owned(),
         C::AliasesChanged => format!("Aliases: {}", key.aliases.join(", ")),
+        C::ExportLocked => {
+            "The lock is permanent. Copies that were exported earlier keep working.".to_owned()
+        }
         C::PolicyChanged => policy(key),
         C::DualAuthRequired => "Deleting the key now requires two principals.".to_owned(),
         C::Registered { prevent_deletion: true, .. } => {

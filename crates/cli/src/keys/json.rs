@@ -64,6 +64,7 @@ pub(super) fn key(key: &v1::Key) -> Value {
         "updated_at": time_json(key.updated_at),
         "expires_at": time_json(key.expires_at),
         "exportable": key.exportable,
+        "export_locked": key.export_locked,
         "versions": versions(key),
         "transit": key.transit.map(transit),
         "rotation": key.rotation.as_ref().map(rotation),
@@ -129,7 +130,8 @@ mod tests {
                 "algorithm": "aes-256-gcm-siv", "state": "Disabled", "origin": "generated",
                 "primary_version": 2, "description": "", "labels": {"env": "prod"},
                 "created_at": "2026-11-21T10:00:00Z", "created_by": "admin",
-                "updated_at": null, "expires_at": null, "exportable": false, "transit": null,
+                "updated_at": null, "expires_at": null, "exportable": false, "export_locked": false,
+                "transit": null,
                 "versions": [
                     {"version": 1, "enabled": true, "usable": false,
                      "created_at": "2026-11-21T10:00:00Z", "uses": null, "material": "present"},

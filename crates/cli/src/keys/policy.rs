@@ -15,7 +15,7 @@ use conclave_client::{Client, v1};
 /// Arguments of `key policy`.
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true)
-    .args(["rotate_every", "max_uses", "dual_auth", "expires"]).args(WINDOW_FLAGS))]
+    .args(["rotate_every", "max_uses", "dual_auth", "expires", "lock_export"]).args(WINDOW_FLAGS))]
 pub struct PolicyArgs {
     /// Key ID (UUID) or alias
     key: String,
@@ -39,6 +39,9 @@ pub struct PolicyArgs {
     #[arg(long, value_name = "TIME|never", value_parser = parse_expiry,
         conflicts_with_all = ["rotate_every", "max_uses", "dual_auth"], conflicts_with_all = WINDOW_FLAGS)]
     expires: Option<NewExpiry>,
+    /// Forbid exports and plaintext backups of this key in every protocol. Cannot be undone, or combined with other changes
+    #[arg(long, conflicts_with_all = ["rotate_every", "max_uses", "dual_auth", "expires"], conflicts_with_all = WINDOW_FLAGS)]
+    lock_export: bool,
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
@@ -51,6 +54,15 @@ struct NewExpiry(Option<prost_types::Timestamp>);
 pub(super) async fn run(args: PolicyArgs, globals: &GlobalArgs, client: &Client) -> CliResult {
     if args.dual_auth {
         return dual_auth(args, globals, client).await;
+    }
+    if args.lock_export {
+        let question = ConfirmationPrompt::new(args.yes, "key policy --lock-export")?;
+        question.ask("Nobody will be able to export this key, not even to move it to another system. This cannot be undone.").await?;
+        let request = v1::KeyRequest { request_id: globals.request_id(), key: args.key };
+        return Ok(change_output(
+            &KeyChange::ExportLocked,
+            &client.lock_key_export(request).await?,
+        ));
     }
     if let Some(NewExpiry(expires_at)) = args.expires {
         let request =

@@ -110,6 +110,7 @@ fn key(key: &v1::Key) -> String {
             .to_owned(),
         ),
         ("exportable", if key.exportable { "yes" } else { "" }.to_owned()),
+        ("export", if key.export_locked { "locked permanently" } else { "" }.to_owned()),
         ("primary version", key.primary_version.to_string()),
         ("versions", key.versions.len().to_string()),
         ("minimum versions", key.transit.map(min_versions).unwrap_or_default()),

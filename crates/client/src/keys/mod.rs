@@ -98,6 +98,20 @@ impl Client {
         /// has no room for more versions, `INVALID_ARGUMENT`, or a [common error](crate#common-errors).
         fn set_key_policy(SetKeyPolicyRequest) -> KeyAnswer = change(SetKeyPolicy);
 
+        /// Locks a key against export, permanently.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `KEY_STATE`, `KEY_KIND` for a secret, `FEATURE_LEVEL`, `APPROVAL_REQUIRED`, or a
+        /// [common error](crate#common-errors).
+        fn lock_key_export(KeyRequest) -> KeyAnswer = change(LockKeyExport);
+
+        /// Requests the deletion of a key, and gives its aliases, role bindings and lock against export to another key.
+        ///
+        /// # Errors
+        /// `NOT_FOUND`, `KEY_STATE`, `REGISTERED`, `SAME_PRINCIPAL`, `FEATURE_LEVEL`, `APPROVAL_REQUIRED`, or a
+        /// [common error](crate#common-errors).
+        fn replace_key(ReplaceKeyRequest) -> KeyAnswer = change(ReplaceKey);
+
         /// Changes or removes the expiry time of a key that has not expired.
         ///
         /// # Errors

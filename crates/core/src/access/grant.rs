@@ -1,8 +1,11 @@
-//! The contents of a role binding: role, subject and scope.
+//! The contents of a role binding: role, subject, scope and source.
 
 use super::roles::Role;
+use crate::feature_levels::ACCESS_DOCUMENTS;
 use crate::ids::{InstanceId, KeyId, PrincipalId, RingId};
 use minicbor::{Decode, Encode};
+use std::fmt;
+use uuid::Uuid;
 
 /// A role for a subject in a scope.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -16,6 +19,16 @@ pub struct Grant {
     /// The scope in which the role applies.
     #[n(2)]
     pub scope: Scope,
+    /// Set if the binding belongs to an access document, and so exists beside other bindings of the same role.
+    #[n(3)]
+    pub source: Option<BindingSource>,
+}
+
+impl Grant {
+    /// The feature level that a binding of this grant needs.
+    pub(crate) fn since(&self) -> u32 {
+        self.role.since().max(self.source.map_or(1, |_| ACCESS_DOCUMENTS))
+    }
 }
 
 /// The principal or group to which a role is bound.
@@ -44,4 +57,47 @@ pub enum Scope {
     /// One key.
     #[n(3)]
     Key(#[n(0)] KeyId),
+}
+
+/// The place in an access document that a binding comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct BindingSource {
+    /// The document.
+    #[n(0)]
+    pub document: DocumentId,
+    /// The position of the allowance in the document.
+    #[n(1)]
+    pub position: u8,
+}
+
+/// Identifies one of a key's access documents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct DocumentId {
+    /// Whether the document is a grant or a policy.
+    #[n(0)]
+    pub kind: DocumentKind,
+    /// The id. A policy gets a new one whenever its contents change.
+    #[cbor(n(1), with = "crate::codec::uuid")]
+    pub id: Uuid,
+}
+
+/// The kinds of access document. The numbers are part of table keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
+pub enum DocumentKind {
+    /// A grant of AWS KMS. A key can have many.
+    #[n(0)]
+    Grant = 0,
+    /// A key policy of AWS KMS. A key has at most one.
+    #[n(1)]
+    Policy = 1,
+}
+
+impl fmt::Display for DocumentId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.kind {
+            DocumentKind::Grant => write!(f, "aws-grant:{}", self.id),
+            DocumentKind::Policy => write!(f, "aws-policy:{}", self.id),
+        }
+    }
 }

@@ -4,6 +4,7 @@ use crate::access::grant::{Scope, Subject};
 use crate::access::roles::{Action, Role};
 use crate::ids::KeyId;
 use minicbor::{Decode, Encode};
+use std::collections::BTreeSet;
 
 /// A command's privilege impact: why it can need approval even if no policy covers its action.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -38,6 +39,23 @@ pub enum PrivilegeImpact {
     /// The command has the effect of this other action. New code uses [`ImpliedAction`], of which there can be several.
     #[n(9)]
     Like(#[n(0)] Action),
+    /// The command frees an alias, and moves role bindings to another key, which could create an approver.
+    #[n(10)]
+    MovedRoles {
+        /// The roles of the bindings.
+        #[n(0)]
+        roles: BTreeSet<Role>,
+        /// The key that gets them.
+        #[n(1)]
+        to: KeyId,
+        /// A hash of the bindings, so that an approval does not cover one that is added or changed later.
+        #[cbor(n(2), with = "minicbor::bytes")]
+        digest: [u8; 32],
+    },
+    /// The command creates a key with an access policy that names principals, and binds at most this role. It needs the
+    /// approvals of a grant on that key, which inherits its instance's policy.
+    #[n(11)]
+    RolesOnNewKey(#[n(0)] Option<Role>),
 }
 
 /// Another action whose effect a command has on a key. The policies that cover that action apply to the command too.

@@ -74,8 +74,12 @@ pub(super) fn needs(state: &State<'_>, command: ApprovalCheckInput<'_>) -> Vec<P
         | PrivilegeImpact::Material
         | PrivilegeImpact::Alias
         | PrivilegeImpact::Like(_)
+        | PrivilegeImpact::RolesOnNewKey(_)
         | PrivilegeImpact::Promise => {}
         PrivilegeImpact::Role(role, scope) => needs.extend(counting(*role, *scope)),
+        PrivilegeImpact::MovedRoles { roles, to, .. } => {
+            needs.extend(roles.iter().flat_map(|role| counting(*role, Scope::Key(*to))));
+        }
         PrivilegeImpact::As(subject) => {
             let mut bindings = bindings_with_groups(state, subject);
             if accepted_approvers::is_required(state) {
@@ -103,9 +107,12 @@ pub(super) fn needs(state: &State<'_>, command: ApprovalCheckInput<'_>) -> Vec<P
 fn evades(stake: &PrivilegeImpact, need: &PolicyInForce) -> bool {
     match stake {
         PrivilegeImpact::Like(action) => need.policy.covers(*action),
+        PrivilegeImpact::RolesOnNewKey(role) => {
+            need.policy.covers(Action::BindRole) || role.is_some_and(|it| need.policy.counts(it))
+        }
         PrivilegeImpact::Material => need.policy.needs_secret_material(),
         // The cluster's policy also covers the key that gets the alias next, but that key's material may be known.
-        PrivilegeImpact::Alias => {
+        PrivilegeImpact::Alias | PrivilegeImpact::MovedRoles { .. } => {
             need.source == ApprovalPolicySource::Tenant || need.policy.needs_secret_material()
         }
         _ => false,
@@ -134,7 +141,7 @@ pub(super) fn in_force(
 }
 
 /// The policies that a command on a whole scope must satisfy. For an instance, this includes its keys' policies.
-pub(super) fn in_force_within(state: &State<'_>, scope: Scope) -> Vec<PolicyInForce> {
+pub fn in_force_within(state: &State<'_>, scope: Scope) -> Vec<PolicyInForce> {
     let instances = match scope {
         Scope::Cluster if accepted_approvers::is_required(state) => Vec::new(),
         Scope::Cluster => state.instances(),

@@ -8,20 +8,19 @@ use crate::keys::operation::Operation;
 const CHANGES: &str = "\
     AcceptApprovers AcceptTime AddAlias AddCredential AddIssuer AddMember AddSubscription AdmitMember AnchorAudit \
     Approve AttestErasure BindRole CancelCeremony CancelDeletion CancelRenewal CancelTrim CloseInstance \
-    CompleteRecovery \
-    CompleteUnseal ConfirmRestore CountUses CreateAccessKey CreateImportParams CreateInstance CreateKey \
-    CreatePrincipal CreateRing \
-    CreateToken DeleteInstance DeleteKey DeleteNow DeleteRing DisableAutoUnseal DisableKey DisablePrincipal \
-    DropHistory EnableAutoUnseal EnableKey ExpireRenewal FinishRekey HoldTime ImportKey ImportVersion InitializeSeal \
-    InviteMember MigrateData NoteBackup NoteDeliveries ObjectToRecovery PromoteMember ProveNewShare ProveShare \
-    PurgeClosed PurgeKey RaiseFeatureLevel ReadmitMember RecordAutoUnseal RecordShare RecoverQuorum RegisterResource \
-    RejectApproval Rekey RemoveAlias RemoveIssuer RemoveMember RemoveSubscription RenewToken ReopenInstance \
-    ReserveUses RestoreBackup RestoreKey RetireWrappingKey RevokeCertificate RevokeCredential RevokeToken \
+    CompleteRecovery CompleteUnseal ConfirmRestore CountUses CreateAccessKey CreateGrant CreateImportParams \
+    CreateInstance CreateKey CreatePrincipal CreateRing CreateToken DeleteInstance DeleteKey DeleteNow DeleteRing \
+    DisableAutoUnseal DisableKey DisablePrincipal DropHistory EnableAutoUnseal EnableKey ExpireRenewal FinishRekey \
+    HoldTime ImportKey ImportVersion InitializeSeal InviteMember LockKeyExport MigrateData NoteBackup NoteDeliveries \
+    ObjectToRecovery PromoteMember ProveNewShare ProveShare PurgeClosed PurgeKey PutAccessPolicy RaiseFeatureLevel \
+    ReadmitMember RecordAutoUnseal RecordShare RecoverQuorum RegisterResource RejectApproval Rekey RemoveAccessPolicy \
+    RemoveAlias RemoveIssuer RemoveMember RemoveSubscription RenewToken ReopenInstance ReplaceKey ReserveUses \
+    RestoreBackup RestoreKey RetireGrant RetireWrappingKey RevokeCertificate RevokeCredential RevokeGrant RevokeToken \
     RewrapSecrets RotateAtLimit RotateKey RotateWrappingKey ScheduleBackups ScheduledRotation Seal SetApprovalPolicy \
-    SetDeletionFloor SetGroupMember SetInstancePolicy SetKeyExpiry SetKeyPolicy SetMail SetQuota SetVersionEnabled \
-    SettleMember SettleTime SignAutoUnseal SignIn SignOut SignRecovery StageRenewal StartRecovery StopRecovery \
-    SwitchShares SyncKey TakeImportParams TellAlarms Tick TransferLeadership TrimKey UnbindRole UnregisterResource \
-    UpdateKey UseKey UseWrappingKey WithdrawApproval";
+    SetDeletionFloor SetGroupMember SetHomeRing SetInstancePolicy SetKeyExpiry SetKeyPolicy SetMail SetQuota \
+    SetVersionEnabled SettleMember SettleTime SignAutoUnseal SignIn SignOut SignRecovery StageRenewal StartRecovery \
+    StopRecovery SwitchShares SyncKey TakeImportParams TellAlarms Tick TransferLeadership TrimKey UnbindRole \
+    UnregisterResource UpdateKey UseKey UseWrappingKey WithdrawApproval";
 
 /// Returns the action names of uses and changes. A refused call is recorded under the name of its RPC instead.
 pub fn names() -> impl Iterator<Item = &'static str> {

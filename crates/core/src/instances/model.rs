@@ -1,6 +1,7 @@
 //! Instances and key rings.
 
 use super::rules::InstanceRules;
+use crate::access::grant::Scope;
 use crate::annotations::Annotations;
 use crate::approvals::policy::ApprovalPolicy;
 use crate::codec::Encodable;
@@ -183,6 +184,10 @@ pub struct ImportParams {
     /// The limit on how often the parameters can be retrieved, or `None` for no limit.
     #[n(7)]
     pub retrievals: Option<ImportParamsFetchLimit>,
+    /// The key ring or key on which a caller needs the permission to create keys to use the parameters; `None` for the
+    /// whole instance.
+    #[n(8)]
+    pub scope: Option<Scope>,
 }
 
 impl Encodable for ImportParams {}

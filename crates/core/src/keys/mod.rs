@@ -3,6 +3,7 @@
 
 pub(crate) mod commands;
 pub(crate) mod due_timers;
+mod export_lock;
 pub mod history;
 pub mod lifecycle;
 pub mod lost_versions;

@@ -126,6 +126,9 @@ pub struct KeyRecord {
     /// The pending trims, in ascending order of versions and dates. Read them with [`KeyRecord::pending_trims`].
     #[n(35)]
     pub trims: Option<Vec<PendingTrim>>,
+    /// Set if the key is locked against export. It is then not exportable, and never becomes so.
+    #[n(36)]
+    pub export_locked: Option<bool>,
 }
 
 /// A limit on the number of encryptions or signatures with each version of a key.
@@ -174,7 +177,7 @@ impl KeyRecord {
     }
 
     /// Whether nobody can be given a role on the key at present.
-    pub(crate) fn has_locked_grants(&self) -> bool {
+    pub fn has_locked_grants(&self) -> bool {
         self.state == KeyState::PendingDeletion && self.policy.locks_grants == Some(true)
     }
 

@@ -2,7 +2,7 @@
 //! Ids and wrapped key material arrive inside the command, so applying it is deterministic.
 
 pub use crate::access::commands::*;
-pub use crate::access::grant::{Grant, Scope, Subject};
+pub use crate::access::grant::{DocumentId, DocumentKind, Grant, Scope, Subject};
 pub use crate::approvals::commands::*;
 pub use crate::audit::commands::*;
 pub use crate::backup::commands::*;
@@ -157,6 +157,12 @@ commands! {
     85 = DisableAutoUnseal since 12,
     86 = RecordAutoUnseal since 12,
     87 = SetKeyExpiry since 13,
+    88 = SetHomeRing since 14,
+    89 = LockKeyExport since 14,
+    90 = ReplaceKey since 14,
+    91 = PutAccessDocument since 14,
+    92 = RemoveAccessDocument since 14,
+    93 = RetireGrant since 14,
 }
 
 encodable_compiled_once!(Command);

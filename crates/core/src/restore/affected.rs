@@ -29,7 +29,9 @@ super::described_enum! {
     VersionsUnusable = "versions_unusable": "Keys with versions that are disabled, erased or below a minimum version; see `conclave key versions`",
     TrimCancelled = "trim_cancelled": "Keys whose pending trim is cancelled; trim them again if you still want those versions erased",
     NoAlias = "no_alias": "Keys without an alias; add it with `conclave key alias add` before a transit client creates another key of that name",
+    AccessPolicyRemoved = "access_policy_removed": "Keys that have the default AWS key policy because theirs was replaced or removed after the backup; put the current one again",
     TokenRenewed = "token_renewed": "Tokens that are revoked because they were renewed after the backup; create new ones",
     IssuerReplaced = "issuer_replaced": "Issuers that are removed because they were changed or removed after the backup; add those that you still use",
+    HomeRingChanged = "home_ring_changed": "Principals whose home ring was changed after the backup; set it again with `conclave principal home` before they create keys",
     EmailChanged = "email_changed": "Principals whose email address is removed because it was changed after the backup; set it again",
 }

@@ -34,6 +34,10 @@ impl Command {
             Self::EnableKey(_) | Self::CancelDeletion(_) => Holds(&[R::EnabledKeys]),
             Self::DisableKey(_) | Self::UpdateKey(_) => Holds(&[R::DisabledKeys]),
             Self::DeleteKey(_) => Holds(&[R::DisabledKeys, R::PurgedKeys]),
+            Self::ReplaceKey(_) => {
+                Holds(&[R::DisabledKeys, R::PurgedKeys, R::Roles, R::ExportLocks])
+            }
+            Self::LockKeyExport(_) => Holds(&[R::ExportLocks]),
             Self::DeleteNow(_) | Self::PurgeKey(_) => Holds(&[R::PurgedKeys]),
             Self::RestoreKey(_) => Holds(&[R::CancelledDeletions, R::EnabledKeys]),
             Self::RotateKey(_) | Self::ScheduledRotation(_) | Self::RotateAtLimit(_) => {
@@ -70,11 +74,16 @@ impl Command {
             | Self::AddCredential(_)
             | Self::SignIn(_)
             | Self::AddSubscription(_) => Lost,
+            // A ledger is not signed, so it must not decide who can use new keys.
+            Self::SetHomeRing(_) => Lost,
             Self::DisablePrincipal(_) => Holds(&[R::DisabledPrincipals]),
             Self::SetGroupMember(_) => Holds(&[R::Groups]),
             Self::RevokeToken(_) | Self::RenewToken(_) | Self::SignOut(_) => Holds(&[R::Tokens]),
             Self::RevokeCredential(_) => Holds(&[R::Credentials]),
             Self::BindRole(_) | Self::UnbindRole(_) => Holds(&[R::Roles]),
+            Self::PutAccessDocument(_) | Self::RemoveAccessDocument(_) | Self::RetireGrant(_) => {
+                Holds(&[R::Roles])
+            }
             Self::AddIssuer(_) | Self::RemoveIssuer(_) => Holds(&[R::Issuers]),
             Self::SetMail(_) | Self::RemoveSubscription(_) => Holds(&[R::Recipients]),
 
@@ -147,6 +156,7 @@ super::described_enum! {
     SkippedVersions = "skipped_versions": "keys rotated (the new versions are lost, and their numbers skipped)",
     ErasedVersions = "erased_versions": "keys with trimmed versions erased",
     KeyPolicies = "key_policies": "key policies tightened",
+    ExportLocks = "export_locks": "keys locked against export",
     UseCounts = "use_counts": "use counts raised",
     Registrations = "registrations": "registrations and retentions added",
     ClosedInstances = "closed_instances": "instances closed",

@@ -5,11 +5,12 @@ use super::command_rules::ReappliedChange;
 use super::context::{RestoreContext, earlier};
 use super::ledger_fact::{self, LedgerFact};
 use crate::access::credentials::Credential;
-use crate::access::grant::Scope;
+use crate::access::document::DocumentRecord;
+use crate::access::grant::{DocumentKind, Scope};
 use crate::access::issuers::IssuerRecord;
 use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
 use crate::access::roles::Action;
-use crate::access::{HeldRoles, Resource, principal_helpers};
+use crate::access::{HeldRoles, Resource, document_change, principal_helpers};
 use crate::events::model::SubscriptionRecord;
 use crate::feature_levels;
 use crate::ids::RecipientId;
@@ -91,6 +92,29 @@ pub(super) fn binding(
     }
 }
 
+/// Removes a grant or an access policy that was later removed. A replaced policy goes entirely, because its text must
+/// describe its bindings, and a ledger has no text.
+pub(super) fn access_document(
+    step: &mut ApplyContext,
+    merge: &mut RestoreContext,
+    place: &[u8],
+    value: &[u8],
+) {
+    let record: DocumentRecord = decode_record(value);
+    // The purge of a key removes its documents, and the report names the key for that.
+    let is_purged = merge.fact(Table::Tombstones, record.key.bytes()).is_some();
+    if is_purged || !merge.is_removed(Table::AccessDocuments, place) {
+        return;
+    }
+    document_change::remove(step, &record);
+    if let Some(key) =
+        step.read().key(record.key).filter(|_| record.document.id.kind == DocumentKind::Policy)
+    {
+        let name = super::reapply_keys::reported_name(step, &key);
+        merge.name(RestoreProblem::AccessPolicyRemoved, name, Some(key.id.0));
+    }
+}
+
 /// Removes an issuer that was later removed or replaced: its old keys may be compromised, and ledgers are unsigned.
 pub(super) fn issuer(
     step: &mut ApplyContext,
@@ -114,7 +138,7 @@ pub(super) fn principal(
     value: &[u8],
 ) {
     let mut principal: PrincipalRecord = decode_record(value);
-    if let Some(LedgerFact::Principal { disabled, groups, credentials, mail }) =
+    if let Some(LedgerFact::Principal { disabled, groups, credentials, mail, home_rings }) =
         merge.fact(Table::Principals, key)
     {
         let (disabled, groups) = (principal.disabled || disabled, &principal.groups & &groups);
@@ -127,6 +151,13 @@ pub(super) fn principal(
         for id in ids.filter(|id| !credentials.contains(id)).collect::<Vec<_>>() {
             principal_helpers::remove_credential(step.state, &mut principal, &id);
             merge.count(ReappliedChange::Credentials);
+        }
+        if principal.home_rings != home_rings {
+            merge.name(
+                RestoreProblem::HomeRingChanged,
+                principal.name.clone(),
+                Some(principal.id.0),
+            );
         }
         if principal.mail.take_if(|address| Some(&*address) != mail.as_ref()).is_some() {
             step.state.delete_delivery(RecipientId(principal.id.0));
@@ -160,7 +191,9 @@ fn note_administrator(
     merge.administrators.insert(principal.id);
     let signs_in = |credential: Credential| match credential {
         Credential::Certificate(_) => true,
-        Credential::Subject { issuer, .. } => state.issuer(&issuer).is_some(),
+        Credential::Subject { issuer, .. } | Credential::SubjectPattern { issuer, .. } => {
+            state.issuer(&issuer).is_some()
+        }
         Credential::SigningKey(_) => false,
     };
     if principal.until_ms.is_none() && principal.credentials().any(signs_in) {

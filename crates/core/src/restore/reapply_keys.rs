@@ -9,11 +9,12 @@ use super::ledger_fact::{KeyLedgerFact, LedgerFact};
 use crate::keys::lifecycle::{KeyState, TransitionTarget};
 use crate::keys::model::{DeletionTimerHold, KeyRecord, RegistrationRecord, UsageLimit};
 use crate::keys::{self, rotation, timers};
-use crate::limits;
+use crate::machine::commands::raise_feature_level::raise_level;
 use crate::machine::context::ApplyContext;
 use crate::mutants::Mutant;
 use crate::state::decode_record;
 use crate::state::record_store::Table;
+use crate::{feature_levels, limits};
 
 pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, place: &[u8], value: &[u8]) {
     let before: KeyRecord = decode_record(value);
@@ -44,6 +45,7 @@ pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, place: &[
     if let Some(later) = &later {
         policies(step, merge, &mut key, later);
         transit_settings(merge, &mut key, later);
+        export_lock(step, merge, &mut key, later);
         parts_changed |= state != KeyState::Destroyed && registrations(step, merge, &mut key);
     }
     let is_changed = parts_changed || key != before;
@@ -56,15 +58,19 @@ pub(super) fn key(step: &mut ApplyContext, merge: &mut RestoreContext, place: &[
     let restored =
         RestoredKey { before: &before, later: later.as_ref(), key: &key, has_disabled_version };
     for problem in restored.problems(&step.read(), merge) {
-        let instance = instance_name(step, &key);
-        let name = key.aliases.first().map(|alias| format!("{instance}/{alias}"));
-        merge.name(problem, name.unwrap_or(instance), Some(key.id.0));
+        merge.name(problem, reported_name(step, &key), Some(key.id.0));
     }
     if is_changed {
         keys::changed(step, &before, key, merge.action);
     } else if key != before {
         keys::put(step.state, Some(&before), &key);
     }
+}
+
+/// Returns the key's instance and first alias, as the report names them.
+pub(super) fn reported_name(step: &ApplyContext, key: &KeyRecord) -> String {
+    let instance = instance_name(step, key);
+    key.aliases.first().map(|alias| format!("{instance}/{alias}")).unwrap_or(instance)
 }
 
 fn instance_name(step: &ApplyContext, key: &KeyRecord) -> String {
@@ -180,6 +186,21 @@ fn transit_settings(merge: &mut RestoreContext, key: &mut KeyRecord, later: &Key
         merge.set(ReappliedChange::KeyPolicies, &mut settings.deletion_allowed, is_allowed);
     }
     min_versions(merge, key, later);
+}
+
+/// Locks a key again that was locked against export later.
+fn export_lock(
+    step: &mut ApplyContext,
+    merge: &mut RestoreContext,
+    key: &mut KeyRecord,
+    later: &KeyLedgerFact,
+) {
+    let is_missing = later.export_locked.is_some() && !key.is_export_locked();
+    if is_missing && !Mutant::ExportLockIgnored.active() && key.lock_export().is_ok() {
+        // An earlier release would drop the lock. No old members remain, so the level can be raised.
+        raise_level(step, feature_levels::EXPORT_LOCKS);
+        merge.count(ReappliedChange::ExportLocks);
+    }
 }
 
 /// Raises the minimum versions, and erases trimmed versions again. If that includes the primary version, the key waits

@@ -51,7 +51,7 @@ impl State<'_> {
     }
 
     /// The instance that contains a scope; `None` for the cluster and for an object that was removed.
-    pub(crate) fn instance_containing(&self, scope: Scope) -> Option<InstanceId> {
+    pub fn instance_containing(&self, scope: Scope) -> Option<InstanceId> {
         match scope {
             Scope::Cluster => None,
             Scope::Instance(instance) => self.instance(instance).map(|_| instance),

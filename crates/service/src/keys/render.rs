@@ -87,6 +87,7 @@ fn key_of(
             false => v1::KeyOrigin::Generated.into(),
         },
         exportable: origin.exportable,
+        export_locked: record.is_export_locked(),
         awaits_import: record.awaits_import.is_some(),
         updated_at: record.updated_at_ms.map(timestamp),
         usage_limit: record

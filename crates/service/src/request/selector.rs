@@ -35,6 +35,8 @@ impl fmt::Display for InstanceSelector {
 pub enum RingSelector {
     Id(RingId),
     Name(String),
+    /// The home ring of the authenticated caller, or else the ring `default`.
+    Home,
 }
 
 impl fmt::Display for RingSelector {
@@ -42,6 +44,7 @@ impl fmt::Display for RingSelector {
         match self {
             Self::Id(id) => id.fmt(f),
             Self::Name(name) => f.write_str(name),
+            Self::Home => f.write_str(DEFAULT),
         }
     }
 }
@@ -95,6 +98,11 @@ pub fn ring(text: &str) -> Result<RingSelector, ApiError> {
             Err(ApiError::field("ring", format!("expected an ID (UUID) or a name; {error}")))
         }
     }
+}
+
+/// Parses the key ring of a new key. An empty string selects the caller's home ring.
+pub fn ring_of_new_key(text: &str) -> Result<RingSelector, ApiError> {
+    if text.is_empty() { Ok(RingSelector::Home) } else { ring(text) }
 }
 
 /// Validates the name of a new key ring.

@@ -21,8 +21,31 @@ pub struct Visibility {
 impl Visibility {
     /// Computes the visibility for `action` from the caller's roles.
     pub fn of(held: &HeldRoles, action: Action, state: &State<'_>) -> Self {
+        Self::of_scopes(held.scopes(action), state)
+    }
+
+    /// Computes where the caller has any role on keys, however narrow, or may read instances.
+    pub fn of_any_role(held: &HeldRoles, state: &State<'_>) -> Self {
+        Self::of_scopes(Self::scopes_of_any_role(held), state)
+    }
+
+    /// Like [`Self::of_any_role`], without the roles on single keys.
+    pub fn beyond_single_keys(held: &HeldRoles, state: &State<'_>) -> Self {
+        let scopes = Self::scopes_of_any_role(held);
+        Self::of_scopes(scopes.filter(|scope| !matches!(scope, Scope::Key(_))), state)
+    }
+
+    fn scopes_of_any_role(held: &HeldRoles) -> impl Iterator<Item = Scope> {
+        held.all()
+            .filter(|(rights, _)| {
+                !rights.role.is_cluster_only() || rights.permits(Action::GetInstance)
+            })
+            .map(|(_, scope)| scope)
+    }
+
+    fn of_scopes(scopes: impl Iterator<Item = Scope>, state: &State<'_>) -> Self {
         let mut sight = Self::default();
-        for scope in held.scopes(action) {
+        for scope in scopes {
             match scope {
                 Scope::Cluster => sight.everywhere = true,
                 Scope::Instance(instance) => sight.add_whole(instance),

@@ -2,7 +2,6 @@
 
 use super::BindRole;
 use crate::access::caller::Caller;
-use crate::access::credentials::Credential;
 use crate::access::grant::{Grant, Subject};
 use crate::access::model::BindingRecord;
 use crate::access::{HeldRoles, Resource, binding_limits_and_gc, principal_helpers};
@@ -10,6 +9,7 @@ use crate::approvals::{PrivilegeImpact, accepted_approvers};
 use crate::feature_levels::NARROWED_BINDINGS;
 use crate::ids::PrincipalId;
 use crate::keys::model::KeyRecord;
+use crate::machine::outcome::RestrictionProblem;
 use crate::machine::prelude::*;
 use crate::mutants::Mutant;
 use crate::state::State;
@@ -25,7 +25,7 @@ impl CommandRules for BindRole {
     }
 
     fn since(&self) -> u32 {
-        self.restriction.as_ref().map_or(self.grant.role.since(), |_| NARROWED_BINDINGS)
+        self.restriction.as_ref().map_or(1, |_| NARROWED_BINDINGS).max(self.grant.since())
     }
 
     fn facts(&self) -> AuditFacts {
@@ -69,7 +69,7 @@ fn end_ms(until_ms: Option<u64>) -> u64 {
 
 /// Checks that the subject exists and is not the caller (directly or through a group), and that the caller may grant
 /// the role and the rights of each of the `affected` bindings.
-pub(super) fn check_grant<'a>(
+pub(crate) fn check_grant<'a>(
     step: &ApplyContext,
     who: &Authenticated,
     grant: &Grant,
@@ -78,6 +78,9 @@ pub(super) fn check_grant<'a>(
     let Caller::Principal { principal, .. } = who.caller() else {
         return Err(Refusal::WrongCaller);
     };
+    if grant.source.is_some() {
+        return Err(RestrictionProblem::PartOfDocument.into());
+    }
     let read = step.read();
     let own = who.groups();
     let oneself = match &grant.subject {
@@ -119,9 +122,6 @@ fn could_assert(read: &State<'_>, principal: PrincipalId, group: &str) -> bool {
     let of_group = group.split_once(':').map(|(issuer, _)| issuer);
     let principal = read.principal(principal);
     principal.is_some_and(|found| {
-        found.credentials().any(|credential| match credential {
-            Credential::Subject { issuer, .. } => Some(issuer.as_str()) == of_group,
-            _ => false,
-        })
+        of_group.is_some() && found.credentials().any(|it| it.issuer() == of_group)
     })
 }

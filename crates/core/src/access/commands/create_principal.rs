@@ -48,6 +48,7 @@ impl CommandRules for CreatePrincipal {
             mail: None,
             until_ms: None,
             joined: None,
+            home_rings: None,
         };
         set_mail(step, &mut record, self.mail.clone())?;
         step.state.put_principal(&record);

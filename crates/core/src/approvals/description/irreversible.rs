@@ -17,6 +17,7 @@ use crate::state::State;
 
 const DATA_LOST: &str = "data encrypted with it can never be decrypted again";
 const DATA_OF_SEVERAL_LOST: &str = "data encrypted with them can never be decrypted again";
+const NEVER_EXPORTED: &str = "can never be exported, not even to move it to another system";
 const KEY_POLICY_STAYS: &str = "An approval policy on a key can never be removed or weakened.";
 
 /// Describes the irreversible effects that `command` would have at `now_ms`, in whole sentences; `None` if it has none.
@@ -32,6 +33,10 @@ pub fn irreversible_effects(
     let always = |text: &str| Some(text.to_owned());
     match command {
         Command::DeleteKey(command) => effects.delete_key(command),
+        Command::ReplaceKey(command) => effects.replace_key(command),
+        Command::LockKeyExport(LockKeyExport { key }) => {
+            (!effects.key(*key)?.is_export_locked()).then(|| format!("The key {NEVER_EXPORTED}."))
+        }
         Command::DeleteNow(DeleteNow { key }) => Some(effects.deletion(&effects.key(*key)?, 0)),
         Command::PurgeKey(PurgeKey { key }) => effects.purge_key(*key),
         Command::RotateKey(command) => effects.import_lost_version(command.key, command.version),
@@ -108,6 +113,7 @@ pub fn irreversible_effects(
         | Command::CreatePrincipal(_)
         | Command::SetMail(_)
         | Command::SetGroupMember(_)
+        | Command::SetHomeRing(_)
         | Command::CreateToken(_)
         | Command::RevokeToken(_)
         | Command::AddCredential(_)
@@ -116,6 +122,8 @@ pub fn irreversible_effects(
         | Command::RemoveIssuer(_)
         | Command::BindRole(_)
         | Command::UnbindRole(_)
+        | Command::PutAccessDocument(_)
+        | Command::RemoveAccessDocument(_)
         | Command::AddSubscription(_)
         | Command::RemoveSubscription(_)
         | Command::Seal(_)
@@ -145,6 +153,7 @@ pub fn irreversible_effects(
         | Command::TellAlarms(_)
         | Command::SignIn(_)
         | Command::SignOut(_)
+        | Command::RetireGrant(_)
         | Command::ProveShare(_)
         | Command::StageRenewal(_)
         | Command::AdvanceRenewal(_)
@@ -170,6 +179,18 @@ impl EffectDescriber<'_> {
     fn delete_key(&self, command: &DeleteKey) -> Option<String> {
         let key = self.key(command.key)?;
         Some(self.deletion(&key, key.policy.grace_ms.max(command.min_grace_ms.unwrap_or(0))))
+    }
+
+    fn replace_key(&self, ReplaceKey { key, successor }: &ReplaceKey) -> Option<String> {
+        let key = self.key(*key)?;
+        let deletion = self.deletion(&key, key.policy.grace_ms);
+        let locks =
+            key.is_export_locked() && self.key(*successor).is_some_and(|it| !it.is_export_locked());
+        Some(if locks {
+            format!("{deletion} The key that replaces it {NEVER_EXPORTED}.")
+        } else {
+            deletion
+        })
     }
 
     /// Describes the destruction of `key` after `grace_ms`.
@@ -257,10 +278,10 @@ impl EffectDescriber<'_> {
             effects.push(format!("The trimmed versions will be erased earlier, at {at}."));
         }
         if exportable && !key.origin().exportable {
-            effects.push("The key will stay exportable permanently, and exported material cannot be recalled.".to_owned());
+            effects.push("The key will stay exportable permanently unless it is locked, and exported material cannot be recalled.".to_owned());
         }
         if allow_plaintext_backup && !key.transit().allow_plaintext_backup {
-            effects.push("Plaintext backups of the key can never be forbidden again.".to_owned());
+            effects.push("Plaintext backups of the key can be forbidden again only by locking it against export.".to_owned());
         }
         if extras.as_ref().is_some_and(|it| it.changes(key.approvals.as_ref())) {
             effects.push(KEY_POLICY_STAYS.to_owned());

@@ -40,12 +40,19 @@ impl CommandDescriber<'_> {
             extras,
             transit,
             awaits_import,
+            access_policy,
             wrapped_import: _,
+            in_home_ring: _,
         }) = options.as_deref()
         {
             details.extend(more_aliases.iter().map(|alias| format!("alias {alias}")));
             details.extend(no_default_rotation.then(|| "no default rotation".to_owned()));
             details.extend(format_values::extras(extras));
+            details.extend(
+                access_policy
+                    .iter()
+                    .map(|it| format!("access policy {}", self.access_document(it))),
+            );
             details.extend(awaits_import.map(|_| "unusable until material is imported".to_owned()));
             details.extend(transit.map(|_| "transit key, which can be made exportable".to_owned()));
         }
@@ -88,6 +95,11 @@ impl CommandDescriber<'_> {
             Some(AliasRelease::MoveTo(to)) => format!(", and move its aliases to {}", self.key(to)),
         };
         format!("delete {}{after}{despite}{aliases}", self.key(key))
+    }
+
+    pub(super) fn replace_key(&self, ReplaceKey { key, successor }: &ReplaceKey) -> String {
+        let (key, successor) = (self.key(key), self.key(successor));
+        format!("delete {key}, and move its aliases and role bindings to {successor}")
     }
 
     pub(super) fn trim_key(&self, command: &TrimKey) -> String {
@@ -163,15 +175,18 @@ impl CommandDescriber<'_> {
             nonce: _,
             life_ms,
             retrievals,
+            scope,
         } = command;
-        let (instance, life) = (self.instance(instance), duration(*life_ms));
+        let place = self.scope(&scope.unwrap_or(Scope::Instance(*instance)));
+        let life = duration(*life_ms);
         let limit = retrievals.map(|most| format!(" and {}", counted(most.into(), "retrieval")));
         let limit = limit.unwrap_or_default();
-        format!("create the import parameters {id} in {instance}, valid for {life}{limit}")
+        format!("create the import parameters {id} in {place}, valid for {life}{limit}")
     }
 
     pub(super) fn take_import_params(&self, command: &TakeImportParams) -> String {
-        let TakeImportParams { instance, id } = command;
-        format!("retrieve the import parameters {id} of {}", self.instance(instance))
+        let TakeImportParams { instance, id, scope } = command;
+        let place = self.scope(&scope.unwrap_or(Scope::Instance(*instance)));
+        format!("retrieve the import parameters {id} of {place}")
     }
 }

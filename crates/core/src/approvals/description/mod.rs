@@ -57,6 +57,8 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         Command::DeleteKey(command) => words.delete_key(command),
         Command::TrimKey(command) => words.trim_key(command),
         Command::SetKeyExpiry(command) => words.set_key_expiry(command),
+        Command::LockKeyExport(LockKeyExport { key }) => format!("lock {} against export", words.key(key)),
+        Command::ReplaceKey(command) => words.replace_key(command),
         Command::CancelDeletion(command) => words.cancel_deletion(command),
         Command::DeleteNow(command) => words.delete_now(command),
         Command::RestoreKey(RestoreKey { key }) => format!("restore {}", words.key(key)),
@@ -86,6 +88,7 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         Command::DisablePrincipal(command) => words.disable_principal(command),
         Command::SetMail(command) => words.set_mail(command),
         Command::SetGroupMember(command) => words.set_group_member(command),
+        Command::SetHomeRing(command) => words.set_home_ring(command),
         Command::CreateToken(command) => words.create_token(command),
         Command::RevokeToken(RevokeToken { token }) => format!("revoke the token {token}"),
         Command::AddCredential(command) => words.add_credential(command),
@@ -94,6 +97,8 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         Command::RemoveIssuer(command) => words.remove_issuer(command),
         Command::BindRole(command) => words.bind_role(command),
         Command::UnbindRole(command) => words.unbind_role(command),
+        Command::PutAccessDocument(command) => words.put_access_document(command),
+        Command::RemoveAccessDocument(command) => words.remove_access_document(command),
         Command::AddSubscription(command) => words.add_subscription(command),
         Command::RemoveSubscription(command) => words.remove_subscription(command),
 
@@ -138,6 +143,7 @@ pub fn describe(command: &Command, names: &dyn NameResolver) -> String {
         | Command::TellAlarms(_)
         | Command::SignIn(_)
         | Command::SignOut(_)
+        | Command::RetireGrant(_)
         | Command::ProveShare(_)
         | Command::StageRenewal(_)
         | Command::AdvanceRenewal(_)

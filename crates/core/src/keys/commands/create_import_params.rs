@@ -4,27 +4,33 @@ use super::CreateImportParams;
 use crate::instances::model::{ImportParams, ImportParamsFetchLimit};
 use crate::keys::rotation;
 use crate::machine::prelude::*;
-use crate::{instances, limits, seal};
+use crate::{feature_levels, instances, limits, seal};
 
 impl CommandRules for CreateImportParams {
     fn about(&self) -> CommandSpec {
-        let place = Scope::Instance(self.instance);
+        let place = self.scope.unwrap_or(Scope::Instance(self.instance));
         CommandSpec::of_place("CreateImportParams", Action::CreateKey, place)
+    }
+
+    fn since(&self) -> u32 {
+        self.scope.map_or(1, |_| feature_levels::HOME_RINGS)
+    }
+
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::default().and_some("scope", self.scope)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let seal = seal::confirmed(step.state)?;
         let instance = instances::find_open(step, self.instance)?.id;
+        if self.scope.is_some_and(|scope| step.read().instance_containing(scope) != Some(instance))
+        {
+            return Err(Refusal::NotFound { what: ObjectKind::Instance });
+        }
         rotation::accept_generation(&seal, &self.private)?;
         let expires_at_ms = step.access_expiry_ms(self.life_ms)?;
         let now_ms = step.time.rights_ms();
-        let (over, mut good): (Vec<_>, Vec<_>) = step
-            .read()
-            .import_params_of(instance)
-            .into_iter()
-            .partition(|params| params.expires_at_ms <= now_ms);
-        let surplus = (good.len() + 1).saturating_sub(limits::IMPORT_PARAMS_PER_INSTANCE);
-        for params in over.into_iter().chain(good.drain(..surplus)) {
+        for params in self.displaced(step.read().import_params_of(instance), now_ms) {
             step.state.delete_import_params(instance, params.id);
         }
         let retrievals = self.retrievals.map(|most| ImportParamsFetchLimit { most, left: most });
@@ -37,8 +43,26 @@ impl CommandRules for CreateImportParams {
             created_by: step.principal,
             expires_at_ms,
             retrievals,
+            scope: self.scope,
         };
         step.state.put_import_params(instance, &params);
         Ok(Effect::ImportParams { instance, id: self.id })
+    }
+}
+
+impl CreateImportParams {
+    /// Returns those of an instance's parameters, given oldest first, that have expired or must make room.
+    fn displaced(&self, all: Vec<ImportParams>, now_ms: u64) -> Vec<ImportParams> {
+        let (mut displaced, mut kept): (Vec<_>, Vec<_>) =
+            all.into_iter().partition(|params| params.expires_at_ms <= now_ms);
+        let mut make_room = |limit: usize, counts: &dyn Fn(&ImportParams) -> bool| {
+            let surplus = (kept.iter().filter(|it| counts(it)).count() + 1).saturating_sub(limit);
+            displaced.extend(kept.extract_if(.., |it| counts(it)).take(surplus));
+        };
+        make_room(limits::IMPORT_PARAMS_PER_INSTANCE, &|it| it.scope == self.scope);
+        if self.scope.is_some() {
+            make_room(limits::SCOPED_IMPORT_PARAMS, &|it| it.scope.is_some());
+        }
+        displaced
     }
 }

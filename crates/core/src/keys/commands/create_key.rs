@@ -2,6 +2,8 @@
 
 use super::set_alias::is_free;
 use super::{CreateKey, KeyOptions};
+use crate::access::document::AccessDocument;
+use crate::access::document_change::DocumentChange;
 use crate::access::{self, Resource};
 use crate::approvals::PrivilegeImpact;
 use crate::instances::check_open;
@@ -37,7 +39,10 @@ impl CommandRules for CreateKey {
         let of_options = self.awaits_import().map_or(of_options, |_| feature_levels::AWS_KMS);
         let of_origin =
             self.wrapped_import().map_or(of_origin, |_| feature_levels::IMPORT_FINGERPRINTS);
-        of_origin.max(of_options).max(of_transit).max(self.algorithm.spec().since)
+        let of_ring = if self.is_in_home_ring() { feature_levels::HOME_RINGS } else { 1 };
+        let of_options =
+            self.access_policy().map_or(of_options, |_| feature_levels::ACCESS_DOCUMENTS);
+        of_origin.max(of_ring).max(of_options).max(of_transit).max(self.algorithm.spec().since)
     }
 
     fn facts(&self) -> AuditFacts {
@@ -51,6 +56,7 @@ impl CommandRules for CreateKey {
             .and_some("expires_at_ms", self.expires_at_ms)
             .and_some("rotate_every_s", self.rotate_every_ms.map(|ms| ms / 1_000))
             .and_some("dual_delete", options.and_then(|it| it.extras.dual_delete))
+            .and_document(self.access_policy())
     }
 
     fn facts_since(&self) -> u32 {
@@ -59,14 +65,22 @@ impl CommandRules for CreateKey {
 
     fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
         let inherited = || step.read().instance(self.instance)?.approvals;
-        match self.options.as_ref().is_some_and(|it| it.extras.changes(inherited().as_ref())) {
-            true => PrivilegeImpact::Policy(Scope::Key(self.key)),
-            false => PrivilegeImpact::Nothing,
+        let changes_approvals =
+            self.options.as_ref().is_some_and(|it| it.extras.changes(inherited().as_ref()));
+        match (changes_approvals, self.access_policy().filter(|it| !it.allowances.is_empty())) {
+            (false, None) => PrivilegeImpact::Nothing,
+            (true, None) => PrivilegeImpact::Policy(Scope::Key(self.key)),
+            (false, Some(policy)) => {
+                PrivilegeImpact::RolesOnNewKey(policy.highest_role(step.principal))
+            }
+            // The policies in force in the key ring include those of both other cases.
+            (true, Some(_)) => PrivilegeImpact::Policy(Scope::Ring(self.instance, self.ring)),
         }
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
         let seal = seal::confirmed(step.state)?;
+        self.check_home_ring(step)?;
         let now_ms = step.now_ms;
         let instance = step.read().instance(self.instance);
         let instance = instance.ok_or(Refusal::NotFound { what: ObjectKind::Instance })?;
@@ -138,14 +152,23 @@ impl CommandRules for CreateKey {
             awaits_import: options.awaits_import.filter(|_| self.is_imported()),
             lost_versions: None,
             holds_copy: None,
+            export_locked: None,
         };
+        let access = self
+            .access_policy()
+            .map(|it| DocumentChange::check(step, who, &key, it))
+            .transpose()?;
         if let Some(import) = self.wrapped_import() {
             import.admit(step, &mut key)?;
         }
         if let Some(policy) = &key.approvals {
             instances::note_approvals(step, key.instance, policy);
         }
-        Ok(keys::add(step, key, self.about().name, &self.material))
+        let effect = keys::add(step, key, self.about().name, &self.material);
+        if let Some(access) = access {
+            access.write(step);
+        }
+        Ok(effect)
     }
 }
 
@@ -196,6 +219,28 @@ impl CreateKey {
             access::authorize(&step.read(), who, Action::SetKeyPolicy, on, step.time.rights_ms())?;
         }
         every_ms.map(rotation::check_period).transpose()
+    }
+
+    /// Refuses a command whose node had not yet applied a change of the caller's home ring. Approvers agree to the ring
+    /// that the command names.
+    fn check_home_ring(&self, step: &ApplyContext) -> Result<(), Refusal> {
+        if !self.is_in_home_ring() || !step.approved_by.is_empty() {
+            return Ok(());
+        }
+        match step.read().principal(step.principal) {
+            Some(it) if it.ring_for_new_keys(self.instance) != self.ring => {
+                Err(Refusal::Superseded)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn is_in_home_ring(&self) -> bool {
+        self.options.as_ref().is_some_and(|it| it.in_home_ring.is_some())
+    }
+
+    fn access_policy(&self) -> Option<&AccessDocument> {
+        self.options.as_ref()?.access_policy.as_ref()
     }
 
     fn wrapped_import(&self) -> Option<WrappedImport> {

@@ -8,8 +8,10 @@ mod create_key;
 mod delete_now;
 mod disable_key;
 mod enable_key;
+mod lock_key_export;
 mod purge_key;
 mod register_resource;
+mod replace_key;
 mod request_deletion;
 mod reserve_uses;
 mod restore_key;
@@ -33,6 +35,9 @@ use super::usage_counts::UsageReportId;
 use super::use_purpose::KeyUsePurpose;
 use super::wrapped::WrappedMaterial;
 use super::wrapped_import::WrappedImport;
+use crate::access::document::AccessDocument;
+use crate::access::grant::Scope;
+use crate::access::last_use::CredentialUse;
 use crate::approvals::policy::PolicyExtras;
 use crate::ids::{ImportId, InstanceId, KeyId, MemberId, PrincipalId, RingId};
 use conclave_formats::Algorithm;
@@ -341,6 +346,9 @@ pub struct CreateImportParams {
     /// How many times the parameters can be retrieved; `None` means unlimited.
     #[n(6)]
     pub retrievals: Option<u32>,
+    /// See [`crate::instances::model::ImportParams::scope`].
+    #[n(7)]
+    pub scope: Option<Scope>,
 }
 
 /// Counts one retrieval of key import parameters against their limit.
@@ -352,6 +360,9 @@ pub struct TakeImportParams {
     /// The id of the parameters.
     #[n(1)]
     pub id: ImportId,
+    /// The scope that the parameters must have.
+    #[n(2)]
+    pub scope: Option<Scope>,
 }
 
 /// Adds a member's key usage since its last report. A duplicate report is counted only once.
@@ -369,6 +380,9 @@ pub struct CountUses {
     /// Which counts the member still holds or has lost. Present from [`crate::feature_levels::USAGE_COVERAGE`] on.
     #[n(3)]
     pub status: Option<ReporterStatus>,
+    /// The credentials that have authenticated calls. Present from [`crate::feature_levels::CREDENTIALS_AUDITED`] on.
+    #[n(4)]
+    pub credentials: Option<Vec<CredentialUse>>,
 }
 
 /// What a member knows about the counts that are not in its report.
@@ -469,6 +483,12 @@ pub struct KeyOptions {
     /// Set if the imported material arrived wrapped under import parameters.
     #[n(5)]
     pub wrapped_import: Option<WrappedImport>,
+    /// Set if the request named no key ring, so that the command's ring must be the one for the caller's new keys.
+    #[n(6)]
+    pub in_home_ring: Option<bool>,
+    /// The key's access policy. One that names a principal needs the action `BindRole` and its approvals.
+    #[n(7)]
+    pub access_policy: Option<AccessDocument>,
 }
 
 /// Trims a key's oldest versions, or brings back those that are not erased yet.
@@ -502,4 +522,23 @@ pub struct SyncKey {
     /// The key.
     #[n(0)]
     pub key: KeyId,
+}
+
+/// Locks a key against export, permanently. Locking it again succeeds.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct LockKeyExport {
+    /// The key.
+    #[n(0)]
+    pub key: KeyId,
+}
+
+/// Requests the deletion of a key, and gives its aliases, its role bindings and its lock against export to another key.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ReplaceKey {
+    /// The key to delete.
+    #[n(0)]
+    pub key: KeyId,
+    /// The usable key of the same instance that takes its place.
+    #[n(1)]
+    pub successor: KeyId,
 }

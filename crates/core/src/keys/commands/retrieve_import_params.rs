@@ -1,19 +1,27 @@
 //! Retrieving import parameters that have a retrieval limit.
 
 use super::TakeImportParams;
-use crate::instances;
 use crate::machine::prelude::*;
+use crate::{feature_levels, instances};
 
 impl CommandRules for TakeImportParams {
     fn about(&self) -> CommandSpec {
-        let place = Scope::Instance(self.instance);
+        let place = self.scope.unwrap_or(Scope::Instance(self.instance));
         CommandSpec::of_place("TakeImportParams", Action::CreateKey, place)
+    }
+
+    fn since(&self) -> u32 {
+        self.scope.map_or(1, |_| feature_levels::HOME_RINGS)
+    }
+
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::default().and_some("scope", self.scope)
     }
 
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         let (instance, id) = (instances::find_open(step, self.instance)?.id, self.id);
         let missing = Refusal::NotFound { what: ObjectKind::ImportParams };
-        let found = step.read().import_params(instance, id);
+        let found = step.read().import_params(instance, id).filter(|it| it.scope == self.scope);
         let mut params = found.ok_or_else(|| missing.clone())?;
         if params.expires_at_ms <= step.time.rights_ms() {
             return Err(missing);

@@ -111,6 +111,9 @@ impl CommandRules for SetKeyPolicy {
                 key.usage_limit = change.limit_of(key, step.index);
             }
             if let Some(change) = self.transit {
+                if change.exportable || change.allow_plaintext_backup {
+                    key.check_not_export_locked()?;
+                }
                 key.transit = Some(change.applied_to(key)?);
                 if change.exportable && !key.origin().exportable {
                     crate::keys::repeated_import::check_may_become_exportable(key)?;

@@ -60,6 +60,16 @@ pub enum KeyKindProblem {
     )]
     #[n(7)]
     HoldsCopy,
+    /// The key is locked against export.
+    #[error("is permanently locked against export")]
+    #[n(8)]
+    ExportLocked,
+    /// The key is a stored secret, which a lock would make useless.
+    #[error(
+        "is a stored secret, which can only be exported, and so cannot be locked against export"
+    )]
+    #[n(9)]
+    SecretNeedsExport,
 }
 
 /// Why a key's transit settings cannot change as requested.
@@ -162,6 +172,12 @@ pub enum ObjectKind {
     /// A subscription to events.
     #[n(16)]
     Subscription,
+    /// A grant on a key.
+    #[n(17)]
+    Grant,
+    /// The access policy of a key.
+    #[n(18)]
+    AccessPolicy,
 }
 
 impl std::fmt::Display for ObjectKind {
@@ -184,6 +200,8 @@ impl std::fmt::Display for ObjectKind {
             Self::JoinToken => "join token",
             Self::ImportParams => "set of import parameters",
             Self::Subscription => "subscription",
+            Self::Grant => "grant",
+            Self::AccessPolicy => "access policy",
         })
     }
 }
@@ -288,6 +306,15 @@ pub enum LimitKind {
     /// Networks in the rules of an instance.
     #[n(31)]
     Networks,
+    /// Bytes of the text of a grant or an access policy.
+    #[n(32)]
+    DocumentBytes,
+    /// Allowances of an access policy.
+    #[n(33)]
+    Allowances,
+    /// Bytes of all context conditions of an access policy.
+    #[n(34)]
+    DocumentConditionBytes,
 }
 
 impl std::fmt::Display for LimitKind {
@@ -324,6 +351,9 @@ impl std::fmt::Display for LimitKind {
             Self::Entitlements => "roles and credentials accepted at once; name fewer principals",
             Self::InstanceBindings => "role bindings per instance",
             Self::Networks => "networks per instance",
+            Self::DocumentBytes => "bytes per grant or access policy",
+            Self::Allowances => "principals per access policy, counted once for each statement",
+            Self::DocumentConditionBytes => "bytes of context conditions per access policy",
             Self::Tombstones => {
                 "purged keys in this instance; a higher key quota raises this limit"
             }

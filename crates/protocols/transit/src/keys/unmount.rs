@@ -25,7 +25,7 @@ struct MountedKey {
 pub(crate) async fn unmount(request: &mut TransitRequest, mount: &[&str]) -> TransitResult {
     request.select(mount)?;
     let request = &*request;
-    let Some(instance) = mounts::find(request).await? else {
+    let Some(instance) = mounts::find_whole(request).await? else {
         // Vault reports success, but the mount may be another tenant's.
         request.attempt.record_refusal(Reason::NotFound);
         return Ok(Reply::Empty);

@@ -85,6 +85,11 @@ pub struct PortableVersion {
 }
 
 impl PortableKey {
+    /// Drops the settings that a key which is locked against export cannot have.
+    pub fn forbid_export(&mut self) {
+        (self.config.exportable, self.config.allow_plaintext_backup) = (false, false);
+    }
+
     fn options(&self, first_version: u32) -> v1::KeyOptions {
         let mut annotations = BTreeMap::from_iter(names::annotation(&self.name));
         annotations.extend(self.is_imported.then(|| (IMPORTED.to_owned(), "true".to_owned())));

@@ -19,7 +19,16 @@ use zeroize::Zeroizing;
 pub(super) struct KeyCopier<'a> {
     pub(super) source: &'a Source,
     pub(super) client: &'a Client,
+    pub(super) lock_export: bool,
     pub(super) dry_run: bool,
+}
+
+pub(super) struct CopiedKey {
+    pub(super) outcome: CopyOutcome,
+    /// Whether the copy is locked against export.
+    pub(super) is_locked: bool,
+    /// Notes for the user.
+    pub(super) notes: Vec<String>,
 }
 
 pub(super) enum CopyOutcome {
@@ -154,34 +163,40 @@ pub(crate) fn is_portable(json: &[u8]) -> bool {
 }
 
 impl KeyCopier<'_> {
-    /// Returns notes for the user, and what was done.
-    pub(super) async fn copy(&self, name: &str) -> Result<(Vec<String>, CopyOutcome), CopyError> {
+    pub(super) async fn copy(&self, name: &str) -> Result<CopiedKey, CopyError> {
         let alias = portable::alias_of(name).map_err(CopyError::Key)?;
         let described: Description = self
             .source
             .get(&format!("keys/{name}"))
             .await
             .map_err(|it| self.of_source("read it", it))?;
-        let (key, versions) =
+        let (mut key, versions) =
             (described.portable(name).map_err(CopyError::Key)?, described.versions());
         let present = match self.client.get_key(&alias).await {
             Err(error) if error.reason == Reason::NotFound => None,
             answer => answer?.key,
         };
+        let was_locked = present.as_ref().is_some_and(|it| it.export_locked);
+        let is_locked = was_locked || self.lock_export;
+        if is_locked {
+            key.forbid_export();
+        }
         let (next, outcome) = match &present {
             None => (*versions.start(), CopyOutcome::Copied),
             Some(present) => {
                 check_extends(present, &key, &versions)?;
                 let is_complete = present.primary_version >= *versions.end()
-                    && key.policy_request(present).is_none();
+                    && key.policy_request(present).is_none()
+                    && was_locked == is_locked;
                 (
                     present.primary_version + 1,
                     if is_complete { CopyOutcome::Unchanged } else { CopyOutcome::Updated },
                 )
             }
         };
+        let copied = CopiedKey { notes: described.notes(&key, &outcome), outcome, is_locked };
         if self.dry_run {
-            return Ok((described.notes(&key, &outcome), outcome));
+            return Ok(copied);
         }
         // A key of the same name must be the same key, before anything is added to it.
         if let Some(present) = &present {
@@ -219,11 +234,15 @@ impl KeyCopier<'_> {
                 },
             )?;
         }
+        if is_locked && !was_locked {
+            let lock = v1::KeyRequest { key: target.id.clone(), ..Default::default() };
+            self.client.lock_key_export(lock).await?;
+        }
         // Last, because a minimum version would prevent the verification of older ones.
         if let Some(policy) = key.policy_request(&target) {
             self.client.set_key_policy(policy).await?;
         }
-        Ok((described.notes(&key, &outcome), outcome))
+        Ok(copied)
     }
 
     async fn export(

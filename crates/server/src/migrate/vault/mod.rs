@@ -8,7 +8,7 @@ use conclave_cli::offline::{OfflineResult, VaultSource};
 use conclave_client::{Client, Error, Reason};
 use conclave_proto::v1;
 use conclave_transit::portable::DISABLE_UPSERT;
-use copy_key::{CopyError, CopyOutcome, KeyCopier};
+use copy_key::{CopiedKey, CopyError, CopyOutcome, KeyCopier};
 use futures::stream::{self, StreamExt};
 use http::StatusCode;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -35,6 +35,8 @@ struct Report {
     copied: u64,
     updated: u64,
     unchanged: u64,
+    /// How many of all those keys are locked against export. The others are exportable.
+    locked: u64,
     /// Names with a reason.
     failed: Vec<(String, String)>,
     notes: Vec<(String, String)>,
@@ -45,6 +47,7 @@ pub async fn run(
     from: &VaultSource,
     client: &Client,
     instance: &str,
+    lock_export: bool,
     dry_run: bool,
 ) -> OfflineResult {
     let source = Source::new(from)?;
@@ -55,7 +58,8 @@ pub async fn run(
         }
         error
     })?;
-    let (copier, mut report) = (KeyCopier { source: &source, client, dry_run }, Report::default());
+    let (copier, mut report) =
+        (KeyCopier { source: &source, client, lock_export, dry_run }, Report::default());
     let style = ProgressStyle::with_template("{spinner} {pos} keys, {per_sec}")
         .unwrap_or_else(|_| ProgressStyle::default_spinner());
     let progress = ProgressBar::new_spinner().with_style(style);
@@ -149,14 +153,11 @@ fn unavailable(source: &Source, problem: &str) -> Error {
 }
 
 impl Report {
-    fn add(
-        &mut self,
-        name: &str,
-        outcome: Result<(Vec<String>, CopyOutcome), CopyError>,
-    ) -> Result<(), Error> {
+    fn add(&mut self, name: &str, outcome: Result<CopiedKey, CopyError>) -> Result<(), Error> {
         let name = name.escape_debug().to_string();
         match outcome {
-            Ok((notes, outcome)) => {
+            Ok(CopiedKey { outcome, is_locked, notes }) => {
+                self.locked += u64::from(is_locked);
                 *match outcome {
                     CopyOutcome::Copied => &mut self.copied,
                     CopyOutcome::Updated => &mut self.updated,
@@ -173,7 +174,7 @@ impl Report {
     fn render(mut self, instance: &str, dry_run: bool) -> (Value, String) {
         self.failed.sort_unstable();
         self.notes.sort_unstable();
-        let Self { copied, updated, unchanged, failed, notes } = &self;
+        let Self { copied, updated, unchanged, locked, failed, notes } = &self;
         let mut text = String::new();
         for (heading, lines) in
             [("Notes", notes), (if dry_run { "Cannot be copied" } else { "Failed" }, failed)]
@@ -182,6 +183,20 @@ impl Report {
                 let _ = writeln!(text, "{heading}:");
                 text.extend(lines.iter().map(|(name, line)| format!("  {name}: {line}\n")));
             }
+        }
+        let exportable = copied + updated + unchanged - locked;
+        if exportable > 0 {
+            let _ = writeln!(
+                text,
+                "Copies that stay exportable: {exportable}. ReaderPlus, Writer and Manager can read their material. To lock them permanently, run this command with --lock-export."
+            );
+        }
+        if *locked > 0 {
+            let _ = writeln!(
+                text,
+                "Copies that {} locked against export: {locked}.",
+                if dry_run { "will be" } else { "are" }
+            );
         }
         let failures = failed.len();
         let _ = match dry_run {
@@ -202,7 +217,7 @@ impl Report {
         };
         let json = json!({
             "instance": instance, "dry_run": dry_run, "copied": copied, "updated": updated, "unchanged": unchanged,
-            "failed": list(failed), "notes": list(notes),
+            "exportable": exportable, "export_locked": locked, "failed": list(failed), "notes": list(notes),
         });
         (json, text)
     }

@@ -5,6 +5,7 @@
 
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::keys::lifecycle::{Allowed, DeletionPolicyError, KeyAction, KeyState};
+use conclave_core::machine::outcome::IssuerProblem;
 use conclave_core::machine::outcome::{
     CeremonyProblem, KeyKindProblem, ObjectKind, Refusal, RestrictionProblem, VersionToggleRefusal,
     join_with_or,
@@ -69,6 +70,7 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
         Refusal::TooFewApprovers { .. } => {
             "bind the role to more principals: `BindRole`; for signed approvals, add a signing key to each: `AddCredential`; accept approvers who are newer than the current policy: `AcceptApprovers`"
         }
+        Refusal::Issuer(problem) => after_issuer(problem),
         Refusal::IssuerName => "choose another name for the issuer, without a colon",
         Refusal::PolicyStays => {
             "set a policy that covers the same actions and is at least as strict"
@@ -98,6 +100,12 @@ pub(crate) fn after(refusal: &Refusal) -> Cow<'static, str> {
                 "use the key that has the material, or have its owner wrap it under new parameters: `CreateImportParams`"
             }
             KeyKindProblem::HoldsCopy => "export the key that first received the material instead",
+            KeyKindProblem::ExportLocked => {
+                "use the key in Conclave, or create another key that is exportable"
+            }
+            KeyKindProblem::SecretNeedsExport => {
+                "disable the secret instead, or remove the roles that can export it"
+            }
             KeyKindProblem::Generated => "rotate the key instead: `RotateKey`",
         },
         Refusal::InstanceClosing { .. } => "reopen the instance first: `ReopenInstance`",
@@ -153,6 +161,24 @@ fn after_denial(action: Action) -> String {
     )
 }
 
+fn after_issuer(problem: &IssuerProblem) -> &'static str {
+    match problem {
+        IssuerProblem::CannotVote | IssuerProblem::OwnCredential => {
+            "authenticate with a token or a client certificate: `token_file`, `client_cert`"
+        }
+        IssuerProblem::PatternForm => "end the pattern with `:*` or `/*`, or name one subject",
+        IssuerProblem::Overlap { .. } => {
+            "choose a subject or pattern that does not overlap it, or revoke it first: `RevokeCredential`"
+        }
+        IssuerProblem::SharedKey { .. } => {
+            "store each issuer's own keys, since only one issuer of a URL can have them fetched; to change the existing issuer, add it again under its name: `AddIssuer`"
+        }
+        IssuerProblem::LocksOutApprovers { .. } => {
+            "give them a token or a certificate, and have their policy accept it: `AcceptApprovers`; or revoke their subjects: `RevokeCredential`"
+        }
+    }
+}
+
 fn after_restriction(problem: &RestrictionProblem) -> &'static str {
     use RestrictionProblem as P;
     match problem {
@@ -169,6 +195,12 @@ fn after_restriction(problem: &RestrictionProblem) -> &'static str {
         P::NotOfRole { .. } => "leave the action out, or choose a role that permits it",
         P::ActionWithoutContext { .. } | P::UnusedCondition => {
             "bind the actions that have no encryption context separately, without a condition"
+        }
+        P::DelegatesGranting => {
+            "leave the action out, and bind the role Manager instead: `BindRole`"
+        }
+        P::PartOfDocument => {
+            "remove the whole grant or policy: `RevokeGrant`, `RemoveAccessPolicy`"
         }
         P::TooLarge => "use fewer or shorter pairs, or one principal for each set of pairs",
     }

@@ -132,6 +132,11 @@ fn only_the_irreversible_direction_of_a_change_is_reported() {
         ),
         (change(none, dual(true)), "can never be removed", change(none, dual(false))),
         (
+            lock_export("orders"),
+            "can never be exported",
+            set_home_ring("mary", "shop", ring_id("till"), true),
+        ),
+        (
             export(KeyUsePurpose::Export { version: 1 }),
             "cannot be recalled",
             export(KeyUsePurpose::Encapsulate),

@@ -1,5 +1,6 @@
 //! Black-box tests of the state machine. The tests use the helpers in `script` and never call `apply` directly.
 
+mod access_documents;
 mod approval_reasons;
 mod approvals;
 mod approved_uses;
@@ -17,8 +18,10 @@ mod erasure;
 mod escalation;
 mod examples;
 mod expiry;
+mod export_locks;
 mod grants;
 mod guarded_effects;
+mod home_rings;
 mod idempotency;
 mod identity;
 mod implied_actions;
@@ -40,6 +43,7 @@ mod permissions;
 mod precedence;
 mod random_ceremonies;
 mod random_log;
+mod replaced_keys;
 mod replay;
 mod restore;
 mod rights;
@@ -48,6 +52,7 @@ mod seal;
 mod seeded_rng;
 mod segments;
 mod sessions;
+mod shared_logins;
 mod tenant_limits;
 mod test_state_machine;
 mod time_boundaries;

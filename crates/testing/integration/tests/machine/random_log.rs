@@ -139,6 +139,7 @@ impl RandomLogGenerator {
             proof: None,
             source: None,
             reason: None,
+            client_request: None,
         }
     }
 
@@ -596,9 +597,10 @@ impl RandomLogGenerator {
                     count: self.dice.below(1_000),
                     last_ms: self.now_ms - self.dice.below(2 * DAY),
                 };
-                let report = UsageReportId { process: id_of_process(self.dice.below(2)), number };
-                let member = MemberId(self.dice.below(100));
-                Command::CountUses(CountUses { member, report, counts: vec![count], status: None })
+                let process = self::id("process", &self.dice.below(2).to_string());
+                let (report, counts) = (UsageReportId { process, number }, vec![count]);
+                let (member, status, credentials) = (MemberId(self.dice.below(100)), None, None);
+                Command::CountUses(CountUses { member, report, counts, status, credentials })
             }
             2 => {
                 let mail = self.dice.chance(70).then(|| format!("{name}@shop.example"));
@@ -781,10 +783,6 @@ impl RandomLogGenerator {
     fn named(&mut self, names: &[&str]) -> String {
         format!("{}-{}", self.dice.pick(names), self.machine.index / ERA)
     }
-}
-
-fn id_of_process(number: u64) -> Uuid {
-    id("process", &number.to_string())
 }
 
 /// Returns a public signing key for which no private key is known.

@@ -1,6 +1,8 @@
 //! The Vault transit front end. `tests/programs` compares it with OpenBao, and runs its clients.
 
 mod access;
+mod export_locks;
+mod home_rings;
 mod imports;
 mod keys;
 mod steps;

@@ -1,6 +1,8 @@
 //! Tests of what a restore does with imported keys, erased versions, use counts and the settings of transit.
 
 use super::*;
+use crate::machine::approvals::raise;
+use crate::machine::export_locks::{can_leave, exportable};
 use conclave_core::approvals::policy::PolicyExtras;
 use conclave_core::keys::model::ImportExportFlags;
 use conclave_core::keys::operation::Operation;
@@ -183,4 +185,57 @@ fn the_request_that_created_a_key_does_not_come_back_after_its_purge() {
     assert!(restored(&backup, Some(&lost)).0.machine.state().approval(request).is_some());
     destroy(&mut lost, "orders");
     assert_eq!(restored(&backup, Some(&lost)).0.machine.state().approval(request), None);
+}
+
+/// Restores a backup of feature level 13 with the ledger of the upgraded cluster, in which `orders` was locked.
+fn restored_before_the_lock() -> ScriptedCluster {
+    let mut backup = company();
+    raise(&mut backup, feature_levels::EXPORT_LOCKS - 1);
+    backup.admin().send(Command::CreateKey(exportable("orders"))).unwrap();
+    let mut lost = backup.clone();
+    raise(&mut lost, feature_levels::EXPORT_LOCKS);
+    lost.admin().send(lock_export("orders")).unwrap();
+    let (first, report) = restored(&backup, Some(&lost));
+    assert_eq!(report.reapplied, [(ReappliedChange::ExportLocks, 1)].into());
+    // The ledger of the restored cluster has the lock too.
+    restored(&backup, Some(&first)).0
+}
+
+#[test]
+fn a_key_stays_locked_against_export_in_a_backup_of_the_previous_release() {
+    let mut s = restored_before_the_lock();
+    assert!(!can_leave(&s.key("orders")));
+    assert_eq!(
+        s.machine.counters().feature_level(),
+        feature_levels::EXPORT_LOCKS,
+        "an old node could join"
+    );
+    let change = TransitChange { exportable: true, ..Default::default() };
+    assert!(matches!(s.admin().send(set_transit("orders", change)), Err(Refusal::KeyKind { .. })));
+}
+
+#[cfg(debug_assertions)]
+#[test]
+#[should_panic(expected = "a lock against export is lost")]
+fn the_oracle_finds_a_lock_that_a_restore_drops() {
+    use conclave_core::mutants::{self, Mutant};
+    mutants::with(Mutant::ExportLockIgnored, restored_before_the_lock);
+}
+
+#[test]
+fn a_principal_whose_home_ring_changed_is_named() {
+    let mut backup = shop(preset(DeletionPreset::Layered));
+    backup.admin().send(create_ring("shop", "till")).unwrap();
+    let mut lost = backup.clone();
+    lost.admin().send(set_home_ring("admin", "shop", ring_id("till"), true)).unwrap();
+    assert_eq!(
+        problems(&restored(&backup, Some(&lost)).1),
+        [(RestoreProblem::HomeRingChanged, "admin")]
+    );
+    let (s, report) = restored(&lost, Some(&lost));
+    let admin = s.machine.state().principal(principal_id("admin")).unwrap();
+    assert_eq!(
+        (admin.home_ring(instance_id("shop")), problems(&report)),
+        (Some(ring_id("till")), vec![])
+    );
 }

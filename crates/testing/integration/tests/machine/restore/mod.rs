@@ -1,5 +1,6 @@
 //! Tests restoring an outdated backup, with and without revocation logs (ledgers).
 
+mod access_documents;
 mod key_settings;
 mod ledger;
 mod lifecycles;
@@ -411,6 +412,7 @@ fn revocations_and_protections_hold() {
         ReappliedChange::PurgedKeys,
         ReappliedChange::CancelledDeletions,
         ReappliedChange::UseCounts,
+        ReappliedChange::ExportLocks,
         ReappliedChange::ErasedVersions,
         ReappliedChange::RemovedNodes,
         ReappliedChange::SkippedEpochs,

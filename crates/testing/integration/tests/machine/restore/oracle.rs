@@ -1,6 +1,7 @@
 //! Invariants that must hold after a restore, checked on full states without using the revocation log.
 
 use super::{Node, pass_time};
+use crate::machine::export_locks::can_leave;
 use crate::machine::rights::permitted;
 use crate::machine::script::*;
 use conclave_core::access::issuers::IssuerRecord;
@@ -41,6 +42,7 @@ pub fn assert_nothing_revived(restored: &Node, known: &Node) {
         };
         assert!(known.binding(&binding.grant).is_some_and(includes), "{binding:?}");
     }
+    assert_documents(restored, known);
     for issuer in restored.issuers() {
         // The settings may have been changed, and changed back.
         let settings = |it| IssuerRecord { changed_at: None, ..it };
@@ -70,6 +72,32 @@ pub fn assert_nothing_revived(restored: &Node, known: &Node) {
     }
 }
 
+/// Asserts that no grant or access policy is back, and that each one has its bindings and no binding lacks its document.
+fn assert_documents(restored: &State<'_>, known: &State<'_>) {
+    for instance in restored.instances() {
+        let of_kind = |kind| restored.access_documents(instance.id, kind, None, None, ALL);
+        for record in [DocumentKind::Grant, DocumentKind::Policy].into_iter().flat_map(of_kind) {
+            let later = known
+                .key(record.key)
+                .and_then(|key| known.access_document(&key, record.document.id));
+            assert_eq!(later.map(|it| it.document).as_ref(), Some(&record.document));
+            for binding in record.document.bindings(record.key) {
+                assert_eq!(
+                    restored.binding(&binding.grant).is_some(),
+                    known.binding(&binding.grant).is_some()
+                );
+            }
+        }
+    }
+    for binding in restored.bindings(ALL) {
+        if let (Some(source), Scope::Key(key)) = (binding.grant.source, binding.grant.scope)
+            && let Some(key) = restored.key(key)
+        {
+            assert!(restored.access_document(&key, source.document).is_some(), "{binding:?}");
+        }
+    }
+}
+
 fn assert_key(restored: &State<'_>, known: &State<'_>, key: &KeyRecord) {
     let later = known.key(key.id).expect("a purged key is back");
     assert!(key.is_erased() >= later.is_erased(), "{key:?}");
@@ -78,6 +106,8 @@ fn assert_key(restored: &State<'_>, known: &State<'_>, key: &KeyRecord) {
     assert!(key.is_erased() || key.next_version() >= later.next_version(), "{key:?}");
     assert_includes(restored, &key.approvals, &later.approvals);
     assert_as_long(&key.policy, &later.policy);
+    let is_locked = key.is_export_locked() && !can_leave(key);
+    assert!(is_locked || !later.is_export_locked(), "a lock against export is lost: {key:?}");
     let uses = |key: &KeyRecord| key.usage_limit.map_or(u64::MAX, |limit| limit.uses);
     assert!(uses(key) <= uses(&later), "{key:?}");
     for version in restored.versions(key.id) {

@@ -10,6 +10,7 @@ use conclave_core::keys::model::{KeyRecord, VersionRecord};
 use conclave_core::keys::operation::Operation;
 use conclave_core::keys::{timers, use_permit};
 use conclave_core::restore::affected::RestoreProblem as P;
+use conclave_core::restore::command_rules::ReappliedChange;
 use conclave_core::restore::{LedgerGapPolicy, RestoreReport};
 use conclave_core::state::State;
 use conclave_formats::names::DISABLE_UPSERT;
@@ -24,7 +25,7 @@ const ALL: usize = usize::MAX;
 #[test]
 fn a_restore_revives_nothing_and_names_whatever_it_leaves_unusable() {
     let (mut coverage, mut findings) = (Coverage::default(), BTreeMap::new());
-    let mut problems = BTreeSet::new();
+    let (mut problems, mut relocked) = (BTreeSet::new(), 0);
     for seed in seeds(6) {
         let mut workload = Workload::new(seed, feature_levels::SUPPORTED);
         let (mut writer, mut ledger) = ledger_of(&workload.cluster.machine);
@@ -51,6 +52,8 @@ fn a_restore_revives_nothing_and_names_whatever_it_leaves_unusable() {
                 let mut restored = backup.clone();
                 let report = restore(&mut restored, &ledgers, LedgerGapPolicy::Unchanged);
                 oracle::assert_nothing_revived(&restored, end);
+                relocked +=
+                    report.reapplied.get(&ReappliedChange::ExportLocks).copied().unwrap_or(0);
                 problems.extend(report.affected.iter().map(|it| it.problem));
                 let (backup_state, end_state) = (backup.state(), end.state());
                 let comparison = Comparison {
@@ -72,6 +75,7 @@ fn a_restore_revives_nothing_and_names_whatever_it_leaves_unusable() {
     }
     assert!(findings.is_empty(), "{findings:#?}");
     coverage.assert_complete();
+    assert!(relocked >= 10, "only {relocked} locks against export came from a ledger");
     assert_eq!(Vec::from_iter(problems), P::ALL, "some row of the restore table never applied");
 }
 
@@ -152,7 +156,10 @@ impl Comparison<'_> {
             let is_excused = match revived {
                 // The older primary version may have uses left where the newer one has none.
                 Use::Primary(_) => true,
-                Use::Version(..) if revived.is_export() => self.names(key.0, &[P::TrimCancelled]),
+                Use::Version(..) if revived.is_export() => {
+                    let is_locked = self.end.key(key).is_some_and(|it| it.is_export_locked());
+                    !is_locked && self.names(key.0, &[P::TrimCancelled])
+                }
                 Use::Version(..) => self.names(key.0, &[P::ExpiryPostponed]),
             };
             findings.extend((!is_excused).then_some("a key can do what it could not at the end"));
@@ -232,6 +239,10 @@ impl Comparison<'_> {
             check("a principal is lost", id, &|it| record(it).is_some_and(|it| !it.disabled), None);
             let has_mail = |state: &State<'_>| record(state).is_some_and(|it| it.mail.is_some());
             check("an email address is lost", id, &has_mail, Some(P::EmailChanged));
+            let homes = |state: &State<'_>| record(state).map(|it| it.home_rings);
+            let has_last_homes =
+                |state: &State<'_>| std::ptr::eq(state, backup) || homes(state) == homes(end);
+            check("a home ring is silently another", id, &has_last_homes, Some(P::HomeRingChanged));
             for credential in principal.credentials().map(|it| it.id()) {
                 check("a credential is lost", id, &|it| it.owner_of(&credential).is_some(), None);
             }

@@ -152,6 +152,7 @@ impl Workload {
             nonce: [0x4b; 12],
             life_ms: DAY,
             retrievals: self.maybe(80, |_| 2),
+            scope: self.maybe(30, |it| Scope::Ring(home(), it.ring_in(home()))),
         };
         self.by_staff(Command::CreateImportParams(command))
     }
@@ -159,7 +160,7 @@ impl Workload {
     pub(super) fn take_import_params(&mut self) -> (Caller, Command) {
         let params = self.state().import_params_of(home());
         let Some(params) = self.one_of(&params) else { return self.create_import_params() };
-        let command = TakeImportParams { instance: home(), id: params.id };
+        let command = TakeImportParams { instance: home(), id: params.id, scope: params.scope };
         self.by_staff(Command::TakeImportParams(command))
     }
 }

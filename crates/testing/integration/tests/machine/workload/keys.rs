@@ -2,6 +2,7 @@
 
 use super::coverage::KeyOrigin;
 use super::*;
+use conclave_core::access::last_use::CredentialUse;
 use conclave_core::approvals::policy::PolicyExtras;
 use conclave_core::ids::MemberId;
 use conclave_core::keys::lifecycle::{self, KeyAction};
@@ -56,20 +57,25 @@ impl Workload {
         let unused = self.coverage.unused_algorithms();
         let algorithm = self.one_of(&unused).unwrap_or_else(|| *self.rng.pick(&Algorithm::ALL));
         let instance = self.open_instance();
+        let ring = self.ring_in(instance);
         let options = KeyOptions {
             more_aliases: self.maybe(20, Self::text).into_iter().collect(),
             no_default_rotation: self.flip(),
             extras: self.policy_extras(),
             transit: transit.then(|| self.new_transit_key(imported)),
             awaits_import: awaits_import.then_some(true),
+            access_policy: self
+                .maybe(20, |it| it.access_document(DocumentKind::Policy))
+                .filter(|_| self.level() >= conclave_core::feature_levels::ACCESS_DOCUMENTS),
             wrapped_import: self
                 .maybe(30, Self::wrapped_import)
                 .filter(|_| imported && !awaits_import),
+            in_home_ring: self.maybe(30, |_| true).filter(|_| ring == instance.default_ring()),
         };
         let command = CreateKey {
             key: KeyId(self.fresh_id()),
             instance,
-            ring: self.ring_in(instance),
+            ring,
             alias: self.maybe(80, Self::text),
             algorithm,
             description: self.maybe(50, Self::text).unwrap_or_default(),
@@ -248,6 +254,21 @@ impl Workload {
         self.by_staff(Command::DeleteKey(command))
     }
 
+    pub(super) fn replace_key(&mut self) -> (Caller, Command) {
+        let key = with_key!(self, self.key_for(KeyAction::Delete));
+        let is_other = |it: &KeyRecord| it.instance == key.instance && it.id != key.id;
+        let successor = with_key!(self, self.key_where(KeyAction::Decrypt, is_other)).id;
+        self.by_staff(Command::ReplaceKey(ReplaceKey { key: key.id, successor }))
+    }
+
+    /// Prefers the keys that are exportable, or can become so.
+    pub(super) fn lock_key_export(&mut self) -> (Caller, Command) {
+        let can_leave =
+            |key: &KeyRecord| key.origin().exportable || key.transit().features.is_some();
+        let key = with_key!(self, self.key_where(KeyAction::SetPolicy, can_leave)).id;
+        self.by_staff(Command::LockKeyExport(LockKeyExport { key }))
+    }
+
     pub(super) fn cancel_deletion(&mut self) -> (Caller, Command) {
         let key = with_key!(self, self.key_for(KeyAction::CancelDeletion)).id;
         self.by_staff(Command::CancelDeletion(CancelDeletion { key }))
@@ -384,7 +405,11 @@ impl Workload {
             departed: it.maybe(10, |_| MemberId(2)).into_iter().collect(),
         };
         let (member, status) = (MemberId(1 + self.rng.below(2)), self.maybe(80, status));
-        let command = CountUses { member, report, counts: vec![count], status };
+        let credentials = self.maybe(50, |it| {
+            let (credential, principal) = (token_id("mary").to_string(), principal_id("mary"));
+            vec![CredentialUse { credential, principal, at_ms: it.now_ms() }]
+        });
+        let command = CountUses { member, report, counts: vec![count], status, credentials };
         (Caller::Cluster, Command::CountUses(command))
     }
 

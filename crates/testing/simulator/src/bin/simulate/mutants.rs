@@ -21,7 +21,11 @@ const PANICKED: &str = "the run panicked";
 
 /// Mutants that no simulated run can trigger, with the reason. Tests in their own crates cover them. They are skipped
 /// unless named on the command line.
-const UNREACHABLE_MUTANTS: [(Mutant, &str); 14] = [
+const UNREACHABLE_MUTANTS: [(Mutant, &str); 15] = [
+    (
+        Mutant::ExportLockIgnored,
+        "no run exports a key; the random tests of the state machine catch it",
+    ),
     (
         Mutant::StaleFront,
         "queues grow at their end only: nothing is due before the time that a tick has reached",

@@ -1,0 +1,54 @@
+//! `conclave principal home`.
+
+use crate::io::output::{CliResult, CommandOutput, change_json};
+use clap::Args;
+use conclave_client::{Client, v1};
+use serde_json::{Value, json};
+
+/// Arguments of `principal home`.
+#[derive(Debug, Args)]
+pub struct HomeRingArgs {
+    /// Name or ID of the principal
+    name: String,
+    /// Make this key ring of the selected instance the home ring
+    #[arg(long, value_name = "RING", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    ring: Option<String>,
+    /// Remove the home ring, so that new keys go into the key ring `default`
+    #[arg(long, conflicts_with = "ring")]
+    clear: bool,
+}
+
+pub(super) async fn run(args: HomeRingArgs, request_id: String, client: &Client) -> CliResult {
+    let principal = args.name;
+    let answer = match args.ring.or(args.clear.then(String::new)) {
+        Some(ring) => {
+            client.set_home_ring(v1::SetHomeRingRequest { request_id, principal, ring }).await?
+        }
+        None => client.get_home_ring(v1::GetPrincipalRequest { principal }).await?,
+    };
+    let (name, home) = (&answer.principal, answer.home_ring.as_ref());
+    let text = match home {
+        None => format!(
+            "{name} has no home ring in this instance. Its new keys go into the key ring default.\n"
+        ),
+        Some(it) if it.deleted => format!(
+            "The home ring of {name} in instance {} was deleted. Set another one with --ring, or remove it with --clear.\n",
+            it.instance
+        ),
+        Some(it) => {
+            format!("The home ring of {name} in instance {} is {}.\n", it.instance, it.ring)
+        }
+    };
+    Ok(CommandOutput::new(
+        change_json!(answer, "principal": name, "home_ring": home.map(to_json)),
+        text,
+    ))
+}
+
+pub(super) fn to_json(home: &v1::HomeRing) -> Value {
+    json!({ "instance": home.instance, "ring": home.ring, "deleted": home.deleted })
+}
+
+pub(super) fn to_text(home: &v1::HomeRing) -> String {
+    format!("{}/{}{}", home.instance, home.ring, if home.deleted { " (deleted)" } else { "" })
+}

@@ -1,0 +1,67 @@
+//! Setting a principal's home ring, into which its new keys go unless it names another ring.
+
+use super::SetHomeRing;
+use crate::access::model::PrincipalRecord;
+use crate::access::{HeldRoles, Resource, principal_helpers};
+use crate::machine::prelude::*;
+use crate::{instances, seal};
+
+impl CommandRules for SetHomeRing {
+    fn about(&self) -> CommandSpec {
+        let ring = Scope::Ring(self.instance, self.ring);
+        CommandSpec::of_place("SetHomeRing", Action::BindRole, ring)
+    }
+
+    fn facts(&self) -> AuditFacts {
+        let facts = AuditFacts::one("principal", self.principal).and("instance", self.instance);
+        facts.and("ring", self.ring).and("is_home", self.is_home)
+    }
+
+    /// The roles on the ring will cover keys that they would otherwise not.
+    fn widens_rights(&self, _: &ApplyContext) -> bool {
+        true
+    }
+
+    fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
+        seal::confirmed(step.state)?;
+        instances::find_open(step, self.instance)?;
+        let mut principal = principal_helpers::find(step.state, self.principal)?;
+        let mut homes = principal.home_rings.clone().unwrap_or_default();
+        if self.is_home {
+            self.check_present_ring(step, who, &principal)?;
+            let ring = step.read().ring(self.instance, self.ring);
+            ring.ok_or(Refusal::NotFound { what: ObjectKind::Ring })?;
+            homes.insert(self.instance, self.ring);
+        } else if homes.remove(&self.instance).is_some_and(|ring| ring != self.ring) {
+            return Err(Refusal::Superseded);
+        }
+        homes.retain(|instance, _| step.read().instance(*instance).is_some());
+        principal.home_rings = Some(homes).filter(|homes| !homes.is_empty());
+        step.state.put_principal(&principal);
+        Ok(Effect::Principal(self.principal))
+    }
+}
+
+impl SetHomeRing {
+    /// Checks that the caller also manages the ring into which the principal's keys go at present, if there is one. The
+    /// Manager of one ring could otherwise divert the new keys of any application into that ring.
+    fn check_present_ring(
+        &self,
+        step: &ApplyContext,
+        who: &Authenticated,
+        principal: &PrincipalRecord,
+    ) -> Result<(), Refusal> {
+        let (state, now_ms) = (step.read(), step.time.rights_ms());
+        let present = Resource::Ring(self.instance, principal.ring_for_new_keys(self.instance));
+        let of_principal = HeldRoles::by(&state, principal.id, &principal.groups, now_ms);
+        let is_in_use = principal.home_ring(self.instance).is_some()
+            || of_principal.permit(Action::CreateKey, present).is_ok();
+        let may_change = HeldRoles::of(&state, who, now_ms)
+            .permit_unrestricted(Action::BindRole, present)
+            .is_ok();
+        match may_change || !is_in_use {
+            true => Ok(()),
+            false => Err(Refusal::PermissionDenied { action: Action::BindRole }),
+        }
+    }
+}
