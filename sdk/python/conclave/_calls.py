@@ -15,6 +15,8 @@ from ._node import Node, Response, ResponseLostError
 from ._version import __version__
 
 FIRST_PAUSE_S, MAX_PAUSE_S = 0.05, 0.5
+# These calls keep a healthy node busy for seconds. Another node would start over, so one attempt gets all the time.
+SLOW_CALLS = ("Access/SuggestRoles",)
 MAX_REQUEST_BYTES = 1 << 20
 MIN_INDEX = "x-conclave-min-index"
 USER_AGENT = f"conclave-python/{__version__}"
@@ -112,7 +114,8 @@ class Call:
                 place = (first + tried) % len(nodes)
                 try:
                     # A share of the time, so that a node that hangs leaves time for the others.
-                    body = self._attempt(nodes[place], 1 if self._effect is Effect.ONCE else len(nodes) - tried)
+                    takes_all = self._effect is Effect.ONCE or self._method in SLOW_CALLS
+                    body = self._attempt(nodes[place], 1 if takes_all else len(nodes) - tried)
                 except NODE_ERRORS as error:
                     failures.append(error)
                     if self._may_have_run and self._effect is Effect.ONCE:

@@ -1,4 +1,5 @@
 mod call_context;
+mod credential_audit;
 mod journal_writer;
 mod json_parity;
 mod jwt;
@@ -6,5 +7,6 @@ mod member_reports;
 mod mutation;
 mod proposal_signer;
 mod quota;
+mod shared_logins;
 mod validation;
 mod visibility;

@@ -1,5 +1,6 @@
 //! `conclave role …`.
 
+use super::role_suggestion;
 use crate::globals::GlobalArgs;
 use crate::io::choice;
 use crate::io::output::{CliResult, CommandOutput, change_json};
@@ -49,8 +50,27 @@ pub enum RoleSubcommand {
     },
     /// Remove a role binding
     Unbind(RoleSubjectScopeArgs),
+    /// Remove an AWS grant or key policy, with all its role bindings
+    ///
+    /// A key whose policy is removed has the default policy again.
+    Revoke {
+        /// The source of the bindings, as `role list` shows it: aws-grant:ID or aws-policy:ID
+        #[arg(value_parser = parse_source)]
+        source: BindingSource,
+        /// Key ID (UUID) or alias
+        #[arg(long)]
+        key: String,
+    },
     /// List all role bindings, or one page of them
     List(PageArgs),
+    /// Propose the narrowest bindings that allow what a principal was recorded doing; changes nothing
+    ///
+    /// The output is a shell script. Its comments list the unused rights, and say where the evidence is incomplete. Review
+    /// it before you run it. With very many keys, pass --timeout 60s.
+    Suggest {
+        /// Name or ID of the principal
+        principal: String,
+    },
     /// Check whether a principal may perform an action, and why; the exit code is 0 either way
     Check {
         /// Name or ID of the principal
@@ -63,6 +83,15 @@ pub enum RoleSubcommand {
         #[arg(long, value_name = "NAME=VALUE", value_parser = parse_pair)]
         context: Vec<v1::ContextPair>,
     },
+}
+
+/// The ID of an AWS grant or key policy.
+#[derive(Clone, Debug)]
+pub enum BindingSource {
+    /// A grant.
+    Grant(String),
+    /// A key policy.
+    Policy(String),
 }
 
 /// The role, subject and scope that identify a binding.
@@ -128,6 +157,18 @@ pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult
             );
             Ok(binding_answer(client.unbind_role(request).await?, |_| text))
         }
+        RoleSubcommand::Revoke { source, key } => {
+            let request = |id| v1::AccessDocumentRequest { request_id, key: key.clone(), id };
+            let (what, answer) = match source {
+                BindingSource::Grant(id) => ("grant", client.revoke_grant(request(id)).await?),
+                BindingSource::Policy(id) => {
+                    ("key policy", client.remove_access_policy(request(id)).await?)
+                }
+            };
+            let text =
+                format!("Removed the {what} {} and its role bindings from key {key}.", answer.id);
+            Ok(CommandOutput::new(change_json!(answer, "id": answer.id), text))
+        }
         RoleSubcommand::List(args) => {
             let (bindings, next) = match args.wanted() {
                 Some((limit, cursor)) => {
@@ -141,6 +182,10 @@ pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult
             let shown: Vec<Value> = bindings.iter().map(binding_json).collect();
             Ok(pagination::answer("bindings", &shown, bindings_text(&bindings), next))
         }
+        RoleSubcommand::Suggest { principal } => {
+            let answer = client.suggest_roles(v1::SuggestRolesRequest { principal }).await?;
+            Ok(role_suggestion::output(&answer))
+        }
         RoleSubcommand::Check { principal, action, key, context } => {
             let key = key.unwrap_or_default();
             let request = v1::CheckRoleRequest { principal, action, key, context };
@@ -150,6 +195,17 @@ pub(crate) async fn run(verb: RoleSubcommand, globals: &GlobalArgs) -> CliResult
             let json = json!({"allowed": answer.allowed, "because": answer.because});
             Ok(CommandOutput::new(json, text))
         }
+    }
+}
+
+fn parse_source(text: &str) -> Result<BindingSource, String> {
+    match text.split_once(':') {
+        Some(("aws-grant", id)) => Ok(BindingSource::Grant(id.to_owned())),
+        Some(("aws-policy", id)) => Ok(BindingSource::Policy(id.to_owned())),
+        _ => Err(
+            "write aws-grant:ID or aws-policy:ID, as in the SOURCE column of `conclave role list`"
+                .to_owned(),
+        ),
     }
 }
 
@@ -169,7 +225,7 @@ fn binding_answer(
     CommandOutput::new(json, text(&bindings))
 }
 
-fn binding_json(binding: &v1::Binding) -> Value {
+pub(super) fn binding_json(binding: &v1::Binding) -> Value {
     json!({
         "id": binding.id,
         "role": binding.role,
@@ -177,10 +233,11 @@ fn binding_json(binding: &v1::Binding) -> Value {
         "scope": binding.scope,
         "until": time_json(binding.until),
         "restriction": binding.restriction.as_ref().map(restriction_json),
+        "source": Some(&binding.source).filter(|it| !it.is_empty()),
     })
 }
 
-fn restriction_json(restriction: &v1::Restriction) -> Value {
+pub(super) fn restriction_json(restriction: &v1::Restriction) -> Value {
     let pair = |it: &v1::ContextPair| json!({"name": it.name, "value": it.value});
     json!({
         "actions": restriction.actions,
@@ -205,7 +262,13 @@ fn bindings_text(bindings: &[v1::Binding]) -> String {
         context.extend(restriction.exact_context.then(|| "(no other pairs)".to_owned()));
         [role, subject, scope, until, restriction.actions.join(","), context.join(" ")]
     });
-    table::table(["ROLE", "SUBJECT", "SCOPE", "UNTIL", "ONLY", "CONTEXT"], rows)
+    if bindings.iter().all(|binding| binding.source.is_empty()) {
+        return table::table(["ROLE", "SUBJECT", "SCOPE", "UNTIL", "ONLY", "CONTEXT"], rows);
+    }
+    let rows = rows.zip(bindings).map(|([role, subject, scope, until, only, context], binding)| {
+        [role, subject, scope, until, only, context, binding.source.clone()]
+    });
+    table::table(["ROLE", "SUBJECT", "SCOPE", "UNTIL", "ONLY", "CONTEXT", "SOURCE"], rows)
 }
 
 #[cfg(test)]
@@ -224,7 +287,7 @@ mod tests {
         assert_eq!(
             binding_json(&binding),
             json!({"id": "b1", "role": "Manager", "subject": "group:owners", "scope": "cluster",
-                "until": null, "restriction": null})
+                "until": null, "restriction": null, "source": null})
         );
     }
 

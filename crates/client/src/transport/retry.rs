@@ -33,7 +33,7 @@ const SECRET_ONLY_ONCE: [&str; 4] = [
     rpc::InviteMember::PATH,
 ];
 /// The calls that keep a healthy node busy for seconds. Another node would start over, so one attempt gets all the time.
-const SLOW_CALLS: [&str; 1] = [rpc::CreateImportParams::PATH];
+const SLOW_CALLS: [&str; 2] = [rpc::SuggestRoles::PATH, rpc::CreateImportParams::PATH];
 /// The time that each byte of a request may take to travel: that of a link with 50 kB/s.
 const TIME_PER_BYTE: Duration = Duration::from_micros(20);
 
@@ -118,6 +118,7 @@ impl Client {
     ) -> Result<R::Answer, Error> {
         let mut call = EncodedCall::new::<_, R::Answer>(R::PATH, &request);
         call.reason = self.approval_reason.clone();
+        call.audit_request_id = self.audit_request_id.clone();
         let is_good = move |answer: &AnyResponse| answer.downcast_ref().is_some_and(is_good);
         let answer = self.run(kind, &call, &is_good).await?;
         Ok(*answer.downcast().expect("the call decodes its answer as this type"))

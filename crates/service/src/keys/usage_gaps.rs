@@ -21,6 +21,15 @@ pub fn usage_gaps(
     usage_coverage::gaps_of_key(state, key.created_at_ms, from_ms, now).iter().map(render).collect()
 }
 
+/// Returns the gaps in the counts of any key since `from_ms`.
+pub(crate) fn usage_gaps_of_all_keys(
+    state: &State<'_>,
+    from_ms: u64,
+    now: EntryTime,
+) -> Vec<v1::UsageGap> {
+    usage_coverage::gaps_of_key(state, 0, from_ms, now).iter().map(render).collect()
+}
+
 fn render(gap: &UsageGap) -> v1::UsageGap {
     let (cause, why) = match gap.cause {
         UsageGapCause::Overflow => ("overflow", "a node had too many counts, and dropped some"),

@@ -3,6 +3,7 @@
 use super::UpdateKey;
 use crate::access::{HeldRoles, Resource};
 use crate::approvals::PrivilegeImpact;
+use crate::feature_levels;
 use crate::keys::lifecycle::KeyAction;
 use crate::keys::{check_texts, decide, on_key};
 use crate::machine::prelude::*;
@@ -21,6 +22,14 @@ impl CommandRules for UpdateKey {
 
     fn widens_rights(&self, _: &ApplyContext) -> bool {
         self.ring.is_some()
+    }
+
+    fn facts(&self) -> AuditFacts {
+        AuditFacts::default().and_some("ring", self.ring)
+    }
+
+    fn facts_since(&self) -> u32 {
+        feature_levels::SETTINGS_AUDITED
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {

@@ -1,0 +1,37 @@
+//! The `SuggestRoles` RPC: proposes narrower role bindings from a principal's recorded use.
+
+use super::AccessService;
+use conclave_core::access::Resource;
+use conclave_core::access::roles::Action;
+use conclave_core::feature_levels::NARROWED_BINDINGS;
+use conclave_core::machine::outcome::{ObjectKind, Refusal};
+use conclave_core::state::State;
+use conclave_proto::v1;
+use conclave_service::access::suggestion;
+use conclave_service::error::ApiError;
+use conclave_service::request::call_context::CallContext;
+use conclave_service::request::validate;
+
+impl AccessService {
+    pub(super) async fn suggest_roles(
+        &self,
+        call: &CallContext,
+        request: &v1::SuggestRolesRequest,
+    ) -> Result<v1::SuggestRolesAnswer, ApiError> {
+        let selector = validate::principal(&request.principal)?;
+        let point = self.ctx.fresh(call).await?;
+        let who = point.judge(call, Action::ListAccess)?;
+        // The answer shows who has used which keys, as the audit log and the keys' histories do.
+        let held = point.held(&who);
+        let permit = |action| held.permit(action, Resource::Cluster);
+        permit(Action::GetHistory).or_else(|_| permit(Action::ReadAudit))?;
+        point.check_level(NARROWED_BINDINGS)?;
+        let principal = {
+            let snapshot = self.ctx.replica().state();
+            let state = State(&*snapshot);
+            state.principal(selector.resolve(&state)?)
+        };
+        let principal = principal.ok_or(Refusal::NotFound { what: ObjectKind::Principal })?;
+        suggestion::suggest(&self.ctx, call, who.caller().principal(), principal, point.now).await
+    }
+}
