@@ -28,7 +28,13 @@ class Aws:
         self.site, self.url, self.ca = site, start_conclave(site, count).url, str(site.directory / "pki/ca.pem")
         site.run("instance", "create", ACCOUNT)
         site.environment["CONCLAVE_INSTANCE"] = ACCOUNT
-        self.credentials = self.access_key("admin")
+        self.principal, self.credentials = "admin", self.access_key("admin")
+
+    def use_roles(self, key: str, *roles: str) -> None:
+        """Continues as a new principal that has only these roles on a key."""
+        self.principal = "-".join(roles).lower()
+        self.site.principal(self.principal, f"key:{key.rpartition('/')[2]}", *roles)
+        self.credentials = self.access_key(self.principal)
 
     def access_key(self, principal):
         self.site.run("access-key", "create", principal, "--out", f"{principal}.credentials")
@@ -44,7 +50,7 @@ class Aws:
             "AWS_ENDPOINT_URL_KMS": self.url,
             "AWS_ENDPOINT_URL_STS": self.url,
             "AWS_CA_BUNDLE": self.ca,
-            "AWS_SHARED_CREDENTIALS_FILE": str(self.site.directory / "admin.credentials"),
+            "AWS_SHARED_CREDENTIALS_FILE": str(self.site.directory / f"{self.principal}.credentials"),
             "AWS_REGION": REGION,
             "AWS_DEFAULT_REGION": REGION,
             "AWS_EC2_METADATA_DISABLED": "true",

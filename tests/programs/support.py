@@ -176,6 +176,14 @@ class Site:
         finally:
             print(read(self.directory / "script.log"))
 
+    def principal(self, name: str, scope: str, *roles: str) -> Path:
+        """Creates a principal with these roles, and returns the file with its token."""
+        self.run("principal", "create", name)
+        for role in roles:
+            self.run("role", "bind", role, "--principal", name, "--scope", scope)
+        self.run("token", "create", name, "--token-out", f"{name}.token")
+        return self.directory / f"{name}.token"
+
     def alarm(self, kind):
         alarms = self.json("status", check=False)["cluster"]["alarms"]
         return next((alarm["text"] for alarm in alarms if alarm["kind"] == kind), None)

@@ -43,6 +43,7 @@ def boto3(aws, arn):
 
 
 def encryption_sdk(aws, arn):
+    aws.use_roles(arn, "Encrypter", "Decrypter")
     providers, sdk = (
         AwsCryptographicMaterialProviders(MaterialProvidersConfig()),
         aws_encryption_sdk.EncryptionSDKClient(),
@@ -54,6 +55,7 @@ def encryption_sdk(aws, arn):
 
 
 def sops(aws, arn):
+    aws.use_roles(arn, "Encrypter", "Decrypter")
     (aws.site.directory / "secrets.yaml").write_text("password: hunter2\n")
     aws.run("sops", "encrypt", "--in-place", "--kms", arn, "--encryption-context", "a:b", "secrets.yaml")
     assert "hunter2" not in read(aws.site.directory / "secrets.yaml")
@@ -62,6 +64,7 @@ def sops(aws, arn):
 
 
 def tink(aws, arn):
+    aws.use_roles(arn, "Encrypter", "Decrypter")
     aead = awskms.new_client(boto3_client=aws.client(), key_uri=f"aws-kms://{arn}").get_aead(f"aws-kms://{arn}")
     ciphertext = aead.encrypt(b"hello", b"row 7")
     yield
@@ -82,14 +85,17 @@ def aws_command(aws, arn):
 def cosign(aws, _):
     key = ["--key", f"awskms://{aws.url.removeprefix('https://')}/alias/release"]
     aws.run("cosign", "generate-key-pair", "--kms", key[1])
+    aws.use_roles("release", "Signer", "Verifier")
     yield
     offline = ["--use-signing-config=false", "--tlog-upload=false"]
     aws.run("cosign", "sign-blob", "-y", *key, *offline, "--bundle", "b", "1.toml")
+    aws.use_roles("release", "Verifier")
     for verifier in (key, ["--key", "cosign.pub"]):
         aws.run("cosign", "verify-blob", *verifier, "--insecure-ignore-tlog", "--bundle", "b", "1.toml")
 
 
 def opentofu(aws, arn):
+    aws.use_roles(arn, "Encrypter", "Decrypter")
     (aws.site.directory / "main.tf").write_text(TOFU.replace("KEY", arn))
     aws.run("tofu", "init")
     aws.run("tofu", "apply", "-auto-approve")
@@ -102,6 +108,7 @@ def mongodb(aws, arn):
     from pymongo import MongoClient
     from pymongo.encryption import Algorithm, ClientEncryption
 
+    aws.use_roles(arn, "Encrypter", "Decrypter")
     site = aws.site
     (site.directory / "mongo").mkdir()
     site.spawn(

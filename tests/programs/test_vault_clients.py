@@ -12,7 +12,7 @@ import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-from support import listens, read, wait
+from support import Site, listens, read, wait
 from tink.integration import hcvault
 from vault_support import BAO, FULL, Server, b64, client_environment, kill_leader, start_conclave, wrap_for
 
@@ -51,6 +51,12 @@ def runner(site, kms):
     return lambda *command, **options: site.execute(*command, env=client_environment(site, kms), **options).stdout
 
 
+def with_roles(site: Site, kms: Server, key: str, *roles: str) -> Server:
+    """Returns the client of a new principal that has only the roles which the guide names."""
+    token = site.principal("-".join(roles).lower(), f"key:{key}", *roles)
+    return Server(kms.host, kms.port, read(token).strip(), site.directory / "pki/ca.pem")
+
+
 def hvac_client(site, kms, token=None):
     return hvac.Client(url=kms.url, token=token or kms.token, verify=str(site.directory / "pki/ca.pem"))
 
@@ -74,21 +80,23 @@ def test_the_transit_tests_of_hvac_pass(site, kms):
 
 
 def sops(site, kms):
-    run = runner(site, kms)
+    kms.put("keys/sops")
+    run, run_reader = (runner(site, with_roles(site, kms, "sops", role)) for role in ("Encrypter", "Decrypter"))
     (site.directory / "secrets.yaml").write_text("password: hunter2\n")
     run("sops", "encrypt", "--in-place", "--hc-vault-transit", f"{kms.url}/v1/transit/keys/sops", "secrets.yaml")
     assert "hunter2" not in read(site.directory / "secrets.yaml")
     yield
-    assert run("sops", "decrypt", "secrets.yaml") == "password: hunter2\n"
+    assert run_reader("sops", "decrypt", "secrets.yaml") == "password: hunter2\n"
 
 
 def python_clients(site, kms):
-    aead = hcvault.new_aead("/transit/keys/orders", hvac_client(site, kms))
+    writer, reader = (with_roles(site, kms, "orders", role) for role in ("Encrypter", "Decrypter"))
+    aead = hcvault.new_aead("/transit/keys/orders", hvac_client(site, writer))
     ciphertext = aead.encrypt(b"hello", b"")
     yield
     # hvac does not retry.
     assert hvac_client(site, kms).secrets.transit.rotate_key("orders")["data"]["latest_version"] == 2
-    assert hcvault.new_aead("/transit/keys/orders", hvac_client(site, kms)).decrypt(ciphertext, b"") == b"hello"
+    assert hcvault.new_aead("/transit/keys/orders", hvac_client(site, reader)).decrypt(ciphertext, b"") == b"hello"
 
 
 def bao_command(site, kms):
@@ -104,6 +112,8 @@ def bao_command(site, kms):
 
 
 def openbao_seal(site, kms):
+    kms.put("keys/unseal")
+    kms = with_roles(site, kms, "unseal", "Encrypter", "Decrypter")
     config = {
         "storage": {"raft": {"path": str(site.directory), "node_id": "a"}},
         "api_addr": f"http://{site.host}:8200",
@@ -131,6 +141,8 @@ def openbao_seal(site, kms):
 def cosign(site, kms):
     run, key = runner(site, kms), ["--key", "hashivault://release"]
     run("cosign", "generate-key-pair", "--kms", key[1])
+    run = runner(site, with_roles(site, kms, "release", "Signer", "Verifier"))
+    run_verifier = runner(site, with_roles(site, kms, "release", "Verifier"))
     yield
     run(
         "cosign",
@@ -144,12 +156,12 @@ def cosign(site, kms):
         "1.toml",
     )
     for verifier in (key, ["--key", "cosign.pub"]):
-        run("cosign", "verify-blob", *verifier, "--insecure-ignore-tlog", "--bundle", "b", "1.toml")
+        run_verifier("cosign", "verify-blob", *verifier, "--insecure-ignore-tlog", "--bundle", "b", "1.toml")
 
 
 def opentofu(site, kms):
-    run = runner(site, kms)
     kms.put("keys/state")
+    run = runner(site, with_roles(site, kms, "state", "Encrypter", "Decrypter"))
     (site.directory / "main.tf").write_text(TOFU)
     run("tofu", "init")
     run("tofu", "apply", "-auto-approve")
