@@ -10,6 +10,7 @@ mod backup;
 mod backup_schedule;
 mod certificates;
 mod cli_examples;
+mod credential_audit;
 mod data_plane_audit;
 mod dev;
 mod enable_all;

@@ -55,7 +55,7 @@ pub struct GlobalArgs {
     )]
     pub output: OutputFormat,
 
-    /// Retry a change with the request ID from its error message; the change runs at most once
+    /// Request ID for the audit log. Retry a change with the ID from its error message; the change runs at most once
     #[arg(long, value_name = "UUID[@INDEX]", value_parser = parse_request_id)]
     pub request_id: Option<RequestId>,
 
@@ -153,6 +153,10 @@ impl GlobalArgs {
         let client = builder.build().and_then(|client| match &self.reason {
             Some(reason) => client.with_approval_reason(reason),
             None => Ok(client),
+        });
+        let client = client.map(|client| match self.request_id {
+            Some(id) => client.with_audit_request_id(id),
+            None => client,
         });
         client.map_err(|error| match error.reason {
             Reason::Unauthenticated => CliError::Call(Box::new(error)),

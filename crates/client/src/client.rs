@@ -19,6 +19,7 @@ use crate::transport::node::NodeEndpoint;
 pub struct Client {
     pub(crate) inner: Arc<ClientState>,
     pub(crate) approval_reason: Option<HeaderValue>,
+    pub(crate) audit_request_id: Option<HeaderValue>,
     /// The context from which keys are derived; empty for none.
     pub(crate) context: Vec<u8>,
     pub(crate) timeout: Duration,
@@ -44,6 +45,7 @@ impl Client {
             inner: Arc::new(ClientState { nodes, caller, preferred }),
             timeout,
             approval_reason: None,
+            audit_request_id: None,
             context: Vec::new(),
         }
     }
@@ -59,6 +61,13 @@ impl Client {
         })?;
         let value = HeaderValue::try_from(value).expect("an encoded reason is printable ASCII");
         Ok(Client { approval_reason: Some(value), ..self.clone() })
+    }
+
+    /// Returns a client whose key uses and refused reads have this request ID in their audit records. A change has the
+    /// request ID of its message. The client shares the connections of this one.
+    #[must_use]
+    pub fn with_audit_request_id(&self, id: crate::request_id::RequestId) -> Client {
+        Client { audit_request_id: HeaderValue::try_from(id.id.to_string()).ok(), ..self.clone() }
     }
 
     /// Returns a client whose calls may each take `timeout`, all attempts together. It shares the connections of this

@@ -258,7 +258,7 @@ settings! {
     /// The `[audit]` configuration section: audit log retention, durability and sinks.
     pub struct AuditLogConfig {
         /// The disk space limit for the data-plane audit log in `audit/`, in MiB; 64 to 1 048 576. The oldest records
-        /// are deleted first. Default: 4 096, about 34 million records.
+        /// are deleted first. Default: 4 096, about 30 million records.
         pub keep_mib: u64 = 4_096 => Number(64, 1_048_576),
         /// How many days this node retains control-plane audit records; 30 to 36 500. Default: 400.
         pub keep_days: u64 = 400 => Number(30, 36_500),

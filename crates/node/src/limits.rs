@@ -108,3 +108,10 @@ pub const FREE_PART: u64 = 10;
 
 /// A connection is closed this long after carrying a share, which zeroes its buffers. The client reconnects.
 pub const CLOSE_DELAY_AFTER_SHARE: Duration = Duration::from_secs(2);
+
+/// The shortest interval between warnings about untrusted client certificates, which anyone can cause.
+pub const IGNORED_CERTIFICATE_WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// How long a connection whose certificate is not trusted may stay open without presenting another credential. The
+/// certificate may have become valid meanwhile, which only a new connection finds out.
+pub const IGNORED_CERTIFICATE_GRACE: Duration = Duration::from_secs(10);

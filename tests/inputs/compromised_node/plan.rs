@@ -104,7 +104,13 @@ fn callers(admin: &TokenRecord) -> impl Iterator<Item = Caller> {
     let credentials = [
         CredentialRef::Token(token),
         CredentialRef::Certificate("conclave://test/principal/admin".to_owned(), None),
-        CredentialRef::Subject { issuer, subject, expires_at_ms: u64::MAX, groups: [].into() },
+        CredentialRef::Subject {
+            issuer,
+            subject,
+            expires_at_ms: u64::MAX,
+            groups: [].into(),
+            pattern: None,
+        },
         CredentialRef::Approval(ApprovalId(Uuid::nil())),
     ];
     let named = credentials.map(|credential| Caller::Principal { principal, credential });
@@ -122,5 +128,6 @@ pub fn proposal(number: u128, caller: &Caller, command: &Command) -> Proposal {
         proof: None,
         source: None,
         reason: None,
+        client_request: None,
     }
 }

@@ -2,6 +2,7 @@
 
 use super::{AccessService, parse_credentials};
 use conclave_core::access::roles::Action;
+use conclave_core::feature_levels;
 use conclave_core::machine::command::{
     AddCredential, AddIssuer, Command, RemoveIssuer, RevokeCredential,
 };
@@ -9,6 +10,7 @@ use conclave_core::machine::outcome::Effect;
 use conclave_core::ports::replica::AppliedStateRecords;
 use conclave_core::state::State;
 use conclave_proto::{rpc, v1};
+use conclave_service::access::jwt_verifier::at_url;
 use conclave_service::access::render;
 use conclave_service::error::ApiError;
 use conclave_service::request::call_context::CallContext;
@@ -62,6 +64,12 @@ impl AccessService {
     ) -> Result<v1::IssuerAnswer, ApiError> {
         let asked = call.asked::<rpc::AddIssuer>(request)?;
         let issuer = parse_credentials::issuer(request)?;
+        let point = self.ctx.fresh(call).await?;
+        if at_url(&point.view, &issuer.url).any(|other| other.name != issuer.name) {
+            point.judge(call, Action::ManagePrincipals)?;
+            point.check_level(feature_levels::SHARED_LOGINS)?;
+            self.ctx.issuers.check_distinct_keys(&point.view, &issuer).await?;
+        }
         let command = || Command::AddIssuer(AddIssuer { issuer: issuer.clone() });
         self.change_issuer(call, asked, &issuer.name, command).await
     }

@@ -2,7 +2,9 @@
 
 use conclave_core::access::credentials::Credential;
 use conclave_core::access::issuers::{IssuerRecord, JwtAlgorithm};
+use conclave_core::access::subject_patterns;
 use conclave_core::limits::CERTIFICATE_URI_BYTES;
+use conclave_core::machine::outcome::IssuerProblem;
 use conclave_formats::limits::MAX_ASSERTED;
 use conclave_formats::names;
 use conclave_proto::v1;
@@ -31,6 +33,8 @@ pub fn credential(given: Option<&Given>, config: &ApiConfig) -> Result<Credentia
         Given::CertSan(uri) => {
             cert_san(uri, config)?.map(Credential::Certificate).ok_or_else(needed)
         }
+        Given::JwtSubjectPattern(text) => pattern("jwt_subject_pattern", text),
+        Given::JwtSubject(text) if text.contains('*') => pattern("jwt_subject", text),
         Given::JwtSubject(text) => {
             let (issuer, subject) = of_issuer("jwt_subject", text)?;
             Ok(Credential::Subject { issuer, subject })
@@ -42,6 +46,17 @@ pub fn credential(given: Option<&Given>, config: &ApiConfig) -> Result<Credentia
             Ok(Credential::SigningKey(key))
         }
     }
+}
+
+/// Parses `ISSUER:PREFIX*`.
+fn pattern(field: &str, text: &str) -> Result<Credential, ApiError> {
+    let (issuer, pattern) = of_issuer(field, text)?;
+    let prefix = pattern.strip_suffix('*').ok_or(IssuerProblem::PatternForm);
+    let prefix = prefix.and_then(|it| subject_patterns::check_prefix(it).map(|()| it.to_owned()));
+    Ok(Credential::SubjectPattern {
+        issuer,
+        prefix: prefix.map_err(|it| ApiError::field(field, it))?,
+    })
 }
 
 /// Validates the group of a role binding: a local group name, or `ISSUER:GROUP` for a group asserted in JWTs.

@@ -4,9 +4,13 @@ use crate::handler_macro::handlers;
 use crate::middleware::REFLECTION_CALL;
 use conclave_core::access::roles::Action;
 use conclave_core::audit::actions;
+use conclave_core::audit::client_request::ClientRequestId;
+use conclave_core::audit::journal::call_filter::CallFilter;
 use conclave_core::audit::journal::search::{
     AuditSearchQuery, AuditSearchResult, NewestRecordCollector, merged,
 };
+use conclave_core::feature_levels;
+use conclave_core::limits::CERTIFICATE_URI_BYTES;
 use conclave_core::state::State;
 use conclave_formats::values::name::choose;
 use conclave_proto::v1;
@@ -95,6 +99,7 @@ impl AuditService {
             kept_since: Some(found.kept_since_ms).filter(|since| *since > 0).map(timestamp),
             missing_nodes,
             damaged_nodes,
+            filtered_by_call: search.call.is_some(),
         })
     }
 
@@ -162,6 +167,7 @@ impl AuditService {
             action: action.cloned(),
             limit: u32::try_from(validate::limit(request.limit)?).unwrap_or(u32::MAX),
             anchors: Some(request.anchors),
+            call: call_filter(point, request)?,
         })
     }
 
@@ -181,9 +187,7 @@ impl AuditService {
                     break;
                 };
                 for record in page {
-                    let wanted =
-                        search.wants(record.at_ms, record.principal, record.key, &record.action);
-                    if wanted {
+                    if search.wants_change(&record) {
                         newest.add(record.into());
                     }
                 }
@@ -207,8 +211,41 @@ impl AuditService {
 
 /// Whether a request reads whole chains. With a filter, a placeholder would reveal a field of the removed record.
 fn is_for_verification(request: &v1::ListAuditRequest) -> bool {
-    request.anchors
-        && [&request.key, &request.principal, &request.action].iter().all(|it| it.is_empty())
+    let v1::ListAuditRequest { key, principal, action, credential, subject, .. } = request;
+    let filters = [key, principal, action, credential, subject, &request.request];
+    request.anchors && filters.iter().all(|it| it.is_empty())
+}
+
+/// Parses the criteria that select calls. None is looked up, because records outlive their credentials.
+fn call_filter(
+    point: &ViewAndTime,
+    request: &v1::ListAuditRequest,
+) -> Result<Option<CallFilter>, ApiError> {
+    let given = |field: &str, text: &str| match text.len() {
+        0 => Ok(None),
+        1..=CERTIFICATE_URI_BYTES => Ok(Some(text.to_owned())),
+        _ => {
+            Err(ApiError::field(field, format!("must have at most {CERTIFICATE_URI_BYTES} bytes")))
+        }
+    };
+    let credential = given("credential", &request.credential)?.map(|text| {
+        let token = validate::token_id(&text).ok().map(|id| id.to_string());
+        token.or_else(|| text.contains(':').then_some(text)).ok_or_else(|| {
+            let allowed = "expected the ID of a token, an access key or another credential, as listings show it";
+            ApiError::field("credential", allowed)
+        })
+    });
+    let filter = CallFilter {
+        request: given("request", &request.request)?
+            .map(|it| ClientRequestId::parse(it.as_bytes()).id),
+        credential: credential.transpose()?,
+        subject: given("subject", &request.subject)?,
+    };
+    if filter == CallFilter::default() {
+        return Ok(None);
+    }
+    point.check_level(feature_levels::CREDENTIALS_AUDITED)?;
+    Ok(Some(filter))
 }
 
 #[cfg(test)]

@@ -98,6 +98,11 @@ impl FakeCluster {
         self.committed.lock().log.len() as u64
     }
 
+    /// The feature level after the last committed entry.
+    pub(super) fn feature_level(&self) -> u32 {
+        State(&self.committed.lock().records).machine().feature_level()
+    }
+
     /// Returns the records, state digest and log index after all committed entries.
     pub fn newest(&self) -> (MemoryRecords, StateDigest, u64) {
         let committed = self.committed.lock();
@@ -180,6 +185,7 @@ impl FakeCluster {
             proof: None,
             source: None,
             reason: None,
+            client_request: None,
         })
     }
 

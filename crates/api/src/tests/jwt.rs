@@ -21,13 +21,13 @@ const URL: &str = "https://shop.okta.example";
 const START_S: u64 = 1_798_761_600;
 
 /// A key pair that signs test JWTs.
-struct TestJwtSigner {
+pub(super) struct TestJwtSigner {
     id: &'static str,
     pair: Ed25519KeyPair,
 }
 
 impl TestJwtSigner {
-    fn new(id: &'static str, seed: u8) -> TestJwtSigner {
+    pub(super) fn new(id: &'static str, seed: u8) -> TestJwtSigner {
         TestJwtSigner { id, pair: Ed25519KeyPair::from_seed_unchecked(&[seed; 32]).unwrap() }
     }
 
@@ -36,19 +36,19 @@ impl TestJwtSigner {
         json!({"kty": "OKP", "crv": "Ed25519", "kid": self.id, "use": "sig", "x": x})
     }
 
-    fn sign(&self, claims: &Value) -> String {
+    pub(super) fn sign(&self, claims: &Value) -> String {
         let header = Header { kid: Some(self.id.to_owned()), ..Header::new(Algorithm::EdDSA) };
         let key = self.pair.to_pkcs8().unwrap();
         jsonwebtoken::encode(&header, claims, &EncodingKey::from_ed_der(key.as_ref())).unwrap()
     }
 }
 
-fn key_set(signers: &[&TestJwtSigner]) -> String {
+pub(super) fn key_set(signers: &[&TestJwtSigner]) -> String {
     json!({"keys": signers.iter().map(|signer| signer.jwk()).collect::<Vec<_>>()}).to_string()
 }
 
 /// Returns the claims of alice's JWT, with the claim `name` set to `value`.
-fn claims(name: &str, value: Value) -> Value {
+pub(super) fn claims(name: &str, value: Value) -> Value {
     let mut claims = json!({
         "iss": URL, "sub": "alice@shop", "aud": "conclave", "exp": START_S + 3_600,
         "groups": ["platform", "unheard-of"],
@@ -57,7 +57,7 @@ fn claims(name: &str, value: Value) -> Value {
     claims
 }
 
-fn issuer(jwks: String) -> v1::AddIssuerRequest {
+pub(super) fn issuer(jwks: String) -> v1::AddIssuerRequest {
     v1::AddIssuerRequest {
         request_id: request_id(),
         name: "okta".to_owned(),
@@ -83,7 +83,7 @@ async fn company(jwks: String) -> (Arc<FakeCluster>, TestCaller) {
     (cluster, admin)
 }
 
-async fn random(actor: &TestCaller) -> Result<(), Status> {
+pub(super) async fn random(actor: &TestCaller) -> Result<(), Status> {
     actor.random(v1::RandomRequest::default()).await.map(drop)
 }
 

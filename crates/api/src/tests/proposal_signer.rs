@@ -47,6 +47,7 @@ async fn what_nobody_has_proven_is_refused_whoever_proposes_it() {
         proof: None,
         source: None,
         reason: None,
+        client_request: None,
     };
     assert_eq!(cluster.commit(forged).outcome, Outcome::Refused(Refusal::NotProven));
 }

@@ -61,9 +61,13 @@ pub(crate) async fn run(verb: AccessKeySubcommand, globals: &GlobalArgs) -> CliR
                     key.instance.clone(),
                     account(key),
                     expires,
+                    super::token::last_use(key),
                 ]
             });
-            let text = table::table(["ID", "PRINCIPAL", "INSTANCE", "ACCOUNT", "EXPIRES"], rows);
+            let text = table::table(
+                ["ID", "PRINCIPAL", "INSTANCE", "ACCOUNT", "EXPIRES", "LAST USED"],
+                rows,
+            );
             Ok(CommandOutput::new(
                 json!({"access_keys": keys.iter().map(key_json).collect::<Vec<_>>()}),
                 text,
@@ -165,6 +169,7 @@ fn key_json(key: &v1::Token) -> Value {
         "created_at": time_json(key.created_at),
         "expires_at": time_json(key.expires_at),
         "revoked": key.revoked,
+        "last_used_at": time_json(key.last_used_at),
     })
 }
 

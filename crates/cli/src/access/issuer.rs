@@ -14,6 +14,9 @@ use serde_json::{Value, json};
 #[derive(Debug, Subcommand)]
 pub enum IssuerSubcommand {
     /// Trust an OpenID Connect (OIDC) issuer, or change its settings; the URL of a name cannot be changed later
+    ///
+    /// Several issuers, such as two Kubernetes clusters, can have the same URL if their keys differ. All but one of them
+    /// need --jwks-file, and their logins count for no approval.
     Add {
         /// Name for the issuer: 1 to 64 characters from a-z 0-9 . _ @ -
         name: String,

@@ -290,7 +290,9 @@ fn text(approval: &v1::Approval) -> String {
     let agreed: Vec<_> = requester.into_iter().chain(agreed).collect();
     let note = match (votes(approval) < agreed.len(), approval.by_access_key) {
         (true, _) => " (not all of them count)",
-        (false, true) => " (the requester used an access key, which does not count)",
+        (false, true) => {
+            " (the requester used an access key or another credential that does not count)"
+        }
         (false, false) => "",
     };
     let exactly = bundle::statement(approval).filter(|_| approval.signed);

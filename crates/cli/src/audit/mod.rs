@@ -63,6 +63,15 @@ struct AuditFilterArgs {
     /// Show only this command or operation, such as DisableKey or Decrypt
     #[arg(long, value_name = "NAME")]
     action: Option<String>,
+    /// Show only calls with this credential: a token ID, an access key ID, or an ID from `principal credential list`
+    #[arg(long, value_name = "ID")]
+    credential: Option<String>,
+    /// Show only calls whose JWT had this `sub` claim
+    #[arg(long, value_name = "SUB")]
+    subject: Option<String>,
+    /// Show only this request, by the request ID or correlation ID that its client saw
+    #[arg(long, value_name = "ID")]
+    request: Option<String>,
 }
 
 impl AuditSubcommand {
@@ -79,6 +88,9 @@ impl AuditFilterArgs {
             principal: text(&self.principal),
             key: text(&self.key),
             action: text(&self.action),
+            credential: text(&self.credential),
+            subject: text(&self.subject),
+            request: text(&self.request),
             ..Default::default()
         }
     }
@@ -221,6 +233,11 @@ pub fn record_json(record: &v1::AuditRecord) -> Value {
         "about": (!record.about.is_empty()).then(|| json!(record.about)),
         "principal_id": text_json(&record.principal_id),
         "source": text_json(&record.source),
+        "credential": text_json(&record.credential),
+        "subject": text_json(&record.subject),
+        "session": text_json(&record.session),
+        "access_key_id": text_json(&record.access_key_id),
+        "correlation_id": text_json(&record.correlation_id),
         "approved_by": record.approved_by,
         "key_aliases": record.key_aliases,
         "key_instance": text_json(&record.key_instance),
@@ -248,7 +265,17 @@ fn text(
     let mut text = match records {
         [] => "no matching records\n".to_owned(),
         _ => table::table(
-            ["TIME", "PRINCIPAL", "ACTION", "ABOUT", "OUTCOME", "NODE", "SOURCE"],
+            [
+                "TIME",
+                "PRINCIPAL",
+                "ACTION",
+                "ABOUT",
+                "OUTCOME",
+                "NODE",
+                "SOURCE",
+                "CREDENTIAL",
+                "REQUEST",
+            ],
             rows,
         ),
     };
@@ -267,8 +294,9 @@ fn text(
     text
 }
 
-/// Returns the table cells of an audit record: time, principal, action, subject, outcome, node and source.
-fn line(record: &v1::AuditRecord) -> [String; 7] {
+/// Returns the table cells of an audit record: time, principal, action, object, outcome, node, source, credential and
+/// request ID.
+fn line(record: &v1::AuditRecord) -> [String; 9] {
     let mut outcome = match record.reason.as_str() {
         "" => verdict(record).to_owned(),
         reason => format!("{} {reason}", verdict(record)),
@@ -280,6 +308,13 @@ fn line(record: &v1::AuditRecord) -> [String; 7] {
         Some(alias) => format!("{}/{alias} ({})", record.key_instance, record.key_id),
         None => record.key_id.clone(),
     };
+    let credential = match &record.credential {
+        _ if !record.access_key_id.is_empty() => record.access_key_id.clone(),
+        pattern if pattern.ends_with('*') => format!("{pattern} as {}", record.subject),
+        id => id.clone(),
+    };
+    let request =
+        if record.correlation_id.is_empty() { &record.request_id } else { &record.correlation_id };
     [
         time_or_empty(record.at),
         record.principal.clone(),
@@ -288,6 +323,8 @@ fn line(record: &v1::AuditRecord) -> [String; 7] {
         outcome,
         if record.node == 0 { String::new() } else { record.node.to_string() },
         record.source.clone(),
+        credential,
+        request.clone(),
     ]
 }
 
@@ -327,6 +364,8 @@ mod tests {
             reason: "KEY_STATE".to_owned(),
             request_id: "r1".to_owned(),
             source: "192.0.2.7".to_owned(),
+            credential: "jwt-pattern:k:a:*".to_owned(),
+            subject: "a:b".to_owned(),
             approved_by: vec!["bob".to_owned()],
             key_aliases: vec!["till".to_owned()],
             key_instance: "shop".to_owned(),
@@ -341,12 +380,14 @@ mod tests {
                 "request_id": "r1", "bytes": null, "about": null, "principal_id": null,
                 "chains": null, "source": "192.0.2.7", "approved_by": ["bob"],
                 "key_aliases": ["till"], "key_instance": "shop",
+                "credential": "jwt-pattern:k:a:*", "subject": "a:b", "session": null,
+                "access_key_id": null, "correlation_id": null,
             })
         );
         assert_eq!(
             text(&[disabled], time(0), Some(time(1)), &[2]),
-            "TIME                  PRINCIPAL  ACTION      ABOUT           OUTCOME                             NODE  SOURCE\n\
-             2026-11-21T10:00:00Z  ann        DisableKey  shop/till (k1)  refused KEY_STATE, approved by bob        192.0.2.7\n\
+            "TIME                  PRINCIPAL  ACTION      ABOUT           OUTCOME                             NODE  SOURCE     CREDENTIAL                REQUEST\n\
+             2026-11-21T10:00:00Z  ann        DisableKey  shop/till (k1)  refused KEY_STATE, approved by bob        192.0.2.7  jwt-pattern:k:a:* as a:b  r1\n\
              \n\
              Showing all matching records since 2026-11-21T09:58:20Z, but some records before \
              2026-11-21T09:58:21Z were deleted to free space. Use records could not be fetched from node 2.\n"

@@ -100,9 +100,9 @@ fn print(records: &[v1::AuditRecord], globals: &GlobalArgs) -> Result<(), CliErr
         OutputFormat::Json => format!("{}\n", record_json(record)),
         // Use typical column widths, because the widths of future records are unknown.
         OutputFormat::Table => {
-            let [time, who, action, about, outcome, node, source] = line(record);
+            let [time, who, action, about, outcome, node, source, credential, request] = line(record);
             let text = format!(
-                "{time:<24}  {who:<10}  {action:<15}  {about}  {outcome}  {node}  {source}"
+                "{time:<24}  {who:<10}  {action:<15}  {about}  {outcome}  {node}  {source}  {credential}  {request}"
             );
             format!("{}\n", output::escape_hidden_chars(text.trim_end()))
         }

@@ -211,6 +211,9 @@ impl AttemptSender {
         if let Some(reason) = &call.reason {
             headers.insert(conclave_formats::approval_reason::HEADER, reason.clone());
         }
+        if let Some(id) = &call.audit_request_id {
+            headers.insert(conclave_formats::metadata::REQUEST_ID, id.clone());
+        }
         let mut message = Request::new(call.request.clone());
         *message.metadata_mut() = MetadataMap::from_headers(headers);
         message.set_timeout(left.saturating_sub(RESPONSE_SLACK.min(left / 10)));

@@ -17,6 +17,8 @@ pub(crate) struct EncodedCall {
     pub(crate) request: Bytes,
     /// See [`crate::Client::with_approval_reason`].
     pub(crate) reason: Option<HeaderValue>,
+    /// See [`crate::Client::with_audit_request_id`].
+    pub(crate) audit_request_id: Option<HeaderValue>,
     pub(crate) decode: fn(Bytes) -> Result<AnyResponse, Status>,
 }
 
@@ -28,6 +30,12 @@ impl EncodedCall {
         A: Message + Default + 'static,
     {
         let decode = |bytes| Ok(Box::new(codec::decode::<A>(bytes)?) as AnyResponse);
-        EncodedCall { path, request: request.encode_to_vec().into(), reason: None, decode }
+        EncodedCall {
+            path,
+            request: request.encode_to_vec().into(),
+            reason: None,
+            audit_request_id: None,
+            decode,
+        }
     }
 }

@@ -23,6 +23,16 @@ pub enum Credential {
     /// An Ed25519 public key for signing approvals. It cannot be used to log in.
     #[n(2)]
     SigningKey(#[cbor(n(0), with = "minicbor::bytes")] [u8; 32]),
+    /// All subjects of an issuer that begin with a prefix. A `Subject` that ends in `*` is not a pattern.
+    #[n(3)]
+    SubjectPattern {
+        /// Name of the issuer.
+        #[n(0)]
+        issuer: String,
+        /// The pattern without its `*`.
+        #[n(1)]
+        prefix: String,
+    },
 }
 
 impl Credential {
@@ -30,10 +40,34 @@ impl Credential {
     pub fn id(&self) -> String {
         match self {
             Self::Certificate(uri) => uri.clone(),
-            Self::Subject { issuer, subject } => format!("jwt:{issuer}:{subject}"),
+            Self::Subject { issuer, subject } => subject_id(issuer, subject),
+            Self::SubjectPattern { issuer, prefix } => pattern_id(issuer, prefix),
             Self::SigningKey(key) => format!("ed25519:{}", crate::codec::hex(key)),
         }
     }
+
+    /// The name of the issuer whose JWTs this credential accepts.
+    pub fn issuer(&self) -> Option<&str> {
+        match self {
+            Self::Subject { issuer, .. } | Self::SubjectPattern { issuer, .. } => Some(issuer),
+            Self::Certificate(_) | Self::SigningKey(_) => None,
+        }
+    }
+}
+
+/// The id of the credential for one subject of an issuer.
+pub fn subject_id(issuer: &str, subject: &str) -> String {
+    ["jwt:", issuer, ":", subject].concat()
+}
+
+/// The id of the credential for the subjects that begin with `prefix`.
+pub(crate) fn pattern_id(issuer: &str, prefix: &str) -> String {
+    ["jwt-pattern:", issuer, ":", prefix, "*"].concat()
+}
+
+/// The id of the credential through which a JWT was accepted. `pattern` is the prefix that it has matched, if any.
+pub(crate) fn jwt_id(issuer: &str, subject: &str, pattern: Option<&str>) -> String {
+    pattern.map_or_else(|| subject_id(issuer, subject), |prefix| pattern_id(issuer, prefix))
 }
 
 /// A credential of a principal.

@@ -7,6 +7,7 @@ use crate::access::Resource;
 use crate::access::credentials::Credential;
 use crate::access::grant::{Scope, Subject};
 use crate::access::model::{BindingRecord, PrincipalRecord, TokenRecord};
+use crate::access::shared_logins;
 use crate::ids::PrincipalId;
 use crate::limits;
 use crate::machine::context::ApplyContext;
@@ -14,12 +15,17 @@ use crate::machine::outcome::Refusal;
 use crate::state::State;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The most approvers that a refusal names. It is stored for retries, and must fit into a response's metadata.
+const NAMED_APPROVERS: usize = 10;
+
 /// The enabled principals with their bindings and tokens, read once for many policies.
 pub struct ApproverRoster<'a> {
     state: &'a State<'a>,
     principals: BTreeMap<PrincipalId, PrincipalRecord>,
     bindings: BTreeMap<Scope, Vec<(PrincipalId, BindingRecord)>>,
     tokens: BTreeMap<PrincipalId, Vec<TokenRecord>>,
+    /// The issuers whose logins cannot vote.
+    shared_issuers: BTreeSet<String>,
 }
 
 impl<'a> ApproverRoster<'a> {
@@ -36,7 +42,9 @@ impl<'a> ApproverRoster<'a> {
             }
             principals.insert(who.id, who);
         }
-        ApproverRoster { state, principals, bindings, tokens: live_tokens(state, now_ms) }
+        let (tokens, shared_issuers) =
+            (live_tokens(state, now_ms), shared_logins::issuers_sharing_url(state));
+        ApproverRoster { state, principals, bindings, tokens, shared_issuers }
     }
 
     /// How many approvers a cluster or instance policy lacks. Each needs an accepted role and login credential.
@@ -85,12 +93,28 @@ impl<'a> ApproverRoster<'a> {
         approving.filter_map(|(id, binding)| Some((self.principals.get(id)?, binding))).collect()
     }
 
-    /// The entitlements of each way in which a principal can log in.
+    /// The names of the principals that can approve anywhere within the place of a policy, and have an accepted login.
+    fn approvers_within(&self, need: &PolicyInForce) -> BTreeSet<String> {
+        let near = self.bindings.iter().filter(|(at, _)| overlaps(self.state, **at, need.place));
+        let approving = near.flat_map(|(_, bindings)| bindings);
+        let approving = approving.filter(|(_, it)| need.policy.is_approver(it.grant.role));
+        let able = approving.filter_map(|(id, binding)| {
+            let who = self.principals.get(id)?;
+            let accepted = AcceptedEntitlements::by(self.state, need, *id);
+            let counts = |it: &Vec<Entitlement>| accepted.lacks(who, binding, it).is_empty();
+            self.logins(who).iter().any(counts).then(|| who.name.clone())
+        });
+        able.collect()
+    }
+
+    /// The entitlements of each way in which a principal can log in and vote.
     fn logins(&self, who: &PrincipalRecord) -> Vec<Vec<Entitlement>> {
         let works = |credential: &Credential| match credential {
             Credential::Certificate(_) => true,
-            Credential::Subject { issuer, .. } => self.state.issuer(issuer).is_some(),
-            Credential::SigningKey(_) => false,
+            Credential::Subject { issuer, .. } => {
+                self.state.issuer(issuer).is_some() && !self.shared_issuers.contains(issuer)
+            }
+            Credential::SubjectPattern { .. } | Credential::SigningKey(_) => false,
         };
         let credentials = who.credentials().filter(works);
         let credentials =
@@ -107,10 +131,28 @@ pub fn has_unsatisfiable_policy(state: &State<'_>, now_ms: u64) -> bool {
         return false;
     }
     let roster = std::cell::LazyCell::new(|| ApproverRoster::read(state, now_ms));
+    all_policies(state).any(|need| roster.shortfall(&need) > 0)
+}
+
+/// The names of the approvers that can vote only through `issuer`, and without whom a policy has too few.
+pub(crate) fn dependent_on_issuer(state: &State<'_>, issuer: &str, now_ms: u64) -> Vec<String> {
+    let with = std::cell::LazyCell::new(|| ApproverRoster::read(state, now_ms));
+    let without = std::cell::LazyCell::new(|| {
+        let mut roster = ApproverRoster::read(state, now_ms);
+        roster.shared_issuers.insert(issuer.to_owned());
+        roster
+    });
+    let short = all_policies(state).filter(|need| without.shortfall(need) > 0);
+    let lost = short.flat_map(|it| &with.approvers_within(&it) - &without.approvers_within(&it));
+    lost.collect::<BTreeSet<_>>().into_iter().take(NAMED_APPROVERS).collect()
+}
+
+/// The policies of the cluster, of its open instances and of their keys.
+fn all_policies(state: &State<'_>) -> impl Iterator<Item = PolicyInForce> {
     let open = state.instances().into_iter().filter(|it| it.closing.is_none());
-    let mut scopes = [Scope::Cluster].into_iter().chain(open.map(|it| Scope::Instance(it.id)));
+    let scopes = [Scope::Cluster].into_iter().chain(open.map(|it| Scope::Instance(it.id)));
     // A key's policy also guards the role bindings of its instance, so it needs its approvers there.
-    scopes.any(|it| in_force_within(state, it).iter().any(|need| roster.shortfall(need) > 0))
+    scopes.flat_map(move |scope| in_force_within(state, scope))
 }
 
 /// Whether one scope contains the other.

@@ -1,5 +1,6 @@
 //! Audit attributes of a command other than its key: object ids, or names for objects without an id.
 
+use crate::access::document::{AccessDocument, Allowance};
 use crate::access::grant::{Grant, Scope, Subject};
 use crate::access::restriction::Restriction;
 use crate::access::roles::Action;
@@ -20,6 +21,16 @@ impl AuditFacts {
     pub const SOURCE: &str = "source";
     /// The name of the attribute that holds the approvers' ids, separated by commas.
     pub const APPROVED_BY: &str = "approved_by";
+    /// The name of the attribute that holds the id of a grant or an access policy.
+    pub const DOCUMENT: &str = "binding_source";
+    /// The name of the attribute that holds the id of the caller's lasting credential.
+    pub const CALLER_CREDENTIAL: &str = "caller_credential";
+    /// The name of the attribute that holds the subject of the caller's JWT.
+    pub const CALLER_SUBJECT: &str = "caller_subject";
+    /// The name of the attribute that holds the id of the caller's session or login token.
+    pub const CALLER_SESSION: &str = "caller_session";
+    /// The name of the attribute that holds the client's request id, if that is no UUID.
+    pub const CORRELATION_ID: &str = "correlation_id";
 
     /// The principals that approved the command; [`PrincipalId::NOBODY`] represents the custodians.
     pub fn approvers(&self) -> impl Iterator<Item = PrincipalId> {
@@ -85,6 +96,23 @@ impl AuditFacts {
         let names = |all: &BTreeSet<Action>| all.iter().map(Action::to_string).collect::<Vec<_>>();
         let only = actions.as_ref().map(|all| names(all).join(","));
         self.and_some("only", only).and_some("context", context.as_ref())
+    }
+
+    /// Adds the id of a grant or an access policy and what it allows, but not its text.
+    pub(crate) fn and_document(self, document: Option<&AccessDocument>) -> Self {
+        let Some(AccessDocument { id, text: _, allowances, retirers }) = document else {
+            return self;
+        };
+        let allowed = |Allowance { principal, actions, context }: &Allowance| {
+            let actions: Vec<_> = actions.iter().map(Action::to_string).collect();
+            let condition = context.as_ref().map_or_else(String::new, |it| format!(" if {it}"));
+            format!("{principal}: {}{condition}", actions.join(","))
+        };
+        let allows: Vec<_> = allowances.iter().map(allowed).collect();
+        let retirers: Vec<_> = retirers.iter().map(ToString::to_string).collect();
+        self.and(Self::DOCUMENT, id)
+            .and_some("allows", (!allows.is_empty()).then(|| allows.join("; ")))
+            .and_some("retirers", (!retirers.is_empty()).then(|| retirers.join(",")))
     }
 
     pub(crate) fn and_some(self, name: &str, value: Option<impl ToString>) -> Self {

@@ -4,6 +4,8 @@
 pub mod actions;
 pub mod attempt;
 pub mod attributes;
+pub mod caller_credential;
+pub mod client_request;
 pub(crate) mod commands;
 pub mod journal;
 pub mod model;

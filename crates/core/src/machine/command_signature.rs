@@ -54,8 +54,17 @@ impl CommandSignature {
 
 /// Hashes all fields of a proposal except its signature.
 pub fn digest(proposal: &Proposal) -> [u8; 32] {
-    let Proposal { caller, request, request_digest, seen_index, command, proof: _, source, reason } =
-        proposal;
+    let Proposal {
+        caller,
+        request,
+        request_digest,
+        seen_index,
+        command,
+        proof: _,
+        source,
+        reason,
+        client_request,
+    } = proposal;
     let mut form = CanonicalHasher::new("conclave proposal v1");
     form.bytes(&codec::encode(caller))
         .bytes(request.bytes())
@@ -68,6 +77,9 @@ pub fn digest(proposal: &Proposal) -> [u8; 32] {
     }
     if let Some(reason) = reason {
         form.text("reason").text(reason);
+    }
+    if let Some(client_request) = client_request {
+        form.text("client request").bytes(&codec::append(client_request, Vec::new()));
     }
     form.finish()
 }

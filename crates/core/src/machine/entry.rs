@@ -4,6 +4,7 @@ use super::command::Command;
 use super::command_signature::CommandSignature;
 use super::idempotency::RequestFingerprint;
 pub use crate::access::caller::{Caller, CredentialRef};
+use crate::audit::client_request::ClientRequestId;
 use crate::ids::RequestId;
 pub use crate::time::{EntryTime, reached_by_majority};
 use minicbor::{Decode, Encode};
@@ -49,9 +50,18 @@ pub struct Proposal {
     /// The caller's reason, for approvers. Always `None` below [`crate::feature_levels::APPROVAL_REASONS`].
     #[n(7)]
     pub reason: Option<String>,
+    /// The id by which the client knows its request, if that is not `request`. Absent below
+    /// [`crate::feature_levels::CREDENTIALS_AUDITED`].
+    #[n(8)]
+    pub client_request: Option<Box<ClientRequestId>>,
 }
 
 impl Proposal {
+    /// The request id for audit records and key histories.
+    pub(crate) fn recorded_request(&self) -> RequestId {
+        self.client_request.as_ref().map_or(self.request, |it| it.id)
+    }
+
     /// The fields that the idempotency table uses to recognize a retry.
     pub(crate) fn asked(&self) -> RequestFingerprint {
         RequestFingerprint {

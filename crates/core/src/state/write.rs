@@ -154,9 +154,10 @@ impl StateMut<'_> {
         }
     }
 
-    /// Removes the mapping from a credential to its principal.
+    /// Removes the mapping from a credential to its principal, and its last use.
     pub(crate) fn delete_credential(&mut self, id: &str) {
         self.0.delete(Table::CertificateNames, id.as_bytes());
+        self.0.delete(Table::CredentialUses, id.as_bytes());
     }
 
     /// Writes an issuer.
@@ -183,6 +184,7 @@ impl StateMut<'_> {
     pub fn delete_token(&mut self, token: TokenId) {
         self.move_token(token, None);
         self.0.delete(Table::Tokens, token.bytes());
+        self.0.delete(Table::CredentialUses, token.to_string().as_bytes());
     }
 
     fn move_token(&mut self, token: TokenId, after: Option<u64>) {

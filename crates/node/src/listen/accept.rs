@@ -3,7 +3,6 @@
 use std::io;
 use std::sync::Arc;
 
-use rustls::ServerConfig;
 use tokio::net::TcpListener;
 
 use super::connection::AcceptedConnection;
@@ -11,6 +10,7 @@ use super::protocol::ProtocolHandler;
 use super::proxies::is_trusted;
 use super::workers::ApiWorkerPool;
 use crate::limits::ACCEPT_RETRY;
+use crate::tls::ClientTls;
 use conclave_config::IpNetwork;
 
 /// A port on which clients speak one protocol over TLS. Dropping the listener closes the port.
@@ -18,7 +18,7 @@ pub struct Listener {
     /// The listening socket.
     pub socket: TcpListener,
     /// The TLS settings, which also decide whether a client certificate is required.
-    pub tls: Arc<ServerConfig>,
+    pub tls: Arc<ClientTls>,
     /// The proxies that may name their client in a PROXY protocol header.
     pub trusted_proxies: Vec<IpNetwork>,
     /// One handler for each worker, in the workers' order, so that a handler can use its worker's audit file.
@@ -36,7 +36,7 @@ impl Listener {
                 source,
                 is_proxy: is_trusted(&self.trusted_proxies, source.ip()),
                 slot: Arc::new(workers.slots().take(source.ip()).await),
-                tls: self.tls.clone().into(),
+                tls: self.tls.clone(),
                 handler: handler.clone(),
             };
             workers.hand_over(worker, connection);

@@ -4,12 +4,12 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use conclave_core::ports::BoxFuture;
 use conclave_service::access::client_identity::{
     CertificateIdentity, ConnectionAuthState, PeerIdentity,
 };
 use rustls::pki_types::CertificateDer;
 use tokio::net::TcpStream;
-use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
@@ -17,8 +17,8 @@ use super::connection_slots::ConnectionSlot;
 use super::drain::DrainReceiver;
 use super::protocol::{ClientConnection, ConnectionControl, ProtocolHandler};
 use super::proxy_protocol;
-use crate::limits::TLS_HANDSHAKE_TIMEOUT;
-use crate::tls::{san, sha256};
+use crate::limits::{IGNORED_CERTIFICATE_GRACE, TLS_HANDSHAKE_TIMEOUT};
+use crate::tls::{ClientTls, san, sha256};
 
 /// An accepted connection that is being passed to a worker.
 pub struct AcceptedConnection {
@@ -31,7 +31,7 @@ pub struct AcceptedConnection {
     /// The connection's slot in the node's connection limit.
     pub slot: Arc<ConnectionSlot>,
     /// The TLS settings of the listener.
-    pub tls: TlsAcceptor,
+    pub tls: Arc<ClientTls>,
     /// The listener's handler for this worker.
     pub handler: Arc<dyn ProtocolHandler>,
 }
@@ -54,7 +54,7 @@ impl AcceptedConnection {
             if let Some(client) = client {
                 slot.comes_from(client.ip());
             }
-            io::Result::Ok((tls.accept(stream).await?, client.unwrap_or(source)))
+            io::Result::Ok((tls.acceptor().accept(stream).await?, client.unwrap_or(source)))
         };
         // A handshake carries no client data, so sealing the node does not abort it. Otherwise a custodian who connects
         // at that moment to unseal would be disconnected.
@@ -66,23 +66,39 @@ impl AcceptedConnection {
             Ok((stream, client)) => {
                 drain.begin();
                 slot.established();
-                let identity = identity(&stream, client, slot.standing().clone());
+                let standing = slot.standing().clone();
+                let identity = identity(&tls, &stream, client, standing.clone());
                 let control = ConnectionControl::new(slot, drain);
-                handler.serve(ClientConnection { stream, identity, control }).await;
+                let served = handler.serve(ClientConnection { stream, identity, control });
+                match standing.ignored_certificate.get() {
+                    None => served.await,
+                    Some(_) => serve_if_authenticated(served, &standing).await,
+                }
             }
             Err(error) => tracing::debug!(%source, %error, "the TLS handshake failed"),
         }
     }
 }
 
+/// Serves a connection, but closes it if it has presented no valid credential after a while.
+async fn serve_if_authenticated(mut served: BoxFuture<'_, ()>, standing: &ConnectionAuthState) {
+    let is_open = tokio::time::timeout(IGNORED_CERTIFICATE_GRACE, &mut served).await.is_err();
+    if is_open && standing.is_known() {
+        served.await;
+    }
+}
+
 /// Extracts the client's certificate identity and address, once per connection.
 fn identity(
-    tls: &TlsStream<TcpStream>,
+    tls: &ClientTls,
+    stream: &TlsStream<TcpStream>,
     source: SocketAddr,
     standing: Arc<ConnectionAuthState>,
 ) -> PeerIdentity {
-    let (_, session) = tls.get_ref();
-    let leaf = session.peer_certificates().and_then(<[_]>::first);
+    let leaf = tls.trusted_certificate(stream.get_ref().1, source).unwrap_or_else(|why| {
+        standing.ignored_certificate.get_or_init(|| why);
+        None
+    });
     PeerIdentity { certificate: leaf.map(certificate), source: Some(source), standing }
 }
 
@@ -110,6 +126,17 @@ fn over_ms(der: &[u8]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_with_an_untrusted_certificate_stays_open_only_with_another_credential() {
+        let (standing, whole) = (ConnectionAuthState::default(), 3 * IGNORED_CERTIFICATE_GRACE);
+        for expected in [IGNORED_CERTIFICATE_GRACE, whole] {
+            let began = tokio::time::Instant::now();
+            serve_if_authenticated(Box::pin(tokio::time::sleep(whole)), &standing).await;
+            assert_eq!(began.elapsed(), expected);
+            standing.mark_authenticated();
+        }
+    }
 
     #[test]
     fn a_certificate_is_over_after_its_last_second() {

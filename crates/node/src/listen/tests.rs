@@ -12,10 +12,12 @@ use conclave_service::access::client_identity::PeerIdentity;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, SanType};
 use rustls::pki_types::{PrivateKeyDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig, StreamOwned};
 use tokio::net::TcpListener;
 
 use super::*;
+use crate::tls::ClientTls;
 
 type TestCertIssuer = CertifiedIssuer<'static, KeyPair>;
 pub(super) type ClientTlsStream = StreamOwned<ClientConnection, std::net::TcpStream>;
@@ -105,7 +107,8 @@ fn who() -> Router {
         });
         let thread = std::thread::current().name().unwrap().to_owned();
         assert!(identity.source.is_some());
-        format!("{} on {thread}", name.unwrap_or("anonymous".to_owned()))
+        let ignored = identity.standing.ignored_certificate.get().cloned();
+        format!("{} on {thread}", name.or(ignored).unwrap_or("anonymous".to_owned()))
     };
     Router::new().route("/who", get(answer))
 }
@@ -129,7 +132,7 @@ fn issue(
     (certificate.der().clone(), PrivateKeyDer::try_from(key.serialize_der()).unwrap())
 }
 
-fn server_tls(ca: &TestCertIssuer) -> Arc<ServerConfig> {
+fn server_tls(ca: &TestCertIssuer) -> Arc<ClientTls> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let mut roots = RootCertStore::empty();
     roots.add(ca.der().clone()).unwrap();
@@ -138,12 +141,12 @@ fn server_tls(ca: &TestCertIssuer) -> Arc<ServerConfig> {
         .build()
         .unwrap();
     let (certificate, key) = issue(ca, "conclave://dev/node/1");
-    let config = ServerConfig::builder_with_provider(provider)
+    let builder = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
-        .unwrap()
-        .with_client_cert_verifier(verifier)
-        .with_single_cert(vec![certificate], key);
-    Arc::new(config.unwrap())
+        .unwrap();
+    let config =
+        |it| builder.with_client_cert_verifier(it).with_single_cert(vec![certificate], key);
+    Arc::new(ClientTls::new(verifier, config).unwrap())
 }
 
 /// Sends an HTTP request and returns the response body.
@@ -189,25 +192,47 @@ fn each_connection_has_its_own_identity_and_the_threads_take_turns() {
     server.finish();
 }
 
-#[test]
-fn a_certificate_of_another_authority_is_refused() {
-    let server = TestListener::start(who());
-    let mut unauthenticated = server.connect(None);
-    // The client trusts the server's CA, but presents a certificate from a different CA.
-    let (certificate, key) = issue(&authority(), "conclave://dev/principal/alice");
+/// Connects with `certificate`, and signs the handshake with `key`, which need not belong to it.
+fn connect_with(
+    server: &TestListener,
+    certificate: rustls::pki_types::CertificateDer<'static>,
+    key: PrivateKeyDer<'static>,
+) -> ClientTlsStream {
     let mut roots = RootCertStore::empty();
     roots.add(server.ca.der().clone()).unwrap();
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let key = provider.key_provider.load_private_key(key).unwrap();
+    let shown = SingleCertAndKey::from(CertifiedKey::new(vec![certificate], key));
     let config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
         .unwrap()
         .with_root_certificates(roots)
-        .with_client_auth_cert(vec![certificate], key)
-        .unwrap();
+        .with_client_cert_resolver(Arc::new(shown));
+    let mut stream = server.connect(None);
     let name = ServerName::try_from("localhost").unwrap();
-    unauthenticated.conn = ClientConnection::new(Arc::new(config), name).unwrap();
-    unauthenticated.write_all(GET_WHO).unwrap();
-    let error = unauthenticated.read(&mut [0; 64]).unwrap_err().to_string();
+    stream.conn = ClientConnection::new(Arc::new(config), name).unwrap();
+    stream
+}
+
+#[test]
+fn an_untrusted_certificate_identifies_nobody_and_leaves_the_connection_usable() {
+    let server = TestListener::start(who());
+    let (certificate, key) = issue(&authority(), "conclave://dev/principal/alice");
+    let answer = ask(&mut connect_with(&server, certificate, key.clone_key()), GET_WHO);
+    assert_eq!(answer, "it was not issued by the cluster's CA on api-1");
+    let answer = ask(&mut connect_with(&server, vec![0x30, 0].into(), key), GET_WHO);
+    assert_eq!(answer, "BadEncoding on api-2");
+    server.finish();
+}
+
+#[test]
+fn a_trusted_certificate_without_its_key_fails_the_handshake() {
+    let server = TestListener::start(who());
+    let [(certificate, _), (_, other_key)] =
+        [(); 2].map(|()| issue(&server.ca, "conclave://dev/principal/alice"));
+    let mut stream = connect_with(&server, certificate, other_key);
+    stream.write_all(GET_WHO).unwrap();
+    let error = stream.read(&mut [0; 64]).unwrap_err().to_string();
     assert!(error.contains("alert"), "{error}");
     server.finish();
 }

@@ -5,11 +5,13 @@
 
 mod cert_resolver;
 mod check;
+mod client_tls;
 pub mod expiry;
 pub mod files;
 pub mod san;
 mod verifiers;
 
+use rustls::server::danger::ClientCertVerifier;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -25,6 +27,7 @@ use rustls::{ClientConfig, ServerConfig, SupportedCipherSuite};
 
 use crate::limits::CERTIFICATE_WARNING;
 use cert_resolver::NodeCertResolver;
+pub use client_tls::ClientTls;
 use conclave_config::{Config, ConfigErrors};
 use expiry::CertificateExpiry;
 use verifiers::{CaVerifiers, InboundCertVerifier, PeerServerCertVerifier, ReloadableTrustStore};
@@ -122,8 +125,8 @@ impl NodeTls {
     ///
     /// # Errors
     /// Fails if rustls rejects the configuration.
-    pub fn api(&self) -> Result<Arc<ServerConfig>, ConfigErrors> {
-        Ok(Arc::new(self.server(false, &ALPN_API)?))
+    pub fn api(&self) -> Result<Arc<ClientTls>, ConfigErrors> {
+        ClientTls::new(self.verifier(false), |it| self.server(it, &ALPN_API)).map(Arc::new)
     }
 
     /// Builds the mutual TLS server and client configurations for peer connections.
@@ -131,7 +134,7 @@ impl NodeTls {
     /// # Errors
     /// As for [`NodeTls::api`].
     pub fn peer(&self) -> Result<PeerTls, ConfigErrors> {
-        let server = self.server(true, &ALPN_PEER)?;
+        let server = self.server(self.verifier(true), &ALPN_PEER)?;
         let mut client = ClientConfig::builder_with_provider(self.provider.clone())
             .with_protocol_versions(&[&rustls::version::TLS13])
             .map_err(unusable)?
@@ -145,8 +148,15 @@ impl NodeTls {
         Ok(PeerTls { server: Arc::new(server), client: Arc::new(client), sha256 })
     }
 
-    fn server(&self, mandatory: bool, alpn: &[&[u8]]) -> Result<ServerConfig, ConfigErrors> {
-        let verifier = Arc::new(InboundCertVerifier { trusted: self.trusted.clone(), mandatory });
+    fn verifier(&self, mandatory: bool) -> Arc<dyn ClientCertVerifier> {
+        Arc::new(InboundCertVerifier { trusted: self.trusted.clone(), mandatory })
+    }
+
+    fn server(
+        &self,
+        verifier: Arc<dyn ClientCertVerifier>,
+        alpn: &[&[u8]],
+    ) -> Result<ServerConfig, ConfigErrors> {
         let mut server = ServerConfig::builder_with_provider(self.provider.clone())
             .with_protocol_versions(&[&rustls::version::TLS13])
             .map_err(unusable)?

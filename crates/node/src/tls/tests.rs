@@ -133,7 +133,7 @@ fn assert_says(text: &str, parts: &[&str]) {
 #[test]
 fn a_good_certificate_serves_clients_and_members() {
     let tls = NodeTls::load(&TestTlsFiles::good().config, &SystemClock).unwrap();
-    let api = tls.api().unwrap();
+    let api = tls.api().unwrap().config.clone();
     assert_eq!(api.alpn_protocols, [b"h2".to_vec(), b"http/1.1".to_vec()]);
     assert_eq!(api.send_tls13_tickets, 0);
     let peer = tls.peer().unwrap();

@@ -547,6 +547,7 @@ mod tests {
                     proof: None,
                     source: None,
                     reason: None,
+                    client_request: None,
                 },
             };
             let payload = EntryPayload::Normal(LogPayload::command(entry_of));

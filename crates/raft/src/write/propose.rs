@@ -70,6 +70,7 @@ impl Proposer {
             proof: None,
             source: None,
             reason: None,
+            client_request: None,
         };
         // A sealed leader cannot sign the command, and leaves it to an unsealed leader.
         let proposal = match proposal.needs_proof() {

@@ -51,8 +51,12 @@ struct ExportedAuditRecord {
     bytes: Option<u64>,
     chains: Option<Vec<ExportedChainHead>>,
     about: Option<BTreeMap<String, String>>,
-    /// Duplicates the `source` entry of `about`. Older clients omit this field.
+    /// This field and the following ones duplicate entries of `about`. Older clients omit them.
     source: Option<String>,
+    credential: Option<String>,
+    subject: Option<String>,
+    session: Option<String>,
+    correlation_id: Option<String>,
 }
 
 /// The manifest of an audit export.
@@ -303,9 +307,17 @@ fn read(line: &str) -> Result<AuditSearchRecord, &'static str> {
         return Err("`seq` is out of range");
     }
     let at: Timestamp = line.at.parse().map_err(|_| "`at` is not a valid timestamp")?;
-    let source = line.about.as_ref().and_then(|about| about.get(AuditFacts::SOURCE));
-    if line.source.is_some() && line.source.as_ref() != source {
-        return Err("`source` differs from `about.source`");
+    for (copy, name, problem) in [
+        (&line.source, AuditFacts::SOURCE, "`source` differs from `about.source`"),
+        (&line.credential, AuditFacts::CALLER_CREDENTIAL, "`credential` differs from `about`"),
+        (&line.subject, AuditFacts::CALLER_SUBJECT, "`subject` differs from `about`"),
+        (&line.session, AuditFacts::CALLER_SESSION, "`session` differs from `about`"),
+        (&line.correlation_id, AuditFacts::CORRELATION_ID, "`correlation_id` differs from `about`"),
+    ] {
+        if copy.is_some() && copy.as_ref() != line.about.as_ref().and_then(|about| about.get(name))
+        {
+            return Err(problem);
+        }
     }
     let ends = line.chains.map(|ends| ends.into_iter().map(end).collect::<Result<_, _>>());
     Ok(AuditSearchRecord {

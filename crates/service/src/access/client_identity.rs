@@ -3,15 +3,15 @@
 use super::token_cache::ConnectionTokenCache;
 use conclave_formats::names::CertName;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use tokio::sync::Notify;
 
 /// The client certificate and address of a connection. The server inserts one into the extensions of each request; a
 /// request without one is treated as anonymous and from an unknown address.
 #[derive(Clone, Debug, Default)]
 pub struct PeerIdentity {
-    /// The client certificate, if one was presented. The TLS handshake verified it, but it may have expired since.
+    /// The client certificate, if a trusted one was presented. It may have expired since the connection was made.
     pub certificate: Option<CertificateIdentity>,
     /// The client's socket address, if known.
     pub source: Option<SocketAddr>,
@@ -33,6 +33,8 @@ pub struct ConnectionAuthState {
     is_known: AtomicBool,
     shares: Notify,
     pub(crate) last_token: ConnectionTokenCache,
+    /// Why the client's certificate is not trusted, if it presented such a one. It identifies nobody.
+    pub ignored_certificate: OnceLock<String>,
 }
 
 impl ConnectionAuthState {

@@ -12,10 +12,13 @@ use crate::limits::{
     MAX_JWT_KEYS_TRIED,
 };
 use crate::ports::FetchIssuerKeys;
-use conclave_core::access::AccessLookup;
+use conclave_core::access::credentials::subject_id;
 use conclave_core::access::issuers::{IssuerRecord, JwtAlgorithm};
+use conclave_core::access::{AccessLookup, subject_patterns};
+use conclave_core::audit::caller_credential::{CallerCredential, CredentialId};
 use conclave_core::machine::command::Subject;
 use conclave_core::machine::entry::{Caller, CredentialRef};
+use conclave_core::machine::outcome::{IssuerProblem, Refusal};
 use conclave_core::ports::platform::Clock;
 use conclave_core::state::view::StateView;
 use jsonwebtoken::Algorithm;
@@ -48,6 +51,7 @@ struct KeyFetchAttempt {
 
 /// The claims of a verified JWT, and the key set that verified its signature.
 struct VerifiedJwt {
+    issuer: String,
     keys: Arc<JwkSet>,
     claims: Arc<JwtClaims>,
 }
@@ -82,8 +86,10 @@ impl JwtVerifier {
     /// Fetches the keys needed to verify `jwt` if they are missing or stale. Fetches are rate limited per issuer, and
     /// run in a task with its own timeout, so that a caller's short deadline cannot cancel them.
     pub async fn prepare(self: &Arc<Self>, view: &StateView, jwt: &Jwt, timeout: Duration) {
-        let Some(issuer) = issuer_of(view, jwt) else { return };
-        if issuer.keys.is_some() || !self.is_due(issuer, jwt) {
+        // Of the issuers with one URL, at most one has its keys fetched.
+        let Some(issuer) = at_url(view, &jwt.url).find(|it| it.keys.is_none()) else { return };
+        let stored = at_url(view, &jwt.url).filter(|it| it.keys.is_some());
+        if !self.is_due(issuer, jwt) || self.signer(stored, jwt).is_some() {
             return;
         }
         let turn = self.turns.lock().entry(issuer.name.clone()).or_default().clone();
@@ -217,10 +223,7 @@ impl JwtVerifier {
 
     /// Verifies a JWT and resolves it to a principal.
     pub fn caller(&self, view: &StateView, jwt: &Jwt, now_ms: u64) -> Result<Caller, ApiError> {
-        let issuer = issuer_of(view, jwt).ok_or_else(|| {
-            unauthenticated(format!("the JWT's issuer {:?} is not trusted", shortened(&jwt.url)))
-                .with_next("an Administrator must add an issuer with exactly this URL, including any final slash: `AddIssuer`")
-        })?;
+        let issuer = self.issuer_of(view, jwt)?;
         let name = &issuer.name;
         let keys = self.keys_for(issuer, jwt).ok_or_else(|| self.without_keys(issuer))?;
         let claims = self.proven(issuer, &keys, jwt)?;
@@ -237,8 +240,9 @@ impl JwtVerifier {
         {
             return Err(unauthenticated("the JWT is not valid yet"));
         }
-        let id = format!("jwt:{name}:{}", claims.subject);
-        let principal = view.owner_of(&id).ok_or_else(|| {
+        let owner = subject_patterns::owner(view, name, &claims.subject);
+        let (principal, pattern) = owner.ok_or_else(|| {
+            let id = subject_id(name, &claims.subject);
             unauthenticated(format!("no principal has the credential {}", shortened(&id)))
                 .with_next(
                     "ask an Administrator to add the credential to a principal: `AddCredential`",
@@ -249,8 +253,101 @@ impl JwtVerifier {
             subject: claims.subject.clone(),
             expires_at_ms: millis(claims.expires_s),
             groups: asserted(view, name, &claims.groups),
+            pattern: pattern.map(str::to_owned),
         };
         Ok(Caller::Principal { principal, credential })
+    }
+
+    /// Names a JWT whose signature was valid, for the audit record of a call that was refused nevertheless.
+    pub(crate) fn verified_credential(&self, jwt: &Jwt) -> Option<CallerCredential> {
+        let digest = digest(jwt);
+        let proven = self.proven.lock();
+        let VerifiedJwt { issuer, claims, .. } = proven.get(&digest)?;
+        let id = CredentialId::Named(subject_id(issuer, &claims.subject).into());
+        Some(CallerCredential { subject: Some(claims.subject.as_str().into()), ..id.into() })
+    }
+
+    /// Refuses a new or changed issuer that has a signing key in common with another issuer of its URL. Published keys that
+    /// cannot be fetched now are compared when a JWT is presented.
+    pub async fn check_distinct_keys(
+        &self,
+        view: &StateView,
+        issuer: &IssuerRecord,
+    ) -> Result<(), Refusal> {
+        let keys_of = async |issuer: &IssuerRecord| {
+            let text = match &issuer.keys {
+                Some(stored) => stored.clone(),
+                None => {
+                    let fetch = (self.fetch)(issuer.url.clone());
+                    tokio::time::timeout(ISSUER_FETCH_PATIENCE, fetch).await.ok()?.ok()?
+                }
+            };
+            parse_key_set(&text).ok()
+        };
+        let Some(own) = keys_of(issuer).await else { return Ok(()) };
+        let others: Vec<_> =
+            at_url(view, &issuer.url).filter(|it| it.name != issuer.name).collect();
+        for other in others {
+            let keys = keys_of(other).await;
+            if keys.is_some_and(|keys| own.keys.iter().any(|key| contains(&keys, key))) {
+                return Err(IssuerProblem::SharedKey { issuer: other.name.clone() }.into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the issuer with the JWT's URL. If there are several, the signing key decides.
+    fn issuer_of<'a>(
+        &self,
+        view: &'a StateView,
+        jwt: &'a Jwt,
+    ) -> Result<&'a Arc<IssuerRecord>, ApiError> {
+        let all = || at_url(view, &jwt.url);
+        let first = all().next().ok_or_else(|| {
+            unauthenticated(format!("the JWT's issuer {:?} is not trusted", shortened(&jwt.url)))
+                .with_next("an Administrator must add an issuer with exactly this URL, including any final slash: `AddIssuer`")
+        })?;
+        if all().nth(1).is_none() {
+            return Ok(first);
+        }
+        let Some((signer, keys)) = self.signer(all(), jwt) else {
+            let unfetched = all().find(|it| self.cached_keys(it).is_none());
+            let message = format!(
+                "the JWT is not signed by a key of any issuer with the URL {:?}",
+                shortened(&jwt.url)
+            );
+            return Err(
+                unfetched.map_or_else(|| unauthenticated(message), |it| self.without_keys(it))
+            );
+        };
+        let has_key = |other: &&Arc<IssuerRecord>| {
+            let theirs = self.cached_keys(other);
+            theirs.is_some_and(|it| candidates(&keys, jwt).any(|key| contains(&it.keys, key)))
+        };
+        match all().filter(|other| other.name != signer.name).find(has_key) {
+            None => Ok(signer),
+            Some(other) => Err(unauthenticated(format!(
+                "the JWT's signing key belongs to both the issuers {} and {}",
+                signer.name, other.name
+            ))
+            .with_next("an Administrator must remove the key from one of them: `AddIssuer`")),
+        }
+    }
+
+    /// Returns the one of `issuers` that has signed `jwt`, with its keys.
+    fn signer<'a>(
+        &self,
+        issuers: impl Iterator<Item = &'a Arc<IssuerRecord>>,
+        jwt: &Jwt,
+    ) -> Option<(&'a Arc<IssuerRecord>, Arc<JwkSet>)> {
+        let mut all: Vec<_> =
+            issuers.filter_map(|it| Some((it, self.keys_for(it, jwt)?))).collect();
+        let digest = digest(jwt);
+        let known = self.proven.lock().get(&digest).map(|it| it.keys.clone());
+        let known = known.and_then(|known| all.iter().position(|(_, it)| Arc::ptr_eq(it, &known)));
+        let found =
+            known.or_else(|| all.iter().position(|(_, keys)| is_signed_by_any(keys, jwt)))?;
+        Some(all.swap_remove(found))
     }
 
     /// Verifies the algorithm and signature of a JWT against `keys`, and returns its claims. Caches the result.
@@ -266,13 +363,13 @@ impl JwtVerifier {
                 format!("the algorithm {given:?} is not allowed for JWTs from issuer {name}");
             return Err(unauthenticated(text));
         }
-        let id = *blake3::hash(jwt.text.as_bytes()).as_bytes();
+        let id = digest(jwt);
         if let Some(found) = self.proven.lock().get(&id)
             && Arc::ptr_eq(&found.keys, keys)
         {
             return Ok(found.claims.clone());
         }
-        if !candidates(keys, jwt).take(MAX_JWT_KEYS_TRIED).any(|key| jwt.is_signed_by(key)) {
+        if !is_signed_by_any(keys, jwt) {
             let name = &issuer.name;
             return Err(unauthenticated(format!(
                 "the JWT is not signed by a key of the issuer {name}"
@@ -291,7 +388,10 @@ impl JwtVerifier {
         if proven.len() >= MAX_CACHED_JWTS {
             proven.clear();
         }
-        proven.insert(id, VerifiedJwt { keys: keys.clone(), claims: claims.clone() });
+        proven.insert(
+            id,
+            VerifiedJwt { issuer: issuer.name.clone(), keys: keys.clone(), claims: claims.clone() },
+        );
         Ok(claims)
     }
 
@@ -312,8 +412,25 @@ impl JwtVerifier {
     }
 }
 
-fn issuer_of<'a>(view: &'a StateView, jwt: &Jwt) -> Option<&'a Arc<IssuerRecord>> {
-    view.issuers().find(|issuer| issuer.url == jwt.url)
+/// Returns the issuers with this URL.
+pub fn at_url<'a>(
+    view: &'a StateView,
+    url: &'a str,
+) -> impl Iterator<Item = &'a Arc<IssuerRecord>> {
+    view.issuers().filter(move |issuer| issuer.url == url)
+}
+
+fn digest(jwt: &Jwt) -> [u8; 32] {
+    *blake3::hash(jwt.text.as_bytes()).as_bytes()
+}
+
+fn is_signed_by_any(keys: &JwkSet, jwt: &Jwt) -> bool {
+    candidates(keys, jwt).take(MAX_JWT_KEYS_TRIED).any(|key| jwt.is_signed_by(key))
+}
+
+/// Returns whether a set has this public key, under whatever ID.
+fn contains(keys: &JwkSet, key: &Jwk) -> bool {
+    keys.keys.iter().any(|it| it.algorithm == key.algorithm)
 }
 
 /// Returns the keys in the set that could have signed `jwt`.

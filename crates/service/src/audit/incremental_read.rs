@@ -147,7 +147,7 @@ async fn changes(
             break;
         }
         next = record.seq + 1;
-        if search.wants(record.at_ms, record.principal, record.key, &record.action) {
+        if search.wants_change(&record) {
             portion.records.push(record.into());
         }
     }

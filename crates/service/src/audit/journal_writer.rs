@@ -10,23 +10,22 @@ use crate::error::ApiError;
 use crate::keys::usage_counters::{self, UsageCounters};
 use crate::metrics::Metrics;
 use crate::request::shared_result::SharedResult;
+use crate::request::validate;
+use conclave_core::audit::attempt::Attempt;
 use conclave_core::audit::journal::{
     AuditLogUnwritable, AuditOutcome, DataPlaneLog, DataPlaneRecord, Operation, OptionalAuditFields,
 };
-use conclave_core::ids::{KeyId, PrincipalId, RequestId};
+use conclave_core::ids::{KeyId, PrincipalId};
 use conclave_core::mutants::Mutant;
 use conclave_core::ports::platform::Clock;
 use conclave_formats::Reason;
-use http::HeaderMap;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::time::Instant;
 use tonic::Code;
 use tonic::{Request, Response, Status};
-use uuid::Uuid;
 
-/// Request header in which a caller can supply its own id for the audit record of a data-plane operation.
-pub const REQUEST_ID: &str = "x-conclave-request-id";
+pub use conclave_formats::metadata::REQUEST_ID;
 
 /// The output of a key operation or random draw whose audit record is not written yet. Only [`DataPlaneLogWriter`] can unwrap it.
 pub struct Unaudited<T>(T);
@@ -84,10 +83,15 @@ impl AuditDraft {
         Self { recorded, begun: Instant::now() }
     }
 
-    /// Records the caller's address, and the request id if the metadata has one.
+    /// Records the caller's address, and the request id if a front end or the metadata has one.
     pub fn requested<T>(&mut self, request: &Request<T>) -> Result<(), ApiError> {
         self.recorded.details.source = request.extensions().get().and_then(PeerIdentity::address);
-        self.recorded.request = request_id(request.metadata().as_ref())?;
+        match request.extensions().get().and_then(Attempt::request_id) {
+            Some(id) => self.recorded.set_request(Some(id.clone())),
+            None => {
+                self.recorded.request = validate::request_id_header(request.metadata().as_ref())?
+            }
+        }
         Ok(())
     }
 
@@ -252,14 +256,6 @@ impl Drop for AuditFlushGuard<'_> {
     fn drop(&mut self) {
         self.0.write();
     }
-}
-
-fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, ApiError> {
-    let Some(value) = headers.get(REQUEST_ID) else { return Ok(None) };
-    let id = value.to_str().ok().and_then(|text| Uuid::try_parse(text).ok());
-    let id = id.filter(|id| !id.is_nil());
-    id.map(|id| Some(RequestId(id)))
-        .ok_or_else(|| ApiError::field(REQUEST_ID, "must be a non-nil UUID, or omitted"))
 }
 
 /// Classifies an error for the audit log: `Failed` if the node could not serve the call, otherwise `Refused`.

@@ -7,6 +7,7 @@ use crate::access::client_identity::PeerIdentity;
 use crate::error::ApiError;
 use crate::request::call_context::{CallContext, RefusalAuditTarget};
 use crate::request::node_context::NodeContext;
+use conclave_core::access;
 use conclave_core::audit::attempt::Attempt;
 use conclave_core::audit::journal::{
     AuditOutcome, DataPlaneRecord, Operation, OptionalAuditFields,
@@ -62,6 +63,8 @@ impl NodeContext {
             Some(error) => self.attribute(call, error, &mut record),
             None => {
                 record.principal = call.principal().unwrap_or(PrincipalId::NOBODY);
+                record.details.credential = call.audit_credential().cloned();
+                record.set_request(call.client_request());
                 add_target(call, &mut record);
             }
         }
@@ -83,10 +86,13 @@ impl NodeContext {
     /// Records a refusal that occurred before the request's metadata was parsed.
     pub fn audit_early_refusal(&self, extensions: &Extensions, name: &str, error: &ApiError) {
         let source = extensions.get().and_then(PeerIdentity::address);
-        self.record_refusal(name, error, |refused| refused.details.source = source);
+        self.record_refusal(name, error, |refused| {
+            refused.details.source = source;
+            refused.set_request(extensions.get().and_then(Attempt::request_id).cloned());
+        });
     }
 
-    /// Adds the caller, and the key or instance concerned, to the audit record of an unsuccessful call.
+    /// Adds the caller, its credential, the request id, and the key or instance concerned to the audit record of an unsuccessful call.
     pub(crate) fn attribute(
         &self,
         call: &CallContext,
@@ -94,14 +100,17 @@ impl NodeContext {
         record: &mut DataPlaneRecord,
     ) {
         // Field validation runs before authentication, so the caller may still have to be identified here.
-        let identified = || {
-            if error.code() == Code::Unauthenticated {
-                return None;
-            }
-            let point = self.local();
-            Some(call.identify(&point.view, point.now.rights_ms()).ok()?.principal())
-        };
-        record.principal = call.principal().or_else(identified).unwrap_or(PrincipalId::NOBODY);
+        let point = self.local();
+        let is_pending = call.principal().is_none() && error.code() != Code::Unauthenticated;
+        let caller =
+            is_pending.then(|| call.identify(&point.view, point.now.rights_ms()).ok()).flatten();
+        let principal = call.principal().or(caller.as_ref().map(|it| it.principal()));
+        record.principal = principal.unwrap_or(PrincipalId::NOBODY);
+        record.details.credential = call.audit_credential().cloned().or_else(|| match &caller {
+            Some(caller) => access::audit_credential(&*point.view, caller),
+            None => call.unknown_credential(&point.view),
+        });
+        record.set_request(call.client_request());
         add_target(call, record);
     }
 

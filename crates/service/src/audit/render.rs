@@ -8,12 +8,24 @@ use conclave_core::audit::journal::AuditOutcome;
 use conclave_core::audit::journal::search::AuditSearchRecord;
 use conclave_core::audit::model::WorkerAuditLogHead;
 use conclave_core::audit::removal::RUNS_FACT;
-use conclave_core::ids::{InstanceId, KeyId, PrincipalId};
+use conclave_core::ids::{InstanceId, KeyId, PrincipalId, TokenId};
 use conclave_core::machine::command::Scope;
 use conclave_core::state::State;
 use conclave_core::state::view::{EmptyRecordStore, StateView};
+use conclave_formats::access_key::{AccessKeyId, Account};
 use conclave_proto::v1;
 use std::collections::BTreeMap;
+
+/// The details that have a field of their own, or are too long to show.
+const NOT_IN_TEXT: [&str; 7] = [
+    AuditFacts::SOURCE,
+    AuditFacts::APPROVED_BY,
+    AuditFacts::CALLER_CREDENTIAL,
+    AuditFacts::CALLER_SUBJECT,
+    AuditFacts::CALLER_SESSION,
+    AuditFacts::CORRELATION_ID,
+    RUNS_FACT,
+];
 
 /// Renders audit records with the current instance name and aliases of their keys. A dropped history is left out even
 /// before an erasure pass has removed it; `keeps_chain` puts placeholders in its place.
@@ -45,6 +57,8 @@ fn record(state: &State<'_>, view: &StateView, record: &AuditSearchRecord) -> v1
     let facts = record.about.clone().unwrap_or_default();
     let (node, thread) = record.chain.map_or((0, 0), |chain| (chain.node, chain.worker));
     let principal = Some(record.principal).filter(|id| *id != PrincipalId::NOBODY);
+    let fact = |name: &str| facts.0.get(name).cloned().unwrap_or_default();
+    let credential = fact(AuditFacts::CALLER_CREDENTIAL);
     v1::AuditRecord {
         seq: record.seq,
         prev: record.prev.to_vec(),
@@ -69,12 +83,23 @@ fn record(state: &State<'_>, view: &StateView, record: &AuditSearchRecord) -> v1
         principal_id: principal.map(|id| id.to_string()).unwrap_or_default(),
         chains: record.journals.iter().flatten().map(chain_end).collect(),
         about_text: facts_text(state, view, &facts),
-        source: facts.0.get(AuditFacts::SOURCE).cloned().unwrap_or_default(),
+        source: fact(AuditFacts::SOURCE),
+        access_key_id: access_key_id(view, &credential).unwrap_or_default(),
+        credential,
+        subject: fact(AuditFacts::CALLER_SUBJECT),
+        session: fact(AuditFacts::CALLER_SESSION),
+        correlation_id: fact(AuditFacts::CORRELATION_ID),
         approved_by: facts.approvers().map(|id| approver(view, id)).collect(),
         about: facts.0,
         key_aliases: Vec::new(),
         key_instance: String::new(),
     }
+}
+
+fn access_key_id(view: &StateView, credential: &str) -> Option<String> {
+    let token = credential.parse().ok()?;
+    let (_, access_key) = view.access_key(TokenId(token))?;
+    Some(AccessKeyId { account: Account(access_key.account), token }.to_string())
 }
 
 /// Returns a key's instance name and aliases; both are empty for a purged key.
@@ -99,9 +124,7 @@ fn facts_text(state: &State<'_>, view: &StateView, facts: &AuditFacts) -> String
         }
         _ => None,
     };
-    let shown = facts.0.iter().filter(|(name, _)| {
-        ![AuditFacts::SOURCE, AuditFacts::APPROVED_BY, RUNS_FACT].contains(&name.as_str())
-    });
+    let shown = facts.0.iter().filter(|(name, _)| !NOT_IN_TEXT.contains(&name.as_str()));
     let shown = shown
         .map(|(name, value)| format!("{name}={}", named(name, value).as_ref().unwrap_or(value)));
     shown.collect::<Vec<_>>().join(" ")

@@ -11,6 +11,7 @@ use crate::request::node_context::NodeContext;
 use crate::time::timestamp;
 use arc_swap::ArcSwapOption;
 use conclave_core::access::roles::Action;
+use conclave_core::audit::caller_credential::CredentialId;
 use conclave_core::audit::journal::{DataPlaneRecord, Operation};
 use conclave_core::backup::{BackupHeader, BackupSignature};
 use conclave_core::health::alarms::{Alarm, AlarmKind};
@@ -78,7 +79,7 @@ struct SignedBackup {
     signature: BackupSignature,
     state: Arc<dyn StateSnapshotFile>,
     /// The principal and address of each client whose download is already in the audit log.
-    readers: Mutex<BTreeSet<(PrincipalId, Option<IpAddr>)>>,
+    readers: Mutex<BTreeSet<(Option<CredentialId>, Option<IpAddr>)>>,
     /// From when an erasure pass may end the download.
     idle_from: Mutex<Instant>,
 }
@@ -117,7 +118,7 @@ impl BackupManager {
         let Some(complete) = complete.transpose()? else {
             return Ok(v1::ReadBackupAnswer { id, ..Default::default() });
         };
-        self.record_download(&complete, who.caller().principal(), call.peer.address())?;
+        self.record_download(&complete, who.caller().principal(), call)?;
         let (length, offset) = (complete.length(), request.offset);
         let data = tokio::task::spawn_blocking({
             let complete = complete.clone();
@@ -147,20 +148,24 @@ impl BackupManager {
         });
     }
 
-    /// Writes the audit record of a download before any data is sent, once per principal and address.
+    /// Writes the audit record of a download before any data is sent, once per credential and address.
     fn record_download(
         &self,
         backup: &SignedBackup,
         principal: PrincipalId,
-        source: Option<IpAddr>,
+        call: &CallContext,
     ) -> Result<(), ApiError> {
+        let (credential, source) = (call.audit_credential(), call.peer.address());
+        let reader = (credential.map(|it| it.id.clone()), source);
         let mut readers = backup.readers.lock();
-        if !readers.contains(&(principal, source)) {
+        if !readers.contains(&reader) {
             let mut copy =
                 DataPlaneRecord { principal, ..self.copy_record(Operation::ReadBackup, backup) };
             copy.details.source = source;
+            copy.details.credential = credential.cloned();
+            copy.set_request(call.client_request());
             self.record(copy)?;
-            readers.insert((principal, source));
+            readers.insert(reader);
         }
         Ok(())
     }

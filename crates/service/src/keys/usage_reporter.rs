@@ -1,8 +1,9 @@
-//! Reports this node's usage counters to the cluster every few seconds. A report whose response is lost is sent again under
-//! the same number, so that each use counts once.
+//! Reports this node's usage counters, and the last uses of credentials, to the cluster every few seconds. A report whose
+//! response is lost is sent again under the same number, so that each use counts once.
 
 use crate::request::mutation::MutationPipeline;
 use crate::request::node_context::NodeContext;
+use conclave_core::access::last_use::CredentialUse;
 use conclave_core::feature_levels;
 use conclave_core::ids::MemberId;
 use conclave_core::keys::usage_counts::UsageReportId;
@@ -27,6 +28,9 @@ const FULL_REPORT_DELAY: Duration = Duration::from_millis(200);
 
 /// Timeout for committing one usage report.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Timeout at shutdown for a report without counts. If all nodes stop at once, no quorum can accept it.
+const FINAL_CREDENTIALS_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Reports this node's key usage counts to the cluster through the replicated log.
 pub struct UsageReporter {
@@ -78,13 +82,21 @@ impl UsageReporter {
 
     /// Reports all counts without pauses, and tells the cluster that no more will follow. Returns false if a report fails.
     pub async fn report_all(&self) -> bool {
-        self.report(Round::Final).await
+        if !self.report(Round::Final).await {
+            return false;
+        }
+        let mut work = self.work.lock().await;
+        // One report may not have held all credentials.
+        while work.unacknowledged.is_none() && self.prepare_credentials(&mut work) {
+            self.send(&mut work, Round::Final).await;
+        }
+        true
     }
 
     /// Passes through the counters in order, and sends as many reports as they fill.
     async fn report(&self, round: Round) -> bool {
         let mut work = self.work.lock().await;
-        if !self.send(&mut work).await {
+        if !self.send(&mut work, round).await {
             return false;
         }
         let begin_pass = || (Instant::now(), self.ctx.local().now.at_ms);
@@ -104,7 +116,7 @@ impl UsageReporter {
             };
             let since_ms = work.registered_ms.filter(|_| from.is_some()).unwrap_or(began_ms);
             self.prepare(&mut work, batch.counts, phase, since_ms);
-            let is_sent = self.send(&mut work).await;
+            let is_sent = self.send(&mut work, round).await;
             if !is_sent || phase != ReporterPhase::Backlog {
                 return is_sent;
             }
@@ -138,6 +150,7 @@ impl UsageReporter {
             || work.registered_ms.is_some()
             || ends_gap && self.ctx.wrapping_keys.is_open();
         if !is_needed {
+            self.prepare_credentials(work);
             return;
         }
         let status = (level >= feature_levels::USAGE_COVERAGE).then_some(ReporterStatus {
@@ -146,13 +159,37 @@ impl UsageReporter {
             has_dropped,
             departed,
         });
+        work.registered_ms = (status.is_some() && phase != ReporterPhase::Idle).then_some(since_ms);
+        self.queue(work, counts, status, self.take_credentials());
+    }
+
+    /// Builds a report of credentials only, which neither registers nor deregisters the node. Returns false if there are none.
+    fn prepare_credentials(&self, work: &mut UsageReporterState) -> bool {
+        let Some(credentials) = self.take_credentials() else { return false };
+        self.queue(work, Vec::new(), None, Some(credentials));
+        true
+    }
+
+    fn take_credentials(&self) -> Option<Vec<CredentialUse>> {
+        let can_report = self.ctx.wrapping_keys.is_open()
+            && self.ctx.view.load().feature_level() >= feature_levels::CREDENTIALS_AUDITED;
+        can_report.then(|| self.ctx.quota.credential_uses.take()).filter(|all| !all.is_empty())
+    }
+
+    fn queue(
+        &self,
+        work: &mut UsageReporterState,
+        counts: Vec<KeyUseCount>,
+        status: Option<ReporterStatus>,
+        credentials: Option<Vec<CredentialUse>>,
+    ) {
         let report = match work.last {
             Some(last) => UsageReportId { number: last.number + 1, ..last },
             None => UsageReportId { process: random_uuid(&*self.entropy), number: 1 },
         };
         work.last = Some(report);
-        work.registered_ms = (status.is_some() && phase != ReporterPhase::Idle).then_some(since_ms);
-        work.unacknowledged = Some(CountUses { member, report, counts, status });
+        let member = self.ctx.replica().member_id();
+        work.unacknowledged = Some(CountUses { member, report, counts, status, credentials });
     }
 
     /// Returns the active reporters that are no longer members.
@@ -162,14 +199,17 @@ impl UsageReporter {
         coverage.reporters.keys().copied().filter(has_left).map(MemberId).collect()
     }
 
-    /// Proposes the unacknowledged report, if there is one. Returns whether none is left.
-    async fn send(&self, work: &mut UsageReporterState) -> bool {
+    /// Proposes the unacknowledged report, if there is one. Returns whether the round can go on.
+    async fn send(&self, work: &mut UsageReporterState, round: Round) -> bool {
         let Some(report) = work.unacknowledged.clone() else { return true };
+        let is_optional =
+            round == Round::Final && report.counts.is_empty() && report.status.is_none();
         if !self.ctx.wrapping_keys.is_open() {
-            return false;
+            return is_optional;
         }
+        let timeout = if is_optional { FINAL_CREDENTIALS_TIMEOUT } else { REPORT_TIMEOUT };
         let (has_counts, command) = (!report.counts.is_empty(), Command::CountUses(report));
-        let answer = self.mutations.propose_own(Caller::Cluster, command, REPORT_TIMEOUT).await;
+        let answer = self.mutations.propose_own(Caller::Cluster, command, timeout).await;
         let is_counted = answer.is_ok_and(|it| matches!(it.outcome, Outcome::Done(_)));
         if is_counted {
             work.unacknowledged = None;
@@ -177,6 +217,6 @@ impl UsageReporter {
                 self.ctx.tally.gate.open();
             }
         }
-        is_counted
+        is_counted || is_optional
     }
 }

@@ -2,6 +2,7 @@
 
 use super::token_bucket::RateLimiter;
 use crate::access::client_identity::network_of;
+use crate::access::credential_uses::CredentialUses;
 use crate::config::ApiConfig;
 use crate::error::ApiError;
 use conclave_core::ids::{InstanceId, PrincipalId};
@@ -21,6 +22,8 @@ pub struct CallRateLimits {
     of_instances: Mutex<BTreeMap<InstanceId, RateLimiter<()>>>,
     /// The number of calls in each instance whose rules ask for metrics.
     pub(crate) requests: Mutex<BTreeMap<InstanceId, u64>>,
+    /// When each credential last authenticated a call.
+    pub(crate) credential_uses: CredentialUses,
 }
 
 impl CallRateLimits {
@@ -31,6 +34,7 @@ impl CallRateLimits {
             of_principals: config.calls_per_principal.map(limiter),
             of_instances: Mutex::default(),
             requests: Mutex::default(),
+            credential_uses: CredentialUses::default(),
         }
     }
 

@@ -9,6 +9,7 @@ use super::validate::KeySelector;
 use crate::error::ApiError;
 use crate::limits::PREPARE_ATTEMPTS;
 use conclave_core::access::roles::Action;
+use conclave_core::audit::client_request::ClientRequestId;
 use conclave_core::audit::journal::AuditOutcome;
 use conclave_core::feature_levels;
 use conclave_core::ids::{InstanceId, RequestId, RingId};
@@ -292,6 +293,7 @@ impl MutationPipeline {
             proof: None,
             source: self.recordable(call.peer.address()),
             reason: self.reason(call),
+            client_request: self.client_request(call).filter(|it| it.id != request),
         };
         let answer = self.give(proposal, call.deadline.remaining()).await;
         call.set_in_chain(answer.as_ref().is_ok_and(is_logged));
@@ -340,7 +342,8 @@ impl MutationPipeline {
         command: Command,
     ) -> Result<Applied, ProposeError> {
         let proposal = self.proposal_with_fresh_id(call.peer.address(), caller, command);
-        let proposal = Proposal { reason: self.reason(call), ..proposal };
+        let (reason, client_request) = (self.reason(call), self.client_request(call));
+        let proposal = Proposal { reason, client_request, ..proposal };
         let answer = self.give(proposal, call.deadline.remaining()).await;
         call.set_in_chain(answer.as_ref().is_ok_and(is_logged));
         answer
@@ -373,6 +376,7 @@ impl MutationPipeline {
             proof: None,
             source: self.recordable(source),
             reason: None,
+            client_request: None,
         }
     }
 
@@ -380,6 +384,14 @@ impl MutationPipeline {
     fn reason(&self, call: &CallContext) -> Option<String> {
         let level = || self.ctx.view.load().feature_level();
         call.reason.clone().filter(|_| level() >= feature_levels::APPROVAL_REASONS)
+    }
+
+    /// Returns the id by which the client knows its request, unless members on an older release would reject the entry.
+    fn client_request(&self, call: &CallContext) -> Option<Box<ClientRequestId>> {
+        let level = || self.ctx.view.load().feature_level();
+        call.client_request()
+            .filter(|_| level() >= feature_levels::CREDENTIALS_AUDITED)
+            .map(Box::new)
     }
 
     /// Returns the source address, unless members on an older release would reject an entry that has one.

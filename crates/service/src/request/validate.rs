@@ -9,8 +9,10 @@ use conclave_core::machine::command::{Algorithm, Subject};
 use conclave_core::machine::outcome::ObjectKind;
 use conclave_core::state::State;
 use conclave_formats::access_key::AccessKeyId;
+use conclave_formats::metadata::REQUEST_ID;
 use conclave_formats::names::{self, CertName, NameError};
 use http::Uri;
+use http::{HeaderMap, HeaderName};
 use prost_types::Timestamp;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -72,6 +74,16 @@ pub(crate) fn request_id(text: &str) -> Result<RequestId, ApiError> {
             "expected a non-zero UUID that is new for each request and the same for its retries",
         )
     })
+}
+
+/// Parses the optional header with the request id for audit records.
+pub(crate) fn request_id_header(headers: &HeaderMap) -> Result<Option<RequestId>, ApiError> {
+    /// Parsed in advance, because every call looks it up.
+    static NAME: HeaderName = HeaderName::from_static(REQUEST_ID);
+    let Some(value) = headers.get(&NAME) else { return Ok(None) };
+    let id = Uuid::try_parse_ascii(value.as_bytes()).ok().filter(|id| !id.is_nil());
+    id.map(|id| Some(RequestId(id)))
+        .ok_or_else(|| ApiError::field(REQUEST_ID, "must be a non-nil UUID, or omitted"))
 }
 
 /// Parses a key id or alias.

@@ -47,6 +47,7 @@ fn read(changes: &[u8], uses: &[u8]) -> bool {
             action: None,
             limit: 100,
             anchors: Some(true),
+            call: None,
         };
         let _ = (log.uses(&search), log.changes(log.ends().changes, &search), log.read_changes(0));
         let _ = log.read_uses(&AuditReadRequest { search, places: None, only_new: false });

@@ -237,6 +237,7 @@ async fn another_node_ends_the_gap_of_a_removed_member() {
         report: UsageReportId { process: uuid::Uuid::max(), number: 1 },
         counts: Vec::new(),
         status: Some(ReporterStatus { phase, since_ms: 0, has_dropped: false, departed }),
+        credentials: None,
     });
     let proposal = Proposal {
         caller: Caller::Cluster,
@@ -247,6 +248,7 @@ async fn another_node_ends_the_gap_of_a_removed_member() {
         proof: None,
         source: None,
         reason: None,
+        client_request: None,
     };
     cluster.commit(cluster.nodes[0].peer_seal().prove(proposal).await.unwrap());
     assert_eq!(gaps(&admin, "orders").await, ["delayed"]);

@@ -3,14 +3,19 @@
 use super::AddCredential;
 use crate::access::credentials::{Credential, CredentialRecord};
 use crate::access::grant::Subject;
-use crate::access::principal_helpers;
+use crate::access::{principal_helpers, shared_logins, subject_patterns};
 use crate::approvals::{PrivilegeImpact, accepted_approvers};
-use crate::limits;
 use crate::machine::prelude::*;
+use crate::{feature_levels, limits};
 
 impl CommandRules for AddCredential {
     fn about(&self) -> CommandSpec {
         CommandSpec::of_place("AddCredential", Action::ManagePrincipals, Scope::Cluster)
+    }
+
+    fn since(&self) -> u32 {
+        let is_pattern = matches!(self.credential, Credential::SubjectPattern { .. });
+        if is_pattern { feature_levels::SHARED_LOGINS } else { 1 }
     }
 
     fn stake(&self, step: &ApplyContext) -> PrivilegeImpact {
@@ -29,19 +34,25 @@ impl CommandRules for AddCredential {
         AuditFacts::one("principal", self.principal)
     }
 
+    fn facts_at(&self, level: u32) -> AuditFacts {
+        let id = (level >= feature_levels::CREDENTIALS_AUDITED).then(|| self.credential.id());
+        self.facts().and_some("credential", id)
+    }
+
     fn issues_credentials(&self) -> bool {
         true
     }
 
     fn widens_rights(&self, step: &ApplyContext) -> bool {
         // Even on oneself, a JWT subject brings the groups that its issuer asserts.
-        self.principal != step.principal || matches!(self.credential, Credential::Subject { .. })
+        self.principal != step.principal || self.credential.issuer().is_some()
     }
 
     fn apply(&self, step: &mut ApplyContext, who: &Authenticated) -> Result<Effect, Refusal> {
+        shared_logins::check_new_credential(&step.read(), who, self.principal)?;
         let mut owner = principal_helpers::find(step.state, self.principal)?;
         let id = self.credential.id();
-        if let Credential::Subject { issuer, .. } = &self.credential
+        if let Some(issuer) = self.credential.issuer()
             && step.read().issuer(issuer).is_none()
         {
             return Err(Refusal::NotFound { what: ObjectKind::Issuer });
@@ -50,6 +61,7 @@ impl CommandRules for AddCredential {
             return Err(Refusal::AlreadyExists { what: ObjectKind::Credential });
         }
         LimitKind::CertificateBytes.check(id.len(), limits::CERTIFICATE_URI_BYTES)?;
+        subject_patterns::check_new(&step.read(), self.principal, &self.credential)?;
         let inherited =
             accepted_approvers::inherited(step, who, &owner).filter(|_| !self.is_signing_key());
         let credentials = owner.credentials.get_or_insert_default();

@@ -2,9 +2,10 @@
 
 use super::AddIssuer;
 use crate::access::issuers::IssuerRecord;
-use crate::approvals::{PrivilegeImpact, accepted_approvers};
+use crate::approvals::{PrivilegeImpact, accepted_approvers, roster};
+use crate::machine::outcome::IssuerProblem;
 use crate::machine::prelude::*;
-use crate::{limits, seal};
+use crate::{feature_levels, limits, seal};
 
 impl CommandRules for AddIssuer {
     fn about(&self) -> CommandSpec {
@@ -45,15 +46,37 @@ impl CommandRules for AddIssuer {
         let mut others = step.read().issuers();
         others.retain(|other| other.name != issuer.name);
         LimitKind::Issuers.check(others.len() + 1, limits::ISSUERS)?;
-        // With one issuer under two names, the same person could be two principals unnoticed.
-        if others.iter().any(|other| other.url == issuer.url) {
-            return Err(Refusal::AlreadyExists { what: ObjectKind::Issuer });
-        }
+        others.retain(|other| other.url == issuer.url);
+        self.check_shared_url(step, &others)?;
         let with = |changed_at| IssuerRecord { changed_at, ..issuer.clone() };
         // Resubmitting the same settings must not invalidate the acceptance of approvers.
         let unchanged = had_it.filter(|former| *former == with(former.changed_at));
         let now = accepted_approvers::is_required(&step.read()).then_some(step.index);
         step.state.put_issuer(&unchanged.unwrap_or_else(|| with(now)));
         Ok(Effect::Issuer)
+    }
+}
+
+impl AddIssuer {
+    /// Checks that the issuer may have the same URL as `others`.
+    fn check_shared_url(
+        &self,
+        step: &ApplyContext,
+        others: &[IssuerRecord],
+    ) -> Result<(), Refusal> {
+        if !others.is_empty() && step.machine.feature_level() < feature_levels::SHARED_LOGINS {
+            return Err(Refusal::AlreadyExists { what: ObjectKind::Issuer });
+        }
+        // Issuers without stored keys would fetch the same ones. The node has compared the single keys of different sets.
+        if let Some(other) = others.iter().find(|other| other.keys == self.issuer.keys) {
+            return Err(IssuerProblem::SharedKey { issuer: other.name.clone() }.into());
+        }
+        let state = step.read();
+        let ([first], None) = (others, state.issuer(&self.issuer.name)) else { return Ok(()) };
+        let approvers = roster::dependent_on_issuer(&state, &first.name, step.time.rights_ms());
+        if approvers.is_empty() {
+            return Ok(());
+        }
+        Err(IssuerProblem::LocksOutApprovers { issuer: first.name.clone(), approvers }.into())
     }
 }

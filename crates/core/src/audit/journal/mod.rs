@@ -5,11 +5,13 @@
 //! covers its record and the 32 bytes before it, which are the previous link, so a sequential reader needs nothing else
 //! to verify them. `docs/reference/formats.md` describes the files.
 
+pub mod call_filter;
 pub mod file_reader;
 mod frame;
 mod optional_fields;
 pub mod search;
 
+use super::client_request::ClientRequestId;
 use crate::ids::{KeyId, PrincipalId, RequestId};
 use crate::ports::BoxFuture;
 use minicbor::{Decode, Encode};
@@ -131,6 +133,12 @@ impl DataPlaneRecord {
             bytes,
             details: OptionalAuditFields::default(),
         }
+    }
+
+    /// Sets the request id.
+    pub fn set_request(&mut self, request: Option<ClientRequestId>) {
+        self.request = request.as_ref().map(|it| it.id);
+        self.details.correlation_id = request.and_then(|it| it.correlation_id).map(Into::into);
     }
 
     /// Builds the reason field for a refused call from the RPC name and the reason code.

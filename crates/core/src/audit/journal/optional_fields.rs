@@ -3,7 +3,9 @@
 
 use super::frame::take;
 use crate::audit::attributes::AuditFacts;
-use crate::ids::InstanceId;
+use crate::audit::caller_credential::{CallerCredential, CredentialId};
+use crate::audit::client_request::MAX_CORRELATION_ID_BYTES;
+use crate::ids::{InstanceId, TokenId};
 use std::net::IpAddr;
 use std::str::FromStr;
 use uuid::Uuid;
@@ -13,16 +15,27 @@ const IPV4: u8 = 0x10;
 const IPV6: u8 = 0x20;
 const INSTANCE: u8 = 0x40;
 const RECIPIENT: u8 = 0x80;
+const CREDENTIAL: u8 = 0x04;
+const CORRELATION_ID: u8 = 0x08;
 /// The mask of all optional-field flags.
-pub(super) const FLAGS: u8 = IPV4 | IPV6 | INSTANCE | RECIPIENT;
-/// The maximum size of all optional fields together, in bytes.
-pub(super) const MAX_OPTIONAL_BYTES: usize = 16 + 16 + 4;
+pub(super) const FLAGS: u8 = IPV4 | IPV6 | INSTANCE | RECIPIENT | CREDENTIAL | CORRELATION_ID;
+
+/// Flags in the first byte of a credential: its ID is a text instead of a UUID, a subject follows, a session follows.
+const NAMED: u8 = 0x01;
+const SUBJECT: u8 = 0x02;
+const SESSION: u8 = 0x04;
+
+/// Longer credential IDs and subjects are truncated. OpenID Connect limits a subject to 255 ASCII characters.
+const MAX_NAME_BYTES: usize = 512;
+/// The maximum size of all optional fields together, in bytes. A text has a length of two bytes before it.
+pub(super) const MAX_OPTIONAL_BYTES: usize =
+    16 + 16 + 4 + (1 + 2 * (2 + MAX_NAME_BYTES) + 16) + (2 + MAX_CORRELATION_ID_BYTES);
 
 const INSTANCE_FACT: &str = "instance";
 const RECIPIENT_FACT: &str = "to_node";
 
 /// The optional fields of a data-plane audit record.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OptionalAuditFields {
     /// The caller's address.
     pub source: Option<IpAddr>,
@@ -30,6 +43,10 @@ pub struct OptionalAuditFields {
     pub instance: Option<InstanceId>,
     /// The node to which a snapshot was sent.
     pub recipient: Option<u32>,
+    /// The caller's credential, valid or not.
+    pub credential: Option<CallerCredential>,
+    /// The client's request id, if that is no UUID.
+    pub correlation_id: Option<Box<str>>,
 }
 
 impl OptionalAuditFields {
@@ -51,6 +68,14 @@ impl OptionalAuditFields {
         if let Some(node) = self.recipient {
             add(RECIPIENT, &node.to_le_bytes());
         }
+        if let Some(credential) = &self.credential {
+            flags |= CREDENTIAL;
+            append_credential(to, credential);
+        }
+        if let Some(text) = &self.correlation_id {
+            flags |= CORRELATION_ID;
+            append_text(to, &text[..text.floor_char_boundary(MAX_CORRELATION_ID_BYTES)]);
+        }
         flags
     }
 
@@ -69,6 +94,12 @@ impl OptionalAuditFields {
         if flags & RECIPIENT != 0 {
             details.recipient = Some(u32::from_le_bytes(take(rest)?));
         }
+        if flags & CREDENTIAL != 0 {
+            details.credential = Some(read_credential(rest)?);
+        }
+        if flags & CORRELATION_ID != 0 {
+            details.correlation_id = Some(read_text(rest)?.into());
+        }
         Some(details)
     }
 
@@ -77,7 +108,9 @@ impl OptionalAuditFields {
         let facts = AuditFacts::default()
             .with_source(self.source)
             .and_some(INSTANCE_FACT, self.instance)
-            .and_some(RECIPIENT_FACT, self.recipient);
+            .and_some(RECIPIENT_FACT, self.recipient)
+            .with_credential(self.credential.as_ref())
+            .and_some(AuditFacts::CORRELATION_ID, self.correlation_id.as_ref());
         (!facts.0.is_empty()).then_some(facts)
     }
 
@@ -87,9 +120,68 @@ impl OptionalAuditFields {
             source: parsed(facts, AuditFacts::SOURCE),
             instance: parsed(facts, INSTANCE_FACT).map(InstanceId),
             recipient: parsed(facts, RECIPIENT_FACT),
+            credential: facts.and_then(CallerCredential::of_facts),
+            correlation_id: parsed::<String>(facts, AuditFacts::CORRELATION_ID).map(Into::into),
         };
-        (details.facts().as_ref() == facts).then_some(details)
+        // Read the fields back, or text beyond the point of truncation would go unnoticed.
+        let mut bytes = Vec::new();
+        let flags = details.append(&mut bytes);
+        Self::read(flags, &mut &bytes[..]).filter(|stored| stored.facts().as_ref() == facts)
     }
+}
+
+/// The part of a credential ID or subject that a record keeps.
+pub(super) fn truncated(name: &str) -> &str {
+    &name[..name.floor_char_boundary(MAX_NAME_BYTES)]
+}
+
+fn append_credential(to: &mut Vec<u8>, credential: &CallerCredential) {
+    let flags_at = to.len();
+    to.push(0);
+    match &credential.id {
+        CredentialId::Token(id) => to.extend_from_slice(id.bytes()),
+        CredentialId::Named(name) => {
+            to[flags_at] |= NAMED;
+            append_text(to, truncated(name));
+        }
+    }
+    if let Some(subject) = &credential.subject {
+        to[flags_at] |= SUBJECT;
+        append_text(to, truncated(subject));
+    }
+    if let Some(session) = &credential.session {
+        to[flags_at] |= SESSION;
+        to.extend_from_slice(session.bytes());
+    }
+}
+
+fn read_credential(rest: &mut &[u8]) -> Option<CallerCredential> {
+    let [flags] = take(rest).filter(|[flags]| flags & !(NAMED | SUBJECT | SESSION) == 0)?;
+    let token = |rest: &mut &[u8]| take(rest).map(Uuid::from_bytes).map(TokenId);
+    let mut credential = CallerCredential::from(match flags & NAMED {
+        0 => CredentialId::Token(token(rest)?),
+        _ => CredentialId::Named(read_text(rest)?.into()),
+    });
+    if flags & SUBJECT != 0 {
+        credential.subject = Some(read_text(rest)?.into());
+    }
+    if flags & SESSION != 0 {
+        credential.session = Some(token(rest)?);
+    }
+    Some(credential)
+}
+
+fn append_text(to: &mut Vec<u8>, text: &str) {
+    // The callers have truncated the text, so its length fits.
+    to.extend_from_slice(&(text.len() as u16).to_le_bytes());
+    to.extend_from_slice(text.as_bytes());
+}
+
+fn read_text<'a>(rest: &mut &'a [u8]) -> Option<&'a str> {
+    let length = u16::from_le_bytes(take(rest)?);
+    let (text, left) = rest.split_at_checked(length.into())?;
+    *rest = left;
+    str::from_utf8(text).ok()
 }
 
 fn parsed<T: FromStr>(facts: Option<&AuditFacts>, name: &str) -> Option<T> {

@@ -1,11 +1,13 @@
 //! Searching the data-plane and control-plane audit logs. Results from several sources are merged by time, newest first.
 
+use super::call_filter::CallFilter;
 use super::{
     AuditOutcome, DataPlaneRecord, DecodedDataAuditRecord, HashChainPosition, LINK_BYTES,
     Operation, OptionalAuditFields, append_frame,
 };
 use crate::audit::ANCHOR;
 use crate::audit::attributes::AuditFacts;
+use crate::audit::caller_credential::CallerCredential;
 pub use crate::audit::model::JournalId;
 use crate::audit::model::{AuditRecord, REMOVED, WorkerAuditLogHead};
 use crate::codec::Encodable;
@@ -43,6 +45,9 @@ pub struct AuditSearchQuery {
     /// Whether to include the records that only verification needs: anchors, and the placeholders of removed records.
     #[n(6)]
     pub anchors: Option<bool>,
+    /// Matches only the records of certain calls.
+    #[n(7)]
+    pub call: Option<CallFilter>,
 }
 
 /// A record from either the control-plane or a data-plane audit log, as queries return it.
@@ -268,8 +273,7 @@ impl AuditSearchRecord {
     }
 
     fn can_be_of(&self, node: u32, search: &AuditSearchQuery) -> bool {
-        self.chain.is_some_and(|chain| chain.node == node)
-            && search.wants(self.at_ms, self.principal, self.key, &self.action)
+        self.chain.is_some_and(|chain| chain.node == node) && search.wants_record(self)
     }
 }
 
@@ -329,8 +333,31 @@ impl AuditSearchQuery {
     /// The upper bound on the number of records requested at once.
     pub const MOST: u32 = 1_000;
 
-    /// Whether a record with these fields matches the query.
-    pub fn wants(&self, at_ms: u64, who: PrincipalId, key: Option<KeyId>, action: &str) -> bool {
+    /// Whether a change record matches the query.
+    pub fn wants_change(&self, record: &AuditRecord) -> bool {
+        self.wants(record.at_ms, record.principal, record.key, &record.action)
+            && self.wants_call(Some(record.request), record.about.as_ref())
+    }
+
+    /// Whether a use record matches the query.
+    pub fn wants_use(&self, frame: &DecodedDataAuditRecord) -> bool {
+        let DataPlaneRecord { at_ms, principal, key, request, ref details, .. } = frame.recorded;
+        self.wants(at_ms, principal, key, frame.action())
+            && self.call.as_ref().is_none_or(|it| it.wants(request, details.credential.as_ref()))
+    }
+
+    /// Whether a record of either kind matches the query.
+    pub fn wants_record(&self, record: &AuditSearchRecord) -> bool {
+        self.wants(record.at_ms, record.principal, record.key, &record.action)
+            && self.wants_call(record.request, record.about.as_ref())
+    }
+
+    fn wants_call(&self, request: Option<RequestId>, about: Option<&AuditFacts>) -> bool {
+        let Some(call) = &self.call else { return true };
+        call.wants(request, about.and_then(CallerCredential::of_facts).as_ref())
+    }
+
+    fn wants(&self, at_ms: u64, who: PrincipalId, key: Option<KeyId>, action: &str) -> bool {
         (self.from_ms..self.before_ms).contains(&at_ms)
             && self.principal.is_none_or(|principal| principal == who)
             && (self.key.is_none() || self.key == key)
@@ -448,6 +475,7 @@ mod tests {
             action: None,
             limit,
             anchors: None,
+            call: None,
         }
     }
 

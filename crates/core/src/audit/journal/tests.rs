@@ -1,4 +1,6 @@
 use super::*;
+use crate::audit::caller_credential::{CallerCredential, CredentialId};
+use crate::ids::TokenId;
 use uuid::Uuid;
 
 fn encrypted() -> DataPlaneRecord {
@@ -35,6 +37,7 @@ fn with_all_details() -> DataPlaneRecord {
         source: Some("2001:db8::7".parse().unwrap()),
         instance: Some(crate::ids::InstanceId(Uuid::from_u128(0x44))),
         recipient: Some(5),
+        ..OptionalAuditFields::default()
     };
     DataPlaneRecord { details, ..refused() }
 }
@@ -45,6 +48,21 @@ fn from_ipv4() -> DataPlaneRecord {
         details: OptionalAuditFields { source, ..OptionalAuditFields::default() },
         ..encrypted()
     }
+}
+
+fn by_token() -> DataPlaneRecord {
+    let mut record = encrypted();
+    record.details.credential = Some(CredentialId::Token(TokenId(Uuid::from_u128(0x55))).into());
+    record
+}
+
+/// A record with all optional fields, in which every text is `text`.
+fn by_session(text: &str) -> DataPlaneRecord {
+    let (id, session) = (CredentialId::Named(text.into()), Some(TokenId(Uuid::from_u128(0x66))));
+    let mut record = with_all_details();
+    record.details.credential = Some(CallerCredential { id, subject: Some(text.into()), session });
+    record.details.correlation_id = Some(text.into());
+    record
 }
 
 /// Encodes the initial chain hash followed by the records of `uses`.
@@ -64,8 +82,9 @@ fn records_come_back_in_order() {
     let all = Operation::ALL.into_iter().flat_map(|operation| {
         AuditOutcome::ALL.map(|verdict| DataPlaneRecord { operation, verdict, ..encrypted() })
     });
-    let uses: Vec<DataPlaneRecord> =
-        all.chain([refused(), with_all_details(), from_ipv4()]).collect();
+    let uses: Vec<DataPlaneRecord> = all
+        .chain([refused(), with_all_details(), from_ipv4(), by_token(), by_session("é")])
+        .collect();
     let (bytes, end) = chained(&uses);
     let mut at = 0;
     for (seq, expected) in (0..).zip(&uses) {
@@ -91,7 +110,7 @@ fn a_refused_call_has_a_name_and_a_reason() {
 
 #[test]
 fn every_changed_bit_and_every_cut_is_found() {
-    let (bytes, _) = chained(&[with_all_details()]);
+    let (bytes, _) = chained(&[by_session("ab")]);
     for bit in 0..bytes.len() * 8 {
         let mut bad = bytes.clone();
         bad[bit / 8] ^= 1 << (bit % 8);
@@ -104,7 +123,8 @@ fn every_changed_bit_and_every_cut_is_found() {
 
 #[test]
 fn a_long_reason_is_cut() {
-    let long = DataPlaneRecord { reason: Some("R".repeat(1_000).into()), ..with_all_details() };
+    let text = "R".repeat(1_000);
+    let long = DataPlaneRecord { reason: Some(text.clone().into()), ..by_session(&text) };
     let (bytes, _) = chained(&[long]);
     assert_eq!(bytes.len(), LINK_BYTES + MAX_JOURNAL_FRAME_BYTES);
     assert_eq!(read_frame(&bytes).unwrap().recorded.reason, Some("R".repeat(64).into()));
@@ -166,6 +186,12 @@ fn optional_fields_are_golden() {
         "554e41555448454e54494341544544",
     );
     assert_eq!(fields(with_all_details()), ["8900", "e2", all]);
+    assert_eq!(fields(by_token()), ["6700", "05", "0000000000000000000000000000000055"]);
+    let [length, flags, rest] = fields(by_session("ab"));
+    assert_eq!([length, flags], ["a600", "ee"]);
+    let session =
+        concat!("07", "02006162", "02006162", "00000000000000000000000000000066", "02006162");
+    assert_eq!(rest, [&all[..72], session, &all[72..]].concat());
 }
 
 #[test]
@@ -187,4 +213,21 @@ fn the_hash_of_an_exported_record_covers_its_source() {
         search::AuditSearchRecord { about: None, ..record }.recompute_hash(),
         Some(end.head)
     );
+}
+
+#[test]
+fn the_hash_of_an_exported_record_covers_its_credential_even_if_that_was_truncated() {
+    let chain = search::JournalId { node: 1, worker: 1 };
+    for recorded in [by_token(), by_session("ab"), by_session(&"€".repeat(300))] {
+        let (bytes, end) = chained(&[recorded]);
+        let (prev, frame) = (HashChainPosition::START.head, read_frame(&bytes).unwrap());
+        let record = search::AuditSearchRecord::of_use(chain, prev, frame);
+        assert_eq!(record.recompute_hash(), Some(end.head));
+        let about = record.about.clone().unwrap();
+        for (name, value) in &about.0 {
+            let about = Some(about.clone().and(name, format!("{value}€")));
+            let changed = search::AuditSearchRecord { about, ..record.clone() };
+            assert_ne!(changed.recompute_hash(), Some(end.head), "{name}");
+        }
+    }
 }

@@ -1,9 +1,10 @@
 //! Adding a member's key usage counts to the replicated statistics.
 
 use super::{CountUses, KeyUseCount};
+use crate::access::last_use::CredentialUse;
 use crate::audit::journal::Operation;
 use crate::feature_levels;
-use crate::ids::KeyId;
+use crate::ids::{KeyId, TokenId};
 use crate::keys::usage_counts::{HOURS, PrincipalOperationCount, UsageReportId, hour_of};
 use crate::keys::usage_coverage;
 use crate::limits;
@@ -18,7 +19,8 @@ impl CommandRules for CountUses {
     }
 
     fn since(&self) -> u32 {
-        if self.status.is_some() { feature_levels::USAGE_COVERAGE } else { 1 }
+        let of_status = self.status.as_ref().map_or(1, |_| feature_levels::USAGE_COVERAGE);
+        of_status.max(self.credentials.as_ref().map_or(1, |_| feature_levels::CREDENTIALS_AUDITED))
     }
 
     /// Writes no audit record, because each use is already in a data-plane audit log.
@@ -40,12 +42,28 @@ impl CommandRules for CountUses {
         if let Some(status) = &self.status {
             usage_coverage::record_report(step, self.member, process, status);
         }
+        for used in self.credentials.iter().flatten().take(limits::CREDENTIAL_USES_PER_ENTRY) {
+            note_credential(step, used);
+        }
         let mut by_key = BTreeMap::<KeyId, Vec<&KeyUseCount>>::new();
         for count in self.counts.iter().take(limits::COUNTS_PER_ENTRY) {
             by_key.entry(count.key).or_default().push(count);
         }
         by_key.into_iter().for_each(|(key, counts)| add(step, key, &counts));
         Ok(Effect::Ticked { keys: 0, lapsed: 0 })
+    }
+}
+
+fn note_credential(step: &mut ApplyContext, used: &CredentialUse) {
+    let state = step.read();
+    let (id, owner) = match used.credential.parse().map(TokenId) {
+        Ok(token) => (token.to_string(), state.token(token).map(|it| it.principal)),
+        Err(_) => (used.credential.clone(), state.owner_of(&used.credential)),
+    };
+    let at_ms = used.at_ms.min(step.time.unscaled_ms);
+    // The credential may have been removed or given to another principal since, and another node may know a later use.
+    if owner == Some(used.principal) && state.credential_used_at_ms(&id) < Some(at_ms) {
+        step.state.put_credential_use(&id, at_ms);
     }
 }
 

@@ -1,11 +1,13 @@
 //! The outcomes of commands. They are closed enums and identical on every replica.
 
 mod ceremony_refusal;
+mod issuer_refusal;
 mod refusal;
 mod refusal_details;
 mod restriction_refusal;
 
 pub use ceremony_refusal::CeremonyProblem;
+pub use issuer_refusal::IssuerProblem;
 pub use refusal::{Refusal, join_with_or};
 pub use refusal_details::{
     KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, TransitProblem, VersionToggleRefusal,

@@ -1,6 +1,7 @@
 //! The reasons for refusing a command, in order of precedence.
 
 use super::ceremony_refusal::CeremonyProblem;
+use super::issuer_refusal::IssuerProblem;
 use super::refusal_details::{
     KeyKindProblem, LimitKind, ObjectKind, ReadmissionRefusal, TransitProblem, VersionToggleRefusal,
 };
@@ -410,6 +411,10 @@ pub enum Refusal {
     #[error("the issuer name contains a colon, or has already been used with a different URL")]
     #[n(45)]
     IssuerName,
+    /// A subject pattern or an issuer cannot be added, or a login through one may not do this.
+    #[error("{0}")]
+    #[n(62)]
+    Issuer(#[n(0)] IssuerProblem),
     /// The period of a rotation schedule is out of bounds.
     #[error("the rotation period must be 1 to 730 days")]
     #[n(31)]
@@ -470,6 +475,7 @@ impl Refusal {
             | Self::InSession
             | Self::GrantNotHeld { .. } => Reason::PermissionDenied,
             Self::Restriction(problem) => problem.reason(),
+            Self::Issuer(problem) => problem.reason(),
             Self::Expired => Reason::Expired,
             Self::WindowOver { .. } => Reason::WindowOver,
             Self::Retention { .. } => Reason::Retention,
@@ -631,6 +637,12 @@ impl Refusal {
                 | Self::FeatureLevel { .. }
                 | Self::NotProven
         )
+    }
+}
+
+impl From<IssuerProblem> for Refusal {
+    fn from(problem: IssuerProblem) -> Self {
+        Self::Issuer(problem)
     }
 }
 

@@ -252,6 +252,7 @@ impl AuditSinkWorker {
                 action: None,
                 limit: SINK_BATCH_SIZE,
                 anchors: None,
+                call: None,
             };
             let reading = AuditReadRequest { search, places: mark.uses.clone(), only_new: false };
             let uses = self.files.read_uses(&reading)?;

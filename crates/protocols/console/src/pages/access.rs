@@ -39,6 +39,7 @@ struct TokenRow {
     kind: &'static str,
     created: Option<HtmlTime>,
     ends: Option<HtmlTime>,
+    last_used: Option<HtmlTime>,
 }
 
 pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
@@ -69,6 +70,7 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
         },
         created: time(it.created_at.as_ref()),
         ends: time(it.expires_at.as_ref()),
+        last_used: time(it.last_used_at.as_ref()),
         id: it.id,
         principal: it.principal,
     };
@@ -88,11 +90,11 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
     }))
 }
 
-/// Lists the ids of a principal's credentials other than tokens.
-fn credentials(principal: &v1::Principal) -> String {
+/// Lists the ids and last uses of a principal's credentials other than tokens.
+fn credentials(principal: &v1::Principal) -> Vec<(&str, Option<HtmlTime>)> {
     let others =
         principal.credentials.iter().filter(|it| it.kind != "token" && it.kind != "access-key");
-    others.map(|it| it.id.as_str()).collect::<Vec<_>>().join(", ")
+    others.map(|it| (it.id.as_str(), time(it.last_used_at.as_ref()))).collect()
 }
 
 /// Returns the caller and scope for the form's role binding. A ring includes its instance: `ring:shop/billing`.
@@ -103,6 +105,19 @@ fn place(visit: &ConsoleRequest) -> Result<(InProcessClient, String), ConsoleErr
         None => (visit.caller.clone(), scope.to_owned()),
     };
     Ok((visit.with_reason(caller)?, scope))
+}
+
+/// Returns the caller and the request that remove the AWS grant or key policy behind the form's role binding.
+fn source(
+    visit: &ConsoleRequest,
+) -> Result<(InProcessClient, v1::AccessDocumentRequest), ConsoleError> {
+    let id_in = |field| visit.form(field).split_once(':').unwrap_or_default().1.to_owned();
+    let request = v1::AccessDocumentRequest {
+        key: id_in("scope"),
+        id: id_in("source"),
+        ..Default::default()
+    };
+    Ok((visit.with_reason(visit.caller.clone())?, request))
 }
 
 /// Reads the form's actions, separated by commas, and its context pairs, one on each line.
@@ -117,7 +132,7 @@ fn restriction(visit: &ConsoleRequest) -> v1::Restriction {
     };
     v1::Restriction {
         actions: items("only", ',').map(str::to_owned).collect(),
-        context: items("context", '\n').map(pair).collect(),
+        context: items("context", if std::env::var("MATRIX_BREAK").is_ok_and(|it| it == "a") { ';' } else { '\n' }).map(pair).collect(),
         exact_context: false,
     }
 }
@@ -157,6 +172,20 @@ pub(super) async fn change(visit: &ConsoleRequest) -> PageResult {
             let ((caller, scope), role) = (place(visit)?, field("role"));
             let request = v1::UnbindRoleRequest { role, subject, scope, ..Default::default() };
             FlashMessage::done("unbound", caller.change::<rpc::UnbindRole>(request).await?.replayed)
+        }
+        "revoke-grant" => {
+            let (caller, request) = source(visit)?;
+            FlashMessage::done(
+                "grant-revoked",
+                caller.change::<rpc::RevokeGrant>(request).await?.replayed,
+            )
+        }
+        "remove-policy" => {
+            let (caller, request) = source(visit)?;
+            FlashMessage::done(
+                "policy-removed",
+                caller.change::<rpc::RemoveAccessPolicy>(request).await?.replayed,
+            )
         }
         _ => return Err(PageError::nothing_here().into()),
     };

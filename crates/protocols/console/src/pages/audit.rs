@@ -46,6 +46,11 @@ struct AuditRow {
     key_name: String,
     approved_by: String,
     source: String,
+    /// The access key ID, or else the credential's ID.
+    credential: String,
+    /// The subject of a JWT, unless the credential's ID has it.
+    subject: String,
+    request: String,
     /// Details of the action's target other than the key.
     about: String,
     refused: String,
@@ -70,6 +75,9 @@ fn filter(visit: &ConsoleRequest, limit: u32) -> Result<v1::ListAuditRequest, Co
         principal: visit.query("who").trim().to_owned(),
         key: visit.query("key").trim().to_owned(),
         action: visit.query("action").trim().to_owned(),
+        credential: visit.query("credential").trim().to_owned(),
+        subject: visit.query("subject").trim().to_owned(),
+        request: visit.query("request").trim().to_owned(),
         limit,
         anchors: false,
     })
@@ -97,8 +105,8 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
         }
         found => found?,
     };
-    let given = ["who", "key", "action", "from", "until"].map(|name| (name, visit.query(name)));
-    let given = query_string(&given);
+    let names = ["who", "key", "action", "credential", "subject", "request", "from", "until"];
+    let given = query_string(&names.map(|name| (name, visit.query(name))));
     let back_to = found.looked_back_to;
     let has_more = back_to.is_some_and(|to| {
         let start = from.map_or(0, |from| from.seconds);
@@ -122,6 +130,8 @@ pub(super) async fn show(visit: &ConsoleRequest) -> PageResult {
 
 fn row(record: &v1::AuditRecord) -> AuditRow {
     let waits = record.reason == Reason::ApprovalRequired.as_str();
+    let either =
+        |first: &String, second: &String| if first.is_empty() { second } else { first }.clone();
     AuditRow {
         at: time(record.at.as_ref()),
         who: record.principal.clone(),
@@ -133,6 +143,13 @@ fn row(record: &v1::AuditRecord) -> AuditRow {
         },
         approved_by: record.approved_by.join(", "),
         source: record.source.clone(),
+        credential: either(&record.access_key_id, &record.credential),
+        subject: if record.credential.ends_with('*') {
+            record.subject.clone()
+        } else {
+            String::new()
+        },
+        request: either(&record.correlation_id, &record.request_id),
         about: record.about_text.clone(),
         refused: if waits { String::new() } else { record.reason.clone() },
         waits,
@@ -186,6 +203,11 @@ fn line(record: &v1::AuditRecord) -> String {
         "request_id": record.request_id,
         "about": record.about,
         "source": record.source,
+        "credential": record.credential,
+        "subject": record.subject,
+        "session": record.session,
+        "access_key_id": record.access_key_id,
+        "correlation_id": record.correlation_id,
         "approved_by": record.approved_by,
         "key_aliases": record.key_aliases,
         "key_instance": record.key_instance,

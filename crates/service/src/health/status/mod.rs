@@ -28,7 +28,10 @@ impl ClusterHealth {
         call: &CallContext,
         request: &v1::StatusRequest,
     ) -> Result<v1::StatusAnswer, ApiError> {
-        let is_nobody = call.claim()?.is_nothing();
+        // A native client learns that its certificate is not trusted. Vault's clients expect the public status regardless.
+        let has_tried =
+            call.peer.standing.ignored_certificate.get().is_some() && call.attempt.is_none();
+        let is_nobody = call.claim()?.is_nothing() && !has_tried;
         let timeout = call.deadline.at_most(STATUS_BARRIER_TIMEOUT);
         let barrier = self.ctx.barrier(timeout).await;
         let proven = is_quorum(&barrier);

@@ -354,8 +354,7 @@ impl ControlAuditFiles {
                     break;
                 };
                 at += length;
-                let AuditRecord { seq, at_ms, principal, key, .. } = record;
-                if seq < before && search.wants(at_ms, principal, key, &record.action) {
+                if record.seq < before && search.wants_change(&record) {
                     newest.add(record.into());
                 }
             }

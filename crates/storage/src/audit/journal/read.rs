@@ -16,6 +16,8 @@ use super::segment_format::{HEADER_BYTES, next_good};
 
 /// Maximum number of records read from one worker's journal in one batch.
 const READ_BATCH_RECORDS: usize = 1_000;
+/// The bytes that are read for each wanted record. If the records are larger, a read returns fewer of them.
+const READ_BYTES_PER_RECORD: usize = 256;
 /// Maximum number of records scanned for one response: about 100 ms of work.
 const MAX_SCANNED_RECORDS: usize = 500_000;
 
@@ -55,9 +57,7 @@ impl AuditJournals {
                     break;
                 }
                 left -= records.len();
-                let wants = |one: &AuditSearchRecord| {
-                    search.wants(one.at_ms, one.principal, one.key, &one.action)
-                };
+                let wants = |one: &AuditSearchRecord| search.wants_record(one);
                 portion.records.extend(records.into_iter().filter(wants));
             }
             portion.places.insert(worker, place);
@@ -135,13 +135,15 @@ impl AuditJournals {
         let start = place.offset.max(HEADER_BYTES as u64);
         // Also read the preceding chain hash, which is needed to verify the first record.
         let from = start - LINK_BYTES as u64;
-        let most = (limit * MAX_JOURNAL_FRAME_BYTES + LINK_BYTES) as u64;
+        let most = (LINK_BYTES + limit * READ_BYTES_PER_RECORD + MAX_JOURNAL_FRAME_BYTES) as u64;
         let length = file.len()?.min(end).saturating_sub(from).min(most);
         let mut bytes = vec![0; usize::try_from(length).map_err(io::Error::other)?];
         file.read(from, &mut bytes)?;
         let chain = JournalId { node: self.directory.config.node, worker };
         let (mut records, mut at, mut is_damaged) = (Vec::new(), LINK_BYTES, false);
-        while records.len() < limit && at < bytes.len() {
+        // A record that the end of the buffer may have cut is left to the next read.
+        let starts_before = bytes.len() - if length == most { MAX_JOURNAL_FRAME_BYTES } else { 0 };
+        while records.len() < limit && at < starts_before {
             let before = &bytes[at - LINK_BYTES..];
             match (read_frame(before), before.first_chunk()) {
                 (Ok(frame), Some(prev)) => {

@@ -96,7 +96,7 @@ impl AuditJournals {
             };
             let (one, bytes) = (&frame.recorded, frame.bytes);
             (first_ms, last_ms) = (first_ms.min(one.at_ms), last_ms.max(one.at_ms));
-            if search.wants(one.at_ms, one.principal, one.key, frame.action()) {
+            if search.wants_use(&frame) {
                 // Verify the chain hash of matches only: verifying every record would double the search time.
                 match (read_frame(&segment[at - LINK_BYTES..]), segment[..at].last_chunk()) {
                     (Ok(_), Some(prev)) => {

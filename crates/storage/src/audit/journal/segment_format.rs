@@ -9,8 +9,9 @@ use conclave_core::audit::journal::{
 /// First bytes of every segment.
 const MAGIC: &[u8; 8] = b"CNCLUSES";
 
-/// The format that this release writes, and the newest that it reads. Format 2 has no optional fields in its records.
-pub(super) const FORMAT: u32 = 3;
+/// The format that this release writes, and the newest that it reads. Format 2 has no optional fields in its records, and
+/// format 3 no credential or correlation ID.
+pub(super) const FORMAT: u32 = 4;
 
 /// The format of release 05cb57e. Its records are the same, but its header ends with its own hash, which is part of the
 /// hash chain.
@@ -25,7 +26,7 @@ const FIELDS_BYTES: usize = 8 + 4 + 4 + 4 + 8 + 8 + 8 + 8 + CLUSTER_BYTES;
 /// Size of a segment header.
 pub(super) const HEADER_BYTES: usize = FIELDS_BYTES + 2 * LINK_BYTES;
 
-/// Bytes searched for a valid record after a corrupt one: a few dozen records.
+/// Bytes searched for a valid record after a corrupt one: a few dozen typical records, or two of the largest.
 const RESYNC_WINDOW_BYTES: usize = 4_096;
 
 /// The decoded header of a data-plane audit segment.

@@ -94,6 +94,7 @@ impl RealStateMachine {
             proof: None,
             source: None,
             reason: None,
+            client_request: None,
         };
         let entry = Entry { stamp: EntryTime::at(1), proposal };
         let (applied, _) = apply(&mut self.records, &mut self.digest, self.index, &entry);

@@ -20,7 +20,13 @@ fn shop() -> ScriptedCluster {
 
 fn report(process: &str, number: u64, counts: Vec<KeyUseCount>) -> Command {
     let report = UsageReportId { process: id("process", process), number };
-    Command::CountUses(CountUses { member: MemberId(7), report, counts, status: None })
+    Command::CountUses(CountUses {
+        member: MemberId(7),
+        report,
+        counts,
+        status: None,
+        credentials: None,
+    })
 }
 
 fn used(who: &str, operation: Operation, count: u64, last_ms: u64) -> KeyUseCount {

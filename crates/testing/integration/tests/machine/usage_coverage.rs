@@ -32,6 +32,7 @@ fn report(member: u64, process: &str, phase: ReporterPhase, since_ms: u64) -> Co
         report: UsageReportId { process: id("process", process), number: 1 },
         counts: Vec::new(),
         status: Some(ReporterStatus { phase, since_ms, has_dropped: false, departed: Vec::new() }),
+        credentials: None,
     })
 }
 

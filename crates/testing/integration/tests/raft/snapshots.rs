@@ -117,6 +117,7 @@ async fn a_member_that_lags_far_catches_up_by_a_snapshot() {
         action: Some("SendSnapshot".to_owned()),
         limit: 10,
         anchors: None,
+        call: None,
     };
     let found = this.members.iter().flat_map(|it| it.audit.uses.search(&search).unwrap().records);
     let recipients: Vec<_> =

@@ -470,6 +470,7 @@ pub fn proposal(number: u128) -> Proposal {
         proof: None,
         source: None,
         reason: None,
+        client_request: None,
     }
 }
 

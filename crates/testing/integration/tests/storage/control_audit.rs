@@ -221,6 +221,7 @@ fn old_files_go_and_a_search_says_so() {
             action,
             limit,
             anchors: None,
+            call: None,
         };
         let mut newest = NewestRecordCollector::of(&search);
         files.search(35, &search, &mut newest).unwrap();

@@ -1,6 +1,8 @@
 //! Tests of the data-plane audit log: records survive every kind of shutdown, the hash chain stays intact, and the size
 //! limit is enforced.
 
+use conclave_core::audit::caller_credential::CredentialId;
+use conclave_core::audit::journal::call_filter::CallFilter;
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
@@ -184,7 +186,7 @@ fn the_form_of_a_header_is_golden() {
     drop(world.open());
     let fields = concat!(
         "434e434c55534553",
-        "03000000",
+        "04000000",
         "03000000",
         "01000000",
         "0700000000000000",
@@ -193,7 +195,7 @@ fn the_form_of_a_header_is_golden() {
         "0000000000000000",
         "74657374",
     );
-    let check = "da0f9b7ae62d2feebb78e60debd03c395fe510cb2fe9849d11dd07d6fbc87dce";
+    let check = "8860474e10fcb008084c055ff9e6ac15d35d58979b1f8007d03e58cf35854a6c";
     let expected = format!("{fields}{}{check}{}", "00".repeat(60), "00".repeat(LINK_BYTES));
     let hex: String =
         world.bytes("uses-01-0000000001").iter().map(|byte| format!("{byte:02x}")).collect();
@@ -313,6 +315,7 @@ fn a_search_finds_the_newest_in_all_segments() {
         action: None,
         limit: 40,
         anchors: None,
+        call: None,
     };
     let found = journals.search(&search).unwrap();
     let sizes: Vec<_> = found.records.iter().filter_map(|record| record.bytes).collect();
@@ -323,6 +326,43 @@ fn a_search_finds_the_newest_in_all_segments() {
     assert_eq!((first.prev, first.seq), (second.hash, second.seq + 1), "it is a chain");
     let rest = AuditSearchQuery { before_ms: found.looked_back_to_ms, ..search };
     assert_eq!(journals.search(&rest).unwrap().records.len(), 8);
+}
+
+#[test]
+fn long_records_are_read_whole_and_are_found_by_their_credential() {
+    let world = JournalFixture::new(LARGE);
+    let journals = world.open();
+    let name = |size: u64| format!("jwt:{}:{}", size % 2, "x".repeat(600));
+    for size in 0..40 {
+        let mut record = DataPlaneRecord { at_ms: world.clock.wall_ms(), ..sized(size) };
+        record.details.credential = Some(CredentialId::parse(&name(size)).into());
+        journals.all()[0].append(&[record]).unwrap();
+    }
+    journals.sync();
+    let search = AuditSearchQuery {
+        from_ms: 0,
+        before_ms: u64::MAX,
+        principal: None,
+        key: None,
+        action: None,
+        limit: 10,
+        anchors: None,
+        call: Some(CallFilter { credential: Some(name(1)), ..Default::default() }),
+    };
+    let odd: Vec<u64> = (1..40).step_by(2).collect();
+    let found = journals.search(&search).unwrap().records;
+    assert_eq!(found.iter().rev().filter_map(|it| it.bytes).collect::<Vec<_>>(), odd);
+    let (mut reading, mut sizes) =
+        (AuditReadRequest { search, places: None, only_new: false }, Vec::new());
+    loop {
+        let page = journals.read_on(&reading).unwrap();
+        assert_eq!(page.damaged, Some(false));
+        sizes.extend(page.records.iter().filter_map(|it| it.bytes));
+        reading.places = Some(page.places);
+        if page.is_end {
+            break assert_eq!(sizes, odd);
+        }
+    }
 }
 
 /// A reader resumes where it stopped, skipping records that retention has deleted in the meantime.
@@ -348,6 +388,7 @@ fn records_are_read_in_order_a_portion_at_a_time() {
             action: None,
             limit,
             anchors: None,
+            call: None,
         }
     };
     let read = |reading: &mut AuditReadRequest| {
@@ -402,6 +443,7 @@ fn a_copy_that_somebody_has_worked_on_is_told_from_a_whole_one() {
         action: None,
         limit: 1,
         anchors: None,
+        call: None,
     };
     drop(journal);
     let newest = world.open().search(&search).unwrap().records.remove(0);

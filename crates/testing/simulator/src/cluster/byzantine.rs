@@ -149,6 +149,7 @@ fn unsigned_cluster_proposal(command: Command) -> Proposal {
         proof: None,
         source: None,
         reason: None,
+        client_request: None,
     }
 }
 

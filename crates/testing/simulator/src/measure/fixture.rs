@@ -210,6 +210,7 @@ pub(super) fn entry(caller: &Caller, request: u64, command: Command) -> Entry {
         proof: None,
         source: None,
         reason: None,
+        client_request: None,
     };
     Entry { stamp: EntryTime::at(NOW_MS), proposal }
 }

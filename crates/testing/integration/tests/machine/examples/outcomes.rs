@@ -7,6 +7,7 @@ use conclave_core::approvals::entitlement::EntitlementKind;
 use conclave_core::ids::MemberId;
 use conclave_core::keys::lifecycle::{Allowed, DeletionPolicyError, KeyAction, KeyState};
 use conclave_core::machine::command::*;
+use conclave_core::machine::outcome::IssuerProblem;
 use conclave_core::machine::outcome::{
     CeremonyProblem, Effect, KeyKindProblem, LimitKind, ObjectKind, Outcome, ReadmissionRefusal,
     Refusal, VersionToggleRefusal,
@@ -165,6 +166,7 @@ pub fn refusals() -> Vec<Refusal> {
         Refusal::NoPolicyHere,
         Refusal::ApprovalLife,
         Refusal::IssuerName,
+        Refusal::Issuer(IssuerProblem::SharedKey { issuer: "okta".into() }),
         Refusal::RotationPeriod,
         Refusal::ExpiryInThePast,
         Refusal::Limit { what: LimitKind::Labels, limit: 20 },
@@ -233,13 +235,14 @@ pub fn position_of_refusal(refusal: &Refusal) -> usize {
         Refusal::NoPolicyHere => 52,
         Refusal::ApprovalLife => 53,
         Refusal::IssuerName => 54,
-        Refusal::RotationPeriod => 55,
-        Refusal::ExpiryInThePast => 56,
-        Refusal::Limit { .. } => 57,
-        Refusal::NodeRemoved { .. } => 58,
-        Refusal::NotReadmitted { .. } => 59,
-        Refusal::TimeHeld => 60,
-        Refusal::Superseded => 61,
+        Refusal::Issuer(_) => 55,
+        Refusal::RotationPeriod => 56,
+        Refusal::ExpiryInThePast => 57,
+        Refusal::Limit { .. } => 58,
+        Refusal::NodeRemoved { .. } => 59,
+        Refusal::NotReadmitted { .. } => 60,
+        Refusal::TimeHeld => 61,
+        Refusal::Superseded => 62,
     }
 }
 

@@ -208,6 +208,7 @@ impl Episode {
             proof: None,
             source: None,
             reason: None,
+            client_request: None,
         };
         self.apply(proposal)
     }

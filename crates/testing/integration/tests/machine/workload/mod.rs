@@ -4,6 +4,7 @@
 //! whenever a table grows. A new command, or a new field of one, does not compile until it is generated here.
 
 mod access;
+mod access_documents;
 mod approvals;
 mod ceremonies;
 mod cluster;
@@ -194,6 +195,7 @@ impl Workload {
             proof: None,
             source: None,
             reason: None,
+            client_request: None,
         };
         if self.state().machine().command_key.is_some() {
             prove(&self.cluster, self.generation() as u8, std::slice::from_mut(&mut proposal));

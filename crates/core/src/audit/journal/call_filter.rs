@@ -1,0 +1,36 @@
+//! The criteria of an audit search that select calls by their request ID, credential or subject.
+
+use super::optional_fields::truncated;
+use crate::audit::caller_credential::{CallerCredential, CredentialId};
+use crate::ids::RequestId;
+use minicbor::{Decode, Encode};
+
+/// A record must match all criteria that are set. Members below [`crate::feature_levels::CREDENTIALS_AUDITED`] ignore them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct CallFilter {
+    /// The request id.
+    #[n(0)]
+    pub request: Option<RequestId>,
+    /// The id of the lasting credential, or of a session.
+    #[n(1)]
+    pub credential: Option<String>,
+    /// The subject of a JWT.
+    #[n(2)]
+    pub subject: Option<String>,
+}
+
+impl CallFilter {
+    pub(super) fn wants(&self, request: Option<RequestId>, by: Option<&CallerCredential>) -> bool {
+        let same = |one: &str, other: &str| truncated(one) == truncated(other);
+        let has_id = |wanted: &str, by: &CallerCredential| match (wanted.parse(), &by.id) {
+            (Ok(id), _) if by.session.is_some_and(|session| session.0 == id) => true,
+            (Ok(id), CredentialId::Token(token)) => token.0 == id,
+            (Err::<uuid::Uuid, _>(_), CredentialId::Named(name)) => same(wanted, name),
+            _ => false,
+        };
+        let subject = by.and_then(|by| by.subject.as_deref());
+        (self.request.is_none() || self.request == request)
+            && self.credential.as_deref().is_none_or(|id| by.is_some_and(|by| has_id(id, by)))
+            && self.subject.as_deref().is_none_or(|it| subject.is_some_and(|own| same(it, own)))
+    }
+}

@@ -1,0 +1,38 @@
+//! Access to the index of credentials, and to their last uses.
+
+use super::record_store::Table;
+use super::table_keys::prefix_end;
+use super::{State, StateMut, decode_record};
+use crate::access::last_use::CredentialUseRecord;
+use crate::ids::PrincipalId;
+use std::ops::Bound;
+
+impl State<'_> {
+    /// Returns up to `limit` credentials other than tokens whose id begins with `prefix`, with their owners.
+    pub(crate) fn credentials_from(
+        &self,
+        prefix: &str,
+        limit: usize,
+    ) -> Vec<(String, PrincipalId)> {
+        let end = prefix_end(prefix.as_bytes());
+        let to = end.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+        let found =
+            self.0.range(Table::CertificateNames, Bound::Included(prefix.as_bytes()), to, limit);
+        let entry = |(id, owner): (Vec<u8>, Vec<u8>)| {
+            (String::from_utf8_lossy(&id).into_owned(), decode_record(&owner))
+        };
+        found.into_iter().map(entry).collect()
+    }
+
+    /// Returns when the token or other credential with this id last authenticated a call, if that is recorded.
+    pub fn credential_used_at_ms(&self, id: &str) -> Option<u64> {
+        self.read::<CredentialUseRecord>(Table::CredentialUses, id.as_bytes()).map(|it| it.at_ms)
+    }
+}
+
+impl StateMut<'_> {
+    /// Writes the last use of a credential.
+    pub(crate) fn put_credential_use(&mut self, id: &str, at_ms: u64) {
+        self.put(Table::CredentialUses, id.as_bytes(), &CredentialUseRecord { at_ms });
+    }
+}
