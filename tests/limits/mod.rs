@@ -1,5 +1,6 @@
 //! The limits: `table` states each with its constant and a probe, and `docs/reference/limits.md` is generated from it.
 
+mod other_apis;
 mod probe;
 #[allow(dead_code, reason = "the tests do not link the server")]
 #[path = "../../crates/node/src/limits.rs"]
@@ -128,7 +129,8 @@ fn the_page_is_current() {
 /// A new constant in a `limits.rs` must get a row, or be listed as invisible to users.
 #[test]
 fn every_constant_is_on_the_page_or_internal() {
-    let table = fs::read_to_string(in_repository("tests/limits/table.rs")).unwrap();
+    let read = |path| fs::read_to_string(in_repository(path)).unwrap();
+    let table = ["tests/limits/table.rs", "tests/limits/other_apis.rs"].map(read).concat();
     let words: Vec<_> = table.split(|c: char| !c.is_alphanumeric() && c != '_').collect();
     let (mut missing, mut seen) = (Vec::new(), 0);
     let protocols = ["protocols/transit", "protocols/aws-kms", "protocols/key-protect"];

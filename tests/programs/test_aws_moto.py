@@ -13,12 +13,11 @@ FILES = ["test_kms", *(f"test_kms_{name}" for name in ("encrypt", "grants", "key
 # Each reason, a pattern for the failure that it causes, and the tests that fail for it.
 EXPECTED = [
     (
-        "Grants are absent.",
-        "calling the (Create|Revoke)Grant",
-        "create_grant disabled_key_cannot_be_used list_grants list_grants_marker_from_different_request "
-        "list_grants_pagination list_retirable_grants retire_grant_by_grant_id retire_grant_by_token revoke_grant "
-        "revoke_grant_raises_when_grant_does_not_exist",
+        "GrantOperation has Decrypt, and not DECRYPT.",
+        "'DECRYPT' at 'operations'",
+        "create_grant list_grants list_retirable_grants retire_grant_by_grant_id retire_grant_by_token revoke_grant",
     ),
+    ("ListGrants documents no order; moto expects that of creation.", r"assert \[.*\] == \[", "list_grants_pagination"),
     (
         "Multi-Region keys are absent.",
         "MultiRegion is not supported",
@@ -76,6 +75,8 @@ EXPECTED = [
 @pytest.mark.generates_rsa_keys
 def test_the_tests_of_moto_pass(site):
     aws = Aws(site)
+    for name in ("grantee", "retiree"):
+        site.run("principal", "create", name)
     download = ["download", "--quiet", "--no-deps", "--no-binary", "moto", "moto==5.2.7"]
     site.execute(sys.executable, "-m", "pip", *download, env=os.environ)
     suite = site.directory / "suite/tests/test_kms"
@@ -101,4 +102,4 @@ def test_the_tests_of_moto_pass(site):
     patterns = {name: pattern for _, pattern, names in EXPECTED for name in names.split()}
     assert {name for name, _ in failures} == patterns.keys(), output
     assert [failure for failure in failures if not re.search(patterns[failure[0]], failure[1])] == []
-    assert re.search(r"^68 failed, 158 passed", output, re.MULTILINE), output
+    assert re.search(r"^65 failed, 161 passed", output, re.MULTILINE), output

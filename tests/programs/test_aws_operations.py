@@ -173,17 +173,18 @@ def test_what_would_not_be_enforced_is_refused(kms):
         {"Action": "kms:Encrypt"},
         {"Principal": user},
         {"Principal": "*"},
-        {"Condition": {}},
+        {"Condition": {"Bool": {"aws:MultiFactorAuthPresent": "true"}}},
     ]
-    for statements in [[], [default, default | changes[0]], *([default | change] for change in changes)]:
+    for statements in [[default, default | changes[0]], *([default | change] for change in changes)]:
         text = json.dumps(policy | {"Statement": statements})
         assert (
             error(kms.put_key_policy, KeyId=key, Policy=text)
             == error(kms.create_key, Policy=text)
             == "UnsupportedOperation"
         )
+    assert error(kms.create_key, Policy=json.dumps(policy | {"Statement": []})) == "MalformedPolicyDocument"
     assert error(kms.create_key, Policy="my policy") == "MalformedPolicyDocument"
-    assert error(kms.create_grant, KeyId=key, GranteePrincipal="app", Operations=["Decrypt"]) == "UnsupportedOperation"
+    assert error(kms.create_grant, KeyId=key, GranteePrincipal="app", Operations=["Decrypt"]) == "InvalidArn"
     assert error(kms.encrypt, KeyId=key, Plaintext=MESSAGE, DryRun=True) == "UnsupportedOperation"
     assert len(kms.list_keys()["Keys"]) == 1
 

@@ -9,6 +9,155 @@ from . import v1
 from ._calls import Effect, Service
 
 
+class Access(Service):
+    """Manages principals, groups, credentials and role bindings."""
+
+    def create_principal(self, *, request_id: str = "", name: str = "", cert_san: str = "", email: str = "") -> v1.PrincipalAnswer:
+        return self._call("Access/CreatePrincipal", Effect.CHANGE, v1.CreatePrincipalRequest(request_id=request_id, name=name, cert_san=cert_san, email=email), v1.PrincipalAnswer)
+
+    def get_principal(self, *, principal: str = "") -> v1.PrincipalAnswer:
+        return self._call("Access/GetPrincipal", Effect.NONE, v1.GetPrincipalRequest(principal=principal), v1.PrincipalAnswer)
+
+    def list_principals(self, *, limit: int = 0, cursor: str = "") -> v1.ListPrincipalsAnswer:
+        return self._call("Access/ListPrincipals", Effect.NONE, v1.ListPrincipalsRequest(limit=limit, cursor=cursor), v1.ListPrincipalsAnswer)
+
+    def update_principal(self, *, request_id: str = "", principal: str = "", email: str = "") -> v1.PrincipalAnswer:
+        return self._call("Access/UpdatePrincipal", Effect.CHANGE, v1.UpdatePrincipalRequest(request_id=request_id, principal=principal, email=email), v1.PrincipalAnswer)
+
+    def disable_principal(self, *, request_id: str = "", principal: str = "") -> v1.PrincipalAnswer:
+        """Disables a principal. All its credentials stop working immediately."""
+        return self._call("Access/DisablePrincipal", Effect.CHANGE, v1.PrincipalRequest(request_id=request_id, principal=principal), v1.PrincipalAnswer)
+
+    def add_to_group(self, *, request_id: str = "", group: str = "", principal: str = "") -> v1.PrincipalAnswer:
+        return self._call("Access/AddToGroup", Effect.CHANGE, v1.GroupRequest(request_id=request_id, group=group, principal=principal), v1.PrincipalAnswer)
+
+    def remove_from_group(self, *, request_id: str = "", group: str = "", principal: str = "") -> v1.PrincipalAnswer:
+        return self._call("Access/RemoveFromGroup", Effect.CHANGE, v1.GroupRequest(request_id=request_id, group=group, principal=principal), v1.PrincipalAnswer)
+
+    def set_home_ring(self, *, request_id: str = "", principal: str = "", ring: str = "") -> v1.HomeRingAnswer:
+        """Sets or clears a principal's home ring in the call's instance: the key ring of its new keys that name none. It grants nothing. Requires the permission `BindRole` on that ring, and on the ring in which the principal creates keys now."""
+        return self._call("Access/SetHomeRing", Effect.CHANGE, v1.SetHomeRingRequest(request_id=request_id, principal=principal, ring=ring), v1.HomeRingAnswer)
+
+    def get_home_ring(self, *, principal: str = "") -> v1.HomeRingAnswer:
+        """Returns a principal's home ring in the call's instance. Requires the permission `ListAccess` in that ring."""
+        return self._call("Access/GetHomeRing", Effect.NONE, v1.GetPrincipalRequest(principal=principal), v1.HomeRingAnswer)
+
+    def add_credential(self, *, request_id: str = "", principal: str = "", cert_san: str | None = None, jwt_subject: str | None = None, signing_key: builtins.bytes | None = None, jwt_subject_pattern: str | None = None) -> v1.PrincipalAnswer:
+        """Adds a credential to a principal."""
+        return self._call("Access/AddCredential", Effect.CHANGE, v1.AddCredentialRequest(request_id=request_id, principal=principal, cert_san=cert_san, jwt_subject=jwt_subject, signing_key=signing_key, jwt_subject_pattern=jwt_subject_pattern), v1.PrincipalAnswer)
+
+    def revoke_credential(self, *, request_id: str = "", id: str = "") -> v1.PrincipalAnswer:
+        """Revokes a credential immediately, including on open connections."""
+        return self._call("Access/RevokeCredential", Effect.CHANGE, v1.RevokeCredentialRequest(request_id=request_id, id=id), v1.PrincipalAnswer)
+
+    def add_issuer(self, *, request_id: str = "", name: str = "", url: str = "", audience: str = "", algorithms: list[str] | None = None, jwks: str = "") -> v1.IssuerAnswer:
+        """Adds an issuer whose JWTs the cluster trusts, or replaces the issuer with this name. Issuers may have the same URL if they have no signing key in common. Their logins then count for no approval."""
+        return self._call("Access/AddIssuer", Effect.CHANGE, v1.AddIssuerRequest(request_id=request_id, name=name, url=url, audience=audience, algorithms=algorithms or [], jwks=jwks), v1.IssuerAnswer)
+
+    def list_issuers(self) -> v1.ListIssuersAnswer:
+        return self._call("Access/ListIssuers", Effect.NONE, v1.ListIssuersRequest(), v1.ListIssuersAnswer)
+
+    def remove_issuer(self, *, request_id: str = "", name: str = "") -> v1.IssuerAnswer:
+        return self._call("Access/RemoveIssuer", Effect.CHANGE, v1.RemoveIssuerRequest(request_id=request_id, name=name), v1.IssuerAnswer)
+
+    def sign_in(self, *, request_id: str = "", ttl_s: int = 0) -> v1.CreateTokenAnswer:
+        """Starts a session for the caller, as the web console does. The session token expires after eight hours, when the cluster is sealed, or when the credential used to sign in becomes invalid. The token works only with the client certificate used to sign in or, without one, from the same network. It cannot be used to create credentials."""
+        return self._call("Access/SignIn", Effect.CHANGE, v1.SignInRequest(request_id=request_id, ttl_s=ttl_s), v1.CreateTokenAnswer)
+
+    def log_in(self, *, ttl_s: int = 0, child: bool = False, aws_account: str = "") -> v1.LogInAnswer:
+        """Issues a short-lived credential that the cluster does not store or list: a login token, a child token or temporary AWS credentials. It has the caller's roles, ends with the caller's credential, and cannot be used to create credentials other than child tokens. Each call issues a new one."""
+        return self._call("Access/LogIn", Effect.NONE, v1.LogInRequest(ttl_s=ttl_s, child=child, aws_account=aws_account), v1.LogInAnswer)
+
+    def sign_out(self, *, request_id: str = "", token_id: str = "", revoke_own_token: bool = False) -> v1.TokenAnswer:
+        """Ends one of the caller's sessions and deletes its token, or revokes the login that authenticates this call."""
+        return self._call("Access/SignOut", Effect.CHANGE, v1.SignOutRequest(request_id=request_id, token_id=token_id, revoke_own_token=revoke_own_token), v1.TokenAnswer)
+
+    def get_caller(self) -> v1.CallerAnswer:
+        """Returns who the caller is, and how long its credential is valid."""
+        return self._call("Access/GetCaller", Effect.NONE, v1.GetCallerRequest(), v1.CallerAnswer)
+
+    def list_permissions(self, *, scope: str = "") -> v1.ListPermissionsAnswer:
+        """Returns the caller's name and permissions in a scope."""
+        return self._call("Access/ListPermissions", Effect.NONE, v1.ListPermissionsRequest(scope=scope), v1.ListPermissionsAnswer)
+
+    def create_token(self, *, request_id: str = "", principal: str = "", ttl_s: int = 0, bind_certificate_sha256: builtins.bytes = b"") -> v1.CreateTokenAnswer:
+        """Creates a token. The secret is returned only once: the response to a retry omits it."""
+        return self._call("Access/CreateToken", Effect.CHANGE, v1.CreateTokenRequest(request_id=request_id, principal=principal, ttl_s=ttl_s, bind_certificate_sha256=bind_certificate_sha256), v1.CreateTokenAnswer)
+
+    def create_limited_token(self, *, request_id: str = "", principal: str = "", ttl_s: int = 0, bind_certificate_sha256: builtins.bytes = b"", max_ttl_s: int = 0) -> v1.CreateTokenAnswer:
+        """Like `CreateToken`, with a maximum lifetime. It is a call of its own because a node of an earlier release would ignore a new field, and create a token that can be renewed for a year."""
+        return self._call("Access/CreateLimitedToken", Effect.CHANGE, v1.CreateLimitedTokenRequest(request_id=request_id, principal=principal, ttl_s=ttl_s, bind_certificate_sha256=bind_certificate_sha256, max_ttl_s=max_ttl_s), v1.CreateTokenAnswer)
+
+    def create_access_key(self, *, request_id: str = "", principal: str = "", ttl_s: int = 0) -> v1.CreateAccessKeyAnswer:
+        """Creates a credential for the AWS KMS API in the call's instance. It is listed and revoked like a token."""
+        return self._call("Access/CreateAccessKey", Effect.CHANGE, v1.CreateAccessKeyRequest(request_id=request_id, principal=principal, ttl_s=ttl_s), v1.CreateAccessKeyAnswer)
+
+    def list_tokens(self, *, principal: str = "", limit: int = 0, cursor: int | None = None) -> v1.ListTokensAnswer:
+        return self._call("Access/ListTokens", Effect.NONE, v1.ListTokensRequest(principal=principal, limit=limit, cursor=cursor), v1.ListTokensAnswer)
+
+    def revoke_token(self, *, request_id: str = "", token_id: str = "") -> v1.TokenAnswer:
+        return self._call("Access/RevokeToken", Effect.CHANGE, v1.RevokeTokenRequest(request_id=request_id, token_id=token_id), v1.TokenAnswer)
+
+    def renew_token(self, *, request_id: str = "", ttl_s: int = 0, keep_secret: bool = False) -> v1.CreateTokenAnswer:
+        """Gives the caller's own token a new secret and a later expiry time. The token keeps its ID and creation time. The previous secret works for one more hour, but not beyond the previous expiry time."""
+        return self._call("Access/RenewToken", Effect.CHANGE, v1.RenewTokenRequest(request_id=request_id, ttl_s=ttl_s, keep_secret=keep_secret), v1.CreateTokenAnswer)
+
+    def bind_role(self, *, request_id: str = "", role: str = "", principal: str | None = None, group: str | None = None, scope: str = "", until: datetime.datetime | None = None) -> v1.BindingAnswer:
+        """Grants a role to a principal or group in a scope. It replaces a binding with the same role, subject and scope, including its restriction."""
+        return self._call("Access/BindRole", Effect.CHANGE, v1.BindRoleRequest(request_id=request_id, role=role, principal=principal, group=group, scope=scope, until=until), v1.BindingAnswer)
+
+    def bind_narrowed_role(self, *, request_id: str = "", role: str = "", principal: str | None = None, group: str | None = None, scope: str = "", until: datetime.datetime | None = None, restriction: v1.Restriction | None = None) -> v1.BindingAnswer:
+        """Like `BindRole`, for only some of the role's actions or only some encryption contexts. It is a call of its own because a node of an earlier release would ignore a new field, and grant the whole role."""
+        return self._call("Access/BindNarrowedRole", Effect.CHANGE, v1.BindNarrowedRoleRequest(request_id=request_id, role=role, principal=principal, group=group, scope=scope, until=until, restriction=restriction), v1.BindingAnswer)
+
+    def unbind_role(self, *, request_id: str = "", role: str = "", principal: str | None = None, group: str | None = None, scope: str = "") -> v1.BindingAnswer:
+        """Removes a role binding."""
+        return self._call("Access/UnbindRole", Effect.CHANGE, v1.UnbindRoleRequest(request_id=request_id, role=role, principal=principal, group=group, scope=scope), v1.BindingAnswer)
+
+    def list_bindings(self, *, limit: int = 0, cursor: int | None = None) -> v1.ListBindingsAnswer:
+        return self._call("Access/ListBindings", Effect.NONE, v1.ListBindingsRequest(limit=limit, cursor=cursor), v1.ListBindingsAnswer)
+
+    def list_key_bindings(self, *, key: str = "", limit: int = 0, cursor: int | None = None) -> v1.ListBindingsAnswer:
+        """Lists the role bindings that apply to a key, from the scopes in which the caller may list access."""
+        return self._call("Access/ListKeyBindings", Effect.NONE, v1.ListKeyBindingsRequest(key=key, limit=limit, cursor=cursor), v1.ListBindingsAnswer)
+
+    def check_role(self, *, principal: str = "", action: str = "", key: str = "", context: list[v1.ContextPair] | None = None) -> v1.CheckRoleAnswer:
+        """Checks whether a principal's roles permit an action."""
+        return self._call("Access/CheckRole", Effect.NONE, v1.CheckRoleRequest(principal=principal, action=action, key=key, context=context or []), v1.CheckRoleAnswer)
+
+    def create_grant(self, *, request_id: str = "", key: str = "", text: str = "", allowance: v1.Allowance | None = None, retiring_principal: str = "", grantee_may_retire: bool = False, name: str = "") -> v1.AccessDocumentAnswer:
+        """Creates a grant, as in AWS KMS: a narrowed binding on a key that exists beside the grantee's other bindings."""
+        return self._call("Access/CreateGrant", Effect.CHANGE, v1.CreateGrantRequest(request_id=request_id, key=key, text=text, allowance=allowance, retiring_principal=retiring_principal, grantee_may_retire=grantee_may_retire, name=name), v1.AccessDocumentAnswer)
+
+    def list_grants(self, *, key: str = "", id: str = "", grantee: str = "", retirer: str = "", limit: int = 0, cursor: str = "") -> v1.ListGrantsAnswer:
+        """Lists the grants on a key, or those in the call's instance that the caller may list or retire."""
+        return self._call("Access/ListGrants", Effect.NONE, v1.ListGrantsRequest(key=key, id=id, grantee=grantee, retirer=retirer, limit=limit, cursor=cursor), v1.ListGrantsAnswer)
+
+    def revoke_grant(self, *, request_id: str = "", key: str = "", id: str = "") -> v1.AccessDocumentAnswer:
+        """Removes a grant and its binding. Requires the action BindRole."""
+        return self._call("Access/RevokeGrant", Effect.CHANGE, v1.AccessDocumentRequest(request_id=request_id, key=key, id=id), v1.AccessDocumentAnswer)
+
+    def retire_grant(self, *, request_id: str = "", key: str = "", id: str = "") -> v1.AccessDocumentAnswer:
+        """Like `RevokeGrant`, but the principals that the grant names for this purpose need no role and no approvals."""
+        return self._call("Access/RetireGrant", Effect.CHANGE, v1.AccessDocumentRequest(request_id=request_id, key=key, id=id), v1.AccessDocumentAnswer)
+
+    def put_access_policy(self, *, request_id: str = "", key: str = "", policy: v1.AccessPolicy | None = None) -> v1.AccessDocumentAnswer:
+        """Replaces a key's access policy, which AWS KMS calls its key policy, and the bindings of that policy. Other bindings stay."""
+        return self._call("Access/PutAccessPolicy", Effect.CHANGE, v1.PutAccessPolicyRequest(request_id=request_id, key=key, policy=policy), v1.AccessDocumentAnswer)
+
+    def get_access_policy(self, *, key: str = "") -> v1.GetAccessPolicyAnswer:
+        """Returns a key's access policy. Requires the action ListAccess, or GetKey if the policy names no principal."""
+        return self._call("Access/GetAccessPolicy", Effect.NONE, v1.GetAccessPolicyRequest(key=key), v1.GetAccessPolicyAnswer)
+
+    def remove_access_policy(self, *, request_id: str = "", key: str = "", id: str = "") -> v1.AccessDocumentAnswer:
+        """Removes a key's access policy and all its bindings."""
+        return self._call("Access/RemoveAccessPolicy", Effect.CHANGE, v1.AccessDocumentRequest(request_id=request_id, key=key, id=id), v1.AccessDocumentAnswer)
+
+    def suggest_roles(self, *, principal: str = "") -> v1.SuggestRolesAnswer:
+        """Proposes the narrowest bindings that allow what a principal was recorded doing. It changes nothing. The call first waits up to six seconds for the nodes' latest usage counts, and then reads records until shortly before its deadline. Requires `ListAccess` on the cluster, and `GetHistory` or `ReadAudit` there."""
+        return self._call("Access/SuggestRoles", Effect.NONE, v1.SuggestRolesRequest(principal=principal), v1.SuggestRolesAnswer)
+
+
 class Keys(Service):
     """Creates keys and manages their lifecycle. Every mutation accepts an optional `request_id` (a UUID) as an idempotency key. A retry with the same ID and body returns the original response; the same ID with a different body is rejected. A request without an ID runs once, but cannot be retried safely. The credential, the role and the node's seal are checked first: if a retry fails one of these checks or is rejected as too old, the error does not tell whether the original request took effect. A `key` field is a key ID (UUID) or an alias. The metadata `x-conclave-instance` (ID or name; default: `default`) selects the instance in which aliases and key rings are resolved and keys are created and listed. If that metadata is set, the ID of a key in another instance is not found."""
 
@@ -21,11 +170,11 @@ class Keys(Service):
         return self._call("Keys/ImportKey", Effect.CHANGE, v1.ImportKeyRequest(request_id=request_id, alias=alias, algorithm=algorithm, description=description, labels=labels or {}, ring=ring, expires_at=expires_at, exportable=exportable, into=into, plain=plain, wrapped=wrapped, literal=literal, options=options, mac_key=mac_key, version=version, min_length=min_length, max_length=max_length), v1.KeyAnswer)
 
     def create_import_params(self, *, request_id: str = "", valid_s: int = 0, retrievals: int = 0) -> v1.ImportParamsAnswer:
-        """Creates import parameters: a public key for wrapping the key material to import. Only the ten newest parameter sets of an instance are valid."""
+        """Creates import parameters: a public key for wrapping the key material to import. Only the ten newest parameter sets of an instance are valid. A caller that may create keys only in a key ring, or has such a role on one key, gets parameters of that ring or key, which count separately."""
         return self._call("Keys/CreateImportParams", Effect.CHANGE, v1.CreateImportParamsRequest(request_id=request_id, valid_s=valid_s, retrievals=retrievals), v1.ImportParamsAnswer)
 
     def get_import_params(self, *, request_id: str = "") -> v1.ImportParamsAnswer:
-        """Returns the instance's newest import parameters."""
+        """Returns the newest import parameters of the instance, or of the caller's key ring or key."""
         return self._call("Keys/GetImportParams", Effect.CHANGE, v1.GetImportParamsRequest(request_id=request_id), v1.ImportParamsAnswer)
 
     def get_key(self, *, key: str = "") -> v1.KeyAnswer:
@@ -64,6 +213,10 @@ class Keys(Service):
         """Requests deletion of a key. The returned key's `deletion` field has the schedule. If the deletion policy has no delays, the key is purged immediately."""
         return self._call("Keys/DeleteKey", Effect.CHANGE, v1.DeleteKeyRequest(request_id=request_id, key=key, force=force, free_aliases=free_aliases, move_aliases_to=move_aliases_to, min_grace_s=min_grace_s), v1.KeyAnswer)
 
+    def replace_key(self, *, request_id: str = "", key: str = "", successor: str = "") -> v1.KeyAnswer:
+        """Like `DeleteKey` with `move_aliases_to`, but the other key also gets the role bindings on the key and its lock against export. Moving bindings requires the permission and the approvals of `BindRole`. Returns the deleted key."""
+        return self._call("Keys/ReplaceKey", Effect.CHANGE, v1.ReplaceKeyRequest(request_id=request_id, key=key, successor=successor), v1.KeyAnswer)
+
     def cancel_deletion(self, *, request_id: str = "", key: str = "") -> v1.KeyAnswer:
         """Cancels a deletion during its grace period."""
         return self._call("Keys/CancelDeletion", Effect.CHANGE, v1.KeyRequest(request_id=request_id, key=key), v1.KeyAnswer)
@@ -89,6 +242,10 @@ class Keys(Service):
     def set_key_policy(self, *, request_id: str = "", key: str = "", rotate_every_s: int | None = None, windows: v1.PolicyChange | None = None, usage_limit: v1.UsageLimit | None = None, extras: v1.PolicyExtras | None = None, transit: v1.TransitChange | None = None) -> v1.KeyAnswer:
         """Changes a key's rotation schedule or usage limit, or lengthens its deletion windows."""
         return self._call("Keys/SetKeyPolicy", Effect.CHANGE, v1.SetKeyPolicyRequest(request_id=request_id, key=key, rotate_every_s=rotate_every_s, windows=windows, usage_limit=usage_limit, extras=extras, transit=transit), v1.KeyAnswer)
+
+    def lock_key_export(self, *, request_id: str = "", key: str = "") -> v1.KeyAnswer:
+        """Locks a key against export, permanently: it is no longer exportable, and cannot be made so. Requires the permission `SetKeyPolicy`. A secret cannot be locked."""
+        return self._call("Keys/LockKeyExport", Effect.CHANGE, v1.KeyRequest(request_id=request_id, key=key), v1.KeyAnswer)
 
     def set_key_expiry(self, *, request_id: str = "", key: str = "", expires_at: datetime.datetime | None = None) -> v1.KeyAnswer:
         """Changes or removes the expiry time of a key that has not expired. An earlier time needs approval by a second principal if it comes before a deletion's restore window would end, because an expired key cannot be restored."""
@@ -142,6 +299,10 @@ class Instances(Service):
     def list_instances(self, *, limit: int = 0, cursor: int | None = None) -> v1.ListInstancesAnswer:
         """Lists the instances in which the caller has a role that permits reading. If that role covers only a key ring or a key, only the instance's ID and name are returned."""
         return self._call("Instances/ListInstances", Effect.NONE, v1.ListInstancesRequest(limit=limit, cursor=cursor), v1.ListInstancesAnswer)
+
+    def list_instance_summaries(self, *, selected_only: bool = False) -> v1.ListInstanceSummariesAnswer:
+        """Lists what Vault clients need to know about the instances in which the caller has any role, however narrow."""
+        return self._call("Instances/ListInstanceSummaries", Effect.NONE, v1.ListInstanceSummariesRequest(selected_only=selected_only), v1.ListInstanceSummariesAnswer)
 
     def set_instance_policy(self, *, request_id: str = "", instance: str = "", policy: v1.PolicyChange | None = None, rules: v1.InstanceRules | None = None, extras: v1.PolicyExtras | None = None) -> v1.InstanceAnswer:
         """Changes the instance's rules, and the deletion policy that new keys copy. Existing keys keep their policies."""
@@ -376,107 +537,6 @@ class Operator(Service):
         return self._call("Operator/Reload", Effect.NONE, v1.ReloadRequest(), v1.ReloadAnswer)
 
 
-class Access(Service):
-    """Manages principals, groups, credentials and role bindings."""
-
-    def create_principal(self, *, request_id: str = "", name: str = "", cert_san: str = "", email: str = "") -> v1.PrincipalAnswer:
-        return self._call("Access/CreatePrincipal", Effect.CHANGE, v1.CreatePrincipalRequest(request_id=request_id, name=name, cert_san=cert_san, email=email), v1.PrincipalAnswer)
-
-    def get_principal(self, *, principal: str = "") -> v1.PrincipalAnswer:
-        return self._call("Access/GetPrincipal", Effect.NONE, v1.GetPrincipalRequest(principal=principal), v1.PrincipalAnswer)
-
-    def list_principals(self, *, limit: int = 0, cursor: str = "") -> v1.ListPrincipalsAnswer:
-        return self._call("Access/ListPrincipals", Effect.NONE, v1.ListPrincipalsRequest(limit=limit, cursor=cursor), v1.ListPrincipalsAnswer)
-
-    def update_principal(self, *, request_id: str = "", principal: str = "", email: str = "") -> v1.PrincipalAnswer:
-        return self._call("Access/UpdatePrincipal", Effect.CHANGE, v1.UpdatePrincipalRequest(request_id=request_id, principal=principal, email=email), v1.PrincipalAnswer)
-
-    def disable_principal(self, *, request_id: str = "", principal: str = "") -> v1.PrincipalAnswer:
-        """Disables a principal. All its credentials stop working immediately."""
-        return self._call("Access/DisablePrincipal", Effect.CHANGE, v1.PrincipalRequest(request_id=request_id, principal=principal), v1.PrincipalAnswer)
-
-    def add_to_group(self, *, request_id: str = "", group: str = "", principal: str = "") -> v1.PrincipalAnswer:
-        return self._call("Access/AddToGroup", Effect.CHANGE, v1.GroupRequest(request_id=request_id, group=group, principal=principal), v1.PrincipalAnswer)
-
-    def remove_from_group(self, *, request_id: str = "", group: str = "", principal: str = "") -> v1.PrincipalAnswer:
-        return self._call("Access/RemoveFromGroup", Effect.CHANGE, v1.GroupRequest(request_id=request_id, group=group, principal=principal), v1.PrincipalAnswer)
-
-    def add_credential(self, *, request_id: str = "", principal: str = "", cert_san: str | None = None, jwt_subject: str | None = None, signing_key: builtins.bytes | None = None) -> v1.PrincipalAnswer:
-        """Adds a credential to a principal."""
-        return self._call("Access/AddCredential", Effect.CHANGE, v1.AddCredentialRequest(request_id=request_id, principal=principal, cert_san=cert_san, jwt_subject=jwt_subject, signing_key=signing_key), v1.PrincipalAnswer)
-
-    def revoke_credential(self, *, request_id: str = "", id: str = "") -> v1.PrincipalAnswer:
-        """Revokes a credential immediately, including on open connections."""
-        return self._call("Access/RevokeCredential", Effect.CHANGE, v1.RevokeCredentialRequest(request_id=request_id, id=id), v1.PrincipalAnswer)
-
-    def add_issuer(self, *, request_id: str = "", name: str = "", url: str = "", audience: str = "", algorithms: list[str] | None = None, jwks: str = "") -> v1.IssuerAnswer:
-        """Adds an issuer whose JWTs the cluster trusts, or replaces the issuer with this name."""
-        return self._call("Access/AddIssuer", Effect.CHANGE, v1.AddIssuerRequest(request_id=request_id, name=name, url=url, audience=audience, algorithms=algorithms or [], jwks=jwks), v1.IssuerAnswer)
-
-    def list_issuers(self) -> v1.ListIssuersAnswer:
-        return self._call("Access/ListIssuers", Effect.NONE, v1.ListIssuersRequest(), v1.ListIssuersAnswer)
-
-    def remove_issuer(self, *, request_id: str = "", name: str = "") -> v1.IssuerAnswer:
-        return self._call("Access/RemoveIssuer", Effect.CHANGE, v1.RemoveIssuerRequest(request_id=request_id, name=name), v1.IssuerAnswer)
-
-    def sign_in(self, *, request_id: str = "", ttl_s: int = 0) -> v1.CreateTokenAnswer:
-        """Starts a session for the caller, as the web console does. The session token expires after eight hours, when the cluster is sealed, or when the credential used to sign in becomes invalid. The token works only with the client certificate used to sign in or, without one, from the same network. It cannot be used to create credentials."""
-        return self._call("Access/SignIn", Effect.CHANGE, v1.SignInRequest(request_id=request_id, ttl_s=ttl_s), v1.CreateTokenAnswer)
-
-    def sign_out(self, *, request_id: str = "", token_id: str = "", revoke_own_token: bool = False) -> v1.TokenAnswer:
-        """Ends one of the caller's sessions and deletes its token."""
-        return self._call("Access/SignOut", Effect.CHANGE, v1.SignOutRequest(request_id=request_id, token_id=token_id, revoke_own_token=revoke_own_token), v1.TokenAnswer)
-
-    def get_caller(self) -> v1.CallerAnswer:
-        """Returns who the caller is, and how long its credential is valid."""
-        return self._call("Access/GetCaller", Effect.NONE, v1.GetCallerRequest(), v1.CallerAnswer)
-
-    def list_permissions(self, *, scope: str = "") -> v1.ListPermissionsAnswer:
-        """Returns the caller's name and permissions in a scope."""
-        return self._call("Access/ListPermissions", Effect.NONE, v1.ListPermissionsRequest(scope=scope), v1.ListPermissionsAnswer)
-
-    def create_token(self, *, request_id: str = "", principal: str = "", ttl_s: int = 0, bind_certificate_sha256: builtins.bytes = b"") -> v1.CreateTokenAnswer:
-        """Creates a token. The secret is returned only once: the response to a retry omits it."""
-        return self._call("Access/CreateToken", Effect.CHANGE, v1.CreateTokenRequest(request_id=request_id, principal=principal, ttl_s=ttl_s, bind_certificate_sha256=bind_certificate_sha256), v1.CreateTokenAnswer)
-
-    def create_access_key(self, *, request_id: str = "", principal: str = "", ttl_s: int = 0) -> v1.CreateAccessKeyAnswer:
-        """Creates a credential for the AWS KMS API in the call's instance. It is listed and revoked like a token."""
-        return self._call("Access/CreateAccessKey", Effect.CHANGE, v1.CreateAccessKeyRequest(request_id=request_id, principal=principal, ttl_s=ttl_s), v1.CreateAccessKeyAnswer)
-
-    def list_tokens(self, *, principal: str = "", limit: int = 0, cursor: int | None = None) -> v1.ListTokensAnswer:
-        return self._call("Access/ListTokens", Effect.NONE, v1.ListTokensRequest(principal=principal, limit=limit, cursor=cursor), v1.ListTokensAnswer)
-
-    def revoke_token(self, *, request_id: str = "", token_id: str = "") -> v1.TokenAnswer:
-        return self._call("Access/RevokeToken", Effect.CHANGE, v1.RevokeTokenRequest(request_id=request_id, token_id=token_id), v1.TokenAnswer)
-
-    def renew_token(self, *, request_id: str = "", ttl_s: int = 0, keep_secret: bool = False) -> v1.CreateTokenAnswer:
-        """Gives the caller's own token a new secret and a later expiry time. The token keeps its ID and creation time. The previous secret works for one more hour, but not beyond the previous expiry time."""
-        return self._call("Access/RenewToken", Effect.CHANGE, v1.RenewTokenRequest(request_id=request_id, ttl_s=ttl_s, keep_secret=keep_secret), v1.CreateTokenAnswer)
-
-    def bind_role(self, *, request_id: str = "", role: str = "", principal: str | None = None, group: str | None = None, scope: str = "", until: datetime.datetime | None = None) -> v1.BindingAnswer:
-        """Grants a role to a principal or group in a scope. It replaces a binding with the same role, subject and scope, including its restriction."""
-        return self._call("Access/BindRole", Effect.CHANGE, v1.BindRoleRequest(request_id=request_id, role=role, principal=principal, group=group, scope=scope, until=until), v1.BindingAnswer)
-
-    def bind_narrowed_role(self, *, request_id: str = "", role: str = "", principal: str | None = None, group: str | None = None, scope: str = "", until: datetime.datetime | None = None, restriction: v1.Restriction | None = None) -> v1.BindingAnswer:
-        """Like `BindRole`, for only some of the role's actions or only some encryption contexts. It is a call of its own because a node of an earlier release would ignore a new field, and grant the whole role."""
-        return self._call("Access/BindNarrowedRole", Effect.CHANGE, v1.BindNarrowedRoleRequest(request_id=request_id, role=role, principal=principal, group=group, scope=scope, until=until, restriction=restriction), v1.BindingAnswer)
-
-    def unbind_role(self, *, request_id: str = "", role: str = "", principal: str | None = None, group: str | None = None, scope: str = "") -> v1.BindingAnswer:
-        """Removes a role binding."""
-        return self._call("Access/UnbindRole", Effect.CHANGE, v1.UnbindRoleRequest(request_id=request_id, role=role, principal=principal, group=group, scope=scope), v1.BindingAnswer)
-
-    def list_bindings(self, *, limit: int = 0, cursor: int | None = None) -> v1.ListBindingsAnswer:
-        return self._call("Access/ListBindings", Effect.NONE, v1.ListBindingsRequest(limit=limit, cursor=cursor), v1.ListBindingsAnswer)
-
-    def list_key_bindings(self, *, key: str = "", limit: int = 0, cursor: int | None = None) -> v1.ListBindingsAnswer:
-        """Lists the role bindings that apply to a key, from the scopes in which the caller may list access."""
-        return self._call("Access/ListKeyBindings", Effect.NONE, v1.ListKeyBindingsRequest(key=key, limit=limit, cursor=cursor), v1.ListBindingsAnswer)
-
-    def check_role(self, *, principal: str = "", action: str = "", key: str = "", context: list[v1.ContextPair] | None = None) -> v1.CheckRoleAnswer:
-        """Checks whether a principal's roles permit an action."""
-        return self._call("Access/CheckRole", Effect.NONE, v1.CheckRoleRequest(principal=principal, action=action, key=key, context=context or []), v1.CheckRoleAnswer)
-
-
 class Approvals(Service):
     """Manages approval policies and approval requests. A call that requires approval fails with `APPROVAL_REQUIRED` and the ID of a new approval request. The last required approval executes the call. The metadata `x-conclave-reason` of the original call is shown to approvers: one line of at most 500 bytes, as percent-encoded UTF-8. A `scope` field is `cluster`, `instance:INSTANCE` or `key:KEY`, with an ID or a name."""
 
@@ -529,9 +589,9 @@ class Approvals(Service):
 class Audit(Service):
     """Reads the audit log, which records successful and rejected calls. Change records cover replicated commands; use records cover the data-plane calls on each node."""
 
-    def list_audit(self, *, from_: datetime.datetime | None = None, before: datetime.datetime | None = None, principal: str = "", key: str = "", action: str = "", limit: int = 0, anchors: bool = False) -> v1.ListAuditAnswer:
+    def list_audit(self, *, from_: datetime.datetime | None = None, before: datetime.datetime | None = None, principal: str = "", key: str = "", action: str = "", limit: int = 0, anchors: bool = False, credential: str = "", subject: str = "", request: str = "") -> v1.ListAuditAnswer:
         """Searches the audit log, newest records first. The responding node also collects the records of the other nodes."""
-        return self._call("Audit/ListAudit", Effect.NONE, v1.ListAuditRequest(from_=from_, before=before, principal=principal, key=key, action=action, limit=limit, anchors=anchors), v1.ListAuditAnswer)
+        return self._call("Audit/ListAudit", Effect.NONE, v1.ListAuditRequest(from_=from_, before=before, principal=principal, key=key, action=action, limit=limit, anchors=anchors, credential=credential, subject=subject, request=request), v1.ListAuditAnswer)
 
     def read_audit(self, *, filter: v1.ListAuditRequest | None = None, after: builtins.bytes = b"", only_new: bool = False) -> v1.ReadAuditAnswer:
         """Reads records in batches, in the order in which they were written. Use it to follow or export the audit log."""

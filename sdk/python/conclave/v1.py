@@ -111,6 +111,734 @@ class AuditVerdict(OpenEnum):
 
 
 @dataclasses.dataclass(kw_only=True)
+class Principal:
+    id: str = ""
+    name: str = ""
+    disabled: bool = False
+    groups: list[str] = dataclasses.field(default_factory=list)
+    credentials: list[Credential] = dataclasses.field(default_factory=list)
+    email: str = ""
+    """The address for notifications. Empty if there is none."""
+    home_rings: list[HomeRing] = dataclasses.field(default_factory=list)
+    """At most one for each instance, sorted by instance."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class HomeRing:
+    """The key ring of a principal's new keys in one instance, unless a request names another."""
+
+    instance: str = ""
+    """Name of the instance."""
+    ring: str = ""
+    """Name of the key ring, or its ID if it was deleted."""
+    deleted: bool = False
+    """Whether the key ring was deleted. The principal then creates no key without naming a ring."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class SetHomeRingRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    principal: str = ""
+    """Name or ID."""
+    ring: str = ""
+    """Name or ID of the key ring. Empty to clear the home ring."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class HomeRingAnswer:
+    principal: str = ""
+    """Name of the principal."""
+    home_ring: HomeRing | None = None
+    """Unset if the principal has none in the instance."""
+    log_index: int = 0
+    replayed: bool = False
+    """True if this is the stored response to an earlier request with the same request ID."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class Credential:
+    kind: str = ""
+    """\"cert\", \"jwt\", \"jwt-pattern\", \"signing-key\", \"token\" or \"access-key\"."""
+    id: str = ""
+    """A token ID, a certificate's SAN URI, `jwt:ISSUER:SUBJECT`, `jwt-pattern:ISSUER:PATTERN`, or `ed25519:KEY` with the key in hex."""
+    expires_at: datetime.datetime | None = None
+    """Unset if the credential does not expire. Certificates and JWTs carry their own expiry times."""
+    last_used_at: datetime.datetime | None = None
+    """As in `Token`. Always unset for a signing key, which authenticates no call."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class CreatePrincipalRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    name: str = ""
+    """1 to 64 characters from `a-z 0-9 . _ @ -`."""
+    cert_san: str = ""
+    """Optional SAN URI of the client certificates that authenticate as this principal."""
+    email: str = ""
+    """Optional address for notifications about state changes of keys on which the principal has a role, and about requests that await its approval."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class UpdatePrincipalRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    principal: str = ""
+    """Name or ID."""
+    email: str = ""
+    """The address for notifications. An empty string removes the address."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class AddCredentialRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    principal: str = ""
+    """Name or ID."""
+    cert_san: str | None = None
+    """SAN URI of client certificates."""
+    jwt_subject: str | None = None
+    """`ISSUER:SUBJECT`: the name of a trusted issuer and the `sub` claim of its JWTs. A subject with a `*` is read like `jwt_subject_pattern`."""
+    signing_key: builtins.bytes | None = dataclasses.field(default=None, repr=False)
+    """A 32-byte Ed25519 public key for signing approvals. It cannot be used to authenticate."""
+    jwt_subject_pattern: str | None = None
+    """`ISSUER:PREFIX*`: all subjects that begin with the prefix, which must end in `:` or `/`. It may overlap neither another pattern nor a subject of another principal. A node of an earlier release refuses this field, whereas it stores `jwt_subject` as one literal subject."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class RevokeCredentialRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    id: str = ""
+    """The `Credential.id` of the credential. To revoke a token, use `RevokeToken`."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class Issuer:
+    """A trusted issuer of JWTs."""
+
+    name: str = ""
+    url: str = dataclasses.field(default="", repr=False)
+    """The `iss` claim. If the cluster stores no keys for the issuer, nodes fetch them from the `jwks_uri` in `URL/.well-known/openid-configuration`."""
+    audience: str = ""
+    """The required `aud` claim."""
+    algorithms: list[str] = dataclasses.field(default_factory=list)
+    """The accepted signature algorithms."""
+    has_keys: bool = False
+    """Whether the cluster stores the issuer's public keys."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class AddIssuerRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    name: str = ""
+    """1 to 64 characters from `a-z 0-9 . _ @ -`."""
+    url: str = dataclasses.field(default="", repr=False)
+    """An HTTPS URL, as it appears in the `iss` claim. HTTP is accepted only for loopback addresses."""
+    audience: str = ""
+    """The required `aud` claim. Default: \"conclave\"."""
+    algorithms: list[str] = dataclasses.field(default_factory=list)
+    """The accepted signature algorithms: any of EdDSA, ES256, ES384, RS256, RS384, RS512, PS256, PS384 and PS512. Default: EdDSA, ES256 and RS256."""
+    jwks: str = ""
+    """The issuer's public keys, as a JSON Web Key Set. If empty, nodes fetch the keys from the issuer."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListIssuersRequest:
+    pass
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListIssuersAnswer:
+    issuers: list[Issuer] = dataclasses.field(default_factory=list)
+    """Sorted by name."""
+    log_index: int = 0
+
+
+@dataclasses.dataclass(kw_only=True)
+class RemoveIssuerRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    name: str = ""
+
+
+@dataclasses.dataclass(kw_only=True)
+class IssuerAnswer:
+    issuer: Issuer | None = None
+    """Unset if the issuer was removed."""
+    log_index: int = 0
+    replayed: bool = False
+    """True if this is the stored response to an earlier request with the same request ID."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class PrincipalRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    principal: str = ""
+    """Name or ID."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class GetPrincipalRequest:
+    principal: str = ""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListPrincipalsRequest:
+    limit: int = 0
+    """Page size, 1 to 1000. Default: 100."""
+    cursor: str = ""
+    """The `next_cursor` of the previous page. Empty for the first page."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListPrincipalsAnswer:
+    principals: list[Principal] = dataclasses.field(default_factory=list)
+    next_cursor: str = ""
+    """Empty on the last page."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class GroupRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    group: str = ""
+    principal: str = ""
+
+
+@dataclasses.dataclass(kw_only=True)
+class PrincipalAnswer:
+    principal: Principal | None = None
+    log_index: int = 0
+    replayed: bool = False
+    """True if this is the stored response to an earlier request with the same request ID."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class Token:
+    id: str = ""
+    principal: str = ""
+    """Name of the principal."""
+    created_at: datetime.datetime | None = None
+    expires_at: datetime.datetime | None = None
+    """Unset if the token does not expire."""
+    revoked: bool = False
+    bound_certificate: str = ""
+    """The SHA-256 hash, in hex, of the client certificate to which the token is bound. Empty if the token is not bound."""
+    session: bool = False
+    """Whether this is a session token, created by `SignIn` or `LogIn`."""
+    access_key_id: str = ""
+    """Set if this is an access key, created by `CreateAccessKey`."""
+    instance: str = ""
+    """Name of an access key's instance. Empty if that was deleted."""
+    max_expires_at: datetime.datetime | None = None
+    """The time beyond which no renewal extends the token. Unset if only the limit of one year applies."""
+    child: bool = False
+    """Whether this is a child token, created by `LogIn`."""
+    last_used_at: datetime.datetime | None = None
+    """When it last authenticated a call on any node, itself or through a session begun with it. Nodes report this every few seconds. Unset if no use is recorded; releases before 0.2.0 recorded none."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class CreateAccessKeyRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    principal: str = ""
+    ttl_s: int = 0
+    """Lifetime in seconds, 60 to 31536000. Default: the longest."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class CreateAccessKeyAnswer:
+    token: Token | None = None
+    """Unset while the access key waits for approval."""
+    access_key_id: str = ""
+    """Empty in the response to a retry, like `secret`."""
+    secret: str = dataclasses.field(default="", repr=False)
+    """The secret access key. Returned only once."""
+    log_index: int = 0
+    replayed: bool = False
+    """True if this is the stored response to an earlier request with the same request ID."""
+    approval: str = ""
+    """ID of the approval request, if the access key works only after that is approved."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class CreateTokenRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    principal: str = ""
+    ttl_s: int = 0
+    """Lifetime in seconds, 60 to 31536000. Default: 30 days."""
+    bind_certificate_sha256: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """Optional SHA-256 hash (32 bytes) of a DER-encoded client certificate. If set, the token works only together with that certificate."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class CreateLimitedTokenRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    principal: str = ""
+    ttl_s: int = 0
+    """Lifetime in seconds, from 60 to `max_ttl_s`. Default: 30 days, or `max_ttl_s` if that is shorter."""
+    bind_certificate_sha256: builtins.bytes = dataclasses.field(default=b"", repr=False)
+    """As in `CreateTokenRequest`."""
+    max_ttl_s: int = 0
+    """Required. The lifetime in seconds beyond which no renewal extends the token, 60 to 31536000."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class CreateTokenAnswer:
+    token: Token | None = None
+    secret: str = dataclasses.field(default="", repr=False)
+    """The bearer token (`cnclv_…`). Returned only once: empty in the response to a retry."""
+    log_index: int = 0
+    replayed: bool = False
+    """True if this is the stored response to an earlier request with the same request ID."""
+    approval: str = ""
+    """ID of the approval request, if creating the token requires approval. In that case `token` is unset, and the secret works only after the request is approved."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class RenewTokenRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    ttl_s: int = 0
+    """New lifetime in seconds from now, 60 to 31536000. Default: 30 days. Renewals cannot extend a token's total lifetime beyond one year, or beyond its `max_expires_at`."""
+    keep_secret: bool = False
+    """Only extend the token, by default by its first lifetime. The response has no secret."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class SignInRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    ttl_s: int = 0
+    """Lifetime in seconds, 1 to 28800. Default: 28800."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class LogInRequest:
+    ttl_s: int = 0
+    """Lifetime in seconds, 1 to 28800. Default: 28800. For AWS credentials 1 to 43200, and by default 3600. The result never outlives the caller's credential."""
+    child: bool = False
+    """Issue a child token, which works from any network unless its parent does not, and never counts for an approval."""
+    aws_account: str = ""
+    """Issue temporary AWS credentials for the instance with this account ID or name. The caller must present a JWT, and have a role in that instance."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class LogInAnswer:
+    token: Token | None = None
+    secret: str = dataclasses.field(default="", repr=False)
+    """The bearer token (`cncls_…`), or the session token of AWS credentials."""
+    secret_access_key: str = dataclasses.field(default="", repr=False)
+    """Set for AWS credentials, whose access key ID is in `token`."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class SignOutRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    token_id: str = ""
+    """ID of the session token."""
+    revoke_own_token: bool = False
+    """If `token_id` is no session, but the API token that authenticates this call, revoke it."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class GetCallerRequest:
+    pass
+
+
+@dataclasses.dataclass(kw_only=True)
+class CallerAnswer:
+    principal: str = ""
+    """Name of the caller."""
+    principal_id: str = ""
+    token: Token | None = None
+    """Unset if the caller has presented a JWT or a certificate."""
+    expires_at: datetime.datetime | None = None
+    """When the token or the JWT expires. A session ends no later than the credential that started it."""
+    feature_level: int = 0
+    """The feature level of the cluster. `LogIn` requires level 14."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListPermissionsRequest:
+    scope: str = ""
+    """A scope, as in `BindRoleRequest`."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListPermissionsAnswer:
+    principal: str = ""
+    """Name of the caller."""
+    permissions: list[Permission] = dataclasses.field(default_factory=list)
+    """The actions that the caller's roles permit in the scope, directly or subject to approval."""
+    allowed: list[str] = dataclasses.field(default_factory=list)
+    """For a key: the operations that its current state allows, regardless of the caller. For example \"Encrypt\", \"Disable\" or \"CancelDeletion\"."""
+    log_index: int = 0
+
+
+@dataclasses.dataclass(kw_only=True)
+class Permission:
+    action: str = ""
+    """For example \"DisableKey\"."""
+    approvers: int = 0
+    """The number of principals that must approve, including the caller. 0 if no policy covers the action. A command that could bypass an approval policy also requires approval, which this field does not show."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListTokensRequest:
+    principal: str = ""
+    """Optional name or ID. If set, only this principal's tokens are returned."""
+    limit: int = 0
+    """Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page."""
+    cursor: int | None = None
+    """The `next_cursor` of the previous page. Unset for the first page."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListTokensAnswer:
+    tokens: list[Token] = dataclasses.field(default_factory=list)
+    next_cursor: int | None = None
+    """Unset on the last page."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class RevokeTokenRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    token_id: str = ""
+    """ID of a token, or an access key ID."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class TokenAnswer:
+    token: Token | None = None
+    log_index: int = 0
+    replayed: bool = False
+    """True if this is the stored response to an earlier request with the same request ID."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class Binding:
+    """A role granted to a principal or group in a scope."""
+
+    id: str = ""
+    role: str = ""
+    """Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator, Administrator, or one of the narrow roles: Viewer, Encrypter, Decrypter, Rewrapper, Signer, Verifier or Rotator."""
+    subject: str = ""
+    """`principal:NAME` or `group:NAME`."""
+    scope: str = ""
+    """`cluster`, `instance:NAME`, `ring:INSTANCE/NAME` or `key:ID`. An ID replaces the name if the object no longer exists."""
+    until: datetime.datetime | None = None
+    """When the binding expires. Unset if it does not expire."""
+    restriction: Restriction | None = None
+    """What the binding permits less than its role. Unset if it permits the whole role."""
+    source: str = ""
+    """`aws-grant:ID` or `aws-policy:ID` if the binding belongs to a grant or an access policy. `UnbindRole` never removes such a binding; use `RevokeGrant` or `RemoveAccessPolicy`."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class Restriction:
+    """Narrows a role binding. At least one field must be set."""
+
+    actions: list[str] = dataclasses.field(default_factory=list)
+    """The only actions of the role that the binding permits, for example \"Encrypt\". Empty for all of them."""
+    context: list[ContextPair] = dataclasses.field(default_factory=list)
+    """The pairs that the encryption context of every key use must have. If a name appears several times, the context needs one of its values. A call's context is its associated data, read as a JSON object of strings."""
+    exact_context: bool = False
+    """Whether the encryption context must have no other names than those in `context`."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ContextPair:
+    """One pair of an encryption context. Names and values are compared exactly."""
+
+    name: str = ""
+    value: str = ""
+
+
+@dataclasses.dataclass(kw_only=True)
+class BindNarrowedRoleRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    role: str = ""
+    principal: str | None = None
+    group: str | None = None
+    """As in `BindRoleRequest`."""
+    scope: str = ""
+    """As in `BindRoleRequest`."""
+    until: datetime.datetime | None = None
+    """Optional expiry time of the binding."""
+    restriction: Restriction | None = None
+    """Required."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class BindRoleRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    role: str = ""
+    principal: str | None = None
+    group: str | None = None
+    """A group name, or `ISSUER:GROUP` for a group asserted by an issuer's JWTs. The roles of an issuer's group apply to all calls except approvals."""
+    scope: str = ""
+    """`cluster` (the default), `instance:INSTANCE`, `ring:RING` or `key:KEY`, with an ID or a name. Key rings and aliases are resolved in the instance that the metadata `x-conclave-instance` selects."""
+    until: datetime.datetime | None = None
+    """Optional expiry time of the binding."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class UnbindRoleRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    role: str = ""
+    principal: str | None = None
+    group: str | None = None
+    scope: str = ""
+
+
+@dataclasses.dataclass(kw_only=True)
+class BindingAnswer:
+    binding: Binding | None = None
+    log_index: int = 0
+    replayed: bool = False
+    """True if this is the stored response to an earlier request with the same request ID."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListBindingsRequest:
+    limit: int = 0
+    """Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page."""
+    cursor: int | None = None
+    """The `next_cursor` of the previous page. Unset for the first page."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListKeyBindingsRequest:
+    key: str = ""
+    """Key ID or alias."""
+    limit: int = 0
+    """Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page."""
+    cursor: int | None = None
+    """The `next_cursor` of the previous page. Unset for the first page."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListBindingsAnswer:
+    bindings: list[Binding] = dataclasses.field(default_factory=list)
+    next_cursor: int | None = None
+    """Unset on the last page."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class CheckRoleRequest:
+    principal: str = ""
+    action: str = ""
+    """An action, for example \"Encrypt\" or \"DisableKey\"."""
+    key: str = ""
+    """Optional key ID or alias."""
+    context: list[ContextPair] = dataclasses.field(default_factory=list)
+    """The encryption context of the call. Empty for a call without one."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class CheckRoleAnswer:
+    allowed: bool = False
+    because: str = ""
+    """A human-readable explanation of the result."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class SuggestRolesRequest:
+    principal: str = ""
+    """Name or ID."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class SuggestRolesAnswer:
+    principal: str = ""
+    """Name of the principal."""
+    changes: list[SuggestedChange] = dataclasses.field(default_factory=list)
+    """Make these changes in this order, and stop at the first that fails or waits for approval. The principal then never lacks a right that it has used, and never gains one."""
+    unused: list[UnusedRights] = dataclasses.field(default_factory=list)
+    kept: list[KeptBinding] = dataclasses.field(default_factory=list)
+    """The bindings that are left as they are although they may permit more than was used."""
+    warnings: list[SuggestionWarning] = dataclasses.field(default_factory=list)
+    """Where the evidence is incomplete, and what the changes could break."""
+    uses_since: datetime.datetime | None = None
+    """Key uses before this time are not considered."""
+    changes_since: datetime.datetime | None = None
+    """Changes, such as rotations, before this time are not considered."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class SuggestedChange:
+    """The arguments of a call of `UnbindRole`, of `BindNarrowedRole` if there is a restriction, or else of `BindRole`."""
+
+    unbind: bool = False
+    role: str = ""
+    scope: str = ""
+    """As in `BindRoleRequest`."""
+    instance: str = ""
+    """If the scope is a key ring: the instance that the call must select."""
+    until: datetime.datetime | None = None
+    restriction: Restriction | None = None
+    key_alias: str = ""
+    """If the scope is a key: one of its aliases, for display."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class UnusedRights:
+    """The key uses and changes that a binding permits, and of which there is no record in its scope."""
+
+    binding: Binding | None = None
+    actions: list[str] = dataclasses.field(default_factory=list)
+
+
+@dataclasses.dataclass(kw_only=True)
+class KeptBinding:
+    binding: Binding | None = None
+    cause: str = ""
+    """For example \"group\" or \"approver\". Later releases may add causes."""
+    description: str = ""
+    """The cause as a sentence for people."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class SuggestionWarning:
+    cause: str = ""
+    """For example \"young_binding\", or a cause of a `UsageGap`. Later releases may add causes."""
+    description: str = ""
+    """The warning as a sentence for people."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class Allowance:
+    """What a grant or an access policy allows one principal to do with its key."""
+
+    principal: str = ""
+    """Name or ID."""
+    actions: list[str] = dataclasses.field(default_factory=list)
+    """Actions of the role Manager other than BindRole. Empty for none."""
+    context: list[ContextPair] = dataclasses.field(default_factory=list)
+    """As in `Restriction`."""
+    exact_context: bool = False
+    """As in `Restriction`."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class AccessPolicy:
+    """A new access policy."""
+
+    text: str = ""
+    """The policy as its author wrote it, at most 32768 bytes. It is stored and returned, but not interpreted."""
+    allowances: list[Allowance] = dataclasses.field(default_factory=list)
+    """At most 100. Each becomes a role binding, unless it would add to the rights of the caller."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class AccessDocument:
+    """A stored grant or access policy. `ListKeyBindings` returns what it allows."""
+
+    id: str = ""
+    key_id: str = ""
+    text: str = ""
+    """The text that its author gave."""
+    created_at: datetime.datetime | None = None
+    names_principals: bool = False
+    """Whether it has any allowance."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class CreateGrantRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    key: str = ""
+    """Key ID or alias."""
+    text: str = ""
+    """The grant as its author wrote it, at most 32768 bytes. It is stored and returned, but not interpreted."""
+    allowance: Allowance | None = None
+    """Required, with at least one action."""
+    retiring_principal: str = ""
+    """Optional name or ID of a principal that may retire the grant."""
+    grantee_may_retire: bool = False
+    """Whether the principal of the allowance may retire the grant."""
+    name: str = ""
+    """Optional. If a grant was created with this name and the same other fields, the call returns its ID and changes nothing."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class PutAccessPolicyRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    key: str = ""
+    """Key ID or alias."""
+    policy: AccessPolicy | None = None
+    """Required."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class AccessDocumentRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    key: str = ""
+    """Key ID or alias."""
+    id: str = ""
+    """ID of the grant or the access policy."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class AccessDocumentAnswer:
+    id: str = ""
+    """ID of the grant or the access policy."""
+    log_index: int = 0
+    replayed: bool = False
+    """True if an earlier request has made this change."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListGrantsRequest:
+    key: str = ""
+    """Optional key ID or alias. Requires the action ListAccess on the key, or GetKey if the key has no grant."""
+    id: str = ""
+    """Optional. Only the grant with this ID."""
+    grantee: str = ""
+    """Optional name or ID. Only grants to this principal."""
+    retirer: str = ""
+    """Optional name or ID. Only grants that this principal may retire without a role."""
+    limit: int = 0
+    """Page size, 1 to 1000. Default: 100. A page of large grants has fewer."""
+    cursor: str = ""
+    """The `next_cursor` of the previous page. Empty for the first page."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListGrantsAnswer:
+    grants: list[AccessDocument] = dataclasses.field(default_factory=list)
+    next_cursor: str = ""
+    """Empty on the last page."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class GetAccessPolicyRequest:
+    key: str = ""
+    """Key ID or alias."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class GetAccessPolicyAnswer:
+    policy: AccessDocument | None = None
+    """Unset if the key has no access policy."""
+
+
+@dataclasses.dataclass(kw_only=True)
 class Key:
     id: str = ""
     aliases: list[str] = dataclasses.field(default_factory=list)
@@ -153,6 +881,8 @@ class Key:
     """Unset if the key is no transit key, and none of these settings was changed."""
     awaits_import: bool = False
     """True while the key is unusable because it has no material yet. See `KeyOptions.awaits_import`."""
+    export_locked: bool = False
+    """Whether the key is permanently locked against export. See `LockKeyExport`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -205,9 +935,9 @@ class TransitChange:
 
     deletion_allowed: bool | None = None
     allow_plaintext_backup: bool = False
-    """Permanent once set."""
+    """Only `LockKeyExport` takes it back."""
     exportable: bool = False
-    """Makes a transit key exportable, permanently."""
+    """Makes a transit key exportable. Only `LockKeyExport` takes it back."""
     min_encryption_version: int | None = None
     min_decryption_version: int | None = None
 
@@ -265,6 +995,8 @@ class KeyOptions:
     """Makes the key a transit key."""
     awaits_import: bool = False
     """For `CreateKey`: create an imported key whose first version a later `ImportKey` with `into` supplies. Check `Key.awaits_import` in the response: earlier releases ignore this field."""
+    access_policy: AccessPolicy | None = None
+    """The key's access policy, as for `PutAccessPolicy`. If it names a principal, the call also requires the action BindRole and its approvals. Earlier releases ignore this field, and then bind nothing."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -414,13 +1146,13 @@ class CreateKeyRequest:
     description: str = ""
     labels: dict[str, str] = dataclasses.field(default_factory=dict)
     ring: str = ""
-    """Optional key ring. Default: \"default\"."""
+    """Optional key ring. Default: the caller's home ring (see `Access.SetHomeRing`), or else \"default\"."""
     expires_at: datetime.datetime | None = None
     """Optional expiry time, after which the key can only decrypt."""
     rotate_every_s: int = 0
     """Optional rotation period in seconds, from 1 to 730 days."""
     exportable: bool = False
-    """Whether `ExportKey` can return the key material. Cannot be changed later, except for a transit key."""
+    """Whether `ExportKey` can return the key material. Only a transit key can be made exportable later."""
     options: KeyOptions | None = None
 
 
@@ -520,6 +1252,15 @@ class DeleteKeyRequest:
     """Instead, move them to the key with this ID, which must be usable and in the same instance."""
     min_grace_s: int = 0
     """Lengthens the grace period of this deletion to this many seconds, if the key's policy has a shorter one. Earlier releases ignore this field, so set it only once the cluster's feature level is 12."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ReplaceKeyRequest:
+    request_id: str = ""
+    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
+    key: str = ""
+    successor: str = ""
+    """ID of the key that takes its place, which must be usable and in the same instance."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -940,6 +1681,26 @@ class InstanceRequest:
 @dataclasses.dataclass(kw_only=True)
 class GetInstanceRequest:
     instance: str = ""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListInstanceSummariesRequest:
+    selected_only: bool = False
+    """Return only the instance that the call selects, and fail if the caller has no role in it."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class ListInstanceSummariesAnswer:
+    summaries: list[InstanceSummary] = dataclasses.field(default_factory=list)
+    """Sorted by name."""
+
+
+@dataclasses.dataclass(kw_only=True)
+class InstanceSummary:
+    instance: Instance | None = None
+    """Has only the ID, the name, and the values of the annotations whose names start with `transit.`."""
+    has_only_key_roles: bool = False
+    """Whether each of the caller's roles in the instance is bound on a single key."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2165,470 +2926,6 @@ class NodeStatus:
 
 
 @dataclasses.dataclass(kw_only=True)
-class Principal:
-    id: str = ""
-    name: str = ""
-    disabled: bool = False
-    groups: list[str] = dataclasses.field(default_factory=list)
-    credentials: list[Credential] = dataclasses.field(default_factory=list)
-    email: str = ""
-    """The address for notifications. Empty if there is none."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class Credential:
-    kind: str = ""
-    """\"cert\", \"jwt\", \"signing-key\" or \"token\"."""
-    id: str = ""
-    """A token ID, a certificate's SAN URI, `jwt:ISSUER:SUBJECT`, or `ed25519:KEY` with the key in hex."""
-    expires_at: datetime.datetime | None = None
-    """Unset if the credential does not expire. Certificates and JWTs carry their own expiry times."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class CreatePrincipalRequest:
-    request_id: str = ""
-    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
-    name: str = ""
-    """1 to 64 characters from `a-z 0-9 . _ @ -`."""
-    cert_san: str = ""
-    """Optional SAN URI of the client certificates that authenticate as this principal."""
-    email: str = ""
-    """Optional address for notifications about state changes of keys on which the principal has a role, and about requests that await its approval."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class UpdatePrincipalRequest:
-    request_id: str = ""
-    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
-    principal: str = ""
-    """Name or ID."""
-    email: str = ""
-    """The address for notifications. An empty string removes the address."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class AddCredentialRequest:
-    request_id: str = ""
-    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
-    principal: str = ""
-    """Name or ID."""
-    cert_san: str | None = None
-    """SAN URI of client certificates."""
-    jwt_subject: str | None = None
-    """`ISSUER:SUBJECT`: the name of a trusted issuer and the `sub` claim of its JWTs."""
-    signing_key: builtins.bytes | None = dataclasses.field(default=None, repr=False)
-    """A 32-byte Ed25519 public key for signing approvals. It cannot be used to authenticate."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class RevokeCredentialRequest:
-    request_id: str = ""
-    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
-    id: str = ""
-    """The `Credential.id` of the credential. To revoke a token, use `RevokeToken`."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class Issuer:
-    """A trusted issuer of JWTs."""
-
-    name: str = ""
-    url: str = dataclasses.field(default="", repr=False)
-    """The `iss` claim. If the cluster stores no keys for the issuer, nodes fetch them from the `jwks_uri` in `URL/.well-known/openid-configuration`."""
-    audience: str = ""
-    """The required `aud` claim."""
-    algorithms: list[str] = dataclasses.field(default_factory=list)
-    """The accepted signature algorithms."""
-    has_keys: bool = False
-    """Whether the cluster stores the issuer's public keys."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class AddIssuerRequest:
-    request_id: str = ""
-    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
-    name: str = ""
-    """1 to 64 characters from `a-z 0-9 . _ @ -`."""
-    url: str = dataclasses.field(default="", repr=False)
-    """An HTTPS URL, as it appears in the `iss` claim. HTTP is accepted only for loopback addresses."""
-    audience: str = ""
-    """The required `aud` claim. Default: \"conclave\"."""
-    algorithms: list[str] = dataclasses.field(default_factory=list)
-    """The accepted signature algorithms: any of EdDSA, ES256, ES384, RS256, RS384, RS512, PS256, PS384 and PS512. Default: EdDSA, ES256 and RS256."""
-    jwks: str = ""
-    """The issuer's public keys, as a JSON Web Key Set. If empty, nodes fetch the keys from the issuer."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class ListIssuersRequest:
-    pass
-
-
-@dataclasses.dataclass(kw_only=True)
-class ListIssuersAnswer:
-    issuers: list[Issuer] = dataclasses.field(default_factory=list)
-    """Sorted by name."""
-    log_index: int = 0
-
-
-@dataclasses.dataclass(kw_only=True)
-class RemoveIssuerRequest:
-    request_id: str = ""
-    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
-    name: str = ""
-
-
-@dataclasses.dataclass(kw_only=True)
-class IssuerAnswer:
-    issuer: Issuer | None = None
-    """Unset if the issuer was removed."""
-    log_index: int = 0
-    replayed: bool = False
-    """True if this is the stored response to an earlier request with the same request ID."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class PrincipalRequest:
-    request_id: str = ""
-    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
-    principal: str = ""
-    """Name or ID."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class GetPrincipalRequest:
-    principal: str = ""
-
-
-@dataclasses.dataclass(kw_only=True)
-class ListPrincipalsRequest:
-    limit: int = 0
-    """Page size, 1 to 1000. Default: 100."""
-    cursor: str = ""
-    """The `next_cursor` of the previous page. Empty for the first page."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class ListPrincipalsAnswer:
-    principals: list[Principal] = dataclasses.field(default_factory=list)
-    next_cursor: str = ""
-    """Empty on the last page."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class GroupRequest:
-    request_id: str = ""
-    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
-    group: str = ""
-    principal: str = ""
-
-
-@dataclasses.dataclass(kw_only=True)
-class PrincipalAnswer:
-    principal: Principal | None = None
-    log_index: int = 0
-    replayed: bool = False
-    """True if this is the stored response to an earlier request with the same request ID."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class Token:
-    id: str = ""
-    principal: str = ""
-    """Name of the principal."""
-    created_at: datetime.datetime | None = None
-    expires_at: datetime.datetime | None = None
-    """Unset if the token does not expire."""
-    revoked: bool = False
-    bound_certificate: str = ""
-    """The SHA-256 hash, in hex, of the client certificate to which the token is bound. Empty if the token is not bound."""
-    session: bool = False
-    """Whether this is a session token, created by `SignIn`."""
-    access_key_id: str = ""
-    """Set if this is an access key, created by `CreateAccessKey`."""
-    instance: str = ""
-    """Name of an access key's instance. Empty if that was deleted."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class CreateAccessKeyRequest:
-    request_id: str = ""
-    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
-    principal: str = ""
-    ttl_s: int = 0
-    """Lifetime in seconds, 60 to 31536000. Default: the longest."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class CreateAccessKeyAnswer:
-    token: Token | None = None
-    """Unset while the access key waits for approval."""
-    access_key_id: str = ""
-    """Empty in the response to a retry, like `secret`."""
-    secret: str = dataclasses.field(default="", repr=False)
-    """The secret access key. Returned only once."""
-    log_index: int = 0
-    replayed: bool = False
-    """True if this is the stored response to an earlier request with the same request ID."""
-    approval: str = ""
-    """ID of the approval request, if the access key works only after that is approved."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class CreateTokenRequest:
-    request_id: str = ""
-    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
-    principal: str = ""
-    ttl_s: int = 0
-    """Lifetime in seconds, 60 to 31536000. Default: 30 days."""
-    bind_certificate_sha256: builtins.bytes = dataclasses.field(default=b"", repr=False)
-    """Optional SHA-256 hash (32 bytes) of a DER-encoded client certificate. If set, the token works only together with that certificate."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class CreateTokenAnswer:
-    token: Token | None = None
-    secret: str = dataclasses.field(default="", repr=False)
-    """The bearer token (`cnclv_…`). Returned only once: empty in the response to a retry."""
-    log_index: int = 0
-    replayed: bool = False
-    """True if this is the stored response to an earlier request with the same request ID."""
-    approval: str = ""
-    """ID of the approval request, if creating the token requires approval. In that case `token` is unset, and the secret works only after the request is approved."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class RenewTokenRequest:
-    request_id: str = ""
-    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
-    ttl_s: int = 0
-    """New lifetime in seconds from now, 60 to 31536000. Default: 30 days. Renewals cannot extend a token's total lifetime beyond one year."""
-    keep_secret: bool = False
-    """Only extend the token, by default by its first lifetime. The response has no secret."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class SignInRequest:
-    request_id: str = ""
-    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
-    ttl_s: int = 0
-    """Lifetime in seconds, 1 to 28800. Default: 28800."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class SignOutRequest:
-    request_id: str = ""
-    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
-    token_id: str = ""
-    """ID of the session token."""
-    revoke_own_token: bool = False
-    """If `token_id` is no session, but the API token that authenticates this call, revoke it."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class GetCallerRequest:
-    pass
-
-
-@dataclasses.dataclass(kw_only=True)
-class CallerAnswer:
-    principal: str = ""
-    """Name of the caller."""
-    principal_id: str = ""
-    token: Token | None = None
-    """Unset if the caller has presented a JWT or a certificate."""
-    expires_at: datetime.datetime | None = None
-    """When the token or the JWT expires. A session ends no later than the credential that started it."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class ListPermissionsRequest:
-    scope: str = ""
-    """A scope, as in `BindRoleRequest`."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class ListPermissionsAnswer:
-    principal: str = ""
-    """Name of the caller."""
-    permissions: list[Permission] = dataclasses.field(default_factory=list)
-    """The actions that the caller's roles permit in the scope, directly or subject to approval."""
-    allowed: list[str] = dataclasses.field(default_factory=list)
-    """For a key: the operations that its current state allows, regardless of the caller. For example \"Encrypt\", \"Disable\" or \"CancelDeletion\"."""
-    log_index: int = 0
-
-
-@dataclasses.dataclass(kw_only=True)
-class Permission:
-    action: str = ""
-    """For example \"DisableKey\"."""
-    approvers: int = 0
-    """The number of principals that must approve, including the caller. 0 if no policy covers the action. A command that could bypass an approval policy also requires approval, which this field does not show."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class ListTokensRequest:
-    principal: str = ""
-    """Optional name or ID. If set, only this principal's tokens are returned."""
-    limit: int = 0
-    """Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page."""
-    cursor: int | None = None
-    """The `next_cursor` of the previous page. Unset for the first page."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class ListTokensAnswer:
-    tokens: list[Token] = dataclasses.field(default_factory=list)
-    next_cursor: int | None = None
-    """Unset on the last page."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class RevokeTokenRequest:
-    request_id: str = ""
-    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
-    token_id: str = ""
-    """ID of a token, or an access key ID."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class TokenAnswer:
-    token: Token | None = None
-    log_index: int = 0
-    replayed: bool = False
-    """True if this is the stored response to an earlier request with the same request ID."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class Binding:
-    """A role granted to a principal or group in a scope."""
-
-    id: str = ""
-    role: str = ""
-    """Reader, ReaderPlus, Writer, Manager, KeyPurge, Auditor, Operator, Administrator, or one of the narrow roles: Viewer, Encrypter, Decrypter, Rewrapper, Signer, Verifier or Rotator."""
-    subject: str = ""
-    """`principal:NAME` or `group:NAME`."""
-    scope: str = ""
-    """`cluster`, `instance:NAME`, `ring:INSTANCE/NAME` or `key:ID`. An ID replaces the name if the object no longer exists."""
-    until: datetime.datetime | None = None
-    """When the binding expires. Unset if it does not expire."""
-    restriction: Restriction | None = None
-    """What the binding permits less than its role. Unset if it permits the whole role."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class Restriction:
-    """Narrows a role binding. At least one field must be set."""
-
-    actions: list[str] = dataclasses.field(default_factory=list)
-    """The only actions of the role that the binding permits, for example \"Encrypt\". Empty for all of them."""
-    context: list[ContextPair] = dataclasses.field(default_factory=list)
-    """The pairs that the encryption context of every key use must have. If a name appears several times, the context needs one of its values. A call's context is its associated data, read as a JSON object of strings."""
-    exact_context: bool = False
-    """Whether the encryption context must have no other names than those in `context`."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class ContextPair:
-    """One pair of an encryption context. Names and values are compared exactly."""
-
-    name: str = ""
-    value: str = ""
-
-
-@dataclasses.dataclass(kw_only=True)
-class BindNarrowedRoleRequest:
-    request_id: str = ""
-    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
-    role: str = ""
-    principal: str | None = None
-    group: str | None = None
-    """As in `BindRoleRequest`."""
-    scope: str = ""
-    """As in `BindRoleRequest`."""
-    until: datetime.datetime | None = None
-    """Optional expiry time of the binding."""
-    restriction: Restriction | None = None
-    """Required."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class BindRoleRequest:
-    request_id: str = ""
-    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
-    role: str = ""
-    principal: str | None = None
-    group: str | None = None
-    """A group name, or `ISSUER:GROUP` for a group asserted by an issuer's JWTs. The roles of an issuer's group apply to all calls except approvals."""
-    scope: str = ""
-    """`cluster` (the default), `instance:INSTANCE`, `ring:RING` or `key:KEY`, with an ID or a name. Key rings and aliases are resolved in the instance that the metadata `x-conclave-instance` selects."""
-    until: datetime.datetime | None = None
-    """Optional expiry time of the binding."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class UnbindRoleRequest:
-    request_id: str = ""
-    """Optional idempotency key (a UUID). A request without one runs once, but cannot be retried safely. The Rust SDK generates one if this field is empty."""
-    role: str = ""
-    principal: str | None = None
-    group: str | None = None
-    scope: str = ""
-
-
-@dataclasses.dataclass(kw_only=True)
-class BindingAnswer:
-    binding: Binding | None = None
-    log_index: int = 0
-    replayed: bool = False
-    """True if this is the stored response to an earlier request with the same request ID."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class ListBindingsRequest:
-    limit: int = 0
-    """Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page."""
-    cursor: int | None = None
-    """The `next_cursor` of the previous page. Unset for the first page."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class ListKeyBindingsRequest:
-    key: str = ""
-    """Key ID or alias."""
-    limit: int = 0
-    """Page size, 1 to 1000. 0 returns the whole list. Results are sorted only within a page."""
-    cursor: int | None = None
-    """The `next_cursor` of the previous page. Unset for the first page."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class ListBindingsAnswer:
-    bindings: list[Binding] = dataclasses.field(default_factory=list)
-    next_cursor: int | None = None
-    """Unset on the last page."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class CheckRoleRequest:
-    principal: str = ""
-    action: str = ""
-    """An action, for example \"Encrypt\" or \"DisableKey\"."""
-    key: str = ""
-    """Optional key ID or alias."""
-    context: list[ContextPair] = dataclasses.field(default_factory=list)
-    """The encryption context of the call. Empty for a call without one."""
-
-
-@dataclasses.dataclass(kw_only=True)
-class CheckRoleAnswer:
-    allowed: bool = False
-    because: str = ""
-    """A human-readable explanation of the result."""
-
-
-@dataclasses.dataclass(kw_only=True)
 class ApprovalPolicy:
     scope: str = ""
     preset: str = ""
@@ -2805,7 +3102,7 @@ class Approval:
     key_details: KeyDetails | None = None
     """The current state of that key. Returned only by `GetApproval`, while the request is open, to a caller who can approve the request or read the key."""
     by_access_key: bool = False
-    """True if the request was made with an access key, and so does not count as the requester's approval."""
+    """True if the request does not count as the requester's approval, because it was made with an access key, temporary credentials, a child token, or a login through a subject pattern or an issuer that shares its URL."""
     irreversible: str = ""
     """What the call would do that cannot be undone, in whole sentences. Empty if it has no such effect, or if the request is no longer open. Show it to approvers, and ask them to confirm."""
 
@@ -2920,6 +3217,12 @@ class ListAuditRequest:
     """Approximate page size, 1 to 1000. Default: 100. Records of the same millisecond are never split across pages."""
     anchors: bool = False
     """Include anchors (\"AnchorAudit\"): the checkpoints in which the cluster records the head of each chain of use records every few seconds."""
+    credential: str = ""
+    """Return only records of calls with this credential: the ID of a token, a session or an access key, or another `Credential.id`. The credential need not exist any more."""
+    subject: str = ""
+    """Return only records of calls whose JWT had this `sub` claim."""
+    request: str = ""
+    """Return only records with this `request_id` or `correlation_id`."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2933,6 +3236,8 @@ class ListAuditAnswer:
     """Set if records older than this time have been deleted by retention and the search could have included them."""
     damaged_nodes: list[int] = dataclasses.field(default_factory=list)
     """IDs of the nodes with damaged records. Damaged records are omitted."""
+    filtered_by_call: bool = False
+    """True if the search had `credential`, `subject` or `request`. A node of an earlier release ignores these fields."""
 
 
 @dataclasses.dataclass(kw_only=True)
@@ -2987,7 +3292,7 @@ class AuditRecord:
     reason: str = ""
     """The reason code, if the call was rejected or failed."""
     request_id: str = ""
-    """The request ID that the caller sent."""
+    """The ID by which the client knows the request: the request ID that it sent, `x-amzn-RequestId`, Vault's `request_id` or Key Protect's `Correlation-Id`."""
     bytes: int | None = None
     """Size of the data sent or requested. Unset in change records, and if the call failed before the size was known."""
     principal_id: str = ""
@@ -3006,6 +3311,16 @@ class AuditRecord:
     """The key's current aliases. Empty if the key was purged. Not covered by the hash."""
     key_instance: str = ""
     """Name of the key's instance. Empty if the key was purged. Not covered by the hash."""
+    credential: str = ""
+    """The ID of the caller's lasting credential, as in `Credential.id`, or `operator:NAME`. For a session or a login token, this is the credential with which it was obtained. Copied from `about[\"caller_credential\"]`."""
+    subject: str = ""
+    """The `sub` claim, if that credential accepts JWTs. Copied from `about[\"caller_subject\"]`."""
+    session: str = ""
+    """The ID of the session, login token or temporary credential that the caller presented. Copied from `about[\"caller_session\"]`."""
+    access_key_id: str = ""
+    """The access key ID, if `credential` is an access key that is still listed. Not covered by the hash."""
+    correlation_id: str = ""
+    """The client's correlation ID, if that is no UUID; `request_id` is then derived from it. Copied from `about[\"correlation_id\"]`."""
 
 
 @dataclasses.dataclass(kw_only=True)

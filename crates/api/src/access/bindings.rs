@@ -3,13 +3,16 @@
 use super::{AccessService, parse_credentials, parse_restriction};
 use crate::pagination::PageRequest;
 use conclave_core::access::model::BindingRecord;
-use conclave_core::access::restriction::Restriction;
+use conclave_core::access::restriction::{ContextCondition, Restriction};
 use conclave_core::access::roles::{Action, Role};
 use conclave_core::access::{AccessLookup, Authorized, HeldRoles, Resource};
-use conclave_core::machine::command::{BindRole, Command, Grant, UnbindRole};
+use conclave_core::machine::command::{
+    BindRole, Command, DocumentKind, Grant, Subject, UnbindRole,
+};
 use conclave_core::machine::outcome::{Effect, ObjectKind, Refusal, RestrictionProblem};
 use conclave_core::ports::platform::random_uuid;
 use conclave_core::state::State;
+use conclave_formats::Reason;
 use conclave_proto::v1::bind_narrowed_role_request::Subject as NarrowedSubject;
 use conclave_proto::v1::bind_role_request::Subject as BindSubject;
 use conclave_proto::v1::unbind_role_request::Subject as UnbindSubject;
@@ -82,7 +85,8 @@ impl AccessService {
             .mutations
             .run(mutation, &mut |basis| {
                 let scope = basis.scope(&scope)?;
-                let grant = Grant { role, subject: subject.resolve(&basis.state)?, scope };
+                let grant =
+                    Grant { role, subject: subject.resolve(&basis.state)?, scope, source: None };
                 bound = Some(grant.clone());
                 let restriction = restriction.clone();
                 Ok(Command::BindRole(BindRole { grant, id, until_ms, restriction }))
@@ -111,12 +115,35 @@ impl AccessService {
             .mutations
             .run(mutation, &mut |basis| {
                 let scope = basis.scope(&scope)?;
-                let grant = Grant { role, subject: subject.resolve(&basis.state)?, scope };
+                let grant =
+                    Grant { role, subject: subject.resolve(&basis.state)?, scope, source: None };
                 unbound = Some(grant.clone());
                 Ok(Command::UnbindRole(UnbindRole { grant }))
             })
-            .await?;
+            .await
+            .map_err(|error| self.with_source_advice(error, unbound.as_ref()))?;
         self.binding_answer(call, done, unbound, None, None).await
+    }
+
+    /// Explains the error of a caller that has tried to unbind what a grant or an access policy binds.
+    fn with_source_advice(&self, error: ApiError, missing: Option<&Grant>) -> ApiError {
+        let Some(missing) = missing.filter(|_| error.reason() == Some(Reason::NotFound)) else {
+            return error;
+        };
+        let mut source = None;
+        self.ctx.view.load().each_binding(&missing.subject, &mut |it| {
+            if (it.grant.role, it.grant.scope) == (missing.role, missing.scope) {
+                source = source.or(it.grant.source);
+            }
+        });
+        let Some(source) = source.map(|it| it.document) else { return error };
+        let call = match source.kind {
+            DocumentKind::Grant => "RevokeGrant",
+            DocumentKind::Policy => "RemoveAccessPolicy",
+        };
+        error.with_next(format!(
+            "a binding of this role belongs to {source}; remove that as a whole: `{call}`"
+        ))
     }
 
     pub(super) async fn list_bindings(
@@ -189,7 +216,19 @@ impl AccessService {
         } else {
             let facts: &dyn AccessLookup = &*point.view;
             let held = HeldRoles::by(facts, record.id, &record.groups, point.now.rights_ms());
-            verdict(action, held.permit_in_context(action, on, &|it| it.is_met_by(&context)))
+            let meets = |it: &ContextCondition| it.is_met_by(&context);
+            let (allowed, mut because) =
+                verdict(action, held.permit_in_context(action, on, &meets));
+            facts.each_binding_on(&Subject::Principal(record.id), on, &mut |it| {
+                let permits =
+                    it.rights().permits(action) && it.rights().condition(action).is_none_or(meets);
+                if let Some(source) =
+                    it.grant.source.filter(|_| permits && on.is_in(it.grant.scope))
+                {
+                    because += &format!("; {} allows it", source.document);
+                }
+            });
+            (allowed, because)
         };
         Ok(v1::CheckRoleAnswer { allowed, because })
     }

@@ -15,16 +15,24 @@ pub(crate) fn restriction(
     let given = given.ok_or(Refusal::from(RestrictionProblem::Empty))?;
     let actions = given.actions.iter().map(|name| validate::action(name));
     let actions = Some(actions.collect::<Result<_, _>>()?).filter(|_| !given.actions.is_empty());
-    let mut condition = ContextCondition { exact: given.exact_context, ..Default::default() };
-    for v1::ContextPair { name, value } in &given.context {
+    let context = condition(&given.context, given.exact_context)?;
+    let restriction = Restriction { actions, context };
+    restriction.check(role).map_err(Refusal::from)?;
+    Ok(restriction)
+}
+
+/// Parses a context condition. Returns `None` if it asks for nothing.
+pub(super) fn condition(
+    pairs: &[v1::ContextPair],
+    exact: bool,
+) -> Result<Option<ContextCondition>, ApiError> {
+    let mut condition = ContextCondition { exact, ..Default::default() };
+    for v1::ContextPair { name, value } in pairs {
         validate::context_text(name)?;
         validate::context_text(value)?;
         condition.pairs.entry(name.clone()).or_default().insert(value.clone());
     }
-    let context = Some(condition).filter(|it| *it != ContextCondition::default());
-    let restriction = Restriction { actions, context };
-    restriction.check(role).map_err(Refusal::from)?;
-    Ok(restriction)
+    Ok(Some(condition).filter(|it| *it != ContextCondition::default()))
 }
 
 /// Parses the pairs of one call.

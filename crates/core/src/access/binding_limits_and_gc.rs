@@ -1,11 +1,14 @@
 //! The bounds on role bindings, and the removal of orphaned ones: bindings on an object that no longer exists.
 
-use super::grant::{Grant, Scope};
+use super::grant::{Grant, Scope, Subject};
 use super::model::BindingRecord;
+use crate::ids::InstanceId;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::{LimitKind, Refusal};
+use crate::state::State;
 use crate::state::record_store::Table;
 use crate::{feature_levels, limits};
+use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// Refuses a new binding that would exceed a bound. Only bindings in the same instance count, so that no tenant can
@@ -15,19 +18,53 @@ pub(crate) fn check_room(step: &ApplyContext, grant: &Grant) -> Result<(), Refus
     if state.binding(grant).is_some() {
         return Ok(());
     }
-    let mut of_subject = state.bindings_of(&grant.subject);
-    if step.machine.feature_level() >= feature_levels::TENANT_BOUNDS {
-        // The cluster scope needs no bound: a subject can hold each role there only once.
-        let Some(instance) = state.instance_containing(grant.scope) else { return Ok(()) };
-        let in_instance = usize::try_from(state.bindings_in(instance)).unwrap_or(usize::MAX);
-        LimitKind::InstanceBindings
-            .check(in_instance.saturating_add(1), limits::BINDINGS_PER_INSTANCE)?;
-        // Skip the per-binding lookups below the bound, where they cannot change the result.
-        if of_subject.len() >= limits::BINDINGS_PER_SUBJECT {
-            of_subject.retain(|other| state.binding_counts_in(&other.grant) == Some(instance));
+    if step.machine.feature_level() < feature_levels::TENANT_BOUNDS {
+        let of_subject = state.bindings_of(&grant.subject).len();
+        return LimitKind::Bindings.check(of_subject + 1, limits::BINDINGS_PER_SUBJECT);
+    }
+    // The cluster scope needs no bound: a subject can hold each role there only once.
+    let Some(instance) = state.instance_containing(grant.scope) else { return Ok(()) };
+    check_instance(&state, instance, 1)?;
+    check_subject(&state, instance, &grant.subject, 1)
+}
+
+/// Refuses to replace the bindings `old` by `new` in an instance if that adds bindings beyond a bound.
+pub(crate) fn check_room_to_replace(
+    state: &State<'_>,
+    instance: InstanceId,
+    old: &[BindingRecord],
+    new: &[BindingRecord],
+) -> Result<(), Refusal> {
+    if new.len() > old.len() {
+        check_instance(state, instance, new.len() - old.len())?;
+    }
+    for subject in new.iter().map(|it| &it.grant.subject).collect::<BTreeSet<_>>() {
+        let [was, is] =
+            [old, new].map(|all| all.iter().filter(|it| it.grant.subject == *subject).count());
+        if is > was {
+            check_subject(state, instance, subject, is - was)?;
         }
     }
-    LimitKind::Bindings.check(of_subject.len() + 1, limits::BINDINGS_PER_SUBJECT)
+    Ok(())
+}
+
+fn check_instance(state: &State<'_>, instance: InstanceId, added: usize) -> Result<(), Refusal> {
+    let present = usize::try_from(state.bindings_in(instance)).unwrap_or(usize::MAX);
+    LimitKind::InstanceBindings.check(present.saturating_add(added), limits::BINDINGS_PER_INSTANCE)
+}
+
+fn check_subject(
+    state: &State<'_>,
+    instance: InstanceId,
+    subject: &Subject,
+    added: usize,
+) -> Result<(), Refusal> {
+    let mut present = state.bindings_of(subject);
+    // Skip the per-binding lookups below the bound, where they cannot change the result.
+    if present.len() + added > limits::BINDINGS_PER_SUBJECT {
+        present.retain(|other| state.binding_counts_in(&other.grant) == Some(instance));
+    }
+    LimitKind::Bindings.check(present.len() + added, limits::BINDINGS_PER_SUBJECT)
 }
 
 /// Schedules the removal of the bindings on an instance, key ring or key that this step removes.

@@ -25,6 +25,7 @@ pub(crate) fn is_erased(state: &State<'_>, request: &ApprovalRecord) -> bool {
     let has_metadata = matches!(
         command,
         Command::UpdateKey(_)
+            | Command::PutAccessDocument(_)
             | Command::SetKeyPolicy(SetKeyPolicy { extras: Some(_), .. })
             | Command::SetAlias(_)
             | Command::RegisterResource(_)

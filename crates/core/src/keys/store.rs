@@ -236,6 +236,7 @@ pub(crate) fn remove(step: &mut ApplyContext, key: &KeyRecord, at_ms: u64) {
     state.0.delete(Table::Keys, key.id.bytes());
     state.0.delete(Table::LastUses, key.id.bytes());
     state.delete_accepted(key.id.0);
+    state.delete_access_documents(key);
     forget(state, key.id, None, at_ms, limits::HISTORY_PER_PURGE);
     let mut tombstone = Tombstone::new(key.instance, step.index, at_ms);
     if step.machine.feature_level() >= feature_levels::ERASURE {

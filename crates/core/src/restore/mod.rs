@@ -76,8 +76,9 @@ type RestoreRecordFn = fn(&mut ApplyContext, &mut RestoreContext, &[u8], &[u8]);
 
 /// The order matters: roles decide who is an Administrator and which rings grant access, and a ring or an instance can
 /// be removed only after its keys.
-const PASSES: [(Table, RestoreRecordFn); 10] = [
+const PASSES: [(Table, RestoreRecordFn); 11] = [
     (Table::Bindings, reapply_access::binding),
+    (Table::AccessDocuments, reapply_access::access_document),
     (Table::Issuers, reapply_access::issuer),
     (Table::Principals, reapply_access::principal),
     (Table::Tokens, reapply_access::token),

@@ -1,6 +1,6 @@
 //! Encoding and decoding of table keys.
 
-use crate::access::grant::{Grant, Scope, Subject};
+use crate::access::grant::{BindingSource, Grant, Scope, Subject};
 use crate::ids::{InstanceId, KeyId, PrincipalId};
 use uuid::Uuid;
 
@@ -114,5 +114,10 @@ pub(super) fn binding_key(grant: &Grant) -> Vec<u8> {
         }
     }
     bytes.push(grant.role as u8);
+    if let Some(BindingSource { document, position }) = grant.source {
+        bytes.push(document.kind as u8);
+        bytes.extend(document.id.as_bytes());
+        bytes.push(position);
+    }
     bytes
 }

@@ -89,7 +89,7 @@ impl HtmlSafe for HiddenFormFields {}
 pub(crate) struct FlashMessage(&'static str);
 
 impl FlashMessage {
-    const ALL: [(&'static str, &'static str); 22] = [
+    const ALL: [(&'static str, &'static str); 24] = [
         (
             FlashMessage::BEFORE,
             "This form was already submitted, so nothing was changed again. The current state is shown below.",
@@ -113,6 +113,8 @@ impl FlashMessage {
         ("revoked", "The token was revoked."),
         ("bound", "The role was granted."),
         ("unbound", "The role was removed."),
+        ("grant-revoked", "The grant was revoked."),
+        ("policy-removed", "The key policy and its roles were removed."),
         ("signed-out", "You have signed out."),
         ("session-over", "Your session is no longer valid. Sign in again."),
     ];

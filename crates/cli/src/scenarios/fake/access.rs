@@ -65,6 +65,7 @@ impl FakeGrpcNode {
         let (id, until) = ("b".to_owned(), r.until);
         let binding = Some(v1::Binding {
             restriction: None,
+            source: String::new(),
             id,
             role: r.role,
             subject,

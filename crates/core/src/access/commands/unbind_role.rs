@@ -10,7 +10,7 @@ impl CommandRules for UnbindRole {
     }
 
     fn since(&self) -> u32 {
-        self.grant.role.since()
+        self.grant.since()
     }
 
     fn facts(&self) -> AuditFacts {

@@ -88,6 +88,14 @@ pub enum RestrictionProblem {
     )]
     #[n(8)]
     TooLarge,
+    /// A grant or an access policy allows the action `BindRole`.
+    #[error("a grant or an access policy cannot allow the action BindRole")]
+    #[n(9)]
+    DelegatesGranting,
+    /// The binding belongs to a grant or an access policy, whose text would no longer describe its bindings.
+    #[error("this binding belongs to a grant or an access policy, and changes only with that")]
+    #[n(10)]
+    PartOfDocument,
 }
 
 impl RestrictionProblem {
@@ -102,6 +110,8 @@ impl RestrictionProblem {
             | Self::NotOfRole { .. }
             | Self::ActionWithoutContext { .. }
             | Self::UnusedCondition
+            | Self::DelegatesGranting
+            | Self::PartOfDocument
             | Self::TooLarge => None,
         }
     }

@@ -3,10 +3,10 @@
 pub(crate) mod aliases;
 pub(crate) mod import;
 pub(crate) mod lifecycle;
-pub(crate) mod policies;
 pub(crate) mod rotation;
 pub(crate) mod tags;
 
+use crate::access::policies;
 use crate::failure::{AwsResult, Failure};
 use crate::input::{invalid_marker, page};
 use crate::key_spec::{ENCRYPT, KeySpec, SYMMETRIC};
@@ -36,7 +36,6 @@ pub(crate) async fn create(request: &AwsRequest) -> AwsResult {
         (new, old) => new.or(old).unwrap_or(SYMMETRIC),
     };
     let spec = KeySpec::named("KeySpec", name, Some(input.text("KeyUsage")?.unwrap_or(ENCRYPT)))?;
-    input.text("Policy")?.map(|policy| policies::check(request, policy)).transpose()?;
     let origins = [
         ("AWS_KMS", Some(false)),
         ("EXTERNAL", Some(true)),
@@ -54,7 +53,10 @@ pub(crate) async fn create(request: &AwsRequest) -> AwsResult {
         options: Some(v1::KeyOptions { awaits_import, ..Default::default() }),
         ..Default::default()
     };
-    metadata(request, &request.change::<rpc::CreateKey>(call).await?.key.unwrap_or_default())
+    metadata(
+        request,
+        &policies::create_key(request, call, spec.algorithm).await?.key.unwrap_or_default(),
+    )
 }
 
 pub(crate) async fn describe(request: &AwsRequest) -> AwsResult {

@@ -108,6 +108,8 @@ conclave_front::routes! {
         RevokeToken as RevokeToken: (["access"], "revoke") => access::change(visit).await,
         BindRole as BindRole: (["access"], "bind") => access::change(visit).await,
         UnbindRole as UnbindRole: (["access"], "unbind") => access::change(visit).await,
+        RevokeGrant as RevokeGrant: (["access"], "revoke-grant") => access::change(visit).await,
+        RemoveAccessPolicy as RemoveAccessPolicy: (["access"], "remove-policy") => access::change(visit).await,
         Seal as Seal: (["cluster", "seal"], _) => cluster::seal(visit).await,
     } else {
         (["keys", rest @ ..], _) => keys::submit(visit, rest).await,

@@ -76,7 +76,11 @@ impl Traces {
             let is_of_key =
                 self.owners.contains_key(&marker) || !self.sources.contains_key(&marker);
             self.sources.entry(marker.clone()).or_insert(command.name());
-            if let Some(key) = command.key().filter(|_| is_of_key) {
+            let key = match command {
+                Command::PutAccessDocument(it) => Some(it.key),
+                _ => command.key(),
+            };
+            if let Some(key) = key.filter(|_| is_of_key) {
                 self.owners.entry(marker).or_default().insert(key);
             }
         }

@@ -28,7 +28,8 @@ pub(super) fn judge(subject: &BenchmarkFixture, bindings: u64, meter: &mut impl 
     let caller = subject.caller();
     for number in 1..=bindings {
         let group = Whom::Group(format!("group-{number}"));
-        let grant = Grant { role: Role::Reader, subject: group, scope: Scope::Cluster };
+        let grant =
+            Grant { role: Role::Reader, subject: group, scope: Scope::Cluster, source: None };
         let bind = BindRole {
             grant,
             id: Uuid::from_u64_pair(3, number),

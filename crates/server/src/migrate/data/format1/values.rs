@@ -53,5 +53,5 @@ pub fn grant(from: &mut PostcardReader<'_>) -> PostcardResult<Grant> {
         3 => Scope::Key(KeyId(from.uuid()?)),
         _ => return Err(MalformedPostcard),
     };
-    Ok(Grant { role, subject, scope })
+    Ok(Grant { role, subject, scope, source: None })
 }

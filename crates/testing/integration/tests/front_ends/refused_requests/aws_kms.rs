@@ -1,10 +1,11 @@
 //! Requests of the AWS KMS API.
 
-use super::native::ciphertext;
+use super::native::{ciphertext, stored_grant};
 use super::protocol::Request;
 use super::world::{HELLO, World};
 use conclave_aws_kms::Operation;
 use conclave_core::keys::lifecycle::KeyState;
+use conclave_formats::access_key::{AccessKeyId, Account};
 use conclave_formats::{Algorithm, KeyKind};
 use conclave_proto::rpc;
 use data_encoding::BASE64;
@@ -64,7 +65,7 @@ async fn generate(operation: Operation, w: Rc<World>) -> Option<Request> {
             json!({"KeyId": key, "Message": HELLO, "MacAlgorithm": "HMAC_SHA_256", "Mac": made["mac"]})
         }
         CreateKey => {
-            json!({"Origin": w.rarely("EXTERNAL"), "Tags": w.maybe(tags), "Description": w.maybe("new")})
+            json!({"Origin": w.rarely("EXTERNAL"), "Tags": w.maybe(tags), "Description": w.maybe("new"), "Policy": w.maybe(policy(w).await)})
         }
         UpdateKeyDescription => json!({"KeyId": w.key().await.id, "Description": "new"}),
         EnableKey => json!({"KeyId": w.key_in(KeyState::Disabled).await.id}),
@@ -103,14 +104,29 @@ async fn generate(operation: Operation, w: Rc<World>) -> Option<Request> {
                 "ImportType": w.maybe("NEW_KEY_MATERIAL"),
             })
         }
-        // It accepts only the policy that every key has.
-        PutKeyPolicy => {
-            let body = json!({"KeyId": w.key().await.id, "Policy": "{}"});
-            return Some(Request::new("PutKeyPolicy", body).always_refused());
+        PutKeyPolicy => json!({"KeyId": w.key().await.id, "Policy": policy(w).await}),
+        CreateGrant => json!({
+            "KeyId": cipher().await, "GranteePrincipal": new_principal(w).await, "Operations": ["Decrypt"], "Name": w.maybe("new"),
+        }),
+        RetireGrant | RevokeGrant => {
+            let grant = stored_grant(w).await;
+            json!({"KeyId": grant["key"], "GrantId": grant["id"]})
         }
         GenerateRandom | DescribeKey | ListKeys | GetKeyRotationStatus | ListKeyRotations
         | ListAliases | ListResourceTags | GetKeyPolicy | ListKeyPolicies | ListGrants
         | ListRetirableGrants => return None,
     };
     Some(Request::new(format!("{operation:?}"), body))
+}
+
+/// Returns the ARN of a new principal.
+async fn new_principal(w: &World) -> String {
+    let keys = w.prepare::<rpc::CreateAccessKey>(json!({"principal": "rita"})).await;
+    let id = AccessKeyId::parse(keys["accessKeyId"].as_str().unwrap_or_default());
+    format!("arn:aws:iam::{}:user/{}", id.map_or(Account(0), |it| it.account), w.principal().await)
+}
+
+async fn policy(w: &World) -> String {
+    let principal = json!({"AWS": new_principal(w).await});
+    json!({"Statement": {"Effect": "Allow", "Principal": principal, "Action": "kms:DescribeKey", "Resource": "*"}}).to_string()
 }

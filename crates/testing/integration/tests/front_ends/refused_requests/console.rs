@@ -1,7 +1,7 @@
 //! Submissions of the console's forms.
 
 use super::Operation;
-use super::native::{binding, ciphertext, token_id};
+use super::native::{binding, ciphertext, stored_access_policy, stored_grant, token_id};
 use super::protocol::Request;
 use super::world::{HELLO, Key, World};
 use conclave_console::{Form, KeyForm};
@@ -33,6 +33,13 @@ async fn general(form: Form, w: Rc<World>) -> Option<Request> {
         let fields = json!({"do": what, "subject": it["principal"], "role": it["role"], "scope": it["scope"]});
         ("access".to_owned(), fields)
     };
+    let source = |what: &str, it: Value| {
+        let [key, id] = ["key", "id"].map(|name| it[name].as_str().unwrap_or_default());
+        (
+            "access".to_owned(),
+            json!({"do": what, "scope": format!("key:{key}"), "source": format!("aws:{id}")}),
+        )
+    };
     let (path, fields) = match form {
         SignOut => ("sign-out".to_owned(), json!({})),
         Approve => decision("approve").await,
@@ -46,6 +53,8 @@ async fn general(form: Form, w: Rc<World>) -> Option<Request> {
         RevokeToken => ("access".to_owned(), json!({"do": "revoke", "token": token_id(w).await})),
         BindRole => role("bind").await,
         UnbindRole => role("unbind").await,
+        RevokeGrant => source("revoke-grant", stored_grant(w).await),
+        RemoveAccessPolicy => source("remove-policy", stored_access_policy(w).await),
         Seal => ("cluster/seal".to_owned(), json!({"name": "test"})),
     };
     Some(Request::new(path, fields))

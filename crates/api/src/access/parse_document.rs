@@ -1,0 +1,117 @@
+//! Parses grants and access policies, and resolves the principals that they name.
+
+use super::parse_restriction;
+use conclave_core::access::Resource;
+use conclave_core::access::document::{AccessDocument, Allowance};
+use conclave_core::access::restriction::ContextCondition;
+use conclave_core::access::roles::Action;
+use conclave_core::ids::KeyId;
+use conclave_core::machine::command::{DocumentId, DocumentKind};
+use conclave_core::state::State;
+use conclave_proto::v1;
+use conclave_service::error::ApiError;
+use conclave_service::request::call_context::CallContext;
+use conclave_service::request::mutation::PrepareContext;
+use conclave_service::request::validate::{self, PrincipalSelector};
+use std::collections::BTreeSet;
+use uuid::Uuid;
+
+/// A grant or an access policy as the caller gave it.
+pub(crate) struct NewDocument {
+    kind: DocumentKind,
+    /// Tells grants with equal contents apart: the grant's name, or else a random text.
+    name: String,
+    text: String,
+    allowances: Vec<NewAllowance>,
+    retirers: Vec<PrincipalSelector>,
+}
+
+struct NewAllowance {
+    principal: PrincipalSelector,
+    actions: BTreeSet<Action>,
+    context: Option<ContextCondition>,
+}
+
+impl NewDocument {
+    pub(crate) fn policy(given: &v1::AccessPolicy) -> Result<Self, ApiError> {
+        if given.text.is_empty() {
+            return Err(ApiError::field("text", "an access policy needs a text"));
+        }
+        Ok(Self {
+            kind: DocumentKind::Policy,
+            name: String::new(),
+            text: given.text.clone(),
+            allowances: given.allowances.iter().map(allowance).collect::<Result<_, _>>()?,
+            retirers: Vec::new(),
+        })
+    }
+
+    /// `random` makes a grant without a name unique.
+    pub(super) fn grant(given: &v1::CreateGrantRequest, random: Uuid) -> Result<Self, ApiError> {
+        let missing = || ApiError::field("allowance", "a grant needs a principal and its actions");
+        let allowance = allowance(given.allowance.as_ref().ok_or_else(missing)?)?;
+        let mut retirers = Vec::from_iter(optional_principal(&given.retiring_principal)?);
+        retirers.extend(given.grantee_may_retire.then(|| allowance.principal.clone()));
+        Ok(Self {
+            kind: DocumentKind::Grant,
+            name: if given.name.is_empty() { random.to_string() } else { given.name.clone() },
+            text: given.text.clone(),
+            allowances: vec![allowance],
+            retirers,
+        })
+    }
+
+    /// Returns the document for `key`. The caller must hold the action `BindRole`, since errors show which principals exist.
+    pub(super) fn resolve(
+        &self,
+        state: &State<'_>,
+        key: KeyId,
+    ) -> Result<AccessDocument, ApiError> {
+        let resolved = |it: &NewAllowance| {
+            let (actions, context) = (it.actions.clone(), it.context.clone());
+            it.principal.resolve(state).map(|principal| Allowance { principal, actions, context })
+        };
+        let document = AccessDocument {
+            id: DocumentId { kind: self.kind, id: Uuid::nil() },
+            text: self.text.clone(),
+            allowances: self.allowances.iter().map(resolved).collect::<Result<_, _>>()?,
+            retirers: self.retirers.iter().map(|it| it.resolve(state)).collect::<Result<_, _>>()?,
+        };
+        // An oversized document must not reach the log, whose audit record would repeat its allowances.
+        document.check()?;
+        Ok(document.with_derived_id(key, &self.name))
+    }
+
+    /// Like `resolve`, for a caller that is only known to be allowed to create `key` in `ring`.
+    pub(crate) fn resolve_for_new_key(
+        &self,
+        call: &CallContext,
+        basis: &PrepareContext<'_>,
+        ring: Resource,
+        key: KeyId,
+    ) -> Result<AccessDocument, ApiError> {
+        if !self.allowances.is_empty() {
+            basis.point.held(&basis.point.authenticate(call)?).permit(Action::BindRole, ring)?;
+        }
+        self.resolve(&basis.state, key)
+    }
+}
+
+fn allowance(given: &v1::Allowance) -> Result<NewAllowance, ApiError> {
+    let actions = given.actions.iter().map(|name| validate::action(name));
+    let context = parse_restriction::condition(&given.context, given.exact_context)?;
+    Ok(NewAllowance {
+        principal: validate::principal(&given.principal)?,
+        actions: actions.collect::<Result<_, _>>()?,
+        context: context.filter(|_| !given.actions.is_empty()),
+    })
+}
+
+pub(super) fn optional_principal(text: &str) -> Result<Option<PrincipalSelector>, ApiError> {
+    (!text.is_empty()).then(|| validate::principal(text)).transpose()
+}
+
+pub(super) fn document_id(kind: DocumentKind, text: &str) -> Result<DocumentId, ApiError> {
+    let id = Uuid::try_parse(text).map_err(|_| ApiError::field("id", "expected an ID (UUID)"))?;
+    Ok(DocumentId { kind, id })
+}
