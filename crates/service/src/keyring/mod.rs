@@ -482,11 +482,11 @@ impl KeyUseAuthorizer {
         let meets = |condition: &_| wanted.context.meets(condition);
         let authorized = point.permit_in_context(call, who, action, on, place, &meets)?;
         let usable = (key.ok_or_else(|| on.missing(call))?, authorized);
-        if authorized.is_conditional() && !std::env::var("MATRIX_BREAK").is_ok_and(|it| it == "a") {
+        if authorized.is_conditional() {
             check_authenticates_context(&usable.0, action)?;
         }
         // The next item may have another context.
-        if let Some(batch) = batch.filter(|_| !authorized.is_conditional() || std::env::var("MATRIX_BREAK").is_ok_and(|it| it == "a")) {
+        if let Some(batch) = batch.filter(|_| !authorized.is_conditional()) {
             batch.remember(action, selector, &usable);
         }
         Ok(usable)

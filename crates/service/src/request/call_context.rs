@@ -222,7 +222,7 @@ impl CallContext {
 
     /// Returns `associated_data` if it may be read as an encryption context.
     pub(crate) fn context_source<'a>(&self, associated_data: Option<&'a [u8]>) -> Option<&'a [u8]> {
-        associated_data.filter(|_| !self.has_opaque_associated_data || std::env::var("MATRIX_BREAK").is_ok_and(|it| it == "a"))
+        associated_data.filter(|_| !self.has_opaque_associated_data)
     }
 
     /// Returns the call's batch if what it has checked holds at `point`.

@@ -132,7 +132,7 @@ fn restriction(visit: &ConsoleRequest) -> v1::Restriction {
     };
     v1::Restriction {
         actions: items("only", ',').map(str::to_owned).collect(),
-        context: items("context", if std::env::var("MATRIX_BREAK").is_ok_and(|it| it == "a") { ';' } else { '\n' }).map(pair).collect(),
+        context: items("context", '\n').map(pair).collect(),
         exact_context: false,
     }
 }

@@ -88,7 +88,7 @@ async fn show_key(visit: &ConsoleRequest, key: &str) -> PageResult {
     let (key, now_ms) = (found.key.unwrap_or_default(), visit.clock.wall_ms());
     // The rest is asked for only if permitted, because every refusal is audited.
     let may = UserPermissions::of(&permitted);
-    let (history, usage) = match may.has("GetHistory") || std::env::var("MATRIX_BREAK").is_ok_and(|it| it == "a") {
+    let (history, usage) = match may.has("GetHistory") {
         true => {
             try_join!(visit.peek::<rpc::GetHistory>(named()), visit.peek::<rpc::GetUsage>(named()))?
         }
