@@ -34,7 +34,7 @@ async fn principals_roles_and_checks() {
     assert_eq!(
         world.run(line).await.json()["bindings"],
         json!([{"id": "b", "role": "Manager", "subject": "group:owners", "scope": "cluster",
-            "until": "2027-01-01T00:00:00Z"}])
+            "until": "2027-01-01T00:00:00Z", "restriction": null, "source": null}])
     );
     let line = "role bind Reader --principal app --scope ring:billing -o json";
     let bound = world.run(line).await.json();
