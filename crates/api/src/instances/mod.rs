@@ -205,7 +205,9 @@ impl InstancesService {
             Some(purpose) => {
                 let held = point.held(&point.authenticate(call)?);
                 let listed = |_, &action| {
-                    point.listed(call, action, &state, &Visibility::of(&held, action, &state)).map(Some)
+                    point
+                        .listed(call, action, &state, &Visibility::of(&held, action, &state))
+                        .map(Some)
                 };
                 purpose.actions.iter().try_fold(None, listed)?
             }

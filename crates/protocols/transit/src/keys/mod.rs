@@ -245,7 +245,11 @@ impl<'a> NamedKey<'a> {
 
     /// As in Vault, creating a key that exists changes nothing. Returns `None` for such a key if the caller has a role on it
     /// that does not permit reading it.
-    async fn create_unless_present(&self, creator: &Client, key: &PortableKey) -> TransitResult<Option<v1::Key>> {
+    async fn create_unless_present(
+        &self,
+        creator: &Client,
+        key: &PortableKey,
+    ) -> TransitResult<Option<v1::Key>> {
         let is_denied = |failure: &Failure| failure.reason == Some(Reason::PermissionDenied);
         if let Some(present) = self.find_for(Action::GetKey).await? {
             return Ok(Some(present));
