@@ -2,7 +2,7 @@
 
 use super::AccessService;
 use crate::pagination::PageRequest;
-use conclave_core::access::login::LoginKind;
+use conclave_core::access::login::{Login, LoginKind};
 use conclave_core::access::model::TokenRecord;
 use conclave_core::access::roles::Action;
 use conclave_core::ids::{PrincipalId, TokenId};
@@ -274,6 +274,12 @@ impl AccessService {
             .mutations
             .run(mutation, &mut |_| Ok(Command::RevokeToken(RevokeToken { token })))
             .await?;
+        if Login::is_id(token) {
+            // Nothing else is stored about a login.
+            let token =
+                Some(v1::Token { id: token.to_string(), revoked: true, ..Default::default() });
+            return Ok(v1::TokenAnswer { token, log_index: done.index, replayed: done.replayed });
+        }
         Ok(self.token_answer(call, done).await?.0)
     }
 

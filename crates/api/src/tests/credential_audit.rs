@@ -5,6 +5,7 @@ use super::shared_logins::{TILL, add_issuer, add_subject, holder};
 use crate::testing::{DAY, FakeCluster, FakeJournal, TestCaller, reason, request_id, time};
 use conclave_core::audit::caller_credential::CallerCredential;
 use conclave_core::machine::command::{Command, RaiseFeatureLevel};
+use conclave_core::machine::entry::{Caller, Proposal};
 use conclave_core::state::State;
 use conclave_formats::metadata::REQUEST_ID;
 use conclave_proto::v1;
@@ -233,12 +234,15 @@ async fn nothing_new_enters_the_log_or_the_change_records_before_the_upgrade() {
     tagged.create_key(Default::default()).await.unwrap();
     assert!(reporter.report_all().await);
     let last = cluster.entries_after(0).pop().unwrap().1.proposal;
-    assert_eq!((last.command.name(), last.client_request), ("CreateKey", None));
+    assert_eq!((last.command.name(), &last.client_request), ("CreateKey", &None));
     let records = admin.list_audit(Default::default()).await.unwrap().records;
     assert!(records.iter().all(|it| it.credential.is_empty()), "{records:?}");
     assert_eq!(reason(&admin.list_audit(search()).await.unwrap_err()), "FEATURE_LEVEL");
 
-    cluster.upgrade();
+    // An initialized cluster accepts only signed commands.
+    let command = Command::RaiseFeatureLevel(RaiseFeatureLevel { level: 14 });
+    let upgrade = Proposal { caller: Caller::Cluster, command, proof: None, ..last };
+    cluster.commit(cluster.nodes[0].peer_seal().prove(upgrade).await.unwrap());
     let key = tagged.create_key(Default::default()).await.unwrap().key_id;
     let found = admin.list_audit(search()).await.unwrap();
     assert!(found.filtered_by_call);

@@ -34,7 +34,7 @@ pub enum TokenSubcommand {
     },
     /// Revoke a token immediately
     Revoke {
-        /// ID of the token
+        /// ID of the token; for a Vault login, its accessor
         token_id: String,
     },
 }
@@ -184,7 +184,8 @@ fn answer_of(
     let text = table::fields(&[
         ("id", token.id.clone()),
         ("principal", token.principal.clone()),
-        ("expires", expiry(token)),
+        // The node knows only the ID of a login token.
+        ("expires", if token.principal.is_empty() { String::new() } else { expiry(token) }),
         ("renewable until", time_text(token.max_expires_at).unwrap_or_default()),
         ("revoked", if token.revoked { "yes" } else { "" }.to_owned()),
         ("file", file.map(|path| path.display().to_string()).unwrap_or_default()),

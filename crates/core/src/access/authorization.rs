@@ -158,7 +158,7 @@ impl<'a> PermissionCheck<'a> {
             Some(_)
                 if matches!(self.obstacle, Some(RestrictionProblem::ContextMismatch { .. })) => {}
             Some(condition) => {
-                let condition = Box::new(condition.clone());
+                let condition = condition.to_string();
                 self.obstacle = Some(RestrictionProblem::ContextMismatch { action, condition });
             }
         }

@@ -50,7 +50,7 @@ pub enum LoginKind {
     Aws,
 }
 
-/// The revoked logins of one credential.
+/// The revoked logins of one credential. Under the id of a login, the record revokes that login and its children.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct LoginRevocations {
     /// All logins with a lower [`Login::index`] have ended. It rises when `revoked` is full.
@@ -66,7 +66,29 @@ pub struct LoginRevocations {
 
 impl Encodable for LoginRevocations {}
 
+/// How the id of every login begins. With the UUID version 8, it tells a login from a mistyped id of a stored token.
+const ID_PREFIX: [u8; 2] = [0x10, 0x61];
+
 impl Login {
+    /// Makes the id of a new login from a random UUID.
+    pub fn new_id(random: Uuid) -> TokenId {
+        let mut bytes = random.into_bytes();
+        bytes[..ID_PREFIX.len()].copy_from_slice(&ID_PREFIX);
+        TokenId(uuid::Builder::from_custom_bytes(bytes).into_uuid())
+    }
+
+    /// Whether `id` has the form of a login's id. Nothing records whether such a login was made.
+    pub fn is_id(id: TokenId) -> bool {
+        Self::new_id(id.0) == id
+    }
+
+    /// The keys of all [`LoginRevocations`] that can end this login: that of its credential, and the ids under which an
+    /// Administrator revokes it or one of its parents.
+    pub(crate) fn revocation_keys(&self, principal: PrincipalId) -> impl Iterator<Item = Uuid> {
+        let ids = self.parents.iter().chain([&self.id]).map(|id| id.0);
+        ids.chain([self.revocations_id(principal)])
+    }
+
     /// The key of the [`LoginRevocations`] of the credential behind this login. All subjects of a pattern share them.
     pub fn revocations_id(&self, principal: PrincipalId) -> Uuid {
         let mut hasher = CanonicalHasher::new("conclave login revocations v1");

@@ -1,13 +1,14 @@
 //! Who may make a login, what ends one, and how one is revoked.
 
 use super::caller::{Caller, CredentialRef};
-use super::login::{Login, LoginKind};
+use super::login::{Login, LoginKind, LoginRevocations};
 use super::{AccessLookup, Authenticated};
 use crate::ids::{PrincipalId, TokenId};
 use crate::limits;
 use crate::machine::context::ApplyContext;
 use crate::machine::outcome::Refusal;
 use crate::state::record_store::Table;
+use uuid::Uuid;
 
 impl Login {
     /// Makes a login for a caller whose credential is valid at log index `index`. It lasts for `ttl_ms`, but no longer than
@@ -77,20 +78,35 @@ impl Login {
 
     /// Revokes the login and its children.
     pub(crate) fn revoke(&self, step: &mut ApplyContext) {
-        let id = self.revocations_id(step.principal);
-        let stored = step.read().login_revocations(id);
-        let before_ms = stored.as_ref().map(|it| it.until_ms);
-        let mut record = stored.unwrap_or_default();
-        record.revoked.insert((self.index, self.id));
-        if record.revoked.len() > limits::REVOKED_LOGINS
-            && let Some((index, _)) = record.revoked.pop_first()
-        {
-            record.valid_from = record.valid_from.max(index.saturating_add(1));
-        }
-        record.until_ms = step.time.rights_ms().saturating_add(limits::REVOKED_LOGINS_MS);
-        step.state.move_instant(Table::LoginRevocationEnds, id, before_ms, Some(record.until_ms));
-        step.state.put(Table::LoginRevocations, id.as_bytes(), &record);
+        update_revocations(step, self.revocations_id(step.principal), |record| {
+            record.revoked.insert((self.index, self.id));
+            if record.revoked.len() > limits::REVOKED_LOGINS
+                && let Some((index, _)) = record.revoked.pop_first()
+            {
+                record.valid_from = record.valid_from.max(index.saturating_add(1));
+            }
+        });
     }
+}
+
+/// Revokes a login of which only the id is known, and its children.
+pub(super) fn revoke_by_id(step: &mut ApplyContext, login: TokenId) {
+    update_revocations(step, login.0, |record| record.valid_from = u64::MAX);
+}
+
+/// Changes a record, and keeps it until every login that exists now has expired.
+fn update_revocations(
+    step: &mut ApplyContext,
+    id: Uuid,
+    change: impl FnOnce(&mut LoginRevocations),
+) {
+    let stored = step.read().login_revocations(id);
+    let before_ms = stored.as_ref().map(|it| it.until_ms);
+    let mut record = stored.unwrap_or_default();
+    change(&mut record);
+    record.until_ms = step.time.rights_ms().saturating_add(limits::REVOKED_LOGINS_MS);
+    step.state.move_instant(Table::LoginRevocationEnds, id, before_ms, Some(record.until_ms));
+    step.state.put(Table::LoginRevocations, id.as_bytes(), &record);
 }
 
 /// Deletes a bounded number of the records whose logins have all expired. Returns how many.

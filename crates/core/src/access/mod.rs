@@ -93,7 +93,9 @@ impl AccessLookup for State<'_> {
     }
 
     fn is_login_revoked(&self, principal: PrincipalId, login: &Login) -> bool {
-        self.login_revocations(login.revocations_id(principal)).is_some_and(|it| it.cover(login))
+        let mut records =
+            login.revocation_keys(principal).filter_map(|id| self.login_revocations(id));
+        records.any(|it| it.cover(login))
     }
 
     fn each_binding(&self, subject: &Subject, see: &mut dyn FnMut(&BindingRecord)) {

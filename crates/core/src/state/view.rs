@@ -204,8 +204,12 @@ impl AccessLookup for StateView {
     }
 
     fn is_login_revoked(&self, principal: PrincipalId, login: &Login) -> bool {
-        let revocations = self.access.revoked_logins.get(&login.revocations_id(principal));
-        revocations.is_some_and(|it| it.cover(login))
+        let all = &self.access.revoked_logins;
+        !all.is_empty()
+            && login
+                .revocation_keys(principal)
+                .filter_map(|id| all.get(&id))
+                .any(|it| it.cover(login))
     }
 
     fn each_binding(&self, subject: &Subject, see: &mut dyn FnMut(&BindingRecord)) {

@@ -76,7 +76,7 @@ impl LoginIssuer {
         kind: LoginKind,
         ttl_ms: u64,
     ) -> Result<LoginClaims, ApiError> {
-        let (view, id) = (&*point.view, TokenId(random_uuid(&*self.ceremonies.entropy)));
+        let (view, id) = (&*point.view, Login::new_id(random_uuid(&*self.ceremonies.entropy)));
         let login = Login::new(view, who, (id, kind), view.index(), point.now.rights_ms(), ttl_ms)?;
         if login.parents.len() > LOGIN_PARENTS {
             return Err(ApiError::new(

@@ -1,9 +1,10 @@
-//! Revoking a token.
+//! Revoking a token or a login.
 
 use super::RevokeToken;
-use crate::access::principal_helpers;
+use crate::access::login::Login;
+use crate::access::{login_rules, principal_helpers};
 use crate::machine::prelude::*;
-use crate::seal;
+use crate::{feature_levels, seal};
 
 impl CommandRules for RevokeToken {
     fn about(&self) -> CommandSpec {
@@ -17,6 +18,11 @@ impl CommandRules for RevokeToken {
     fn apply(&self, step: &mut ApplyContext, _: &Authenticated) -> Result<Effect, Refusal> {
         seal::confirmed(step.state)?;
         let token = step.read().token(self.token);
+        let has_logins = step.machine.feature_level() >= feature_levels::LOGINS;
+        if token.is_none() && has_logins && Login::is_id(self.token) {
+            login_rules::revoke_by_id(step, self.token);
+            return Ok(Effect::Token { token: self.token, expires_at_ms: None });
+        }
         let mut token = token.ok_or(Refusal::NotFound { what: ObjectKind::Token })?;
         if !token.revoked {
             token.revoked = true;

@@ -1,7 +1,6 @@
 //! The refusals that concern narrowed role bindings.
 
 use super::Refusal;
-use crate::access::restriction::ContextCondition;
 use crate::access::roles::{Action, Role};
 use crate::limits;
 use conclave_formats::Reason;
@@ -29,9 +28,9 @@ pub enum RestrictionProblem {
         /// The action.
         #[n(0)]
         action: Action,
-        /// The condition of one of the caller's bindings.
+        /// The condition of one of the caller's bindings, as text.
         #[n(1)]
-        condition: Box<ContextCondition>,
+        condition: String,
     },
     /// The command can widen somebody's rights beyond what a narrowed binding could grant.
     #[error(
@@ -123,7 +122,7 @@ impl RestrictionProblem {
     pub(super) fn add_metadata(&self, facts: &mut BTreeMap<&'static str, String>) {
         facts.extend(self.denied_action().map(|action| ("action", action.to_string())));
         if let Self::ContextMismatch { condition, .. } = self {
-            facts.insert("condition", condition.to_string());
+            facts.insert("condition", condition.clone());
         }
     }
 }

@@ -216,6 +216,7 @@ async fn a_login_and_its_child_end_with_whatever_they_depend_on() {
     for event in [
         "nothing",
         "revoke-self",
+        "revoked by its accessor",
         "revoked",
         "revoked and added again",
         "disabled",
@@ -232,6 +233,13 @@ async fn a_login_and_its_child_end_with_whatever_they_depend_on() {
         match event {
             "revoke-self" => {
                 drop(world.put(&token, "auth/token/revoke-self", Value::Null).await.is(204))
+            }
+            "revoked by its accessor" => {
+                let own = world.put(&token, "auth/token/lookup-self", Value::Null).await.is(200);
+                let token_id = own["data"]["accessor"].as_str().unwrap().to_owned();
+                let request = v1::RevokeTokenRequest { token_id, ..Default::default() };
+                let answer = world.node.admin.revoke_token(request).await.unwrap();
+                assert!(answer.token.unwrap().revoked);
             }
             "revoked" => world.revoke("jwt:k8s:app").await,
             "revoked and added again" => {
@@ -251,7 +259,11 @@ async fn a_login_and_its_child_end_with_whatever_they_depend_on() {
         let found =
             [world.works(&token).await, world.works(&child).await, world.works(&other).await];
         let lasts = matches!(event, "nothing" | "sealed");
-        assert_eq!(found, [lasts, lasts, lasts || event == "revoke-self"], "{event}");
+        assert_eq!(
+            found,
+            [lasts, lasts, lasts || matches!(event, "revoke-self" | "revoked by its accessor")],
+            "{event}"
+        );
     }
 }
 

@@ -177,6 +177,11 @@ impl Findings {
                 *self.gains.entry(name.clone()).or_default() |= gained;
             }
         }
+        // Anybody could have any role on the key ring to which a key moves.
+        let has_moved = |(object, now)| before.resources.get(object).is_some_and(|it| it != now);
+        if after.resources.iter().any(has_moved) {
+            self.gains.insert(name.clone(), Calls::MAX);
+        }
         let mut new_logins = after.logins.difference(&before.logins);
         let is_foreign = |owner| owner != caller.principal() && before.principals.contains(&owner);
         if new_logins.any(|(owner, _)| owner.is_none_or(is_foreign)) {
