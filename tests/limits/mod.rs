@@ -22,6 +22,7 @@ const INTERNAL_SUFFIXES: &[&str] = &[
     "_MS",
     "_S",
     "_LEN",
+    "_PER_SWEEP",
     "_DEFAULT",
     "_PER_TICK",
     "_PER_ENTRY",

@@ -421,6 +421,24 @@ pub const SECTIONS: &[Section] = &[
                     node.before_first(n, "Instances/CreateInstance", json!({"name": "bound"}))?.call("Access/BindRole", json!({"role": "Reader", "group": format!("group-{n}"), "scope": "instance:bound"}))
                 }),
             ),
+            count(
+                "Pairs in the context condition of a role binding",
+                state::CONDITION_PAIRS,
+                Size(|node, n| {
+                    let pairs: Vec<_> = (0..n)
+                        .map(|it| json!({"name": "tenant", "value": it.to_string()}))
+                        .collect();
+                    node.call("Access/BindNarrowedRole", json!({"role": "Reader", "group": "tenants", "restriction": {"context": pairs}}))
+                }),
+            ),
+            size(
+                "Names and values in the context condition of a role binding",
+                state::CONDITION_BYTES,
+                Size(|node, n| {
+                    let pair = json!({"name": "a", "value": "b".repeat(n - 1)});
+                    node.call("Access/BindNarrowedRole", json!({"role": "Reader", "group": "tenants", "restriction": {"context": [pair]}}))
+                }),
+            ),
             size(
                 "Text of an AWS grant or key policy",
                 state::DOCUMENT_BYTES,
